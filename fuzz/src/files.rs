@@ -29,14 +29,7 @@ pub(crate) fn text(input: &[u8]) -> bool {
         let written = written.trim_end_matches(['\r', '\n']);
         assert!(secret.spellings().contains(&written));
     }
-    let kinds = [
-        Kind::Configuration,
-        Kind::Zone,
-        Kind::Table,
-        Kind::Lines,
-        Kind::Json,
-        Kind::Key,
-    ];
+    let kinds = [Kind::Configuration, Kind::Zone, Kind::Table, Kind::Lines, Kind::Json, Kind::Key];
     let mut is_accepted = false;
     for kind in kinds {
         let Ok(text) = decode(input.to_vec(), kind) else {

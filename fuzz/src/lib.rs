@@ -40,11 +40,7 @@ pub struct Target {
 
 /// All of them.
 pub static TARGETS: [Target; 19] = [
-    Target {
-        name: "site",
-        check: sites::body,
-        seeds: || sites::BODIES.map(Into::into).into(),
-    },
+    Target { name: "site", check: sites::body, seeds: || sites::BODIES.map(Into::into).into() },
     Target {
         name: "sentinel",
         check: sentinel::command,
@@ -53,23 +49,10 @@ pub static TARGETS: [Target; 19] = [
     Target {
         name: "proxy",
         check: proxy,
-        seeds: || {
-            vec![
-                "socks5h://[::1]:1080".into(),
-                "HTTP://a.example:3128/".into(),
-            ]
-        },
+        seeds: || vec!["socks5h://[::1]:1080".into(), "HTTP://a.example:3128/".into()],
     },
-    Target {
-        name: "index",
-        check: plugin_index::read,
-        seeds: || vec![plugin_index::INDEX.into()],
-    },
-    Target {
-        name: "form",
-        check: forms::form,
-        seeds: || forms::FORMS.map(Into::into).into(),
-    },
+    Target { name: "index", check: plugin_index::read, seeds: || vec![plugin_index::INDEX.into()] },
+    Target { name: "form", check: forms::form, seeds: || forms::FORMS.map(Into::into).into() },
     Target {
         name: "search",
         check: search::search,
@@ -80,61 +63,25 @@ pub static TARGETS: [Target; 19] = [
         check: networks::read,
         seeds: || networks::FILES.map(Into::into).into(),
     },
-    Target {
-        name: "time",
-        check: times::time,
-        seeds: || times::TIMES.map(Into::into).into(),
-    },
+    Target { name: "time", check: times::time, seeds: || times::TIMES.map(Into::into).into() },
     Target {
         name: "state",
         check: state_files::read,
         seeds: || state_files::FILES.map(Into::into).into(),
     },
-    Target {
-        name: "manifest",
-        check: manifest,
-        seeds: || vec![MANIFEST.into()],
-    },
+    Target { name: "manifest", check: manifest, seeds: || vec![MANIFEST.into()] },
     Target {
         name: "component",
         check: |input| inspect(input).is_ok(),
         seeds: || vec![packed(MANIFEST.as_bytes())],
     },
-    Target {
-        name: "url",
-        check: url,
-        seeds: || URLS.map(Into::into).into(),
-    },
-    Target {
-        name: "dns",
-        check: dns,
-        seeds: || vec![QUERY.into()],
-    },
-    Target {
-        name: "dyndns",
-        check: dyndns::update,
-        seeds: || vec![dyndns::QUERY.into()],
-    },
-    Target {
-        name: "json",
-        check: body,
-        seeds: || BODIES.map(Into::into).into(),
-    },
-    Target {
-        name: "text",
-        check: files::text,
-        seeds: || files::TEXTS.map(Into::into).into(),
-    },
-    Target {
-        name: "zone",
-        check: files::zone,
-        seeds: || vec![files::ZONE.into()],
-    },
-    Target {
-        name: "import",
-        check: zone_files::import,
-        seeds: zone_files::seeds,
-    },
+    Target { name: "url", check: url, seeds: || URLS.map(Into::into).into() },
+    Target { name: "dns", check: dns, seeds: || vec![QUERY.into()] },
+    Target { name: "dyndns", check: dyndns::update, seeds: || vec![dyndns::QUERY.into()] },
+    Target { name: "json", check: body, seeds: || BODIES.map(Into::into).into() },
+    Target { name: "text", check: files::text, seeds: || files::TEXTS.map(Into::into).into() },
+    Target { name: "zone", check: files::zone, seeds: || vec![files::ZONE.into()] },
+    Target { name: "import", check: zone_files::import, seeds: zone_files::seeds },
     Target {
         name: "lines",
         check: lines,
@@ -148,10 +95,8 @@ const MANIFEST: &str = r##"{"manifest":1,"name":"a","version":"1","world":"porto
 "credentials":[{"name":"t","uses":["body"],"token":{"from":{"json":"/token"},"expires_in":"/ttl"}}],
 "settings":{"$defs":{"n":{"pattern":"^a+$"}},"properties":{"n":{"allOf":[{"$ref":"#/$defs/n"}]}}}}"##;
 
-const URLS: [&str; 2] = [
-    "https://api.example.com/a/%2F?b=c@d&e=//f",
-    "HTTPS://API.example.com.:443",
-];
+const URLS: [&str; 2] =
+    ["https://api.example.com/a/%2F?b=c@d&e=//f", "HTTPS://API.example.com.:443"];
 
 /// The SOA of `example.com`, for the client subnet 192.0.2.0/24.
 const QUERY: &[u8] = b"\0\x07\0\0\0\x01\0\0\0\0\0\x01\x07example\x03com\0\0\x06\0\x01\
@@ -171,10 +116,7 @@ fn packed(manifest: &[u8]) -> Vec<u8> {
         wat::parse_str(text).unwrap()
     });
     let mut component = EMPTY.clone();
-    let section = CustomSection {
-        name: MANIFEST_SECTION.into(),
-        data: manifest.into(),
-    };
+    let section = CustomSection { name: MANIFEST_SECTION.into(), data: manifest.into() };
     section.append_to(&mut component);
     component
 }
@@ -207,10 +149,7 @@ fn url(input: &[u8]) -> bool {
         return false;
     };
     let authority = sent.authority().unwrap().as_str().trim_end_matches('.');
-    assert_eq!(
-        (sent.scheme_str(), authority),
-        (Some("https"), "api.example.com")
-    );
+    assert_eq!((sent.scheme_str(), authority), (Some("https"), "api.example.com"));
     true
 }
 
@@ -229,12 +168,7 @@ fn proxy(input: &[u8]) -> bool {
 fn dns(input: &[u8]) -> bool {
     let key = || Key::new("key", Algorithm::HmacSha256, "c2VjcmV0").ok();
     let _ = Dialogue::open(input, key(), 7, 0, Expect::Zone);
-    let heard = |key| {
-        Dialogue::open(QUERY, key, 7, 0, Expect::Answer)
-            .unwrap()
-            .0
-            .hear(input, 0)
-    };
+    let heard = |key| Dialogue::open(QUERY, key, 7, 0, Expect::Answer).unwrap().0.hear(input, 0);
     let _ = heard(None);
     assert!(heard(key()).is_err(), "a signature was forged");
     if let (Some(request), Some(key)) = (SignedRequest::read(input), key()) {
@@ -249,10 +183,7 @@ fn dns(input: &[u8]) -> bool {
     let Some(answer) = portolan_nameserver::fuzzing::answer(input, 512) else {
         return false;
     };
-    assert!(
-        answer.len() <= 512 && answer.starts_with(&input[..2]),
-        "{answer:?}"
-    );
+    assert!(answer.len() <= 512 && answer.starts_with(&input[..2]), "{answer:?}");
     true
 }
 
@@ -287,12 +218,7 @@ mod tests {
     fn seeds_are_accepted_and_damaged_ones_break_no_rule() {
         for target in &super::TARGETS {
             for seed in (target.seeds)() {
-                assert!(
-                    (target.check)(&seed),
-                    "{}: {}",
-                    target.name,
-                    seed.escape_ascii()
-                );
+                assert!((target.check)(&seed), "{}: {}", target.name, seed.escape_ascii());
                 for at in 0..seed.len() {
                     (target.check)(&[&seed[..at], &seed[at + 1..]].concat());
                 }

@@ -15,16 +15,9 @@ pub(crate) fn read(input: &[u8]) -> bool {
     let Ok(networks) = ReadOptions::default().read(input.to_vec()) else {
         return false;
     };
-    assert_eq!(
-        PackedNetworks::parse(networks.bytes().to_vec()).as_ref(),
-        Ok(&networks)
-    );
+    assert_eq!(PackedNetworks::parse(networks.bytes().to_vec()).as_ref(), Ok(&networks));
     let (priority, networks) = (0, &networks);
     let (table, _) = merge(&[RankedNetworks { priority, networks }]);
-    assert!(
-        table
-            .ranges()
-            .all(|(first, line)| table.locate(first).0 == line)
-    );
+    assert!(table.ranges().all(|(first, line)| table.locate(first).0 == line));
     true
 }

@@ -3,10 +3,8 @@
 use portolan_sentinel::glob::matches;
 use portolan_sentinel::request::{MAX_BYTES, MAX_WORDS, parse};
 
-pub(crate) const COMMANDS: [&str; 2] = [
-    "*2\r\n$10\r\nPSUBSCRIBE\r\n$9\r\n[-+]sdown\r\n",
-    "psubscribe \"*[^a-c]\\?\" '+s*'\r\n",
-];
+pub(crate) const COMMANDS: [&str; 2] =
+    ["*2\r\n$10\r\nPSUBSCRIBE\r\n$9\r\n[-+]sdown\r\n", "psubscribe \"*[^a-c]\\?\" '+s*'\r\n"];
 
 /// A command keeps the limits, and does not depend on how it is cut into packets. Any word is a pattern.
 pub(crate) fn command(input: &[u8]) -> bool {

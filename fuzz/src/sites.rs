@@ -11,14 +11,9 @@ pub(crate) const BODIES: [&str; 3] = [
 /// The leader can follow each window that is accepted, and no accepted hook has a password in its URL.
 pub(crate) fn body(input: &[u8]) -> bool {
     if let Ok(window) = serde_json::from_slice::<Window>(input) {
-        return window
-            .check()
-            .inspect(|()| assert!(window.next_after(1 << 41).is_ok()))
-            .is_ok();
+        return window.check().inspect(|()| assert!(window.next_after(1 << 41).is_ok())).is_ok();
     }
-    let hook = serde_json::from_slice::<Hook>(input)
-        .ok()
-        .filter(|it| it.check().is_ok());
+    let hook = serde_json::from_slice::<Hook>(input).ok().filter(|it| it.check().is_ok());
     if let Some(call) = hook.as_ref().and_then(|it| it.call.as_ref()) {
         assert_eq!(call.url().unwrap().password(), None);
     }

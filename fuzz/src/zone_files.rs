@@ -28,10 +28,7 @@ pub(crate) fn import(input: &[u8]) -> bool {
         let table = write_table(&zone, &first.sets);
         let again = read(table.as_bytes()).unwrap();
         let is_each_counted = again.sets.len() + again.report.problems.len() >= first.sets.len();
-        assert!(
-            is_each_counted || !again.report.left_out.is_empty(),
-            "{table}"
-        );
+        assert!(is_each_counted || !again.report.left_out.is_empty(), "{table}");
     }
     first.report.problems.is_empty()
 }

@@ -16,11 +16,7 @@ fn main() -> io::Result<()> {
     println!("cargo::rerun-if-env-changed={VARIABLE}");
     let is_commit =
         |text: &String| !text.is_empty() && text.chars().all(|it| it.is_ascii_hexdigit());
-    let commit = [
-        env::var(VARIABLE).ok(),
-        Some(ARCHIVED.to_owned()),
-        checked_out(),
-    ];
+    let commit = [env::var(VARIABLE).ok(), Some(ARCHIVED.to_owned()), checked_out()];
     let commit = commit.into_iter().flatten().find(is_commit);
     let commit = commit.as_deref().unwrap_or("unknown");
     println!("cargo::rustc-env=BUILT_COMMIT={commit:.DIGITS$}");

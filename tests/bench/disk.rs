@@ -34,8 +34,5 @@ pub(crate) fn measure(directory: &Path) -> Disk {
     }
     let per_second = times.len() as f64 / start.elapsed().as_secs_f64();
     std::fs::remove_file(&path).expect("remove the file");
-    Disk {
-        per_second,
-        p50_ms: median(times),
-    }
+    Disk { per_second, p50_ms: median(times) }
 }

@@ -43,14 +43,8 @@ const TROUBLED: [&str; 3] = ["/ui/", "/ui/dns", "/ui/dns/health"];
 
 /// `is_quick` chooses a size that a debug build can carry.
 pub(crate) async fn measure(directory: &Path, is_quick: bool) -> Vec<Verdict> {
-    let (sets, services) = if is_quick {
-        (1_000, 40)
-    } else {
-        (100_000, 2_000)
-    };
-    progress(&format!(
-        "loading {sets} record sets and {services} services"
-    ));
+    let (sets, services) = if is_quick { (1_000, 40) } else { (100_000, 2_000) };
+    progress(&format!("loading {sets} record sets and {services} services"));
     let home = TempDir::new_in(directory).expect("create the daemon's home");
     let mut installation = Installation::load(home.path(), sets, services).await;
     let (daemon, mut verdicts) = (&installation.daemon, Vec::new());
@@ -116,9 +110,7 @@ async fn change(daemon: &Daemon, zone: &str) -> (Vec<f64>, Vec<f64>) {
 fn diff(daemon: &Daemon, file: &Path) -> Vec<f64> {
     let run = |arguments: &[&str]| {
         let mut command = Command::new(binary());
-        command
-            .args(arguments)
-            .args(["--server", &daemon.address()]);
+        command.args(arguments).args(["--server", &daemon.address()]);
         let output = command.output().expect("run portolan");
         let complaint = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success(), "{arguments:?}: {complaint}");

@@ -29,10 +29,8 @@ pub(crate) async fn measure(system: &mut System, times: usize) -> Failover {
     let mut all_ms = vec![];
     for _ in 0..times {
         let leader = system.leader().await;
-        let survivors: Vec<Endpoint> = (0..3)
-            .filter(|index| *index != leader)
-            .map(|index| system.endpoint(index))
-            .collect();
+        let survivors: Vec<Endpoint> =
+            (0..3).filter(|index| *index != leader).map(|index| system.endpoint(index)).collect();
         let requests: Vec<Vec<u8>> = survivors
             .iter()
             .map(|endpoint| system.requests(Operation::Write, endpoint)(0))
@@ -41,19 +39,13 @@ pub(crate) async fn measure(system: &mut System, times: usize) -> Failover {
         let start = Instant::now();
         system.kill9(leader);
         let first = first_write(survivors.into_iter().zip(requests).collect());
-        let first = timeout(PATIENCE, first)
-            .await
-            .expect("no write got through after a failover");
+        let first = timeout(PATIENCE, first).await.expect("no write got through after a failover");
         all_ms.push((first - start).as_secs_f64() * 1e3);
 
         system.revive(leader).await;
         sleep(REST).await;
     }
-    Failover {
-        system: system.name(),
-        median_ms: median(all_ms.clone()),
-        all_ms,
-    }
+    Failover { system: system.name(), median_ms: median(all_ms.clone()), all_ms }
 }
 
 /// When the first of many attempts was acknowledged.

@@ -49,11 +49,7 @@ pub(crate) async fn measure(directory: &Path) -> [Verdict; 5] {
     let bound_bytes = daemon.running().resident_bytes();
 
     let stripped = home.path().join("stripped");
-    let status = Command::new("strip")
-        .arg("-o")
-        .arg(&stripped)
-        .arg(binary())
-        .status();
+    let status = Command::new("strip").arg("-o").arg(&stripped).arg(binary()).status();
     assert!(status.expect("run strip (package binutils)").success());
     let size = fs::metadata(stripped).expect("the stripped program").len();
     [
@@ -62,26 +58,14 @@ pub(crate) async fn measure(directory: &Path) -> [Verdict; 5] {
             45.0,
             unused_bytes as f64 / MEBIBYTE,
         ),
-        at_most(
-            "idle, one of them bound: MiB".into(),
-            45.0,
-            bound_bytes as f64 / MEBIBYTE,
-        ),
+        at_most("idle, one of them bound: MiB".into(), 45.0, bound_bytes as f64 / MEBIBYTE),
         at_most(
             "from a cold start to a bound provider's first answer: s".into(),
             2.0,
             cold_start.as_secs_f64(),
         ),
-        at_most(
-            format!("idle, {included} included plugins: % of a core"),
-            0.2,
-            100.0 * share,
-        ),
-        at_most(
-            "program, stripped: MiB".into(),
-            40.0,
-            size as f64 / MEBIBYTE,
-        ),
+        at_most(format!("idle, {included} included plugins: % of a core"), 0.2, 100.0 * share),
+        at_most("program, stripped: MiB".into(), 40.0, size as f64 / MEBIBYTE),
     ]
 }
 

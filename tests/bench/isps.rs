@@ -19,11 +19,8 @@ pub(crate) async fn measure() -> Option<Verdict> {
         return None;
     }
     progress("cutting ISPs from sites");
-    let slowest_ms = cut_in_turn(
-        "a check each 500 ms with a timeout of 400 ms",
-        Isps::brisk(),
-    )
-    .await;
+    let slowest_ms =
+        cut_in_turn("a check each 500 ms with a timeout of 400 ms", Isps::brisk()).await;
     cut_in_turn("the default check", json!({})).await;
     let what = "ISP cut from a site → its line moved, with a timeout of 400 ms: slowest, ms";
     Some(at_most(what.to_owned(), GOAL_MS, slowest_ms))

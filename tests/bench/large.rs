@@ -66,15 +66,9 @@ pub(crate) async fn measure(directory: &Path) -> Large {
     let lines = home.join("lines.txt");
     fs::write(&lines, format!("{DYING} {SUBNET}/24\n")).expect("write the lines");
     let config = format!("[dns]\nlines = {lines:?}\n[dns.rate]\nanswers_per_second = 0\n");
-    let mut daemon = Daemon::new(&home.join("member"), 1)
-        .config(&config)
-        .with_dns();
+    let mut daemon = Daemon::new(&home.join("member"), 1).config(&config).with_dns();
     daemon.start_ready().await;
-    let stage = Stage {
-        client: Arc::new(daemon.client()),
-        daemon,
-        check: Port::reserve(),
-    };
+    let stage = Stage { client: Arc::new(daemon.client()), daemon, check: Port::reserve() };
     let measured = stage.measure(&home).await;
     drop(stage);
     let _ = fs::remove_dir_all(&home);
@@ -99,19 +93,14 @@ impl Stage {
         let cpu = || self.daemon.running().cpu_seconds();
         let mut tenths = vec![cpu()];
         for tenth in 0..10 {
-            self.make(tenth * SERVICES / 10..(tenth + 1) * SERVICES / 10)
-                .await;
+            self.make(tenth * SERVICES / 10..(tenth + 1) * SERVICES / 10).await;
             tenths.push(cpu());
         }
         let made_s = began.elapsed().as_secs_f64();
         line_is_at(self.daemon.dns_address(), 0).await;
         self.settled().await;
         let stands_s = began.elapsed().as_secs_f64();
-        let cpu_s = [
-            tenths[1] - tenths[0],
-            tenths[10] - tenths[9],
-            cpu() - tenths[0],
-        ];
+        let cpu_s = [tenths[1] - tenths[0], tenths[10] - tenths[9], cpu() - tenths[0]];
 
         let gdnsd = gdnsd(home, port).await;
         let (mut moves_ms, mut gdnsd_ms) = (vec![], vec![]);
@@ -212,11 +201,7 @@ async fn gdnsd(home: &Path, port: u16) -> Rival {
          }} }}\n"
     );
     let records = String::from_iter((0..SERVICES).map(|it| name(it) + " 5 DYNA geoip!sites\n"));
-    let zones = Zones {
-        below: home,
-        names: &[ZONE.to_owned()],
-        hosts: 1,
-    };
+    let zones = Zones { below: home, names: &[ZONE.to_owned()], hosts: 1 };
     zones.at_gdnsd_with(1, &plugins, &records).await
 }
 
@@ -239,9 +224,7 @@ async fn line_is_at(server: SocketAddr, site: usize) -> Instant {
 
 fn answers(socket: &UdpSocket, number: usize, rtype: RecordType) -> Vec<String> {
     let question = question(&format!("{}.{ZONE}.", name(number)), rtype);
-    socket
-        .send(&query(0, &question, IpAddr::V4(SUBNET)))
-        .expect("send a query");
+    socket.send(&query(0, &question, IpAddr::V4(SUBNET))).expect("send a query");
     let mut reply = [0; 512];
     let length = socket.recv(&mut reply).expect("an answer");
     let reply = Message::from_vec(&reply[..length]).expect("a DNS message");

@@ -34,10 +34,8 @@ const ROUNDS: usize = 5;
 pub(crate) async fn measure(directory: &Path, is_quick: bool) -> Vec<Verdict> {
     progress("importing line data");
     let count = if is_quick { 50_000 } else { 1_000_000 };
-    let (home, database) = (
-        TempDir::new_in(directory).expect("create a directory"),
-        Database(count),
-    );
+    let (home, database) =
+        (TempDir::new_in(directory).expect("create a directory"), Database(count));
     let (list, mmdb) = (home.path().join("all.txt"), home.path().join("all.mmdb"));
     fs::write(&list, database.list()).expect("write the list");
     fs::write(&mmdb, database.mmdb()).expect("write the database");
@@ -45,16 +43,9 @@ pub(crate) async fn measure(directory: &Path, is_quick: bool) -> Vec<Verdict> {
     let plain = member(&home.path().join("plain")).await;
     let (_, list_seconds, list_mib) = import(&home.path().join("list"), &list, database).await;
     let (full, mmdb_seconds, mmdb_mib) = import(&home.path().join("mmdb"), &mmdb, database).await;
-    let (gdnsd, knot) = (
-        rivals::gdnsd(home.path(), &mmdb),
-        rivals::knot(home.path(), &mmdb),
-    );
+    let (gdnsd, knot) = (rivals::gdnsd(home.path(), &mmdb), rivals::knot(home.path(), &mmdb));
     let servers: [(&str, &Process, SocketAddr); 4] = [
-        (
-            "Portolan without data",
-            plain.running(),
-            plain.dns_address(),
-        ),
+        ("Portolan without data", plain.running(), plain.dns_address()),
         ("Portolan", full.running(), full.dns_address()),
         ("gdnsd", &gdnsd.0, gdnsd.1),
         ("Knot", &knot.0, knot.1),
@@ -65,9 +56,7 @@ pub(crate) async fn measure(directory: &Path, is_quick: bool) -> Vec<Verdict> {
     let mut rates: [Vec<f64>; 4] = Default::default();
     for _ in 0..ROUNDS {
         for (index, (_, process, address)) in servers.iter().enumerate() {
-            rates[index].push(undisturbed(|| {
-                load::rate(process, *address, database, index > 0)
-            }));
+            rates[index].push(undisturbed(|| load::rate(process, *address, database, index > 0)));
         }
     }
     println!(
@@ -80,27 +69,11 @@ pub(crate) async fn measure(directory: &Path, is_quick: bool) -> Vec<Verdict> {
         println!("line data, {name}: {rate:.0} queries per second of a core, {resident:.0} MiB");
     }
     let [without, with, gdnsd, knot] = rates;
-    println!(
-        "line data: Portolan ÷ gdnsd {:.2}, ÷ Knot {:.2}",
-        with / gdnsd,
-        with / knot
-    );
+    println!("line data: Portolan ÷ gdnsd {:.2}, ÷ Knot {:.2}", with / gdnsd, with / knot);
     vec![
-        at_most(
-            format!("importing {count} networks, s"),
-            10.0,
-            list_seconds.max(mmdb_seconds),
-        ),
-        at_most(
-            format!("{count} networks in a member, MiB"),
-            60.0,
-            list_mib.max(mmdb_mib),
-        ),
-        at_least(
-            format!("queries/s with {count} networks ÷ without"),
-            0.9,
-            with / without,
-        ),
+        at_most(format!("importing {count} networks, s"), 10.0, list_seconds.max(mmdb_seconds)),
+        at_most(format!("{count} networks in a member, MiB"), 60.0, list_mib.max(mmdb_mib)),
+        at_least(format!("queries/s with {count} networks ÷ without"), 0.9, with / without),
     ]
 }
 
@@ -111,15 +84,10 @@ fn answer(country: usize) -> u8 {
 
 /// A member that serves the zone without rate limits.
 async fn member(home: &Path) -> Daemon {
-    let mut daemon = Daemon::new(home, 1)
-        .config("[dns.rate]\nanswers_per_second = 0\n")
-        .with_dns();
+    let mut daemon = Daemon::new(home, 1).config("[dns.rate]\nanswers_per_second = 0\n").with_dns();
     daemon.start_ready().await;
-    let mut lines = Vec::from_iter(
-        COUNTRIES[..STEERED]
-            .iter()
-            .map(|(_, it)| format!("country-{it}")),
-    );
+    let mut lines =
+        Vec::from_iter(COUNTRIES[..STEERED].iter().map(|(_, it)| format!("country-{it}")));
     let provider = json!({"plugin": "local", "zones": [ZONE], "settings": {"lines": lines}});
     lines.push("default".to_owned());
     let records = (0..NAMES).flat_map(|name| {
@@ -129,14 +97,10 @@ async fn member(home: &Path) -> Daemon {
         })
     });
     let records = json!({"records": Vec::from_iter(records)});
-    for (path, body) in [
-        ("providers/here", provider),
-        (format!("zones/{ZONE}/records").as_str(), records),
-    ] {
-        let reply = daemon
-            .client()
-            .put(&format!("/api/v1/dns/{path}"), &body)
-            .await;
+    for (path, body) in
+        [("providers/here", provider), (format!("zones/{ZONE}/records").as_str(), records)]
+    {
+        let reply = daemon.client().put(&format!("/api/v1/dns/{path}"), &body).await;
         assert_eq!(reply.status, 200, "{}", reply.body);
     }
     gets(daemon.dns_address(), "198.51.100.0/24", STEERED).await;
@@ -154,10 +118,7 @@ async fn import(home: &Path, file: &Path, database: Database) -> (Daemon, f64, f
     command.env("PORTOLAN_SERVER", format!("http://{}", daemon.address()));
     let output = command.output().expect("run the import");
     let said = String::from_utf8_lossy(&output.stdout);
-    assert!(
-        said.contains(&format!("has {} networks", database.0)),
-        "{output:?}"
-    );
+    assert!(said.contains(&format!("has {} networks", database.0)), "{output:?}");
     steers(daemon.dns_address(), database).await;
     let seconds = began.elapsed().as_secs_f64();
     sleep(SETTLE * 2).await;
@@ -167,24 +128,18 @@ async fn import(home: &Path, file: &Path, database: Database) -> (Daemon, f64, f
 
 /// Returns when a server knows the networks.
 async fn steers(server: SocketAddr, database: Database) {
-    let last = (0..database.0)
-        .rfind(|it| database.country(*it) == 0)
-        .expect("a network");
+    let last = (0..database.0).rfind(|it| database.country(*it) == 0).expect("a network");
     gets(server, &database.network(last).to_string(), 0).await;
 }
 
 async fn gets(server: SocketAddr, subnet: &str, country: usize) {
-    let (name, address) = (
-        format!("h{:03}.{ZONE}", NAMES - 1),
-        format!("192.0.2.{}", answer(country)),
-    );
+    let (name, address) =
+        (format!("h{:03}.{ZONE}", NAMES - 1), format!("192.0.2.{}", answer(country)));
     eventually_within(Duration::from_secs(120), "the server answers", async || {
         // gdnsd listens only when it has read the database.
         TcpStream::connect(server).map_err(|error| format!("{server}: {error}"))?;
         let found = dig_from(server, subnet, &name, "A");
-        (found == [address.as_str()])
-            .then_some(())
-            .ok_or(format!("{server}: {found:?}"))
+        (found == [address.as_str()]).then_some(()).ok_or(format!("{server}: {found:?}"))
     })
     .await;
 }

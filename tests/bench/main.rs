@@ -174,10 +174,7 @@ async fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     fs::create_dir_all(&arguments.output).expect("create the output directory");
-    let directory = arguments
-        .output
-        .canonicalize()
-        .expect("the output directory's path");
+    let directory = arguments.output.canonicalize().expect("the output directory's path");
 
     progress("measuring the disk");
     let etcd_version = arguments.needs_etcd().then(Etcd::version);

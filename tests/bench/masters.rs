@@ -14,24 +14,17 @@ use crate::{SETTLE, any_moment};
 const ROUNDS: usize = 5;
 
 pub(crate) async fn measure(client: &Client) -> [Move; 3] {
-    client
-        .post("/api/v1/namespaces", &json!({"namespace": "pairs"}))
-        .await;
+    client.post("/api/v1/namespaces", &json!({"namespace": "pairs"})).await;
     let valkey = RedisOptions::new(Flavour::Valkey9);
     let mut servers = RedisServer::start_many(2 * ROUNDS, &valkey).await;
     let (network, mut nodes) = (Kvrocks::network(), vec![]);
     for _ in 0..4 * ROUNDS {
         nodes.push(network.start().await);
     }
-    let addrs = servers
-        .iter()
-        .map(RedisServer::addr)
-        .chain(nodes.iter().map(KvrocksNode::addr));
+    let addrs = servers.iter().map(RedisServer::addr).chain(nodes.iter().map(KvrocksNode::addr));
     for (number, pair) in Vec::from_iter(addrs).chunks(2).enumerate() {
         let cluster = json!({"name": format!("c{number}"), "nodes": pair, "replicas": 2});
-        let reply = client
-            .post("/api/v1/namespaces/pairs/clusters", &cluster)
-            .await;
+        let reply = client.post("/api/v1/namespaces/pairs/clusters", &cluster).await;
         assert_eq!(reply.status, 201, "{}", reply.body);
     }
     sleep(SETTLE).await;
@@ -40,31 +33,18 @@ pub(crate) async fn measure(client: &Client) -> [Move; 3] {
     for [one, its_replica, other, others_replica] in nodes.as_chunks().0 {
         killed.push(replaced(|| one.kill(), async || its_replica.follows().is_none()).await);
         hung.push(
-            replaced(
-                || other.set_hung(true),
-                async || others_replica.follows().is_none(),
-            )
-            .await,
+            replaced(|| other.set_hung(true), async || others_replica.follows().is_none()).await,
         );
     }
     for [master, replica] in servers.as_chunks_mut().0 {
-        let serves = async || {
-            replica
-                .call(&["INFO", "replication"])
-                .await
-                .text()
-                .contains("role:master")
-        };
+        let serves =
+            async || replica.call(&["INFO", "replication"]).await.text().contains("role:master");
         of_valkey.push(replaced(|| master.kill(), serves).await);
     }
     let [if_killed, if_hung] = MASTER_REPLACED_MS;
     [
         Move::new("master killed → replaced, Valkey", if_killed, of_valkey),
-        Move::new(
-            "master killed → replaced, Kvrocks stand-in",
-            if_killed,
-            killed,
-        ),
+        Move::new("master killed → replaced, Kvrocks stand-in", if_killed, killed),
         Move::new("master hangs → replaced, Kvrocks stand-in", if_hung, hung),
     ]
 }

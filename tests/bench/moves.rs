@@ -47,12 +47,7 @@ pub(crate) struct Move {
 
 impl Move {
     pub(crate) fn new(what: &'static str, goal_ms: f64, all_ms: Vec<f64>) -> Self {
-        Self {
-            what,
-            goal_ms,
-            median_ms: median(all_ms.clone()),
-            all_ms,
-        }
+        Self { what, goal_ms, median_ms: median(all_ms.clone()), all_ms }
     }
 
     pub(crate) fn min_ms(&self) -> f64 {
@@ -77,22 +72,12 @@ pub(crate) async fn measure(directory: &Path) -> Vec<Move> {
         below: Some(home.clone()),
         ..Setup::default()
     };
-    let stage = Stage {
-        group: Cluster::start_with(setup).await,
-    };
+    let stage = Stage { group: Cluster::start_with(setup).await };
     let local = json!({"plugin": "local", "zones": [ZONE]});
     stage.put("/api/v1/dns/providers/here", &local).await;
     let mut measured = vec![
-        Move::new(
-            "site killed → its line moved",
-            SITE_MOVES_MS,
-            stage.kill_sites(&home).await,
-        ),
-        Move::new(
-            "new master stored → DNS follows",
-            MASTER_MOVES_MS,
-            stage.kill_masters().await,
-        ),
+        Move::new("site killed → its line moved", SITE_MOVES_MS, stage.kill_sites(&home).await),
+        Move::new("new master stored → DNS follows", MASTER_MOVES_MS, stage.kill_masters().await),
     ];
     measured.extend(masters::measure(&stage.client()).await);
     drop(stage);
@@ -190,9 +175,7 @@ impl Stage {
             let answered = now_ms();
             let changed = eventually("the store tells of the failover", async || {
                 let failovers_now = self.failovers().await;
-                let last = failovers_now
-                    .last()
-                    .filter(|_| failovers_now.len() > failovers);
+                let last = failovers_now.last().filter(|_| failovers_now.len() > failovers);
                 last.copied().ok_or("none yet")
             })
             .await;
@@ -233,9 +216,7 @@ impl Stage {
         let events = self.client().get(path).await.json()["data"]["events"].take();
         let events = events.as_array().into_iter().flatten();
         let failovers = events.filter(|event| event["kind"] == "failover");
-        failovers
-            .filter_map(|event| event["at_ms"].as_u64())
-            .collect()
+        failovers.filter_map(|event| event["at_ms"].as_u64()).collect()
     }
 
     /// When the last member answered with this address: all are watched at the same time.
@@ -264,10 +245,7 @@ fn answers(server: SocketAddr, record: &str, address: &str) -> Instant {
             return Instant::now();
         }
         let took = began.elapsed();
-        assert!(
-            took < GIVES_UP,
-            "{server} does not answer {record} with {address}"
-        );
+        assert!(took < GIVES_UP, "{server} does not answer {record} with {address}");
         std::thread::sleep(LOOK_EVERY);
     }
 }

@@ -16,27 +16,16 @@ const WRITERS: usize = 16;
 
 pub(crate) async fn measure(directory: &Path, arguments: &Arguments) -> Verdict {
     let (minutes, rest) = (arguments.minutes, Duration::from_millis(arguments.rest_ms));
-    let setup = Setup {
-        below: Some(directory.to_owned()),
-        ..Setup::default()
-    };
+    let setup = Setup { below: Some(directory.to_owned()), ..Setup::default() };
     let group = Cluster::start_with(setup).await;
     let leader = &group.members[group.leader().await];
-    let term = async || {
-        leader.metrics().await.expect("metrics")["current_term"]
-            .as_f64()
-            .expect("a term")
-    };
+    let term =
+        async || leader.metrics().await.expect("metrics")["current_term"].as_f64().expect("a term");
     let first = term().await;
     let until = Instant::now() + Duration::from_mins(minutes);
     let writers = JoinSet::from_iter((0..WRITERS).map(|_| write(leader.endpoint(), rest, until)));
     progress(&format!("pausing members for {minutes} minutes"));
-    for member in group
-        .members
-        .iter()
-        .cycle()
-        .take_while(|_| Instant::now() < until)
-    {
+    for member in group.members.iter().cycle().take_while(|_| Instant::now() < until) {
         member.pause();
         sleep(PAUSE).await;
         member.resume();

@@ -46,16 +46,10 @@ struct Endpoint {
 fn adjust(endpoints: &[Endpoint]) -> Vec<Endpoint> {
     let provider: Hetzner = settings("{}").unwrap();
     let adjusted = |it: &Endpoint| {
-        let set = provider
-            .normal(ZONE, set(&it.dns_name, &it.record_type, &[&it.targets[0]]))
-            .unwrap();
+        let set =
+            provider.normal(ZONE, set(&it.dns_name, &it.record_type, &[&it.targets[0]])).unwrap();
         let targets = set.values.into_iter().map(|value| value.content).collect();
-        Endpoint {
-            dns_name: set.key.name,
-            record_type: set.key.rtype,
-            ttl: set.ttl,
-            targets,
-        }
+        Endpoint { dns_name: set.key.name, record_type: set.key.rtype, ttl: set.ttl, targets }
     };
     endpoints.iter().map(adjusted).collect()
 }
@@ -69,11 +63,7 @@ fn record_set(it: &Endpoint) -> RecordSet {
             set_id: String::new(),
         },
         ttl: it.ttl,
-        values: vec![RecordValue {
-            content: it.targets[0].clone(),
-            weight: None,
-            enabled: true,
-        }],
+        values: vec![RecordValue { content: it.targets[0].clone(), weight: None, enabled: true }],
         comment: None,
         handle: String::new(),
         extras: String::new(),
@@ -83,25 +73,15 @@ fn record_set(it: &Endpoint) -> RecordSet {
 pub(crate) async fn serve_webhook(address: &str) {
     let handler = async |Json(endpoints): Json<Vec<Endpoint>>| Json(adjust(&endpoints));
     let listener = tokio::net::TcpListener::bind(address).await.unwrap();
-    axum::serve(
-        listener,
-        Router::new().route("/adjustendpoints", post(handler)),
-    )
-    .await
-    .unwrap();
+    axum::serve(listener, Router::new().route("/adjustendpoints", post(handler))).await.unwrap();
 }
 
 pub(crate) async fn measure(directory: &Path) -> Vec<Calls> {
     let sandbox = Sandbox::new(SandboxOptions::default(), &prometheus::Registry::new()).unwrap();
-    let plugin = sandbox
-        .load(fs::read(built_plugins().join("hetzner.wasm")).unwrap())
-        .await
-        .unwrap();
+    let plugin =
+        sandbox.load(fs::read(built_plugins().join("hetzner.wasm")).unwrap()).await.unwrap();
     let credentials = [("token".into(), "unused".into())].into();
-    let plugin = plugin.dns(Arc::new(Grants {
-        credentials,
-        ..Grants::default()
-    }));
+    let plugin = plugin.dns(Arc::new(Grants { credentials, ..Grants::default() }));
 
     let port = Port::reserve();
     let mut serve = Command::new(env::current_exe().unwrap());
@@ -109,10 +89,7 @@ pub(crate) async fn measure(directory: &Path) -> Vec<Calls> {
     let _webhook = Process::start("webhook", serve, &directory.join("webhook.log"));
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
     let url = format!("http://{}/adjustendpoints", port.address());
-    eventually("the webhook listens", async || {
-        client.get(&url).send().await
-    })
-    .await;
+    eventually("the webhook listens", async || client.get(&url).send().await).await;
 
     let mut rows = Vec::new();
     for record_sets in [1, 100] {

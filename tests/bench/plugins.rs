@@ -18,14 +18,8 @@ use crate::{SETTLE, progress};
 const EXAMPLES: &str = "target/examples";
 const HOSTILE: &str = "target/wasm32-wasip2/plugin/portolan_sandbox_guest.wasm";
 /// What the hostile plugin does, and in how many calls at once.
-const ATTACKS: [(&str, usize); 6] = [
-    ("loop", 8),
-    ("memory", 8),
-    ("host-calls", 8),
-    ("panic", 8),
-    ("shout", 8),
-    ("sleep", 100),
-];
+const ATTACKS: [(&str, usize); 6] =
+    [("loop", 8), ("memory", 8), ("host-calls", 8), ("panic", 8), ("shout", 8), ("sleep", 100)];
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Plugins {
@@ -62,42 +56,19 @@ pub(crate) async fn measure(directory: &Path) -> Plugins {
     let reads = reads_under_attack(home().path()).await;
     progress("starting with plugins");
     let ready_ms = ready_ms(home().path()).await;
-    let idle_mb = [
-        idle_mb(home().path(), 0).await,
-        idle_mb(home().path(), 100).await,
-    ];
+    let idle_mb = [idle_mb(home().path(), 0).await, idle_mb(home().path(), 100).await];
     let languages = ["rust", "c", "go", "js", "js-fetch", "python"].map(|language| {
         progress(&format!("loading the example in {language}"));
         let file = format!("{EXAMPLES}/{language}/plugin.wasm");
-        let times = plugin(&[
-            "bench",
-            &file,
-            "--setting",
-            "url=https://api.example",
-            "--json",
-        ]);
+        let times = plugin(&["bench", &file, "--setting", "url=https://api.example", "--json"]);
         (language, serde_json::from_slice(&times).unwrap())
     });
-    Plugins {
-        languages: languages.into(),
-        calls,
-        idle_mb,
-        ready_ms,
-        reads,
-    }
+    Plugins { languages: languages.into(), calls, idle_mb, ready_ms, reads }
 }
 
 fn plugin(arguments: &[&str]) -> Vec<u8> {
-    let output = Command::new(binary())
-        .arg("plugin")
-        .args(arguments)
-        .output()
-        .unwrap();
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+    let output = Command::new(binary()).arg("plugin").args(arguments).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     output.stdout
 }
 
@@ -117,21 +88,9 @@ fn with_copies(home: &Path, component: &str, world: &str, count: usize) -> Daemo
             json!({"manifest": 1, "name": format!("p{number}"), "version": "1", "world": world});
         fs::write(&file, manifest.to_string()).unwrap();
         let packed = format!("{}/{number}.wasm", plugins.display());
-        plugin(&[
-            "pack",
-            component,
-            "--manifest",
-            file.to_str().unwrap(),
-            "-o",
-            &packed,
-        ]);
+        plugin(&["pack", component, "--manifest", file.to_str().unwrap(), "-o", &packed]);
     }
-    assert!(
-        count == 0
-            || compile_plugins(&plugins, &home.join("cache"))
-                .status
-                .success()
-    );
+    assert!(count == 0 || compile_plugins(&plugins, &home.join("cache")).status.success());
     member(home, &plugins)
 }
 
@@ -144,12 +103,8 @@ async fn ready_ms(home: &Path) -> f64 {
 
 async fn idle_mb(home: &Path, count: usize) -> f64 {
     let component = format!("{EXAMPLES}/rust/component.wasm");
-    let mut member = with_copies(
-        home,
-        &component,
-        "portolan:records/records-provider@0.3.0",
-        count,
-    );
+    let mut member =
+        with_copies(home, &component, "portolan:records/records-provider@0.3.0", count);
     member.start_ready().await;
     tokio::time::sleep(SETTLE).await;
     let resident = member.running().resident_bytes();
@@ -190,11 +145,7 @@ async fn reads_under_attack(home: &Path) -> Vec<Reads> {
         assert!(attackers.try_join_next().is_none(), "the attack has failed");
         attackers.shutdown().await;
         member.kill9();
-        rows.push(Reads {
-            attack,
-            quiet_us,
-            attacked_us,
-        });
+        rows.push(Reads { attack, quiet_us, attacked_us });
     }
     rows
 }
@@ -219,33 +170,19 @@ impl Plugins {
     pub(crate) fn print(&self) {
         println!("\nexample     cold load, s  cached load, ms  call, µs");
         for (name, it) in &self.languages {
-            let (cold, cached, call) = (
-                it.cold_load_seconds,
-                it.cached_load_seconds * 1e3,
-                it.call_seconds * 1e6,
-            );
+            let (cold, cached, call) =
+                (it.cold_load_seconds, it.cached_load_seconds * 1e3, it.call_seconds * 1e6);
             println!("{name:10}{cold:14.2}{cached:17.1}{call:10.0}");
         }
         println!("\nrecord sets  native, µs  plugin, µs  webhook, µs  webhook ÷ plugin");
-        for Calls {
-            record_sets,
-            native_us,
-            plugin_us,
-            webhook_us,
-        } in &self.calls
-        {
+        for Calls { record_sets, native_us, plugin_us, webhook_us } in &self.calls {
             println!(
                 "{record_sets:11}{native_us:12.1}{plugin_us:12.1}{webhook_us:13.1}{:18.2}",
                 webhook_us / plugin_us
             );
         }
         println!("\nreads beside a hostile plugin, median and p99 in µs");
-        for Reads {
-            attack,
-            quiet_us,
-            attacked_us,
-        } in &self.reads
-        {
+        for Reads { attack, quiet_us, attacked_us } in &self.reads {
             println!("{attack:12}{attacked_us:6.0?}, quiet {quiet_us:6.0?}");
         }
         let [none, hundred] = self.idle_mb;

@@ -50,16 +50,9 @@ pub(crate) async fn measure(directory: &Path) -> Probe {
     // The store's own threads are not in what is measured.
     let probing = thread::spawn(move || probe(&shards, &clusters));
     let per_second = probing.join().expect("the probing thread");
-    member
-        .lifecycle()
-        .shutdown()
-        .await
-        .expect("stop the member");
+    member.lifecycle().shutdown().await.expect("stop the member");
     let _ = fs::remove_dir_all(&data);
-    Probe {
-        nodes: CLUSTERS * NODES_PER_CLUSTER,
-        per_second,
-    }
+    Probe { nodes: CLUSTERS * NODES_PER_CLUSTER, per_second }
 }
 
 /// Stores a cluster and reads it back.
@@ -87,10 +80,8 @@ async fn cluster(shards: &Arc<Shards>, member: &Member, twin: &Twin, number: usi
 
 /// Nodes per second of this thread's CPU time.
 fn probe(shards: &Shards, clusters: &[Cluster]) -> f64 {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .expect("a runtime");
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let round = || {
         runtime.block_on(async {
             for cluster in clusters {
@@ -109,9 +100,6 @@ fn probe(shards: &Shards, clusters: &[Cluster]) -> f64 {
 /// CPU seconds of the calling thread so far, exact to less than a tick.
 fn thread_cpu_seconds() -> f64 {
     let text = fs::read_to_string("/proc/thread-self/schedstat").expect("read schedstat");
-    let nanoseconds = text
-        .split(' ')
-        .next()
-        .and_then(|field| field.parse::<f64>().ok());
+    let nanoseconds = text.split(' ').next().and_then(|field| field.parse::<f64>().ok());
     nanoseconds.expect("nanoseconds on the CPU") / 1e9
 }

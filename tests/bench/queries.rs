@@ -38,11 +38,7 @@ pub(crate) async fn measure(directory: &Path) -> Vec<Queries> {
     let _ = fs::remove_dir_all(&home);
     fs::create_dir_all(&home).expect("create the daemon's home");
     let daemon = embedded(&home, &[ZONE.to_owned()], NAMES).await;
-    let zones = Zones {
-        below: &home,
-        names: &[ZONE.to_owned()],
-        hosts: NAMES,
-    };
+    let zones = Zones { below: &home, names: &[ZONE.to_owned()], hosts: NAMES };
     let knots = [zones.at_knot(1).await, zones.at_knot(cores()).await];
     let gdnsds = [zones.at_gdnsd(1).await, zones.at_gdnsd(cores()).await];
     let bind = NameServer::bind().await;
@@ -85,9 +81,7 @@ pub(crate) async fn measure(directory: &Path) -> Vec<Queries> {
 /// A member that serves these zones without rate limits, each with `host-0` and so on.
 pub(crate) async fn embedded(home: &Path, zones: &[String], hosts: usize) -> Daemon {
     let config = "[dns.rate]\nanswers_per_second = 0\n";
-    let mut daemon = Daemon::new(&home.join("member"), 1)
-        .config(config)
-        .with_dns();
+    let mut daemon = Daemon::new(&home.join("member"), 1).config(config).with_dns();
     daemon.start_ready().await;
     let client = daemon.client();
     let local = json!({"plugin": "local", "zones": zones});
@@ -128,12 +122,7 @@ pub(crate) fn ask(server: SocketAddr, queries: &Path, options: &[&str]) -> f64 {
 
 fn dnsperf(server: SocketAddr, queries: &Path, options: &[&str]) -> f64 {
     let output = Command::new("dnsperf")
-        .args([
-            "-s",
-            &server.ip().to_string(),
-            "-p",
-            &server.port().to_string(),
-        ])
+        .args(["-s", &server.ip().to_string(), "-p", &server.port().to_string()])
         .args(["-l", SECONDS, "-c", "4", "-q", "200", "-d"])
         .arg(queries)
         .args(options)
@@ -141,9 +130,7 @@ fn dnsperf(server: SocketAddr, queries: &Path, options: &[&str]) -> f64 {
         .unwrap_or_else(|error| panic!("cannot run dnsperf (package dnsperf): {error}"));
     let said = String::from_utf8_lossy(&output.stdout).into_owned();
     let value = |label: &str| {
-        let line = said
-            .lines()
-            .find_map(|line| line.trim().strip_prefix(label));
+        let line = said.lines().find_map(|line| line.trim().strip_prefix(label));
         let line = line.unwrap_or_else(|| panic!("dnsperf says no {label}: {said}"));
         let number = line.split_whitespace().next().expect("a number");
         number.parse::<f64>().expect("a number")

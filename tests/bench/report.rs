@@ -70,12 +70,7 @@ pub(crate) struct Report {
 
 impl Report {
     pub(crate) fn new(keys: u64, etcd_version: Option<String>, disk: Disk) -> Self {
-        Self {
-            keys,
-            etcd_version,
-            disk,
-            ..Self::default()
-        }
+        Self { keys, etcd_version, disk, ..Self::default() }
     }
 
     /// Writes all figures, and the table of goals.
@@ -95,13 +90,7 @@ impl Report {
         }
         self.secure.iter().for_each(print_secure);
         println!();
-        for Memory {
-            system,
-            loaded,
-            loaded_anonymous,
-            loaded_proportional,
-            after,
-        } in &self.memory
+        for Memory { system, loaded, loaded_anonymous, loaded_proportional, after } in &self.memory
         {
             let [loaded, anonymous, once, after] =
                 [loaded, loaded_anonymous, loaded_proportional, after]
@@ -112,25 +101,11 @@ impl Report {
                 self.keys
             );
         }
-        for Failover {
-            system,
-            median_ms,
-            all_ms,
-        } in &self.failovers
-        {
+        for Failover { system, median_ms, all_ms } in &self.failovers {
             let all: Vec<String> = all_ms.iter().map(|ms| format!("{ms:.0}")).collect();
-            println!(
-                "failover, {system}: {median_ms:.0} ms (of {})",
-                all.join(", ")
-            );
+            println!("failover, {system}: {median_ms:.0} ms (of {})", all.join(", "));
         }
-        if let Some(Restart {
-            keys,
-            stopped_ms,
-            killed_ms,
-            resident_bytes,
-        }) = &self.restart
-        {
+        if let Some(Restart { keys, stopped_ms, killed_ms, resident_bytes }) = &self.restart {
             let memory = *resident_bytes as f64 / MEBIBYTE;
             println!(
                 "restart with {keys} keys: {stopped_ms:.0} ms after SIGTERM, {killed_ms:.0} ms \
@@ -163,12 +138,7 @@ impl Report {
     }
 
     fn print_vendors(&self) {
-        let Some(Manners {
-            record_sets,
-            changes,
-            ..
-        }) = self.vendors.first()
-        else {
+        let Some(Manners { record_sets, changes, .. }) = self.vendors.first() else {
             return;
         };
         println!(
@@ -206,12 +176,7 @@ fn print_secure(secure: &Secure) {
     );
     for row in &secure.rows {
         for numbers in &row.systems {
-            println!(
-                "{:<10}   {:<14} {}",
-                row.name(),
-                numbers.system,
-                rate(numbers)
-            );
+            println!("{:<10}   {:<14} {}", row.name(), numbers.system, rate(numbers));
         }
     }
     for storm in &secure.storms {
@@ -275,10 +240,7 @@ fn print_queries(queries: &[Queries]) {
     println!("\n{}: {:.0} DNS queries/s", ours.server, ours.per_second);
     for other in others {
         let ratio = ours.per_second / other.per_second;
-        println!(
-            "  {:<24} {:.0}   × {ratio:.2}",
-            other.server, other.per_second
-        );
+        println!("  {:<24} {:.0}   × {ratio:.2}", other.server, other.per_second);
     }
 }
 

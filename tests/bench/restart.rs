@@ -31,23 +31,12 @@ pub(crate) async fn measure(cluster: &mut Cluster, keys: u64) -> Restart {
     let killed_ms = start(cluster, follower).await;
     sleep(SETTLE).await;
     let status = cluster.members[follower].stop().await;
-    assert!(
-        status.success(),
-        "the member ended with {status} after SIGTERM"
-    );
+    assert!(status.success(), "the member ended with {status} after SIGTERM");
     let stopped_ms = start(cluster, follower).await;
     sleep(SETTLE).await;
-    let resident_bytes = cluster
-        .members
-        .iter()
-        .map(|member| member.running().resident_bytes())
-        .sum();
-    Restart {
-        keys,
-        stopped_ms,
-        killed_ms,
-        resident_bytes,
-    }
+    let resident_bytes =
+        cluster.members.iter().map(|member| member.running().resident_bytes()).sum();
+    Restart { keys, stopped_ms, killed_ms, resident_bytes }
 }
 
 /// Milliseconds from the start of the process until `/readyz` answers 200.
@@ -57,17 +46,10 @@ async fn start(cluster: &mut Cluster, index: usize) -> f64 {
     member.start();
     let client = member.client();
     loop {
-        if client
-            .send("GET", "/readyz", &[], "")
-            .await
-            .is_ok_and(|reply| reply.status == 200)
-        {
+        if client.send("GET", "/readyz", &[], "").await.is_ok_and(|reply| reply.status == 200) {
             return start.elapsed().as_secs_f64() * 1e3;
         }
-        assert!(
-            start.elapsed() < portolan_tests::PATIENCE,
-            "the member does not get ready"
-        );
+        assert!(start.elapsed() < portolan_tests::PATIENCE, "the member does not get ready");
         sleep(LOOK_EVERY).await;
     }
 }

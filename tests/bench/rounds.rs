@@ -63,9 +63,7 @@ impl Contender<'_> {
 }
 
 pub(crate) async fn run(systems: &[System], arguments: &Arguments) -> Vec<Row> {
-    let ours = systems
-        .iter()
-        .filter(|it| matches!(it, System::Portolan(_)));
+    let ours = systems.iter().filter(|it| matches!(it, System::Portolan(_)));
     let usual = systems.iter().map(Contender::Usual);
     let systems = &Vec::from_iter(usual.chain(ours.map(Contender::Multiplexed)));
     let mut rows = vec![];
@@ -99,11 +97,7 @@ pub(crate) async fn in_turns(
         .zip(measured)
         .map(|(system, rounds)| summarise(system.name(), &rounds))
         .collect();
-    Row {
-        operation,
-        clients,
-        systems,
-    }
+    Row { operation, clients, systems }
 }
 
 async fn one(

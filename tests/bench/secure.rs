@@ -56,11 +56,7 @@ pub(crate) async fn measure(directory: &Path, arguments: &Arguments) -> Secure {
         }
     }
     for system in &systems {
-        progress(&format!(
-            "loading {} keys into {}",
-            arguments.keys,
-            system.name()
-        ));
+        progress(&format!("loading {} keys into {}", arguments.keys, system.name()));
         system.load(0..arguments.keys).await;
     }
     sleep(SETTLE).await;

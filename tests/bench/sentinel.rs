@@ -16,11 +16,7 @@ use tokio::time::sleep;
 use crate::verdict::Verdict;
 
 pub(crate) async fn measure(directory: &Path, is_quick: bool) -> Vec<Verdict> {
-    let setup = Setup {
-        sentinel: true,
-        below: Some(directory.to_owned()),
-        ..Setup::default()
-    };
+    let setup = Setup { sentinel: true, below: Some(directory.to_owned()), ..Setup::default() };
     let mut verdicts = Vec::from_iter(partition::measure(&setup, is_quick).await);
     verdicts.extend(failover::measure(&setup, is_quick).await);
     verdicts.extend(roll::measure(&setup).await);
@@ -36,11 +32,8 @@ async fn create_replica_set(portolan: &ManagedCluster, name: &str, nodes: &[Redi
 
 /// Waits until the status shows so many clusters, and no trouble of theirs. Returns how long that request took.
 async fn all_are_well(portolan: &ManagedCluster, clusters: usize) -> Duration {
-    let is_of_a_cluster = |trouble: &&Value| {
-        trouble["subject"]
-            .as_str()
-            .is_some_and(|it| it.starts_with("ns/"))
-    };
+    let is_of_a_cluster =
+        |trouble: &&Value| trouble["subject"].as_str().is_some_and(|it| it.starts_with("ns/"));
     eventually("no cluster is in trouble", async || {
         sleep(Duration::from_secs(1)).await;
         let began = Instant::now();

@@ -53,18 +53,10 @@ pub(crate) async fn measure(directory: &Path) -> Verdict {
         }
     }
     for ((name, ..), rounds) in servers.iter().zip(&rounds) {
-        println!(
-            "answers per line: {name}: {:.0} queries/s",
-            median(rounds.clone())
-        );
+        println!("answers per line: {name}: {:.0} queries/s", median(rounds.clone()));
     }
     let shares = ratios(&rounds[0], &rounds[1]);
-    at_least(
-        "signed ÷ unsigned queries/s".into(),
-        GOAL,
-        median(shares.clone()),
-    )
-    .of_rounds(&shares)
+    at_least("signed ÷ unsigned queries/s".into(), GOAL, median(shares.clone())).of_rounds(&shares)
 }
 
 fn hosts() -> impl Iterator<Item = String> {
@@ -83,11 +75,7 @@ fn write(file: &Path, text: &str) {
 async fn answers_by_line(name: &str, server: SocketAddr, is_signed: bool) {
     eventually(&format!("{name} answers"), async || {
         let mut dig = Command::new("dig");
-        dig.args([
-            &format!("@{}", server.ip()),
-            "-p",
-            &server.port().to_string(),
-        ]);
+        dig.args([&format!("@{}", server.ip()), "-p", &server.port().to_string()]);
         dig.args(["+short", "+dnssec", &format!("+subnet={NETWORK}")]);
         let output = dig.arg(format!("host-{}.{ZONE}", NAMES - 1)).output();
         let said = String::from_utf8_lossy(&output.expect("run dig").stdout).into_owned();
@@ -109,23 +97,14 @@ async fn embedded(home: &Path, is_signed: bool) -> Daemon {
         [("CT", ON_THE_LINE), ("default", ELSEWHERE)].map(record)
     });
     let mut documents = vec![
-        (
-            "providers/here".to_owned(),
-            json!({"plugin": "local", "zones": [ZONE]}),
-        ),
-        (
-            format!("zones/{ZONE}/records"),
-            json!({"records": Vec::from_iter(records)}),
-        ),
+        ("providers/here".to_owned(), json!({"plugin": "local", "zones": [ZONE]})),
+        (format!("zones/{ZONE}/records"), json!({"records": Vec::from_iter(records)})),
     ];
     documents.extend(is_signed.then(|| (format!("zones/{ZONE}/dnssec"), json!({}))));
     for (path, body) in documents {
         // A zone can be signed once it is served.
         eventually(&path, async || {
-            let reply = daemon
-                .client()
-                .put(&format!("/api/v1/dns/{path}"), &body)
-                .await;
+            let reply = daemon.client().put(&format!("/api/v1/dns/{path}"), &body).await;
             (reply.status / 100 == 2).then_some(()).ok_or(reply.body)
         })
         .await;
@@ -154,15 +133,9 @@ fn knot(home: &Path, port: &Port) -> Process {
     );
     write(&file, &configuration);
     let mut keymgr = Command::new("keymgr");
-    keymgr
-        .arg("-c")
-        .arg(&file)
-        .args([ZONE, "generate", "algorithm=13", "ksk=yes", "zsk=yes"]);
+    keymgr.arg("-c").arg(&file).args([ZONE, "generate", "algorithm=13", "ksk=yes", "zsk=yes"]);
     let made = keymgr.output().expect("run keymgr (package knot)");
-    assert!(
-        made.status.success(),
-        "keymgr (package knot-module-geoip): {made:?}"
-    );
+    assert!(made.status.success(), "keymgr (package knot-module-geoip): {made:?}");
     let mut command = Command::new("knotd");
     command.arg("-c").arg(file);
     Process::start("knot", command, &home.join("log"))

@@ -19,11 +19,7 @@ const TTL: u64 = 5;
 const AT_ONCE: usize = 8;
 
 pub(crate) async fn measure(directory: &Path, is_quick: bool) -> Vec<Verdict> {
-    let setup = Setup {
-        dns: true,
-        below: Some(directory.to_owned()),
-        ..Setup::default()
-    };
+    let setup = Setup { dns: true, below: Some(directory.to_owned()), ..Setup::default() };
     let mut verdicts = vec![];
     if !lacks_kvrocks() {
         verdicts.extend(evacuation::measure(setup.clone(), is_quick).await);
@@ -35,9 +31,7 @@ pub(crate) async fn measure(directory: &Path, is_quick: bool) -> Vec<Verdict> {
 /// Sets a service for each name.
 async fn steer_all(sites: &TwoSites, names: impl IntoIterator<Item = &String>) {
     let names = stream::iter(names);
-    names
-        .for_each_concurrent(AT_ONCE, |name| sites.steer(name, TTL, None))
-        .await;
+    names.for_each_concurrent(AT_ONCE, |name| sites.steer(name, TTL, None)).await;
 }
 
 /// How many lines of services a forecast moves, and how many masters.

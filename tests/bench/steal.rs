@@ -55,10 +55,7 @@ impl Ticks {
     fn parse(stat: &str) -> Self {
         let columns = stat.split_whitespace().skip(1).take(8);
         let ticks: Vec<u64> = columns.map_while(|it| it.parse().ok()).collect();
-        Self {
-            all: ticks.iter().sum(),
-            stolen: ticks.get(7).copied().unwrap_or(0),
-        }
+        Self { all: ticks.iter().sum(), stolen: ticks.get(7).copied().unwrap_or(0) }
     }
 
     fn stolen_since(self, before: Self) -> f64 {

@@ -91,10 +91,7 @@ async fn steer(
         daemon = daemon.plugins(&built_plugins());
     }
     daemon.start_ready().await;
-    let mut stage = Stage {
-        client: daemon.client(),
-        daemon,
-    };
+    let mut stage = Stage { client: daemon.client(), daemon };
     let empty = stage.resident_bytes();
 
     stage.bind(binding).await;
@@ -111,9 +108,7 @@ async fn steer(
     stage.stays_quiet().await;
     // No regular round is to fall into a plan or a read.
     stage.daemon.stop().await;
-    stage.daemon = stage
-        .daemon
-        .variable("PORTOLAN_STEERING_INTERVAL_MS", "600000");
+    stage.daemon = stage.daemon.variable("PORTOLAN_STEERING_INTERVAL_MS", "600000");
     stage.daemon.start_ready().await;
     stage.client = stage.daemon.client();
     tokio::time::sleep(SETTLE).await;
@@ -204,11 +199,9 @@ impl Stage {
     async fn stays_quiet(&self) {
         let reads = self.provider_calls("read").await;
         let before = self.writes().await;
-        eventually("rounds pass", async || {
-            match self.provider_calls("read").await - reads {
-                read if read >= (ROUNDS * ZONES) as f64 => Ok(()),
-                read => Err(format!("{read} zones were read")),
-            }
+        eventually("rounds pass", async || match self.provider_calls("read").await - reads {
+            read if read >= (ROUNDS * ZONES) as f64 => Ok(()),
+            read => Err(format!("{read} zones were read")),
         })
         .await;
         assert_eq!(
@@ -223,18 +216,12 @@ impl Stage {
         let raft = self.daemon.metrics().await.expect("metrics");
         let index = raft["last_log_index"].as_u64().expect("a log index");
         let applies = self.provider_calls("apply").await;
-        (
-            applies,
-            self.daemon.sum("portolan_dns_changes_total", "").await,
-            index,
-        )
+        (applies, self.daemon.sum("portolan_dns_changes_total", "").await, index)
     }
 
     async fn provider_calls(&self, call: &str) -> f64 {
         let label = format!("call=\"{call}\"");
-        self.daemon
-            .sum("portolan_dns_provider_calls_total", &label)
-            .await
+        self.daemon.sum("portolan_dns_provider_calls_total", &label).await
     }
 
     fn resident_bytes(&self) -> u64 {

@@ -81,11 +81,8 @@ impl System {
             Name::Etcd if is_secure => Self::Etcd(Etcd::start_secure(directory).await),
             Name::Etcd => Self::Etcd(Etcd::start(directory).await),
             Name::Portolan => {
-                let setup = Setup {
-                    is_secure,
-                    below: Some(directory.to_owned()),
-                    ..Setup::default()
-                };
+                let setup =
+                    Setup { is_secure, below: Some(directory.to_owned()), ..Setup::default() };
                 Self::Portolan(Cluster::start_with(setup).await)
             }
         }
@@ -135,11 +132,9 @@ impl System {
     pub(crate) fn processes(&self) -> Vec<&Process> {
         match self {
             Self::Etcd(etcd) => etcd.processes(),
-            Self::Portolan(cluster) => cluster
-                .members
-                .iter()
-                .map(portolan_tests::Daemon::running)
-                .collect(),
+            Self::Portolan(cluster) => {
+                cluster.members.iter().map(portolan_tests::Daemon::running).collect()
+            }
         }
     }
 
@@ -213,11 +208,7 @@ mod tests {
             for (key, is_there) in [(99, true), (100, false)] {
                 let (status, reply) = connection.round_trip(&read(key)).await.unwrap();
                 let reply = String::from_utf8_lossy(reply);
-                assert_eq!(
-                    (status, reply.contains(value())),
-                    (200, is_there),
-                    "{reply}"
-                );
+                assert_eq!((status, reply.contains(value())), (200, is_there), "{reply}");
             }
 
             let without_key = Etcd::write_request("", value());

@@ -46,53 +46,22 @@ const OVER_TLS: f64 = 0.85;
 
 fn of_plugins(plugins: &Plugins) -> Vec<Verdict> {
     let (rust, python) = (&plugins.languages["rust"], &plugins.languages["python"]);
-    let slowest = plugins
-        .reads
-        .iter()
-        .map(|it| it.attacked_us[0] / it.quiet_us[0])
-        .fold(0.0, f64::max);
+    let slowest =
+        plugins.reads.iter().map(|it| it.attacked_us[0] / it.quiet_us[0]).fold(0.0, f64::max);
     let one = &plugins.calls[0];
     vec![
-        at_most(
-            "call of a small plugin in Rust, µs".into(),
-            50.0,
-            rust.call_seconds * 1e6,
-        ),
+        at_most("call of a small plugin in Rust, µs".into(), 50.0, rust.call_seconds * 1e6),
         at_most(
             "call of a small plugin in Go, ms".into(),
             5.0,
             plugins.languages["go"].call_seconds * 1e3,
         ),
-        at_least(
-            "webhook ÷ plugin, one record set".into(),
-            5.0,
-            one.webhook_us / one.plugin_us,
-        ),
-        at_most(
-            "cached load, Rust, ms".into(),
-            5.0,
-            rust.cached_load_seconds * 1e3,
-        ),
-        at_most(
-            "cached load, Python, ms".into(),
-            60.0,
-            python.cached_load_seconds * 1e3,
-        ),
-        at_most(
-            "a member with 100 idle plugins, MB".into(),
-            100.0,
-            plugins.idle_mb[1],
-        ),
-        at_most(
-            "ready with a cold cache, ms".into(),
-            1_000.0,
-            plugins.ready_ms,
-        ),
-        at_most(
-            "median read beside hostile plugins ÷ quiet".into(),
-            2.0,
-            slowest,
-        ),
+        at_least("webhook ÷ plugin, one record set".into(), 5.0, one.webhook_us / one.plugin_us),
+        at_most("cached load, Rust, ms".into(), 5.0, rust.cached_load_seconds * 1e3),
+        at_most("cached load, Python, ms".into(), 60.0, python.cached_load_seconds * 1e3),
+        at_most("a member with 100 idle plugins, MB".into(), 100.0, plugins.idle_mb[1]),
+        at_most("ready with a cold cache, ms".into(), 1_000.0, plugins.ready_ms),
+        at_most("median read beside hostile plugins ÷ quiet".into(), 2.0, slowest),
     ]
 }
 
@@ -103,10 +72,7 @@ fn rate_goal(operation: Operation, clients: usize) -> Option<f64> {
         Operation::Read => READS,
         _ => return None,
     };
-    goals
-        .into_iter()
-        .find(|(at, _)| *at == clients)
-        .map(|(_, goal)| goal)
+    goals.into_iter().find(|(at, _)| *at == clients).map(|(_, goal)| goal)
 }
 
 /// Compares a report with every target that it has numbers for.
@@ -120,11 +86,7 @@ pub(crate) fn judge(report: &Report) -> Vec<Verdict> {
             }
             if row.operation == Operation::Write && row.clients == 1 {
                 let syncs = portolan.p50_ms / report.disk.p50_ms;
-                verdicts.push(at_most(
-                    "one write, in fdatasyncs".into(),
-                    WRITE_IN_SYNCS,
-                    syncs,
-                ));
+                verdicts.push(at_most("one write, in fdatasyncs".into(), WRITE_IN_SYNCS, syncs));
             }
         }
     }
@@ -149,11 +111,7 @@ pub(crate) fn judge(report: &Report) -> Vec<Verdict> {
     }
     if let Some(restart) = &report.restart {
         let what = format!("ready with {} keys, ms", restart.keys);
-        verdicts.push(at_most(
-            what,
-            RESTART_MS,
-            restart.killed_ms.max(restart.stopped_ms),
-        ));
+        verdicts.push(at_most(what, RESTART_MS, restart.killed_ms.max(restart.stopped_ms)));
     }
     if let Some(probe) = &report.probe {
         let what = "probe: nodes/s per core".into();
@@ -183,9 +141,8 @@ pub(crate) fn judge(report: &Report) -> Vec<Verdict> {
         );
     }
     if let [ours, others @ ..] = &report.queries[..]
-        && let Some(fastest) = others
-            .iter()
-            .max_by(|one, other| one.per_second.total_cmp(&other.per_second))
+        && let Some(fastest) =
+            others.iter().max_by(|one, other| one.per_second.total_cmp(&other.per_second))
     {
         let what = "queries/s ÷ the fastest other server's".into();
         let verdict = at_least(what, QUERIES, ours.per_second / fastest.per_second);

@@ -38,11 +38,7 @@ struct Candidate {
 }
 
 const fn candidate(provider: &'static str, reads: usize, writes: usize) -> Candidate {
-    Candidate {
-        provider,
-        reads,
-        writes,
-    }
+    Candidate { provider, reads, writes }
 }
 
 /// The fewest requests, from the services' documentation.
@@ -134,10 +130,7 @@ async fn measure_one(candidate: Candidate, directory: &Path) -> Manners {
     let unlimited = Plugin::of(&*vendor, unlimited(cache_dir.clone())).await;
     let owned = fill(&*unlimited.bind(vendor.binding()), &zone).await;
 
-    let options = SandboxOptions {
-        cache_dir,
-        ..SandboxOptions::default()
-    };
+    let options = SandboxOptions { cache_dir, ..SandboxOptions::default() };
     let plugin = Plugin::of(&*vendor, options).await;
     let provider = plugin.bind(vendor.binding());
     let mut meter = Meter::new(&*vendor, &plugin);
@@ -200,10 +193,7 @@ async fn fill(provider: &dyn DnsProvider, zone: &ZoneName) -> Ownership {
     }
     let own = |set: RecordSet| {
         let last = Some(set.data);
-        let owned = Owned {
-            last,
-            ..Owned::default()
-        };
+        let owned = Owned { last, ..Owned::default() };
         (set.key, owned)
     };
     sets.into_iter().map(own).collect()
@@ -230,10 +220,7 @@ fn desired(zone: &ZoneName, network: &str) -> Vec<Desired> {
             set_id: SetId::none(),
         },
         ttl: Ttl::new(TTL_S.into()).expect("a TTL"),
-        values: vec![RecordValue::plain(format!(
-            "{network}.{}",
-            number % 250 + 1
-        ))],
+        values: vec![RecordValue::plain(format!("{network}.{}", number % 250 + 1))],
         adopt: false,
         why: None,
     };
@@ -287,12 +274,7 @@ struct Meter<'a> {
 
 impl<'a> Meter<'a> {
     fn new(vendor: &'a dyn Vendor, plugin: &'a Plugin) -> Self {
-        Self {
-            vendor,
-            plugin,
-            seen: vendor.seen().len(),
-            compute_s: plugin.compute_seconds(),
-        }
+        Self { vendor, plugin, seen: vendor.seen().len(), compute_s: plugin.compute_seconds() }
     }
 
     fn lap(&mut self, fewest_requests: usize, items: usize) -> Effort {

@@ -20,11 +20,7 @@ pub(crate) struct Verdict {
 }
 
 pub(crate) fn at_least(what: String, goal: f64, measured: f64) -> Verdict {
-    Verdict {
-        goal: format!("≥ {goal}"),
-        met: measured >= goal,
-        ..at_most(what, goal, measured)
-    }
+    Verdict { goal: format!("≥ {goal}"), met: measured >= goal, ..at_most(what, goal, measured) }
 }
 
 pub(crate) fn at_most(what: String, goal: f64, measured: f64) -> Verdict {
@@ -59,19 +55,13 @@ impl Verdict {
         let met = if self.met { "met" } else { "**missed**" };
         let figure = |(name, value): &(&str, f64)| format!("{name}: {}", number(*value));
         let beside = Vec::from_iter(self.beside.iter().map(figure)).join("; ");
-        format!(
-            "| {what} | {goal} | {} | {spread} | {met} | {beside} |\n",
-            number(self.measured)
-        )
+        format!("| {what} | {goal} | {} | {spread} | {met} | {beside} |\n", number(self.measured))
     }
 }
 
 /// One side ÷ the other, round by round.
 pub(crate) fn ratios(ours: &[f64], theirs: &[f64]) -> Vec<f64> {
-    ours.iter()
-        .zip(theirs)
-        .map(|(ours, theirs)| ours / theirs)
-        .collect()
+    ours.iter().zip(theirs).map(|(ours, theirs)| ours / theirs).collect()
 }
 
 /// With no more digits than a measurement has.
@@ -83,9 +73,7 @@ pub(crate) fn number(value: f64) -> String {
 /// The machine and the verdicts, in Markdown.
 pub(crate) fn table(verdicts: &[Verdict], disk: &Disk) -> String {
     let processors = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-    let model = processors
-        .lines()
-        .find_map(|line| line.strip_prefix("model name\t: "));
+    let model = processors.lines().find_map(|line| line.strip_prefix("model name\t: "));
     format!(
         "{} cores ({}); an `fdatasync` takes {:.0} µs.\n\n\
          | Work | Goal | Measured | Rounds | | In the same run |\n|---|---|---|---|---|---|\n{}",

@@ -80,10 +80,7 @@ pub(crate) async fn measure(
     etcd.load(0..KEYS).await;
     let rival = in_turns(&etcd, OF_ALL, Encoding::Plain, arguments).await;
     for (case, how) in [(&plain, ""), (&gzip, ", gzip")] {
-        let what = format!(
-            "writes beside {} watchers of all of them ÷ without{how}",
-            OF_ALL.0
-        );
+        let what = format!("writes beside {} watchers of all of them ÷ without{how}", OF_ALL.0);
         let verdict = at_least(what, GOAL, median(case.shares())).of_rounds(&case.shares());
         verdicts.push(verdict.beside([(rival.system, median(rival.shares()))]));
     }
@@ -99,22 +96,15 @@ async fn in_turns(
 ) -> Watched {
     let time = Duration::from_secs_f64(arguments.seconds);
     let percent_of_writes = 100.0 / f64::from(10_u32.pow(rarity));
-    progress(&format!(
-        "{watchers} watchers of {percent_of_writes} % of the writes"
-    ));
+    progress(&format!("{watchers} watchers of {percent_of_writes} % of the writes"));
     // Keys are `key-` and 16 digits.
     let prefix = format!("key-{}", "0".repeat((16 - KEYS.ilog10() + rarity) as usize));
     let (name, prefix) = match encoding {
         Encoding::Plain => (system.name(), prefix),
         Encoding::Gzip => ("gzip", prefix + "&gzip=true"),
     };
-    let mut case = Watched {
-        system: name,
-        keys: KEYS,
-        watchers,
-        percent_of_writes,
-        ..Watched::default()
-    };
+    let mut case =
+        Watched { system: name, keys: KEYS, watchers, percent_of_writes, ..Watched::default() };
     for _ in 0..arguments.rounds {
         let endpoint = system.endpoint(system.leader().await);
         let make = system.requests(Operation::Write, &endpoint);
@@ -128,8 +118,7 @@ async fn in_turns(
         let (writes, sent) = undisturbed(|| (write(), bytes.swap(0, Ordering::Relaxed)));
         case.writes_watched_per_s.push(writes);
         let megabytes = sent as f64 / 1e6;
-        case.delivered_mb_per_s
-            .push(megabytes / (WARM_UP + time).as_secs_f64());
+        case.delivered_mb_per_s.push(megabytes / (WARM_UP + time).as_secs_f64());
         case.cut_off += std::iter::from_fn(|| readers.try_join_next()).count();
         readers.shutdown().await;
         sleep(WARM_UP).await;
@@ -174,10 +163,8 @@ pub(crate) async fn watch(
             }
             System::Etcd(etcd) => {
                 let connection = Connection::open(&etcd.endpoint(leader)).await.expect(OPENS);
-                let mut replies = connection
-                    .stream(&Etcd::watch_request(prefix))
-                    .await
-                    .expect(OPENS);
+                let mut replies =
+                    connection.stream(&Etcd::watch_request(prefix)).await.expect(OPENS);
                 readers.spawn(async move {
                     while let Some(data) = replies.next().await {
                         bytes.fetch_add(data.len() as u64, Ordering::Relaxed);
@@ -198,10 +185,7 @@ async fn count_bytes(mut reader: impl AsyncBufRead + Unpin, bytes: Arc<AtomicU64
 
 pub(crate) fn print(all: &[Watched]) {
     let Some(first) = all.first() else { return };
-    println!(
-        "\nWrites of {CLIENTS} clients to {} keys, beside watchers of one prefix",
-        first.keys
-    );
+    println!("\nWrites of {CLIENTS} clients to {} keys, beside watchers of one prefix", first.keys);
     println!(
         "         watchers  their share   alone/s  watched/s  ratio (least, most)  sent MB/s  cut off"
     );

@@ -63,11 +63,7 @@ pub(crate) async fn ran(line: &str, variables: &[(&str, &str)]) -> Ran {
 /// A command that asks a member, with a token.
 async fn ask(member: &Daemon, token: &str, line: &str) -> Ran {
     let address = member.address();
-    ran(
-        line,
-        &[("PORTOLAN_SERVER", &address), ("PORTOLAN_TOKEN", token)],
-    )
-    .await
+    ran(line, &[("PORTOLAN_SERVER", &address), ("PORTOLAN_TOKEN", token)]).await
 }
 
 /// The status of a request with a token.
@@ -83,15 +79,9 @@ async fn founded(home: &Path) -> (Daemon, String) {
     let mut member = Daemon::new(home, 1).config(REQUIRED);
     let (data, address) = (member.data().display(), member.address());
     let printed = ran(&format!("init --data {data} --listen {address}"), &[]).await;
-    assert!(
-        printed.stderr.contains("portolan serve --data"),
-        "{}",
-        printed.stderr
-    );
+    assert!(printed.stderr.contains("portolan serve --data"), "{}", printed.stderr);
     let lines = printed.done();
-    let token = lines
-        .lines()
-        .find_map(|line| line.strip_prefix("export PORTOLAN_TOKEN="));
+    let token = lines.lines().find_map(|line| line.strip_prefix("export PORTOLAN_TOKEN="));
     let token = token.unwrap().to_owned();
     assert!(lines.contains(&format!("://{address}\n")), "{lines}");
     member.start_ready().await;
@@ -117,33 +107,18 @@ async fn tokens_let_in_until_they_expire_or_are_revoked_and_leave_no_trace() {
     let stranger = ran("status", &[("PORTOLAN_SERVER", &member.address())]).await;
     assert!(stranger.refused().contains("this request has no token"));
     let me = ask(&member, &admin, "whoami").await.done();
-    assert!(
-        me.starts_with("You are admin, by your token.\nRole admin"),
-        "{me}"
-    );
+    assert!(me.starts_with("You are admin, by your token.\nRole admin"), "{me}");
 
     let new = ask(&member, &admin, "token new ci --role reader --expires 30d").await;
     assert!(new.stderr.contains("never shown again"), "{}", new.stderr);
     let reader = new.done().trim().to_owned();
-    assert!(
-        reader.starts_with("ptl_") && reader.len() == 47,
-        "{} bytes",
-        reader.len()
-    );
+    assert!(reader.starts_with("ptl_") && reader.len() == 47, "{} bytes", reader.len());
     let refused = ask(&member, &reader, "token list").await.refused();
-    assert!(
-        refused.contains("token ci (role reader) may not read tokens and roles"),
-        "{refused}"
-    );
+    assert!(refused.contains("token ci (role reader) may not read tokens and roles"), "{refused}");
     assert!(refused.contains("--allow access:read &&"), "{refused}");
     assert_eq!(ask(&member, &reader, "dns sites list").await.code, Some(0));
 
-    let short = ask(
-        &member,
-        &admin,
-        "token new short --role reader --expires 1s",
-    )
-    .await;
+    let short = ask(&member, &admin, "token new short --role reader --expires 1s").await;
     let short = short.done().trim().to_owned();
     eventually("the token expires", async || {
         let answer = ask(&member, &short, "whoami").await;
@@ -161,17 +136,11 @@ async fn tokens_let_in_until_they_expire_or_are_revoked_and_leave_no_trace() {
     let pasted = ask(&member, &admin, &format!("token revoke {reader}")).await;
     assert!(!pasted.stderr.contains(&reader[4..]), "{}", pasted.stderr);
     let listed = ask(&member, &admin, "token list").await.done();
-    assert!(
-        listed.contains("portolan init") && listed.contains("expired"),
-        "{listed}"
-    );
+    assert!(listed.contains("portolan init") && listed.contains("expired"), "{listed}");
 
     let audit = eventually_audited(&member, &admin, "DELETE /api/v1/access/tokens/***").await;
     for (who, what) in [
-        (
-            "admin",
-            "POST   /api/v1/access/tokens 201 (token ci with the role reader)",
-        ),
+        ("admin", "POST   /api/v1/access/tokens 201 (token ci with the role reader)"),
         ("admin", "DELETE /api/v1/access/tokens/ci 204"),
     ] {
         let is_it = |line: &str| line.contains(who) && line.contains(what);
@@ -244,10 +213,7 @@ async fn a_token_file_founds_a_group_and_all_members_know_its_tokens() {
     let home = TempDir::new().unwrap();
     let file = home.path().join("admin-token");
     fs::write(&file, format!("{SECRET}\n")).unwrap();
-    let config = format!(
-        "{REQUIRED}admin_token_file = {:?}\n",
-        file.display().to_string()
-    );
+    let config = format!("{REQUIRED}admin_token_file = {:?}\n", file.display().to_string());
     let mut first = Daemon::new(home.path(), 1).config(&config);
     first.start_ready().await;
     // Members that require credentials never speak in clear, so strangers on this machine cannot join either.
@@ -261,25 +227,17 @@ async fn a_token_file_founds_a_group_and_all_members_know_its_tokens() {
     second.start_ready().await;
 
     let me = ask(&first, SECRET, "whoami").await.done();
-    assert!(
-        me.contains("the token of this member's configuration"),
-        "{me}"
-    );
-    assert_eq!(
-        status(&second, SECRET, "/metrics").await,
-        401,
-        "it is the first one's alone"
-    );
+    assert!(me.contains("the token of this member's configuration"), "{me}");
+    assert_eq!(status(&second, SECRET, "/metrics").await, 401, "it is the first one's alone");
     let token = ask(&first, SECRET, "token new ops --role operator").await;
     let token = token.done().trim().to_owned();
     let becomes = async |wanted: u16| {
-        eventually(
-            &format!("the second member answers {wanted}"),
-            async || match status(&second, &token, "/metrics").await {
+        eventually(&format!("the second member answers {wanted}"), async || {
+            match status(&second, &token, "/metrics").await {
                 found if found == wanted => Ok(()),
                 found => Err(format!("{found}")),
-            },
-        )
+            }
+        })
         .await;
     };
     becomes(200).await;

@@ -188,15 +188,9 @@ async fn a_damaged_backup_is_refused_and_secrets_without_their_key_are_named() {
     let length = fs::metadata(&file).unwrap().len();
     type Spoil<'a> = &'a dyn Fn(&Path);
     let faults: [(Spoil<'_>, &str); 3] = [
-        (
-            &|path: &Path| flip_bit(path, length / 2),
-            "damaged in the part at byte",
-        ),
+        (&|path: &Path| flip_bit(path, length / 2), "damaged in the part at byte"),
         (&|path: &Path| truncate(path, length / 2), "cut short"),
-        (
-            &|path: &Path| fs::write(path, "a letter").unwrap(),
-            "not a backup",
-        ),
+        (&|path: &Path| fs::write(path, "a letter").unwrap(), "not a backup"),
     ];
     for (spoil, place) in faults {
         fs::copy(&file, &damaged).unwrap();
@@ -327,12 +321,7 @@ async fn members_write_backups_by_themselves_and_keep_the_newest() {
         format!("[backup]\ndirectory = {directory:?}\nevery_ms = 300\nkeep = 2\n")
     };
     let start = async |config: String| {
-        Cluster::start_with(Setup {
-            config,
-            members: Some(1),
-            ..Setup::default()
-        })
-        .await
+        Cluster::start_with(Setup { config, members: Some(1), ..Setup::default() }).await
     };
     let group = start(config(&directory)).await;
     let client = group.client(0);
@@ -355,10 +344,7 @@ async fn members_write_backups_by_themselves_and_keep_the_newest() {
     })
     .await;
     let status = client.get("/api/v1/status").await.json();
-    assert!(
-        status["group"]["members"][0]["backup_ms"].is_u64(),
-        "{status}"
-    );
+    assert!(status["group"]["members"][0]["backup_ms"].is_u64(), "{status}");
     assert_eq!(status["troubles"], json!([]));
 
     let failing = start(config(Path::new("/dev/null/backups"))).await;

@@ -21,19 +21,14 @@ async fn member(home: &TempDir, config: &str) -> Daemon {
 
 async fn put(client: &Client, key: &str, bytes: usize) -> Reply {
     let path = format!("/api/v1/kv/{key}");
-    client
-        .send("PUT", &path, &[], vec![b'v'; bytes])
-        .await
-        .unwrap()
+    client.send("PUT", &path, &[], vec![b'v'; bytes]).await.unwrap()
 }
 
 /// The most resident memory that a process has had, in MiB; 0 once it has ended.
 fn peak_mib(process: u32) -> usize {
     let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
-    line.map_or(0, |it| {
-        it.trim_end_matches("kB").trim().parse::<usize>().unwrap() >> 10
-    })
+    line.map_or(0, |it| it.trim_end_matches("kB").trim().parse::<usize>().unwrap() >> 10)
 }
 
 /// By how many MiB a member's memory has grown at most while `work` ran.

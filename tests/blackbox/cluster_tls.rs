@@ -15,10 +15,7 @@ use crate::stage::CLUSTER;
 async fn is_managed(flavour: Flavour) {
     let options = RedisOptions::new(flavour).with_tls(&NodeAuthority::new("databases"));
     let nodes = RedisServer::start_many(4, &options.with_password("a-password")).await;
-    let setup = Setup {
-        members: Some(3),
-        ..brisk()
-    };
+    let setup = Setup { members: Some(3), ..brisk() };
     let mut scene = Scene::of(setup, nodes, 2).await;
     scene.write(50).await;
 
@@ -82,9 +79,7 @@ async fn a_replica_set_of_kvrocks_is_imported_and_hands_over() {
     scene.has_lost_nothing().await;
 
     // Kvrocks leaves these connections open, and answers nothing on them.
-    scene.nodes[0]
-        .call(&["CLIENT", "KILL", "TYPE", "normal"])
-        .await;
+    scene.nodes[0].call(&["CLIENT", "KILL", "TYPE", "normal"]).await;
     scene.all_up().await;
 
     scene.warns("tls-protocols", false).await;
@@ -109,16 +104,11 @@ async fn mistakes_are_named_and_certificates_are_replaced_without_a_restart() {
     scene.all_follow(0).await;
     scene.trouble("cluster-certificate").await;
 
-    let garbled = scene
-        .answers(400, "PUT", "/tls", json!({"ca": "no PEM"}))
-        .await;
+    let garbled = scene.answers(400, "PUT", "/tls", json!({"ca": "no PEM"})).await;
     assert_refused(&garbled, "\"ca");
 
     let renewed = new.settings();
-    let too_early = scene
-        .client()
-        .put(&format!("{CLUSTER}/tls"), &renewed)
-        .await;
+    let too_early = scene.client().put(&format!("{CLUSTER}/tls"), &renewed).await;
     assert_refused(&too_early, "certificate");
     scene.all_up().await;
     for node in scene.nodes.iter_mut().rev() {
@@ -146,10 +136,7 @@ async fn names_mistakes(scene: &Scene, right: &NodeAuthority, wrong: &NodeAuthor
     for (tls, words) in [
         (Value::Null, "TLS"),
         (with("ca", json!(wrong.ca())), "unknown authority"),
-        (
-            with("server_name", json!("other.example.test")),
-            "other.example.test",
-        ),
+        (with("server_name", json!("other.example.test")), "other.example.test"),
         (with("key", wrong.settings()["key"].take()), "key"),
         (json!({"ca": right.ca()}), "client certificate"),
     ] {

@@ -94,9 +94,7 @@ async fn clusters_are_made_changed_and_taken_away_and_no_password_is_an_argument
     let file = home.path().join("password");
     fs::write(&file, format!("{PASSWORD}\n")).unwrap();
     let mut spare = RedisServer::start_many(3, &kvrocks().with_password(PASSWORD)).await;
-    let [one, two, three] = &mut spare[..] else {
-        panic!("three nodes")
-    };
+    let [one, two, three] = &mut spare[..] else { panic!("three nodes") };
     let with_file = format!("--password-file {}", file.display());
 
     let created = stage.portolan("namespace create shop").await.done();
@@ -108,10 +106,7 @@ async fn clusters_are_made_changed_and_taken_away_and_no_password_is_an_argument
     assert_eq!(created.done(), "cluster shop/cart is created\n");
 
     let shard = format!("shard create shop/cart --nodes {}", two.addr());
-    let by_variable = ran(stage
-        .command(&shard)
-        .env("PORTOLAN_NODE_PASSWORD", PASSWORD))
-    .await;
+    let by_variable = ran(stage.command(&shard).env("PORTOLAN_NODE_PASSWORD", PASSWORD)).await;
     assert_eq!(by_variable.done(), "cluster shop/cart has a new shard\n");
     let add = format!("node add shop/cart 1 {} --password-stdin", three.addr());
     let added = with_input(stage.command(&add), PASSWORD).await;
@@ -138,10 +133,7 @@ async fn clusters_are_made_changed_and_taken_away_and_no_password_is_an_argument
     stage.portolan("shard delete shop/cart 1").await.done();
 
     stage.portolan("cluster delete shop/cart").await.done();
-    let import = format!(
-        "cluster import shop/again --nodes {} {with_file}",
-        one.addr()
-    );
+    let import = format!("cluster import shop/again --nodes {} {with_file}", one.addr());
     stage.portolan(&import).await.done();
     let clusters = stage.portolan("cluster list shop --json").await.json();
     assert_eq!(clusters, json!({"clusters": ["again"]}));
@@ -190,11 +182,7 @@ async fn migrations_are_waited_for_listed_and_changed() {
     let last: Vec<&str> = last.take(5).collect();
     assert_eq!(last, [second, "150", "1", "queued", "0/1"], "{listed}");
 
-    for (action, state) in [
-        ("pause", "paused"),
-        ("resume", "queued"),
-        ("cancel", "cancelled"),
-    ] {
+    for (action, state) in [("pause", "paused"), ("resume", "queued"), ("cancel", "cancelled")] {
         let told = stage.change(action, second).await.done();
         assert_eq!(told, format!("migration {second} is {state}\n"));
     }
@@ -202,10 +190,7 @@ async fn migrations_are_waited_for_listed_and_changed() {
 
     // `--wait` reports a cancelled migration by its exit code.
     let mut waiting = stage.command("migrate ns/c 160 --to 1 --wait --json");
-    let waiting = waiting
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn();
+    let waiting = waiting.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
     let waiting = waiting.unwrap();
     let third = (second.parse::<u64>().unwrap() + 1).to_string();
     eventually("the third migration can be cancelled", async || {
@@ -251,10 +236,7 @@ async fn a_failover_by_hand_is_told_and_stands_in_the_events() {
     })
     .await;
     let id = replica.id().await;
-    assert_eq!(
-        told,
-        format!("node {id} is the master of shard 0 of ns/c\n")
-    );
+    assert_eq!(told, format!("node {id} is the master of shard 0 of ns/c\n"));
 
     let event = stage.event("failover").await;
     let events = stage.portolan("events ns/c").await.done();
@@ -262,17 +244,10 @@ async fn a_failover_by_hand_is_told_and_stands_in_the_events() {
     let (time, rest) = line.unwrap().split_once(' ').unwrap();
     assert!(time.starts_with("20") && time.ends_with('Z'), "{time}");
     let (kind, text) = rest.split_once(' ').unwrap();
-    assert_eq!(
-        (kind, json!(text.trim())),
-        ("failover", event["text"].clone())
-    );
+    assert_eq!((kind, json!(text.trim())), ("failover", event["text"].clone()));
     let json = stage.portolan("events ns/c --json").await.json();
     let kinds = json["events"].as_array().unwrap().iter();
-    assert!(
-        kinds
-            .map(|event| &event["kind"])
-            .any(|kind| kind == "failover")
-    );
+    assert!(kinds.map(|event| &event["kind"]).any(|kind| kind == "failover"));
 }
 
 #[tokio::test]
@@ -283,16 +258,8 @@ async fn every_failure_is_a_sentence_and_has_its_exit_code() {
     let nobody = format!("namespace list --server 127.0.0.1:{}", nobody.number());
     for (line, code, part) in [
         ("namespace delete ns", 1, "ns"),
-        (
-            "migrate ns/c 5 --to 0",
-            1,
-            "shard 0 serves the slots 5 already",
-        ),
-        (
-            "cluster create ns/d --nodes a:1 --password-file /nowhere",
-            2,
-            "/nowhere",
-        ),
+        ("migrate ns/c 5 --to 0", 1, "shard 0 serves the slots 5 already"),
+        ("cluster create ns/d --nodes a:1 --password-file /nowhere", 2, "/nowhere"),
         ("namespace list --server ftp://a", 2, "ftp is not supported"),
         ("cluster show ns/none", 3, "does not exist"),
         ("cluster list none", 3, "does not exist"),

@@ -53,11 +53,7 @@ async fn a_data_directory_that_another_process_holds_is_refused() {
     let elsewhere = TempDir::new().unwrap();
     let second = Daemon::new(elsewhere.path(), 1).data_at(&data);
     refuses(second, &[data.to_str().unwrap(), "another process"]).await;
-    member
-        .client()
-        .write("the first", "is undisturbed")
-        .await
-        .unwrap();
+    member.client().write("the first", "is undisturbed").await.unwrap();
 }
 
 #[tokio::test]
@@ -95,16 +91,11 @@ async fn an_address_that_nobody_can_dial_is_refused_with_the_way_out() {
 async fn a_wrong_configuration_is_refused_with_the_place() {
     let home = TempDir::new().unwrap();
     for (config, parts) in [
-        (
-            "[raft]\nsnapshot_afer = 5\n",
-            ["snapshot_afer", "snapshot_after"],
-        ),
+        ("[raft]\nsnapshot_afer = 5\n", ["snapshot_afer", "snapshot_after"]),
         ("[raft]\nprofile = \"moon\"\n", ["moon", "lan"]),
         ("listen = 5\n", ["socket address", "portolan.toml:1"]),
     ] {
-        let checked = Daemon::new(home.path(), 1)
-            .config(config)
-            .config_command("check");
+        let checked = Daemon::new(home.path(), 1).config(config).config_command("check");
         let said = String::from_utf8_lossy(&checked.stderr).into_owned();
         assert!(!checked.status.success(), "accepted {config:?}");
         for part in parts {
@@ -113,11 +104,7 @@ async fn a_wrong_configuration_is_refused_with_the_place() {
     }
     let good = Daemon::new(home.path(), 1).config("[raft]\nprofile = \"wan\"\n");
     let checked = good.config_command("check");
-    assert!(
-        checked.status.success(),
-        "{}",
-        String::from_utf8_lossy(&checked.stderr)
-    );
+    assert!(checked.status.success(), "{}", String::from_utf8_lossy(&checked.stderr));
     let shown = good.config_command("show");
     assert!(String::from_utf8_lossy(&shown.stdout).contains("wan"));
 }
@@ -132,9 +119,7 @@ async fn a_leader_that_is_asked_to_stop_hands_over_and_exits_with_success() {
         .collect();
     let workload = Workload::start("client", 4, &others);
     workload.goes_on_for(100).await;
-    let term = cluster.members[leader].metrics().await.unwrap()["current_term"]
-        .as_u64()
-        .unwrap();
+    let term = cluster.members[leader].metrics().await.unwrap()["current_term"].as_u64().unwrap();
 
     assert!(cluster.members[leader].stop().await.success());
     workload.goes_on_for(100).await;
@@ -144,10 +129,7 @@ async fn a_leader_that_is_asked_to_stop_hands_over_and_exits_with_success() {
     let metrics = cluster.members[next].metrics().await.unwrap();
     // The leadership was handed over, which takes exactly one new term.
     assert_eq!(metrics["current_term"].as_u64().unwrap(), term + 1);
-    history.check(
-        "the next leader",
-        &cluster.client(next).read_all().await.unwrap(),
-    );
+    history.check("the next leader", &cluster.client(next).read_all().await.unwrap());
 }
 
 #[tokio::test]
@@ -178,10 +160,7 @@ async fn a_request_that_runs_when_the_daemon_is_asked_to_stop_is_finished() {
     let (status, (refused, answer)) = tokio::join!(stopping, finishing);
     assert!(status.success(), "{status}");
     assert!(refused, "it took new connections while it stopped");
-    assert!(
-        answer.starts_with("HTTP/1.1 200") && answer.ends_with("\"OK\""),
-        "{answer}"
-    );
+    assert!(answer.starts_with("HTTP/1.1 200") && answer.ends_with("\"OK\""), "{answer}");
     let client = cluster.client(cluster.leader().await);
     assert_eq!(client.read("half").await.unwrap(), "done");
 }

@@ -33,11 +33,7 @@ fn metrics(value: &Value, found: &mut BTreeSet<String>) {
     match value {
         Value::String(text) => {
             let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_' && c != ':');
-            found.extend(
-                words
-                    .filter(|it| it.starts_with("portolan_"))
-                    .map(str::to_owned),
-            );
+            found.extend(words.filter(|it| it.starts_with("portolan_")).map(str::to_owned));
         }
         Value::Array(items) => items.iter().for_each(|item| metrics(item, found)),
         Value::Object(fields) => fields.values().for_each(|field| metrics(field, found)),
@@ -71,9 +67,7 @@ fn variables(dashboard: &Value) -> Vec<(String, String)> {
         inside.and_then(|it| it.strip_suffix(')')).expect(query)
     });
     let parts = inside.map(|it| it.rsplit_once(", ").expect(it));
-    parts
-        .map(|(selector, label)| (selector.to_owned(), label.to_owned()))
-        .collect()
+    parts.map(|(selector, label)| (selector.to_owned(), label.to_owned())).collect()
 }
 
 /// The text between an opening bracket and its closing one.
@@ -91,10 +85,7 @@ fn bracketed(text: &str) -> &str {
 /// Labels, separated by commas.
 fn list(text: &str) -> Vec<String> {
     let labels = text.split(',').map(str::trim);
-    labels
-        .filter(|it| !it.is_empty())
-        .map(str::to_owned)
-        .collect()
+    labels.filter(|it| !it.is_empty()).map(str::to_owned).collect()
 }
 
 /// `label=~"value"`.
@@ -151,12 +142,7 @@ fn mislabelled(drawn: &Drawn, exported: &[Series]) -> Vec<String> {
     let expression = drawn.expression.as_str();
     let mut wrong = vec![];
     for (metric, matchers) in selectors(expression) {
-        for Matcher {
-            label,
-            operator,
-            value: wanted,
-        } in matchers
-        {
+        for Matcher { label, operator, value: wanted } in matchers {
             let values = values_of(&metric, &label, exported);
             if SCRAPED.contains(&label.as_str()) {
                 continue;
@@ -173,10 +159,7 @@ fn mislabelled(drawn: &Drawn, exported: &[Series]) -> Vec<String> {
     }
     let groupings = groupings(expression);
     for (labels, metrics) in &groupings {
-        for (label, metric) in labels
-            .iter()
-            .flat_map(|it| metrics.iter().map(move |m| (it, m)))
-        {
+        for (label, metric) in labels.iter().flat_map(|it| metrics.iter().map(move |m| (it, m))) {
             let is_there = !values_of(metric, label, exported).is_empty();
             if !is_there && !SCRAPED.contains(&label.as_str()) {
                 wrong.push(format!("{metric} has no label {label} to group by"));
@@ -213,10 +196,7 @@ async fn exported(cluster: &Cluster) -> Result<Vec<Series>, String> {
     for member in cluster.running() {
         let client = cluster.client(member);
         let reply = client.send("GET", "/metrics", &[], "").await?;
-        let samples = reply
-            .body
-            .lines()
-            .filter(|line| line.starts_with("portolan_"));
+        let samples = reply.body.lines().filter(|line| line.starts_with("portolan_"));
         exported.extend(samples.map(series));
     }
     Ok(exported)
@@ -231,33 +211,19 @@ fn series(sample: &str) -> Series {
         let (label, value) = label.split_once('=').expect(sample);
         (label.to_owned(), value.trim_matches('"').to_owned())
     });
-    Series {
-        name: name.to_owned(),
-        labels: labels.collect(),
-    }
+    Series { name: name.to_owned(), labels: labels.collect() }
 }
 
 #[test]
 fn the_dashboard_can_be_imported_anywhere() {
     let dashboard: Value = serde_json::from_str(DASHBOARD).unwrap();
     assert!(dashboard["schemaVersion"].as_u64().unwrap() >= 39);
-    assert_eq!(
-        dashboard["uid"],
-        Value::Null,
-        "a fixed uid would replace another's"
-    );
+    assert_eq!(dashboard["uid"], Value::Null, "a fixed uid would replace another's");
     let variables = dashboard["templating"]["list"].as_array().unwrap();
-    assert!(
-        variables
-            .iter()
-            .any(|it| it["name"] == "datasource" && it["type"] == "datasource")
-    );
+    assert!(variables.iter().any(|it| it["name"] == "datasource" && it["type"] == "datasource"));
     let expressions = expressions(&dashboard);
     assert!(expressions.len() >= 10, "{expressions:?}");
-    for Drawn {
-        title, expression, ..
-    } in expressions
-    {
+    for Drawn { title, expression, .. } in expressions {
         let (mut open, mut named) = (0, BTreeSet::new());
         for c in expression.chars() {
             open += i32::from(c == '(') - i32::from(c == ')');
@@ -265,17 +231,11 @@ fn the_dashboard_can_be_imported_anywhere() {
         }
         assert_eq!(open, 0, "{title}: {expression}");
         metrics(&json!(expression), &mut named);
-        assert!(
-            !named.is_empty(),
-            "{title} shows nothing of ours: {expression}"
-        );
+        assert!(!named.is_empty(), "{title} shows nothing of ours: {expression}");
     }
     // No panel is bound to the data source that it was drawn with.
     let sources = DASHBOARD.matches("\"type\": \"prometheus\"").count();
-    assert_eq!(
-        sources,
-        DASHBOARD.matches("\"uid\": \"${datasource}\"").count()
-    );
+    assert_eq!(sources, DASHBOARD.matches("\"uid\": \"${datasource}\"").count());
 }
 
 #[tokio::test]
@@ -289,15 +249,10 @@ async fn every_metric_and_label_of_the_dashboard_is_exported() {
         "zones": [ZONE, LONE_ZONE],
     });
     bind(&client, "ali", &binding).await;
-    let sites = [
-        ("sh", "default", "192.0.2.1", 1),
-        ("bj", "CT", "192.0.2.2", 2),
-    ];
+    let sites = [("sh", "default", "192.0.2.1", 1), ("bj", "CT", "192.0.2.2", 2)];
     for (code, line, address, member) in sites {
         let site = json!({"lines": [line], "addresses": {"ipv4": [address]}, "member": member});
-        let reply = client
-            .put(&format!("/api/v1/dns/sites/{code}"), &site)
-            .await;
+        let reply = client.put(&format!("/api/v1/dns/sites/{code}"), &site).await;
         assert_eq!(reply.status, 200, "{}", reply.body);
     }
     let service = json!({"zone": ZONE, "record": "www", "types": ["A"], "ttl": 600});
@@ -331,9 +286,7 @@ async fn every_metric_and_label_of_the_dashboard_is_exported() {
     // Somebody changes a record by hand, and a line goes to another site.
     let first: AliRecord = ali.records().remove(0);
     ali.edit(&first.id, |record| record.value = "192.0.2.99".into());
-    let reply = client
-        .post("/api/v1/dns/sites/bj/drain", &json!(null))
-        .await;
+    let reply = client.post("/api/v1/dns/sites/bj/drain", &json!(null)).await;
     assert_eq!(reply.status, 200, "{}", reply.body);
 
     let dashboard: Value = serde_json::from_str(DASHBOARD).unwrap();

@@ -37,11 +37,7 @@ impl Demo {
             .spawn()
             .unwrap();
         let output = BufReader::new(child.stdout.take().unwrap()).lines();
-        Self {
-            child,
-            output,
-            temporary,
-        }
+        Self { child, output, temporary }
     }
 
     /// Reads up to the next line with `text`, and returns the rest of that line.
@@ -59,18 +55,11 @@ impl Demo {
 
     async fn enter(&mut self, line: &str) {
         let input = self.child.stdin.as_mut().unwrap();
-        input
-            .write_all(format!("{line}\n").as_bytes())
-            .await
-            .unwrap();
+        input.write_all(format!("{line}\n").as_bytes()).await.unwrap();
     }
 
     fn signal(&self, signal: Signal) {
-        kill(
-            Pid::from_raw(self.child.id().unwrap().cast_signed()),
-            signal,
-        )
-        .unwrap();
+        kill(Pid::from_raw(self.child.id().unwrap().cast_signed()), signal).unwrap();
     }
 
     async fn ends_cleanly(mut self, code: i32) {
@@ -89,10 +78,7 @@ fn processes_in(directory: &Path) -> usize {
 }
 
 fn is_unused(directory: &Path) -> Result<(), String> {
-    match (
-        processes_in(directory),
-        fs::read_dir(directory).unwrap().count(),
-    ) {
+    match (processes_in(directory), fs::read_dir(directory).unwrap().count()) {
         (0, 0) => Ok(()),
         (processes, files) => Err(format!("{processes} processes and {files} files are left")),
     }
@@ -112,17 +98,12 @@ async fn ask(port: u16, request: &str, host: &str, origin: &str) -> String {
 
 async fn watch_the_story() {
     let mut demo = Demo::start(&["--play"], None);
-    demo.expect("If east died now, everything would recover.")
-        .await;
-    demo.expect("If east died now, NOT everything would recover.")
-        .await;
+    demo.expect("If east died now, everything would recover.").await;
+    demo.expect("If east died now, NOT everything would recover.").await;
     demo.expect("would evict keys").await;
     for summary in ["Evacuated east in", "Returned to east in"] {
         let counts = demo.expect(summary).await;
-        assert!(
-            counts.contains(" s: 0 of ") && counts.contains("failed, 0 of "),
-            "{counts}"
-        );
+        assert!(counts.contains(" s: 0 of ") && counts.contains("failed, 0 of "), "{counts}");
     }
     demo.expect("writes go to west").await;
     let counts = demo.expect("Recovered without east in").await;
@@ -137,17 +118,11 @@ async fn use_the_console() {
     let port: u16 = url.trim_end_matches("/ui/sites").parse().unwrap();
     let own = &format!("127.0.0.1:{port}");
     let page = ask(port, "GET /ui/sites", own, own).await;
-    assert!(
-        page.starts_with("HTTP/1.1 200") && page.contains("/demo/bar.js"),
-        "{page}"
-    );
+    assert!(page.starts_with("HTTP/1.1 200") && page.contains("/demo/bar.js"), "{page}");
 
-    let mut master = RespClient::connect(&format!("127.0.0.2:{}", port + 5))
-        .await
-        .unwrap();
+    let mut master = RespClient::connect(&format!("127.0.0.2:{}", port + 5)).await.unwrap();
     master.call(&["SETBIT", "orders", "0", "0"]).await;
-    demo.expect("the master lacks 1 of the acknowledged writes")
-        .await;
+    demo.expect("the master lacks 1 of the acknowledged writes").await;
     demo.enter("status").await;
     demo.expect("failed, 1 of").await;
     demo.enter("kill witness").await;
@@ -164,12 +139,7 @@ async fn use_the_console() {
     }
     ask(port, "POST /demo/kill/east", own, own).await;
     demo.expect("Recovered without east").await;
-    let data = fs::read_dir(demo.temporary.path())
-        .unwrap()
-        .next()
-        .unwrap()
-        .unwrap()
-        .path();
+    let data = fs::read_dir(demo.temporary.path()).unwrap().next().unwrap().unwrap().path();
     assert_eq!(processes_in(&data.join("east")), 0);
     assert!(processes_in(&data.join("west")) >= 3);
 
@@ -188,8 +158,7 @@ async fn a_demo_that_ends_during_its_start_leaves_nothing() {
     let programs = TempDir::new().unwrap();
     let start = async || {
         let mut demo = Demo::start(&[], Some(programs.path()));
-        demo.expect("Neither valkey-server nor redis-server is on PATH")
-            .await;
+        demo.expect("Neither valkey-server nor redis-server is on PATH").await;
         demo
     };
     for signal in [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP] {
@@ -200,19 +169,11 @@ async fn a_demo_that_ends_during_its_start_leaves_nothing() {
 
     let mut demo = start().await;
     drop(demo.output);
-    assert!(
-        timeout(PATIENCE, demo.child.wait())
-            .await
-            .unwrap()
-            .unwrap()
-            .success()
-    );
+    assert!(timeout(PATIENCE, demo.child.wait()).await.unwrap().unwrap().success());
     is_unused(demo.temporary.path()).unwrap();
 
     let broken = programs.path().join("valkey-server");
     fs::write(&broken, "#!/bin/sh\nexit 1\n").unwrap();
     fs::set_permissions(&broken, fs::Permissions::from_mode(0o755)).unwrap();
-    Demo::start(&[], Some(programs.path()))
-        .ends_cleanly(1)
-        .await;
+    Demo::start(&[], Some(programs.path())).ends_cleanly(1).await;
 }

@@ -81,20 +81,14 @@ async fn example(group: &Cluster) -> Repository {
         let networks = Router::new().fallback(async || "CU 198.51.100.0/24\n");
         tokio::spawn(async { axum::serve(listener, networks).await });
     }
-    let mut repository = Repository {
-        home: TempDir::new().unwrap(),
-        variables: Vec::new(),
-    };
+    let mut repository = Repository { home: TempDir::new().unwrap(), variables: Vec::new() };
     fs::create_dir(repository.home.path().join("state")).unwrap();
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/two-sites/state");
     for file in fs::read_dir(source).unwrap().map(Result::unwrap) {
         let name = format!("state/{}", file.file_name().display());
         repository.write(&name, &fs::read_to_string(file.path()).unwrap());
     }
-    let parent = format!(
-        "dnssec: {{parent_servers: ['{}']}}",
-        group.members[0].dns_address()
-    );
+    let parent = format!("dnssec: {{parent_servers: ['{}']}}", group.members[0].dns_address());
     let fast = format!("port: {port}, interval_ms: 300, timeout_ms: 300");
     for (file, old, new) in [
         ("sites", "203.0.113.10", SITES[0]),
@@ -107,12 +101,8 @@ async fn example(group: &Cluster) -> Repository {
     ] {
         repository.replace(&format!("state/{file}.yaml"), old, new);
     }
-    for variable in [
-        "LINE_DATA_URL",
-        "OPS_WEBHOOK_URL",
-        "LINE_SOURCE_ISPS_URL",
-        "WEBHOOK_OPS_URL",
-    ] {
+    for variable in ["LINE_DATA_URL", "OPS_WEBHOOK_URL", "LINE_SOURCE_ISPS_URL", "WEBHOOK_OPS_URL"]
+    {
         repository.set(variable, &format!("http://127.0.0.1:{port}/{SECRET}"));
     }
     repository
@@ -120,12 +110,7 @@ async fn example(group: &Cluster) -> Repository {
 
 async fn answers(group: &Cluster, subnet: &str, name: &str, address: &str) {
     eventually(&format!("{subnet} gets {address} for {name}"), async || {
-        let got = dig_from(
-            group.members[0].dns_address(),
-            subnet,
-            &format!("{name}.{ZONE}"),
-            "A",
-        );
+        let got = dig_from(group.members[0].dns_address(), subnet, &format!("{name}.{ZONE}"), "A");
         (got == [address]).then_some(()).ok_or(got.join(" "))
     })
     .await;
@@ -133,11 +118,8 @@ async fn answers(group: &Cluster, subnet: &str, name: &str, address: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_example_is_applied_exported_and_changed() {
-    let (group, empty, ali) = tokio::join!(
-        group(2),
-        group(1),
-        AliStub::start("id", SECRET, &["example.org"])
-    );
+    let (group, empty, ali) =
+        tokio::join!(group(2), group(1), AliStub::start("id", SECRET, &["example.org"]));
     let mut git = example(&group).await;
     let account = ali.binding();
     let mut credentials = json!(account.credentials);
@@ -150,10 +132,7 @@ async fn the_example_is_applied_exported_and_changed() {
         "plugin": account.plugin, "settings": account.settings, "hosts": account.hosts, "credentials": credentials,
         "zones": ["example.org"], "verify": {"enabled": false},
     });
-    git.write(
-        "state/ali.json",
-        &json!({"providers": {"ali": provider}}).to_string(),
-    );
+    git.write("state/ali.json", &json!({"providers": {"ali": provider}}).to_string());
 
     // A diff changes nothing, and an apply at a follower gives clients their answers.
     let (nothing, _) = git.run(&group, "export", 0).await;
@@ -170,19 +149,13 @@ async fn the_example_is_applied_exported_and_changed() {
     git.write("all.yaml", &exported);
     git.run(&empty, "apply all.yaml", 0).await;
     assert_eq!(git.run(&empty, "export", 0).await.0, exported);
-    git.write(
-        "all.toml",
-        &git.run(&group, "export --format toml", 0).await.0,
-    );
+    git.write("all.toml", &git.run(&group, "export --format toml", 0).await.0);
     git.run(&empty, "diff all.toml --prune", 0).await;
     let mut json = Vec::<Value>::new();
     for line in ["schema", "export --json"] {
         json.push(git.run(&group, line, 0).await.0.parse().unwrap());
     }
-    assert_eq!(
-        jsonschema::validate(&json[0], &json[1]).map_err(|it| it.to_string()),
-        Ok(())
-    );
+    assert_eq!(jsonschema::validate(&json[0], &json[1]).map_err(|it| it.to_string()), Ok(()));
     drop(empty);
 
     what_the_group_keeps_is_no_drift(&git, &group).await;
@@ -195,12 +168,7 @@ async fn the_example_is_applied_exported_and_changed() {
 
 async fn what_the_group_keeps_is_no_drift(git: &Repository, group: &Cluster) {
     git.run(group, "dns site drain b", 0).await;
-    git.run(
-        group,
-        "dns record set example.com _acme-challenge TXT token --ttl 60",
-        0,
-    )
-    .await;
+    git.run(group, "dns record set example.com _acme-challenge TXT token --ttl 60", 0).await;
     git.run(group, "diff state --prune", 0).await;
     git.replace("state/sites.yaml", "Site B", "Beijing");
     let (applied, _) = git.run(group, "apply state --prune", 0).await;
@@ -256,55 +224,26 @@ async fn a_record_becomes_a_service(git: &Repository, group: &Cluster) {
     let site = group.client(0).get("/api/v1/dns/sites/a").await.json();
     let check = json!({"type": "http", "port": site["check"]["port"], "path": "/mail"});
     git.replace(file, "CHECK", &check.to_string());
-    assert!(
-        git.run(group, "apply state", 2)
-            .await
-            .1
-            .contains("only --prune deletes it")
-    );
+    assert!(git.run(group, "apply state", 2).await.1.contains("only --prune deletes it"));
 
-    git.write(
-        "diff.json",
-        &git.run(group, "diff state --prune --json", 6).await.0,
-    );
-    git.run(
-        group,
-        "dns record set example.com late A 192.0.2.9 --ttl 60",
-        0,
-    )
-    .await;
-    git.run(group, "apply state --prune --expect diff.json", 4)
-        .await;
-    git.run(group, "dns record delete example.com late A", 0)
-        .await;
-    git.run(group, "apply state --prune --expect diff.json", 0)
-        .await;
+    git.write("diff.json", &git.run(group, "diff state --prune --json", 6).await.0);
+    git.run(group, "dns record set example.com late A 192.0.2.9 --ttl 60", 0).await;
+    git.run(group, "apply state --prune --expect diff.json", 4).await;
+    git.run(group, "dns record delete example.com late A", 0).await;
+    git.run(group, "apply state --prune --expect diff.json", 0).await;
 
     answers(group, "192.0.2.0/24", "mail", SITES[0]).await;
     let client = group.client(0);
     in_sync(&client, ZONE).await;
-    let sent = client
-        .get("/api/v1/dns/zones/example.com/history")
-        .await
-        .json();
+    let sent = client.get("/api/v1/dns/zones/example.com/history").await.json();
     let sent = sent["changes"].as_array().unwrap().iter();
     let of_mail =
         sent.filter(|it| it["key"]["name"] == "mail.example.com" && it["key"]["line"] == "default");
-    assert_eq!(
-        Vec::from_iter(of_mail.map(|it| &it["action"])),
-        ["update", "create"]
-    );
-    let history = client
-        .get("/api/v1/dns/zones/example.com/changes")
-        .await
-        .json();
+    assert_eq!(Vec::from_iter(of_mail.map(|it| &it["action"])), ["update", "create"]);
+    let history = client.get("/api/v1/dns/zones/example.com/changes").await.json();
     let last = &history["entries"][0];
     assert_eq!(
-        json!([
-            last["kind"],
-            last["counts"]["created"],
-            last["counts"]["deleted"]
-        ]),
+        json!([last["kind"], last["counts"]["created"], last["counts"]["deleted"]]),
         json!(["apply", 1, 1])
     );
 }
@@ -320,10 +259,7 @@ async fn a_secret_changes(git: &mut Repository, group: &Cluster) {
     git.run(group, "diff state --no-secrets", 0).await;
     git.set("OPS_WEBHOOK_URL", &format!("{url}2"));
     let (applied, _) = git.run(group, "apply state", 0).await;
-    assert!(
-        applied.starts_with("~ webhook ops\n    url: another secret\n"),
-        "{applied}"
-    );
+    assert!(applied.starts_with("~ webhook ops\n    url: another secret\n"), "{applied}");
     git.run(group, "diff state", 0).await;
 }
 
@@ -331,31 +267,18 @@ async fn rights_are_checked_first(git: &mut Repository, group: &Cluster) {
     // A new token holds at once at the member that has made it, which the commands ask.
     let client = group.client(1);
     let token = async |role: &str| {
-        let created = client
-            .post(
-                "/api/v1/access/tokens",
-                &json!({"name": role, "role": role}),
-            )
-            .await;
+        let created =
+            client.post("/api/v1/access/tokens", &json!({"name": role, "role": role})).await;
         created.json()["token"].as_str().unwrap().to_owned()
     };
     let role = "roles:\n  ci: {rules: [{scope: access, verbs: [read, write]}]}\n";
     git.write("ci.yaml", role);
     git.run(group, "apply ci.yaml", 0).await;
-    let [ci, review, team] = [
-        token("ci").await,
-        token("review").await,
-        token("web-team").await,
-    ];
+    let [ci, review, team] = [token("ci").await, token("review").await, token("web-team").await];
 
     git.set("PORTOLAN_TOKEN", &ci);
     git.replace("ci.yaml", "read, write", "read");
-    assert!(
-        git.run(group, "apply ci.yaml", 2)
-            .await
-            .1
-            .contains("could not undo")
-    );
+    assert!(git.run(group, "apply ci.yaml", 2).await.1.contains("could not undo"));
 
     git.set("PORTOLAN_TOKEN", &review);
     git.replace("state/example.com.yaml", "ttl: 3600", "ttl: 1800");
@@ -388,20 +311,11 @@ async fn rights_are_checked_first(git: &mut Repository, group: &Cluster) {
 #[tokio::test]
 async fn a_cluster_follows_its_settings_and_is_never_pruned() {
     let stage = StandInStage::stand_ins(&KvrocksOptions::default(), 1, 1).await;
-    let git = Repository {
-        home: TempDir::new().unwrap(),
-        variables: Vec::new(),
-    };
+    let git = Repository { home: TempDir::new().unwrap(), variables: Vec::new() };
     let settings = "{failover_after: 0, failover_max_lag: off, automatic_failover: no, excluded_slots: [0-99, 200]}";
-    git.write(
-        "c.yaml",
-        &format!("clusters:\n  ns/c:\n    settings: {settings}\n"),
-    );
+    git.write("c.yaml", &format!("clusters:\n  ns/c:\n    settings: {settings}\n"));
     let (_, refused) = git.run(&stage.group, "apply c.yaml", 2).await;
-    assert!(
-        refused.starts_with("c.yaml:3: clusters.ns/c.settings.failover_after: "),
-        "{refused}"
-    );
+    assert!(refused.starts_with("c.yaml:3: clusters.ns/c.settings.failover_after: "), "{refused}");
     git.replace("c.yaml", "after: 0", "after: 7");
     git.run(&stage.group, "apply c.yaml", 0).await;
     git.write("none.yaml", "clusters: {}");
@@ -412,10 +326,7 @@ async fn a_cluster_follows_its_settings_and_is_never_pruned() {
     let found =
         ["failover_after", "failover_max_lag", "automatic_failover"].map(|it| &effective[it]);
     assert_eq!(json!(found), json!([7, "off", false]));
-    git.write(
-        "all.toml",
-        &git.run(&stage.group, "export --format toml", 0).await.0,
-    );
+    git.write("all.toml", &git.run(&stage.group, "export --format toml", 0).await.0);
     git.run(&stage.group, "diff all.toml", 0).await;
 }
 
@@ -436,18 +347,11 @@ site_windows:
 #[tokio::test]
 async fn hooks_credentials_and_windows_are_kept_in_files() {
     let group = group(1).await;
-    let mut git = Repository {
-        home: TempDir::new().unwrap(),
-        variables: Vec::new(),
-    };
+    let mut git = Repository { home: TempDir::new().unwrap(), variables: Vec::new() };
     git.set("SITE_CREDENTIAL_DB_VALUE", SECRET);
     git.write("sites.yaml", &SITE_FILE.replace("site: sh", "site: hs"));
     let (_, misspelt) = git.run(&group, "apply sites.yaml", 2).await;
-    assert_eq!(
-        misspelt.matches("no site has the code hs").count(),
-        2,
-        "{misspelt}"
-    );
+    assert_eq!(misspelt.matches("no site has the code hs").count(), 2, "{misspelt}");
     git.write("sites.yaml", SITE_FILE);
     git.run(&group, "diff sites.yaml", 6).await;
     git.run(&group, "site hook show promote", 3).await;
@@ -465,8 +369,7 @@ async fn hooks_credentials_and_windows_are_kept_in_files() {
         assert!(exported.contains(part), "{part}: {exported}");
     }
     git.write("all.yaml", &exported);
-    git.run(&group, "diff all.yaml --prune --no-secrets", 0)
-        .await;
+    git.run(&group, "diff all.yaml --prune --no-secrets", 0).await;
     git.set("SITE_CREDENTIAL_DB_VALUE", &format!("new-{SECRET}"));
     git.run(&group, "diff all.yaml", 6).await;
 
@@ -477,16 +380,9 @@ async fn hooks_credentials_and_windows_are_kept_in_files() {
     git.run(&group, "apply all.yaml", 0).await;
     git.run(&group, "diff all.yaml", 0).await;
 
-    git.write(
-        "none.yaml",
-        "{site_hooks: {}, site_credentials: {}, site_windows: {}}",
-    );
+    git.write("none.yaml", "{site_hooks: {}, site_credentials: {}, site_windows: {}}");
     git.run(&group, "apply none.yaml --prune --yes", 0).await;
-    for gone in [
-        "hook show promote",
-        "credential show db",
-        "window show move",
-    ] {
+    for gone in ["hook show promote", "credential show db", "window show move"] {
         git.run(&group, &format!("site {gone}"), 3).await;
     }
 }

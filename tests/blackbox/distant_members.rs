@@ -36,10 +36,7 @@ impl Stage {
             Ok(()) => Line::default(),
             Err(reason) => {
                 println!("{reason}; the routers delay and lose instead");
-                Line {
-                    delay: DELAY,
-                    loss_percent: LOSS_PERCENT,
-                }
+                Line { delay: DELAY, loss_percent: LOSS_PERCENT }
             }
         };
         for (one, other) in [(0, 1), (0, 2), (1, 2)] {
@@ -50,10 +47,7 @@ impl Stage {
         let mut routers: Vec<Router> = vec![];
         let mut ports: Vec<Port> = vec![];
         for (host, name) in (0..).zip(MEMBERS) {
-            let file = format!(
-                "{}/../examples/two-sites/{name}.toml",
-                env!("CARGO_MANIFEST_DIR")
-            );
+            let file = format!("{}/../examples/two-sites/{name}.toml", env!("CARGO_MANIFEST_DIR"));
             let member = Daemon::new(home.path(), u64::from(host) + 1)
                 .config(&fs::read_to_string(file).unwrap())
                 .at(&network, host);
@@ -69,13 +63,8 @@ impl Stage {
             routers.push(router);
             ports.push(port);
         }
-        let stage = Self {
-            members,
-            _routers: routers,
-            _ports: ports,
-            _network: network,
-            _home: home,
-        };
+        let stage =
+            Self { members, _routers: routers, _ports: ports, _network: network, _home: home };
         eventually("all three vote", async || {
             let metrics = stage.members[0].metrics().await?;
             match &metrics["membership_config"]["membership"]["configs"] {
@@ -93,10 +82,7 @@ impl Stage {
             let mut named = vec![];
             for member in self.members.iter().filter(|member| member.is_running()) {
                 let metrics = member.metrics().await?;
-                named.push((
-                    metrics["current_leader"].as_u64(),
-                    metrics["current_term"].as_u64(),
-                ));
+                named.push((metrics["current_leader"].as_u64(), metrics["current_term"].as_u64()));
             }
             named.dedup();
             match named[..] {
@@ -122,13 +108,10 @@ async fn said_about_profile(client: &Client) -> Result<Option<String>, String> {
 }
 
 async fn profile_fits(client: &Client) {
-    eventually(
-        "the Raft profile fits",
-        async || match said_about_profile(client).await? {
-            None => Ok(()),
-            Some(said) => Err(said),
-        },
-    )
+    eventually("the Raft profile fits", async || match said_about_profile(client).await? {
+        None => Ok(()),
+        Some(said) => Err(said),
+    })
     .await;
 }
 
@@ -172,10 +155,7 @@ async fn two_sites_and_a_witness_keep_their_leader_and_survive_its_end() {
 #[on_virtual_time]
 async fn members_too_far_apart_for_their_profile_are_told_which_one_fits() {
     let home = TempDir::new().unwrap();
-    let line = Line {
-        delay: Duration::from_millis(15),
-        ..Line::default()
-    };
+    let line = Line { delay: Duration::from_millis(15), ..Line::default() };
     let mut members: Vec<Daemon> = vec![];
     let mut routers: Vec<Router> = vec![];
     for id in 1..=3 {

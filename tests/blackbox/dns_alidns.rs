@@ -34,23 +34,14 @@ fn www(line: &str, values: &[&str]) -> Value {
 
 /// Waits until the records of a name are exactly these lines and values.
 async fn holds(server: &AliStub, rr: &str, wanted: &[(&str, &str)]) {
-    let mut wanted: Vec<(String, String)> = wanted
-        .iter()
-        .map(|(line, value)| ((*line).into(), (*value).into()))
-        .collect();
+    let mut wanted: Vec<(String, String)> =
+        wanted.iter().map(|(line, value)| ((*line).into(), (*value).into())).collect();
     wanted.sort();
     eventually(&format!("{rr} holds {wanted:?}"), async || {
-        let records = server
-            .records()
-            .into_iter()
-            .filter(|record| record.rr == rr);
+        let records = server.records().into_iter().filter(|record| record.rr == rr);
         let mut found: Vec<_> = records.map(|record| (record.line, record.value)).collect();
         found.sort();
-        if found == wanted {
-            Ok(())
-        } else {
-            Err(format!("{found:?}"))
-        }
+        if found == wanted { Ok(()) } else { Err(format!("{found:?}")) }
     })
     .await;
 }
@@ -58,16 +49,10 @@ async fn holds(server: &AliStub, rr: &str, wanted: &[(&str, &str)]) {
 #[tokio::test]
 async fn each_line_is_a_record_set_of_its_own() {
     let (_cluster, client, server) = bound().await;
-    let foreign = AliRecord {
-        line: "edu".into(),
-        ..AliRecord::new("www", "A", "192.0.2.99")
-    };
+    let foreign = AliRecord { line: "edu".into(), ..AliRecord::new("www", "A", "192.0.2.99") };
     server.insert(foreign);
 
-    let both = json!([
-        www("default", &["192.0.2.1"]),
-        www("CT", &["192.0.2.2", "192.0.2.3"])
-    ]);
+    let both = json!([www("default", &["192.0.2.1"]), www("CT", &["192.0.2.2", "192.0.2.3"])]);
     want_accepted(&client, ZONE, both).await;
     let edu = ("edu", "192.0.2.99");
     let default = ("default", "192.0.2.1");
@@ -93,44 +78,22 @@ async fn a_change_by_hand_is_put_back_in_place_and_keeps_what_is_not_ours() {
         json!([www("default", &["192.0.2.1"]), www("CU", &["192.0.2.2"])]),
     )
     .await;
-    holds(
-        &server,
-        "www",
-        &[("default", "192.0.2.1"), ("unicom", "192.0.2.2")],
-    )
-    .await;
+    holds(&server, "www", &[("default", "192.0.2.1"), ("unicom", "192.0.2.2")]).await;
     in_sync(&client, ZONE).await;
 
-    let unicom = server
-        .records()
-        .into_iter()
-        .find(|record| record.line == "unicom")
-        .unwrap();
+    let unicom = server.records().into_iter().find(|record| record.line == "unicom").unwrap();
     server.edit(&unicom.id, |record| {
         record.value = "203.0.113.7".into();
         record.remark = Some("moved by hand".into());
     });
-    holds(
-        &server,
-        "www",
-        &[("default", "192.0.2.1"), ("unicom", "192.0.2.2")],
-    )
-    .await;
-    let after = server
-        .records()
-        .into_iter()
-        .find(|record| record.id == unicom.id);
+    holds(&server, "www", &[("default", "192.0.2.1"), ("unicom", "192.0.2.2")]).await;
+    let after = server.records().into_iter().find(|record| record.id == unicom.id);
     let after = after.expect("the record was changed in place, not made anew");
     assert_eq!((after.line.as_str(), after.ttl), ("unicom", 600));
     assert_eq!(after.remark.as_deref(), Some("moved by hand"));
 
     server.remove(&unicom.id);
-    holds(
-        &server,
-        "www",
-        &[("default", "192.0.2.1"), ("unicom", "192.0.2.2")],
-    )
-    .await;
+    holds(&server, "www", &[("default", "192.0.2.1"), ("unicom", "192.0.2.2")]).await;
 }
 
 #[tokio::test]
@@ -159,17 +122,11 @@ async fn a_wrong_secret_is_told_with_the_vendors_words_and_never_shown() {
     let wrong = "a-secret-that-is-not-the-accounts";
     bind(&client, "ali", &binding(&server, wrong)).await;
     want_accepted(&client, ZONE, json!([www("default", &["192.0.2.1"])])).await;
-    let status = status_says(&client, ZONE, &["SignatureDoesNotMatch"])
-        .await
-        .to_string();
+    let status = status_says(&client, ZONE, &["SignatureDoesNotMatch"]).await.to_string();
     assert!(!status.contains(wrong), "{status}");
     assert_eq!(server.records(), []);
     for member in &cluster.members {
-        assert!(
-            !member.log().contains(wrong),
-            "member {} logged the secret",
-            member.id()
-        );
+        assert!(!member.log().contains(wrong), "member {} logged the secret", member.id());
     }
 
     bind(&client, "ali", &binding(&server, SECRET)).await;

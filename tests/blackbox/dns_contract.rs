@@ -85,9 +85,7 @@ fn node_of(info: &Value, code: &str) -> Option<Value> {
 }
 
 async fn put_site(client: &Client, code: &str, site: Value) {
-    let reply = client
-        .put(&format!("/api/v1/dns/sites/{code}"), &site)
-        .await;
+    let reply = client.put(&format!("/api/v1/dns/sites/{code}"), &site).await;
     assert_eq!(reply.status, 200, "{}", reply.body);
 }
 
@@ -95,10 +93,7 @@ async fn put_site(client: &Client, code: &str, site: Value) {
 async fn a_push_to_a_follower_is_replicated_told_by_all_and_carried_out() {
     let server = AliStub::start(KEY_ID, KEY, &[ZONE]).await;
     for line in ["default", "telecom"] {
-        let standing = AliRecord {
-            line: line.into(),
-            ..AliRecord::new("www", "A", "192.0.2.99")
-        };
+        let standing = AliRecord { line: line.into(), ..AliRecord::new("www", "A", "192.0.2.99") };
         server.insert(standing);
     }
     server.insert(AliRecord {
@@ -108,22 +103,13 @@ async fn a_push_to_a_follower_is_replicated_told_by_all_and_carried_out() {
     });
     let cluster = cluster().await;
     let follower = cluster.client(cluster.follower().await);
-    assert_eq!(
-        info(&follower).await["statusCode"],
-        201,
-        "it knows no node yet"
-    );
+    assert_eq!(info(&follower).await["statusCode"], 201, "it knows no node yet");
     let ali = json!({
         "plugin": "alidns", "settings": {"endpoint": server.url()}, "hosts": [server.url()],
         "credentials": {"access-key-id": KEY_ID, "access-key-secret": "an-older-secret"},
     });
     bind(&follower, "ali", &ali).await;
-    put_site(
-        &follower,
-        "SH",
-        json!({"addresses": {"ipv4": ["203.0.113.10"]}}),
-    )
-    .await;
+    put_site(&follower, "SH", json!({"addresses": {"ipv4": ["203.0.113.10"]}})).await;
 
     let nodes = json!([
         node("SH", &["default", "CT", "CU", "CMCC"], "IPV4"),
@@ -149,13 +135,7 @@ async fn a_push_to_a_follower_is_replicated_told_by_all_and_carried_out() {
         assert_eq!(told["statusCode"], 200);
         for pushed in nodes.as_array().unwrap() {
             let told = node_of(&told, pushed["nodeCode"].as_str().unwrap()).unwrap();
-            for field in [
-                "nodeName",
-                "ISPs",
-                "networkType",
-                "nodeAddress",
-                "cocoaManagedService",
-            ] {
+            for field in ["nodeName", "ISPs", "networkType", "nodeAddress", "cocoaManagedService"] {
                 assert_eq!(told[field], pushed[field], "{field} in {told}");
             }
             assert_eq!(told["cocoaSecret"], "***");
@@ -163,10 +143,7 @@ async fn a_push_to_a_follower_is_replicated_told_by_all_and_carried_out() {
         let leads = index == cluster.leader().await;
         let part = if leads { "leader" } else { "follower" };
         assert_eq!(told["cocoaBasic"]["workMode"], part);
-        assert_eq!(
-            told["cocoaBasic"]["cloudPlatformInfo"][0]["accessSecret"],
-            "***"
-        );
+        assert_eq!(told["cocoaBasic"]["cloudPlatformInfo"][0]["accessSecret"], "***");
     }
 
     eventually("the records of the site's lines are its own", async || {
@@ -201,11 +178,7 @@ async fn what_must_not_be_taken_is_refused_and_changes_nothing() {
     assert_eq!(update(&leader, &good).await["statusCode"], 405);
     let mut foreign = good.clone();
     foreign["cocoaSecret"] = json!("another");
-    assert_eq!(
-        update(&leader, &foreign).await["statusCode"],
-        405,
-        "whatever the secret"
-    );
+    assert_eq!(update(&leader, &foreign).await["statusCode"], 405, "whatever the secret");
     assert_eq!(update(&follower, &foreign).await["statusCode"], 401);
     for path in ["sites", "services", "providers"] {
         let stored = follower.get(&format!("/api/v1/dns/{path}")).await.json();
@@ -222,19 +195,13 @@ async fn what_must_not_be_taken_is_refused_and_changes_nothing() {
         for list in ["cloudPlatformInfo", "cocoaManagedService"] {
             push["cocoaBasic"][list] = Value::Null;
         }
-        for node in push["cocoaBasic"]["otherCocoaSyncer"]
-            .as_array_mut()
-            .unwrap()
-        {
+        for node in push["cocoaBasic"]["otherCocoaSyncer"].as_array_mut().unwrap() {
             node["cocoaManagedService"] = Value::Null;
         }
         let taken = update(&follower, &push).await;
         assert_eq!(taken["statusCode"], 200, "{taken}");
         let sentence = taken["statusString"].as_str().unwrap();
-        assert!(
-            sentence.contains(words) && sentence.contains("otherCocoaSyncer[1]"),
-            "{sentence}"
-        );
+        assert!(sentence.contains(words) && sentence.contains("otherCocoaSyncer[1]"), "{sentence}");
         assert!(node_of(&info(&follower).await, "SH").is_some());
     }
 }
@@ -287,25 +254,15 @@ async fn a_node_feeds_its_own_dog_and_a_dead_one_is_told() {
     .await;
 
     cluster.members[victim].kill9();
-    eventually("the dead node is told", async || {
-        match status(victim).await {
-            Some(code) if code == 504 => Ok(()),
-            other => Err(format!("{other:?}")),
-        }
+    eventually("the dead node is told", async || match status(victim).await {
+        Some(code) if code == 504 => Ok(()),
+        other => Err(format!("{other:?}")),
     })
     .await;
     let badge = client.get("/v1/badge").await;
     assert_eq!(badge.header("content-type"), "image/svg+xml;charset=utf-8");
     assert!(badge.body.contains(">2/3<"), "{}", badge.body);
     let page = client.get("/v1/status").await;
-    assert!(
-        page.body.contains("Node one") && page.body.contains("2 of 3"),
-        "{}",
-        page.body
-    );
-    assert!(
-        !page.body.contains(SECRET) && !page.body.contains(">one<"),
-        "{}",
-        page.body
-    );
+    assert!(page.body.contains("Node one") && page.body.contains("2 of 3"), "{}", page.body);
+    assert!(!page.body.contains(SECRET) && !page.body.contains(">one<"), "{}", page.body);
 }

@@ -30,9 +30,7 @@ async fn a_cookie_from_one_member_lifts_the_rate_limit_at_another() {
     let cookie = eventually("a client without a cookie is limited", async || {
         let said = burst(second, &["+cookie=0102030405060708"]);
         let mut cookies = said.lines().filter_map(|it| it.strip_prefix("; COOKIE: "));
-        let cookie = cookies
-            .next_back()
-            .and_then(|it| it.strip_suffix(" (good)"));
+        let cookie = cookies.next_back().and_then(|it| it.strip_suffix(" (good)"));
         let cookie = cookie.filter(|_| is_limited(&said)).map(str::to_owned);
         cookie.ok_or(said)
     })

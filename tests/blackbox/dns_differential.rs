@@ -45,11 +45,7 @@ const RECORDS: &[(&str, &str, &str)] = &[
     ("sub", "NS", "ns.example.net."),
     ("ns.sub", "A", "192.0.2.54"),
     ("below", "CNAME", "www.sub.example.com."),
-    (
-        "signed",
-        "DS",
-        "60485 8 2 ABABABABABABABABABABABABABABABABABABABABABABABABABABABABABABAB01",
-    ),
+    ("signed", "DS", "60485 8 2 ABABABABABABABABABABABABABABABABABABABABABABABABABABABABABABAB01"),
     ("signed", "NS", "ns.example.net."),
     ("t-afsdb", "AFSDB", "1 afs.example.net."),
     ("t-caa", "CAA", "0 issue \"ca.example\""),
@@ -57,25 +53,13 @@ const RECORDS: &[(&str, &str, &str)] = &[
     ("t-hinfo", "HINFO", "\"PC\" \"Linux 6\""),
     ("t-https", "HTTPS", "1 . alpn=\"h2,h3\" port=8443"),
     ("t-kx", "KX", "10 kx.example.net."),
-    (
-        "t-naptr",
-        "NAPTR",
-        "100 10 \"u\" \"E2U+sip\" \"\" host.example.net.",
-    ),
+    ("t-naptr", "NAPTR", "100 10 \"u\" \"E2U+sip\" \"\" host.example.net."),
     ("t-ptr", "PTR", "host.example.net."),
     ("t-rp", "RP", "admin.example.net. text.example.net."),
     ("_t._tcp", "SRV", "1 2 443 host.example.net."),
-    (
-        "t-sshfp",
-        "SSHFP",
-        "4 1 ABABABABABABABABABABABABABABABABABABABAB",
-    ),
+    ("t-sshfp", "SSHFP", "4 1 ABABABABABABABABABABABABABABABABABABABAB"),
     ("t-svcb", "SVCB", "2 svc.example.net. alpn=\"dot\" port=853"),
-    (
-        "_443._tcp",
-        "TLSA",
-        "3 1 1 ABABABABABABABABABABABABABABABABABABABABABABABABABABABABABABAB01",
-    ),
+    ("_443._tcp", "TLSA", "3 1 1 ABABABABABABABABABABABABABABABABABABABABABABABABABABABABABABAB01"),
     ("t-uri", "URI", "10 1 \"https://www.example.net/path\""),
     ("t-unknown", "TYPE65400", "\\# 3 0A00FF"),
 ];
@@ -182,10 +166,7 @@ fn reply(text: &str) -> Reply {
     let (mut answers, mut authorities) = (vec![], vec![]);
     let mut section = "";
     for line in text.lines() {
-        if let Some(name) = line
-            .strip_prefix(";; ")
-            .and_then(|it| it.strip_suffix(" SECTION:"))
-        {
+        if let Some(name) = line.strip_prefix(";; ").and_then(|it| it.strip_suffix(" SECTION:")) {
             section = name;
             continue;
         }
@@ -266,22 +247,14 @@ async fn the_embedded_server_answers_as_bind_or_knot_do() {
         "@" => format!("{ZONE}."),
         name => format!("{name}.{ZONE}."),
     };
-    let queries = names
-        .iter()
-        .flat_map(|name| TYPES.map(|rtype| (absolute(name), rtype)));
+    let queries = names.iter().flat_map(|name| TYPES.map(|rtype| (absolute(name), rtype)));
     let queries: Vec<(String, &str)> = queries.collect();
     assert!(queries.len() >= 2_500, "{}", queries.len());
     let home = TempDir::new().unwrap();
     let file = home.path().join("queries");
-    let lines = queries
-        .iter()
-        .map(|(name, rtype)| format!("{name} {rtype}\n"));
+    let lines = queries.iter().map(|(name, rtype)| format!("{name} {rtype}\n"));
     fs::write(&file, lines.collect::<String>()).unwrap();
-    let servers = [
-        cluster.members[0].dns_address(),
-        bind.itself(),
-        knot.itself(),
-    ];
+    let servers = [cluster.members[0].dns_address(), bind.itself(), knot.itself()];
     let asked = servers.map(|server| {
         let file = file.display().to_string();
         tokio::task::spawn_blocking(move || ask_all(server, &file))
@@ -297,9 +270,8 @@ async fn the_embedded_server_answers_as_bind_or_knot_do() {
     for (index, (name, rtype)) in queries.iter().enumerate() {
         let [ours, bind, knot] = [0, 1, 2].map(|server| &replies[server][index]);
         if ours != bind && ours != knot {
-            wrong.push(format!(
-                "{name} {rtype}\n  ours {ours:?}\n  bind {bind:?}\n  knot {knot:?}"
-            ));
+            wrong
+                .push(format!("{name} {rtype}\n  ours {ours:?}\n  bind {bind:?}\n  knot {knot:?}"));
         }
     }
     assert!(

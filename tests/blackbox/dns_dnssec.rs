@@ -39,9 +39,7 @@ async fn site(
 ) -> JoinHandle<()> {
     let listener = TcpListener::bind((address, port)).await.unwrap();
     let site = json!({"lines": lines, "addresses": {"ipv4": [address]}});
-    let reply = client
-        .put(&format!("/api/v1/dns/sites/{code}"), &site)
-        .await;
+    let reply = client.put(&format!("/api/v1/dns/sites/{code}"), &site).await;
     assert_eq!(reply.status / 100, 2, "{}", reply.body);
     tokio::spawn(async move { while listener.accept().await.is_ok() {} })
 }
@@ -65,9 +63,7 @@ async fn until(
             line.unbound(WWW, "A");
         }
         let view = client.send("GET", &path(zone), &[], "").await?.json();
-        (view[field] == value)
-            .then(|| view.clone())
-            .ok_or(view.to_string())
+        (view[field] == value).then(|| view.clone()).ok_or(view.to_string())
     })
     .await
 }
@@ -108,11 +104,7 @@ fn all_kinds_of_answers_validate(lines: &[Validators; 3]) {
         let name = format!("{name}.{ZONE}");
         for (line, wanted) in lines.iter().zip(wanted) {
             let found = [line.unbound(&name, rtype), line.delv(&name, rtype)];
-            assert_eq!(
-                found,
-                [format!("secure {wanted}").trim_end(); 2],
-                "{name} {rtype}"
-            );
+            assert_eq!(found, [format!("secure {wanted}").trim_end(); 2], "{name} {rtype}");
         }
     }
     // 255 octets, so that no name below it can be the next one.
@@ -144,18 +136,8 @@ async fn furnish(client: &Client, port: u16) {
         record("*.any", "A", "default", json!(["192.0.2.4"])),
         record("*.any", "A", "CU", json!(["192.0.2.5"])),
         record("weighted", "A", "default", json!(weighted)),
-        record(
-            "dangling",
-            "CNAME",
-            "default",
-            json!([format!("gone.{ZONE}")])
-        ),
-        record(
-            "_sip._tcp",
-            "SRV",
-            "default",
-            json!(["1 2 3 SIP.Example.com"])
-        ),
+        record("dangling", "CNAME", "default", json!([format!("gone.{ZONE}")])),
+        record("_sip._tcp", "SRV", "default", json!(["1 2 3 SIP.Example.com"])),
         record("open", "NS", "default", json!(["ns.signed.test"])),
     ]);
     want_accepted(client, ZONE, records).await;
@@ -179,13 +161,7 @@ async fn is_in_trouble(client: &Client, words: &str) {
         let troubles = client.get("/api/v1/status").await.json()["troubles"].take();
         let says =
             |it: &Value| it["kind"] == "dnssec-broken" && it["message"].to_string().contains(words);
-        troubles
-            .as_array()
-            .unwrap()
-            .iter()
-            .any(says)
-            .then_some(())
-            .ok_or(troubles.to_string())
+        troubles.as_array().unwrap().iter().any(says).then_some(()).ok_or(troubles.to_string())
     })
     .await;
 }
@@ -199,17 +175,10 @@ async fn every_line_validates_through_a_failover_a_rollover_and_the_end_of_signi
         "[dns]\nlines = {file:?}\n[dns.rate]\nanswers_per_second = 0\n\
          [verify]\ninterval_ms = 300\n[key]\nkeep_old_ms = 0\n"
     );
-    let setup = Setup {
-        config,
-        dns: true,
-        ..Setup::default()
-    };
+    let setup = Setup { config, dns: true, ..Setup::default() };
     let mut group = Cluster::start_with(setup).await;
     let (leader, follower) = (group.leader().await, group.follower().await);
-    let (client, server) = (
-        &group.client(follower),
-        group.members[follower].dns_address(),
-    );
+    let (client, server) = (&group.client(follower), group.members[follower].dns_address());
     let port = Port::reserve();
     let sh = site(client, "sh", json!(["CT"]), SH, port.number()).await;
     let _bj = site(client, "bj", json!(["CU", "default"]), BJ, port.number()).await;
@@ -233,16 +202,10 @@ async fn every_line_validates_through_a_failover_a_rollover_and_the_end_of_signi
     let lines = &[start(1).await, start(2).await, start(3).await];
     let old = until(client, ZONE, phase("awaiting-ds"), &[]).await["ds"].take();
     let said = ordered(&group, &format!("show {ZONE}")).await;
-    assert!(
-        said.contains(&format!("{ZONE}. IN DS {}", old.as_str().unwrap())),
-        "{said}"
-    );
+    assert!(said.contains(&format!("{ZONE}. IN DS {}", old.as_str().unwrap())), "{said}");
     register(client, Some(&old)).await;
     until(client, ZONE, phase("secure"), &[]).await;
-    eventually("the service has records", async || {
-        dig(server, WWW, "A").pop().ok_or("none")
-    })
-    .await;
+    eventually("the service has records", async || dig(server, WWW, "A").pop().ok_or("none")).await;
     resolved(lines, "secure", [BJ, SH, BJ]).await;
     all_kinds_of_answers_validate(lines);
 
@@ -265,9 +228,7 @@ async fn every_line_validates_through_a_failover_a_rollover_and_the_end_of_signi
     until(client, ZONE, phase("secure"), lines).await;
     eventually("the old cluster key is gone", async || {
         let key = client.get("/api/v1/key").await.json();
-        (key["rotated_ms"].is_u64() && key["locked"] == json!([]))
-            .then_some(())
-            .ok_or(key)
+        (key["rotated_ms"].is_u64() && key["locked"] == json!([])).then_some(()).ok_or(key)
     })
     .await;
     assert_eq!(dig(server, ZONE, "DNSKEY").len(), 1);
@@ -276,11 +237,7 @@ async fn every_line_validates_through_a_failover_a_rollover_and_the_end_of_signi
     // Nobody else may answer for the zone.
     let vendor = json!({"plugin": "powerdns", "zones": [ZONE]});
     let refused = client.put("/api/v1/dns/providers/vendor", &vendor).await;
-    assert!(
-        refused.status == 422 && refused.body.contains("is signed"),
-        "{}",
-        refused.body
-    );
+    assert!(refused.status == 422 && refused.body.contains("is signed"), "{}", refused.body);
 
     ordered(&group, &format!("disable {ZONE}")).await;
     eventually("the zone asks for its DS to go", async || {
@@ -310,67 +267,30 @@ async fn secondaries_and_signing_exclude_each_other_in_both_orders() {
     };
     let mut group = Cluster::start_with(setup).await;
     let client = &group.client(0);
-    bind(
-        client,
-        "here",
-        &json!({"plugin": "local", "zones": [PARENT, ZONE]}),
-    )
-    .await;
+    bind(client, "here", &json!({"plugin": "local", "zones": [PARENT, ZONE]})).await;
     for zone in [PARENT, ZONE] {
-        want_accepted(
-            client,
-            zone,
-            json!([record("www", "A", "default", json!([BJ]))]),
-        )
-        .await;
+        want_accepted(client, zone, json!([record("www", "A", "default", json!([BJ]))])).await;
         in_sync(client, zone).await;
     }
-    let wrong = client
-        .put(&path(ZONE), &json!({"parent_servers": ["a b"]}))
-        .await;
-    assert!(
-        wrong.status == 422 && wrong.body.contains("parent_servers[0]"),
-        "{}",
-        wrong.body
-    );
-    assert_eq!(
-        client.put(&path("other.test"), &json!({})).await.status,
-        404
-    );
+    let wrong = client.put(&path(ZONE), &json!({"parent_servers": ["a b"]})).await;
+    assert!(wrong.status == 422 && wrong.body.contains("parent_servers[0]"), "{}", wrong.body);
+    assert_eq!(client.put(&path("other.test"), &json!({})).await.status, 404);
     ordered(&group, &format!("enable {ZONE}")).await;
     let tsig = json!({"settings": {"tsig": {"secondary": {}}}});
     let refused = client.send_json("PATCH", PROVIDER, &tsig).await;
-    assert!(
-        refused.status == 422 && refused.body.contains("secondaries"),
-        "{}",
-        refused.body
-    );
+    assert!(refused.status == 422 && refused.body.contains("secondaries"), "{}", refused.body);
 
-    let mut member = group
-        .members
-        .remove(0)
-        .variable("PORTOLAN_DNS_TRANSFER", "[\"127.0.0.1/32\"]");
+    let mut member =
+        group.members.remove(0).variable("PORTOLAN_DNS_TRANSFER", "[\"127.0.0.1/32\"]");
     member.stop().await;
     member.start_ready().await;
     is_in_trouble(client, "member 1 has secondaries").await;
     let refused = client.put(&path(PARENT), &json!({})).await;
-    assert!(
-        refused.status == 409 && refused.body.contains("dns.transfer"),
-        "{}",
-        refused.body
-    );
+    assert!(refused.status == 409 && refused.body.contains("dns.transfer"), "{}", refused.body);
     let is_transferred = |zone| dig(member.dns_address(), zone, "AXFR").contains(&BJ.to_owned());
     assert_eq!([PARENT, ZONE].map(is_transferred), [true, false]);
 
-    client
-        .send_json("DELETE", &format!("{PROVIDER}?force=true"), &Value::Null)
-        .await;
-    let kept = client
-        .send_json("DELETE", &format!("/api/v1/dns/zones/{ZONE}"), &Value::Null)
-        .await;
-    assert!(
-        kept.status == 409 && kept.body.contains("is signed"),
-        "{}",
-        kept.body
-    );
+    client.send_json("DELETE", &format!("{PROVIDER}?force=true"), &Value::Null).await;
+    let kept = client.send_json("DELETE", &format!("/api/v1/dns/zones/{ZONE}"), &Value::Null).await;
+    assert!(kept.status == 409 && kept.body.contains("is signed"), "{}", kept.body);
 }

@@ -32,19 +32,10 @@ async fn followed(
         };
         nodes.push(RedisServer::start(options).await);
     }
-    let setup = Setup {
-        config: CONFIG.into(),
-        dns: true,
-        ..setup
-    };
+    let setup = Setup { config: CONFIG.into(), dns: true, ..setup };
     let stage = RealStage::of(setup, nodes, per_shard).await;
     let client = stage.client();
-    bind(
-        &client,
-        "here",
-        &json!({"plugin": "local", "zones": [ZONE]}),
-    )
-    .await;
+    bind(&client, "here", &json!({"plugin": "local", "zones": [ZONE]})).await;
     follow(&client, "masters", json!({})).await;
     follow(&client, "replicas", json!({"role": "replica"})).await;
     stage
@@ -83,9 +74,7 @@ impl RealStage {
     /// The addresses of the nodes with a role, shard after shard, as the store has them.
     async fn at(&self, role: &str) -> Vec<String> {
         let shards = self.shards().await;
-        let nodes = shards
-            .iter()
-            .flat_map(|shard| shard["nodes"].as_array().unwrap());
+        let nodes = shards.iter().flat_map(|shard| shard["nodes"].as_array().unwrap());
         let nodes = nodes.filter(|node| node["role"] == role);
         let addrs = nodes.map(|node| node["addr"].as_str().unwrap());
         addrs.map(|addr| host(addr).to_owned()).collect()
@@ -108,13 +97,12 @@ impl RealStage {
     /// Waits until the store has another master than `old` in a shard, then until all members answer with
     /// it. Returns the new master and the time between the two.
     async fn follows(&self, shard: usize, old: &str) -> (String, Duration) {
-        let new = eventually("the store has another master", async || {
-            match self.master(shard).await? {
+        let new =
+            eventually("the store has another master", async || match self.master(shard).await? {
                 master if master == old => Err(format!("{master} still is")),
                 master => Ok(master),
-            }
-        })
-        .await;
+            })
+            .await;
         let wanted = [host(&new).to_owned()];
         for server in self.group.members.iter().map(Daemon::dns_address) {
             answers(server, &format!("master{shard}"), &wanted).await;
@@ -210,9 +198,7 @@ async fn dns_follows_the_master_and_the_fit_replicas_of_a_replica_set() {
     // A paused replica stays linked, and applies no writes.
     let pause = ["CLIENT", "PAUSE", "600000", "WRITE"];
     assert_eq!(stage.nodes[1].call(&pause).await, Resp::ok());
-    stage.nodes[0]
-        .call(&["SET", "large", &"x".repeat(2 << 20)])
-        .await;
+    stage.nodes[0].call(&["SET", "large", &"x".repeat(2 << 20)]).await;
     answers(server, "replicas", &hosts[2..]).await;
     troubles_are(&client, &["replica-behind"]).await;
 

@@ -39,9 +39,7 @@ async fn gets(server: SocketAddr, subnet: &str, last: u8) {
     let address = format!("192.0.2.{last}");
     eventually(&format!("{subnet} gets {address}"), async || {
         let answer = dig_from(server, subnet, WWW, "A");
-        (answer == [address.as_str()])
-            .then_some(())
-            .ok_or(answer.join(" "))
+        (answer == [address.as_str()]).then_some(()).ok_or(answer.join(" "))
     })
     .await;
 }
@@ -53,9 +51,7 @@ async fn troubles_are(client: &Client, expected: &[&str]) {
         let own = troubles
             .filter(|it| it["kind"] == "line-data")
             .map(|it| it["subject"].as_str().unwrap());
-        own.eq(expected.iter().copied())
-            .then_some(())
-            .ok_or(status["troubles"].to_string())
+        own.eq(expected.iter().copied()).then_some(()).ok_or(status["troubles"].to_string())
     })
     .await;
 }
@@ -67,12 +63,7 @@ async fn sites(client: &Client, lines: &[&str]) {
         (format!("sites/s{last}"), site)
     };
     let service = json!({"zone": ZONE, "record": "www", "types": ["A"]});
-    for (path, body) in lines
-        .iter()
-        .zip(1..)
-        .map(site)
-        .chain([("services/www".into(), service)])
-    {
+    for (path, body) in lines.iter().zip(1..).map(site).chain([("services/www".into(), service)]) {
         let reply = client.put(&format!("/api/v1/dns/{path}"), &body).await;
         assert_eq!(reply.status, 200, "{path}: {}", reply.body);
     }
@@ -82,46 +73,29 @@ async fn sites(client: &Client, lines: &[&str]) {
 async fn verified(client: &Client, lines: usize) {
     eventually("all lines are verified", async || {
         let report = client.get("/api/v1/dns/verify").await.json();
-        let found = report["zones"][0]["names"][0]["lines"]
-            .as_array()
-            .into_iter()
-            .flatten();
+        let found = report["zones"][0]["names"][0]["lines"].as_array().into_iter().flatten();
         let right =
             found.filter(|line| line["verdict"] == "right" && line["answered"][0].is_object());
-        (right.count() == lines)
-            .then_some(())
-            .ok_or(report.to_string())
+        (right.count() == lines).then_some(()).ok_or(report.to_string())
     })
     .await;
 }
 
 #[tokio::test]
 async fn all_members_answer_by_files_and_downloads_and_a_doubtful_download_is_held() {
-    let setup = Setup {
-        dns: true,
-        members: Some(2),
-        ..Setup::default()
-    };
-    let (mut cluster, home) = (
-        Cluster::start_with(setup).await,
-        tempfile::tempdir().unwrap(),
-    );
+    let setup = Setup { dns: true, members: Some(2), ..Setup::default() };
+    let (mut cluster, home) = (Cluster::start_with(setup).await, tempfile::tempdir().unwrap());
     let (follower, leader) = (cluster.follower().await, cluster.leader().await);
     let (member, client) = (&cluster.members[follower], cluster.client(follower));
     let file = home.path().join("ip.txt");
     let import = format!("lines import regions {}", file.display());
     fs::write(&file, IP2REGION.replace("198.18.3.255", "198.18.3")).unwrap();
     let refused = dns(member, &import, 2).await;
-    assert!(
-        refused.contains("ip.txt: line 2: `198.18.3` is not an address"),
-        "{refused}"
-    );
+    assert!(refused.contains("ip.txt: line 2: `198.18.3` is not an address"), "{refused}");
     fs::write(&file, IP2REGION).unwrap();
     eventually("the group has the feature level", async || {
         let members = client.get("/api/v1/members").await.json();
-        (members["features"].as_u64() >= Some(2))
-            .then_some(())
-            .ok_or(members)
+        (members["features"].as_u64() >= Some(2)).then_some(()).ok_or(members)
     })
     .await;
     assert!(dns(member, &import, 0).await.contains("has 4 networks"));
@@ -137,20 +111,11 @@ async fn all_members_answer_by_files_and_downloads_and_a_doubtful_download_is_he
     .await;
     let url = format!("http://{}/latest?key={LICENCE}", publisher.address);
     let subscribe = format!("lines import unicom --line 联通 --url {url}");
-    assert!(
-        dns(member, &subscribe, 1)
-            .await
-            .contains("set `allow_private`")
-    );
+    assert!(dns(member, &subscribe, 1).await.contains("set `allow_private`"));
     let imported = dns(member, &format!("{subscribe} --allow-private"), 0).await;
     assert!(imported.contains("has 2 networks on CU"), "{imported}");
 
-    bind(
-        &client,
-        "here",
-        &json!({"plugin": "local", "zones": [ZONE]}),
-    )
-    .await;
+    bind(&client, "here", &json!({"plugin": "local", "zones": [ZONE]})).await;
     sites(&client, &["default", "CT", "CU", "OverSea"]).await;
     for server in cluster.members.iter().map(Daemon::dns_address) {
         for (subnet, last) in [
@@ -162,14 +127,9 @@ async fn all_members_answer_by_files_and_downloads_and_a_doubtful_download_is_he
             gets(server, subnet, last).await;
         }
         let (host, port) = (format!("@{}", server.ip()), server.port().to_string());
-        let dig = Command::new("dig")
-            .args([&host, "-p", &port, WWW, "+subnet=198.19.7.0/24"])
-            .output();
-        assert!(
-            String::from_utf8(dig.unwrap().stdout)
-                .unwrap()
-                .contains("198.19.7.0/24/16")
-        );
+        let dig =
+            Command::new("dig").args([&host, "-p", &port, WWW, "+subnet=198.19.7.0/24"]).output();
+        assert!(String::from_utf8(dig.unwrap().stdout).unwrap().contains("198.19.7.0/24/16"));
     }
     verified(&client, 4).await;
     let explained = dns(member, "lines lookup 198.18.1.9", 0).await;
@@ -221,11 +181,7 @@ async fn all_members_answer_by_files_and_downloads_and_a_doubtful_download_is_he
 
 #[tokio::test]
 async fn powerdns_answers_by_the_imported_data_and_follows_its_changes() {
-    let setup = Setup {
-        plugins: Some(built_plugins()),
-        members: Some(1),
-        ..Setup::default()
-    };
+    let setup = Setup { plugins: Some(built_plugins()), members: Some(1), ..Setup::default() };
     let (mut cluster, server) = tokio::join!(Cluster::start_with(setup), PowerDns::start(ZONE));
     cluster.all_ready().await;
     let (client, address) = (cluster.client(0), server.dns_address());
@@ -235,16 +191,8 @@ async fn powerdns_answers_by_the_imported_data_and_follows_its_changes() {
     };
     // More than one record of PowerDNS could hold.
     let many = (0..4_000).map(|it| format!("2001:db8:{:x}::/48\n", it * 2));
-    assert_eq!(
-        import("regions/networks", IP2REGION.into()).await.status,
-        200
-    );
-    assert_eq!(
-        import("unicom/networks?line=CU", many.collect())
-            .await
-            .status,
-        200
-    );
+    assert_eq!(import("regions/networks", IP2REGION.into()).await.status, 200);
+    assert_eq!(import("unicom/networks?line=CU", many.collect()).await.status, 200);
     let url = format!("http://{}", server.api_address());
     let settings = json!({"url": url, "imported_lines": ["CT", "CT-gd", "CU"], "lines": {"CU": ["198.18.2.0/24"]}});
     let binding = json!({
@@ -273,21 +221,11 @@ async fn powerdns_answers_by_the_imported_data_and_follows_its_changes() {
 
     let few = || "203.0.113.0/24".to_owned();
     assert_eq!(import("unicom/networks?line=CU", few()).await.status, 409);
-    assert_eq!(
-        import("unicom/networks?line=CU&force=true", few())
-            .await
-            .status,
-        200
-    );
+    assert_eq!(import("unicom/networks?line=CU&force=true", few()).await.status, 200);
     gets(address, "203.0.113.0/24", 3).await;
     gets(address, "2001:db8:1f3e::/48", 2).await;
     let sets = server.record_sets().await;
-    assert_eq!(
-        sets.keys()
-            .filter(|(name, _)| name.contains("_portolan-lines"))
-            .count(),
-        2
-    );
+    assert_eq!(sets.keys().filter(|(name, _)| name.contains("_portolan-lines")).count(), 2);
     let plan: Value = client.get("/api/v1/dns/plan").await.json();
     assert!(!plan.to_string().contains("_portolan-lines"), "{plan}");
 }

@@ -62,11 +62,8 @@ impl Stage {
             ..Setup::default()
         };
         let cluster = Cluster::start_with(setup).await;
-        let site = |host: u8| Site {
-            host,
-            record: format!("203.0.113.{}", host + 1),
-            server: None,
-        };
+        let site =
+            |host: u8| Site { host, record: format!("203.0.113.{}", host + 1), server: None };
         let mut stage = Self {
             sites: (0..3).map(site).collect(),
             cluster,
@@ -89,10 +86,7 @@ impl Stage {
         let mut server = Command::new("python3");
         server.args(["-m", "http.server", "--bind", &address]);
         server.arg(self.port.to_string());
-        server.args([
-            "--directory",
-            self.home.path().to_str().expect("a UTF-8 path"),
-        ]);
+        server.args(["--directory", self.home.path().to_str().expect("a UTF-8 path")]);
         let server = self.network.on(self.sites[host].host, &server);
         let log = self.home.path().join(format!("server-{host}.log"));
         let name = format!("the web server of site {host}");
@@ -156,29 +150,20 @@ impl Stage {
 
     async fn record_is_at(&self, host: usize) {
         let wanted = [self.sites[host].record.clone()];
-        eventually(&format!("{NAME} is at s{host}"), async || {
-            match self.answer() {
-                found if found == wanted => Ok(()),
-                found => Err(format!("{found:?}: {}", self.events().await.join("; "))),
-            }
+        eventually(&format!("{NAME} is at s{host}"), async || match self.answer() {
+            found if found == wanted => Ok(()),
+            found => Err(format!("{found:?}: {}", self.events().await.join("; "))),
         })
         .await;
     }
 
     async fn events(&self) -> Vec<String> {
-        let Ok(reply) = self
-            .client()
-            .send("GET", "/api/v1/dns/events", &[], "")
-            .await
-        else {
+        let Ok(reply) = self.client().send("GET", "/api/v1/dns/events", &[], "").await else {
             return vec!["no events".to_owned()];
         };
         let events = reply.json()["events"].clone();
         let events = events.as_array().cloned().unwrap_or_default();
-        events
-            .iter()
-            .map(|event| event["text"].to_string())
-            .collect()
+        events.iter().map(|event| event["text"].to_string()).collect()
     }
 
     /// How often a site's service was called up (`up again`) or down so far.
@@ -191,12 +176,11 @@ impl Stage {
     /// Waits for one more verdict than `before`, and until the site has kept that state for long enough.
     async fn stays(&self, host: usize, verdict: &str, before: usize) {
         let began = Instant::now();
-        eventually(&format!("s{host} is called {verdict}"), async || match self
-            .verdicts(host, verdict)
-            .await
-        {
-            count if count > before => Ok(()),
-            _ => Err(self.events().await.join("; ")),
+        eventually(&format!("s{host} is called {verdict}"), async || {
+            match self.verdicts(host, verdict).await {
+                count if count > before => Ok(()),
+                _ => Err(self.events().await.join("; ")),
+            }
         })
         .await;
         tokio::time::sleep(FLAPS_EVERY.saturating_sub(began.elapsed())).await;
@@ -215,10 +199,8 @@ impl Stage {
             self.serve(host);
             self.stays(host, up, ups + flap).await;
         }
-        let verdicts = (
-            self.verdicts(host, down).await - downs,
-            self.verdicts(host, up).await - ups,
-        );
+        let verdicts =
+            (self.verdicts(host, down).await - downs, self.verdicts(host, up).await - ups);
         assert_eq!(verdicts, (FLAPS, FLAPS), "down and up again, each time");
         self.changes().await - before
     }
@@ -258,29 +240,18 @@ async fn a_record_follows_sites_that_die_flap_and_return() {
     stage.network.plug_in(0);
     stage.record_is_at(0).await;
     println!("it was back after {:.1?}", began.elapsed());
-    assert!(
-        began.elapsed() >= Duration::from_millis(STABLE_MS),
-        "not before it is stable"
-    );
+    assert!(began.elapsed() >= Duration::from_millis(STABLE_MS), "not before it is stable");
 
     // A server that flaps: the record moves away once, and does not return.
     let damped = stage.flap(0).await;
     println!("{FLAPS} flaps with damping: {damped} changes");
-    assert!(
-        (1..=2).contains(&damped),
-        "{damped} changes: {:?}",
-        stage.events().await
-    );
+    assert!((1..=2).contains(&damped), "{damped} changes: {:?}", stage.events().await);
     // That is due to the damping: without it, the same flapping moves the record to and fro.
     stage.damp(0).await;
     stage.record_is_at(0).await;
     let undamped = stage.flap(0).await;
     println!("{FLAPS} flaps without: {undamped} changes");
-    assert!(
-        undamped > 2,
-        "{undamped} changes: {:?}",
-        stage.events().await
-    );
+    assert!(undamped > 2, "{undamped} changes: {:?}", stage.events().await);
 
     // The last one that is left goes, too: the record stays.
     stage.kill_server(0);

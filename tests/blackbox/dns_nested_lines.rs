@@ -50,11 +50,7 @@ async fn a_service_keeps_its_lines_at_each_provider() {
     let file = directory.path().join("lines.txt");
     let networks = "CT 198.51.100.0/24\nCT-hi 198.51.100.0/26\nCT-gd 198.51.100.64/26\n";
     std::fs::write(&file, networks).unwrap();
-    let cluster = one_member(&format!(
-        "[dns]\nlines = {:?}\n",
-        file.display().to_string()
-    ))
-    .await;
+    let cluster = one_member(&format!("[dns]\nlines = {:?}\n", file.display().to_string())).await;
     let (client, server) = (cluster.client(0), cluster.members[0].dns_address());
     let dnspod = DnspodStub::start("id", "secret", &[ZONE]).await;
     let huawei = Front::start(Huawei::new()).await;
@@ -92,20 +88,12 @@ async fn a_service_keeps_its_lines_at_each_provider() {
 #[tokio::test]
 async fn a_record_under_the_vendors_own_code_stays_when_it_gets_the_nested_one() {
     let cluster = one_member("").await;
-    let (client, ali) = (
-        cluster.client(0),
-        AliStub::start("id", "secret", &[ZONE]).await,
-    );
+    let (client, ali) = (cluster.client(0), AliStub::start("id", "secret", &[ZONE]).await);
     serve_at(&client, &ali).await;
     let www = |line| json!([{"name": "www", "type": "A", "ttl": 600, "line": line, "values": ["192.0.2.2"]}]);
     want_accepted(&client, ZONE, www("cn_unicom_hainan")).await;
     holds(&ali, "cn_unicom_hainan", "192.0.2.2").await;
-    let ids = || {
-        ali.records()
-            .into_iter()
-            .map(|it| it.id)
-            .collect::<Vec<_>>()
-    };
+    let ids = || ali.records().into_iter().map(|it| it.id).collect::<Vec<_>>();
     let before = ids();
 
     want_accepted(&client, ZONE, www("CU-hi")).await;

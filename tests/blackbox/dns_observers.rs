@@ -29,11 +29,7 @@ async fn cell(client: &Client, line: &str, is_wanted: impl Fn(&Value) -> bool) -
         let row = rows.find(|row| row["line"] == line).unwrap();
         let mut cells = row["sites"].as_array().unwrap().iter();
         let cell = cells.find(|cell| cell["site"] == "sh").unwrap().clone();
-        if is_wanted(&cell) {
-            Ok(cell)
-        } else {
-            Err(cell)
-        }
+        if is_wanted(&cell) { Ok(cell) } else { Err(cell) }
     })
     .await
 }
@@ -68,11 +64,7 @@ async fn a_new_leader_goes_on(isps: &Isps) {
     let (old, new) = (isps.client(), isps.members[2].client());
     isps.time_a_cut(Isp::Telecom).await;
     let outages = |cell: &Value| cell["outages"].as_array().unwrap().clone();
-    let lasts = |cell: &Value| {
-        outages(cell)
-            .last()
-            .is_some_and(|it| it["until_ms"].is_null())
-    };
+    let lasts = |cell: &Value| outages(cell).last().is_some_and(|it| it["until_ms"].is_null());
     let cut = cell(&old, "CT", lasts).await;
     assert_eq!([&cut["state"], &cut["basis"]], ["down", "observers"]);
     assert!(cut["latencies"][0]["latency_ms"].is_u64(), "{cut}");
@@ -80,9 +72,7 @@ async fn a_new_leader_goes_on(isps: &Isps) {
 
     for path in ["3/promote", "3/transfer"] {
         eventually(path, async || {
-            let reply = old
-                .post(&format!("/api/v1/members/{path}"), &json!({}))
-                .await;
+            let reply = old.post(&format!("/api/v1/members/{path}"), &json!({})).await;
             (reply.status == 200).then_some(()).ok_or(reply.body)
         })
         .await;
@@ -94,12 +84,7 @@ async fn a_new_leader_goes_on(isps: &Isps) {
         "portolan_dns_line_observers{line=\"CT\"} 1",
     ];
     shows(&new, "/metrics", &metrics).await;
-    shows(
-        &new,
-        "/api/v1/status",
-        &["the observers of CT cannot reach the site sh"],
-    )
-    .await;
+    shows(&new, "/api/v1/status", &["the observers of CT cannot reach the site sh"]).await;
     shows(&new, "/ui/dns/health", &["China Telecom", "still lasts"]).await;
     assert_eq!(moves(&new).await, before);
     assert_eq!(outages(&cell(&new, "CT", lasts).await), outages(&cut));

@@ -31,13 +31,7 @@ impl Served {
             "[dns]\nlisten = \"{server}\"\ntransfer = [\"127.0.0.1/32\"]\nrate.answers_per_second = 0\n\
              [verify]\nresolvers = [\"{server}\"]\ngrace_ms = 500\ninterval_ms = 1000\n"
         );
-        Self::with(
-            Daemon::new(home.path(), 1).config(&config),
-            home,
-            port,
-            zones,
-        )
-        .await
+        Self::with(Daemon::new(home.path(), 1).config(&config), home, port, zones).await
     }
 
     async fn with(mut member: Daemon, home: TempDir, port: Port, zones: &[&str]) -> Self {
@@ -46,12 +40,7 @@ impl Served {
             json!({"plugin": "local", "zones": zones, "settings": {"ttl": 1, "minimum": 1}});
         bind(&member.client(), "here", &local).await;
         let server = port.address().parse().unwrap();
-        Self {
-            member,
-            server,
-            home,
-            _port: port,
-        }
+        Self { member, server, home, _port: port }
     }
 
     fn client(&self) -> Client {
@@ -59,10 +48,7 @@ impl Served {
     }
 
     async fn put(&self, path: &str, body: Value) -> Value {
-        let reply = self
-            .client()
-            .put(&format!("/api/v1/dns/{path}"), &body)
-            .await;
+        let reply = self.client().put(&format!("/api/v1/dns/{path}"), &body).await;
         assert_eq!(reply.status / 100, 2, "{}", reply.body);
         reply.json()
     }
@@ -78,9 +64,7 @@ impl Served {
     async fn says(&self, path: &str, words: &str, is_expected: bool) {
         eventually(&format!("{path} says {words}: {is_expected}"), async || {
             let body = self.client().get(path).await.body;
-            (body.contains(words) == is_expected)
-                .then_some(())
-                .ok_or(body)
+            (body.contains(words) == is_expected).then_some(()).ok_or(body)
         })
         .await;
     }
@@ -89,10 +73,7 @@ impl Served {
     fn run(&self, arguments: &[&str]) -> String {
         let mut command = Command::new(portolan_tests::binary());
         command
-            .env(
-                "PORTOLAN_SERVER",
-                format!("http://{}", self.member.address()),
-            )
+            .env("PORTOLAN_SERVER", format!("http://{}", self.member.address()))
             .env("HOME", self.home.path());
         printed(command.args(arguments))
     }
@@ -108,11 +89,7 @@ fn printed(command: &mut Command) -> String {
 /// All that `dig` prints.
 fn dig_at(server: SocketAddr, arguments: &[&str]) -> String {
     let (at, port) = (format!("@{}", server.ip()), server.port().to_string());
-    printed(
-        Command::new("dig")
-            .args([&at, "-p", &port, "+tries=1", "+time=10"])
-            .args(arguments),
-    )
+    printed(Command::new("dig").args([&at, "-p", &port, "+tries=1", "+time=10"]).args(arguments))
 }
 
 fn record(name: &str, rtype: &str, values: &[&str]) -> Value {

@@ -48,35 +48,16 @@ impl Shop {
         })
         .await;
         group.all_ready().await;
-        bind(
-            &group.client(0),
-            "own",
-            &json!({"plugin": "local", "zones": ["shop.test"]}),
-        )
-        .await;
+        bind(&group.client(0), "own", &json!({"plugin": "local", "zones": ["shop.test"]})).await;
         let listen = |address| TcpListener::bind((address, port.number())).unwrap();
         let listeners = [SH, BJ, HK].map(listen).into();
         let check = json!({"type": "tcp", "port": port.number(), "up_after": 1});
-        let shop = Self {
-            group,
-            listeners,
-            home,
-            _port: port,
-        };
-        shop.run(&format!(
-            "dns site set sh --line CT --line CU --line default --ipv4 {SH}"
-        ))
-        .await;
-        shop.run(&format!("dns site set bj --fallback 1 --ipv4 {BJ}"))
-            .await;
-        shop.run(&format!("dns site set hk --fallback 2 --ipv4 {HK}"))
-            .await;
+        let shop = Self { group, listeners, home, _port: port };
+        shop.run(&format!("dns site set sh --line CT --line CU --line default --ipv4 {SH}")).await;
+        shop.run(&format!("dns site set bj --fallback 1 --ipv4 {BJ}")).await;
+        shop.run(&format!("dns site set hk --fallback 2 --ipv4 {HK}")).await;
         let service = json!({"zone": "shop.test", "record": "www", "types": ["A"], "check": check});
-        let reply = shop
-            .group
-            .client(0)
-            .put("/api/v1/dns/services/shop", &service)
-            .await;
+        let reply = shop.group.client(0).put("/api/v1/dns/services/shop", &service).await;
         assert!(reply.status < 300, "{}", reply.body);
         shop.answers(CT, SH).await;
         shop
@@ -101,41 +82,29 @@ impl Shop {
 
     async fn answers(&self, client: &str, address: &str) {
         let server = self.group.members[0].dns_address();
-        eventually(
-            &format!("{client} gets {address}"),
-            async || match dig_from(server, client, "www.shop.test", "A") {
+        eventually(&format!("{client} gets {address}"), async || {
+            match dig_from(server, client, "www.shop.test", "A") {
                 got if got == [address] => Ok(()),
-                got => Err(format!(
-                    "{got:?}\n{}",
-                    self.run("dns service show shop").await
-                )),
-            },
-        )
+                got => Err(format!("{got:?}\n{}", self.run("dns service show shop").await)),
+            }
+        })
         .await;
     }
 
     async fn get(&self, path: &str) -> Value {
-        self.group
-            .client(0)
-            .get(&format!("/api/v1/{path}"))
-            .await
-            .json()
+        self.group.client(0).get(&format!("/api/v1/{path}")).await.json()
     }
 
     async fn is_in_trouble(&self, expected: bool) {
         eventually(&format!("the trouble is there: {expected}"), async || {
             let status = self.get("status").await.to_string();
-            (status.contains("policy-failed") == expected)
-                .then_some(())
-                .ok_or(status)
+            (status.contains("policy-failed") == expected).then_some(()).ok_or(status)
         })
         .await;
     }
 
     async fn calls(&self) -> f64 {
-        self.group.members[0]
-            .sum("portolan_plugin_calls_total", "steer")
-            .await
+        self.group.members[0].sum("portolan_plugin_calls_total", "steer").await
     }
 }
 
@@ -143,37 +112,20 @@ impl Shop {
 async fn load_is_shed_by_capacity_and_stays_so_after_a_restart() {
     let mut shop = Shop::start(&built_plugins().join("shed-load.wasm"), "").await;
     let set = "dns service set shop";
-    shop.shows(&format!("{set} --policy nothing"), "no plugin `nothing`")
-        .await;
+    shop.shows(&format!("{set} --policy nothing"), "no plugin `nothing`").await;
     shop.shows(
         &format!("{set} --policy shed-load --policy-setting max_percent=0"),
         "policy.settings.max_percent",
     )
     .await;
-    shop.run(&format!(
-        "{set} --policy shed-load --policy-hold 1s --capacity sh=1000"
-    ))
-    .await;
-    shop.run(&format!(
-        "{set} --capacity bj=100 --policy-setting margin_percent=20"
-    ))
-    .await;
-    shop.shows(
-        "dns service show shop",
-        "its policy warns: no line has a demand",
-    )
-    .await;
-    shop.shows("plugin show shed-load", "the service shop")
-        .await;
+    shop.run(&format!("{set} --policy shed-load --policy-hold 1s --capacity sh=1000")).await;
+    shop.run(&format!("{set} --capacity bj=100 --policy-setting margin_percent=20")).await;
+    shop.shows("dns service show shop", "its policy warns: no line has a demand").await;
+    shop.shows("plugin show shed-load", "the service shop").await;
 
     // CU is the smaller line, and bj is too small for it.
-    shop.shows(
-        "dns service report shop --demand CMCC=1",
-        "no record on the line CMCC",
-    )
-    .await;
-    shop.run("dns service report shop --demand CT=900,CU=300")
-        .await;
+    shop.shows("dns service report shop --demand CMCC=1", "no record on the line CMCC").await;
+    shop.run("dns service report shop --demand CT=900,CU=300").await;
     shop.answers(CU, HK).await;
     shop.answers(CT, SH).await;
     let reason = "the policy shed-load: sh is over its capacity";
@@ -182,17 +134,11 @@ async fn load_is_shed_by_capacity_and_stays_so_after_a_restart() {
 
     let state = shop.home.path().join("state.yaml");
     let exported = shop.run("export").await;
-    assert!(
-        exported.contains("margin_percent: 20") && !exported.contains("demand"),
-        "{exported}"
-    );
+    assert!(exported.contains("margin_percent: 20") && !exported.contains("demand"), "{exported}");
     fs::write(&state, exported.replace("bj: 100", "bj: 150")).unwrap();
     shop.run(&format!("apply --yes {}", state.display())).await;
     let capacity = json!({"bj": 150, "sh": 1000});
-    assert_eq!(
-        shop.get("dns/services/shop").await["policy"]["capacity"],
-        capacity
-    );
+    assert_eq!(shop.get("dns/services/shop").await["policy"]["capacity"], capacity);
 
     shop.group.kill9_all();
     shop.group.restart_all().await;
@@ -206,17 +152,11 @@ async fn load_is_shed_by_capacity_and_stays_so_after_a_restart() {
     );
 
     shop.run(&format!("{set} --spread")).await;
-    shop.run("dns service report shop --demand CT=2000,CU=none")
-        .await;
-    shop.shows(
-        "dns service show shop",
-        "bj (weight 7), hk (weight 43), sh (weight 50)",
-    )
-    .await;
+    shop.run("dns service report shop --demand CT=2000,CU=none").await;
+    shop.shows("dns service show shop", "bj (weight 7), hk (weight 43), sh (weight 50)").await;
     shop.answers(CT, HK).await;
     shop.run(&format!("{set} --policy none")).await;
-    shop.shows("dns service show shop", "the built-in rule decides again")
-        .await;
+    shop.shows("dns service show shop", "the built-in rule decides again").await;
 }
 
 #[tokio::test]
@@ -232,8 +172,7 @@ async fn a_dead_sites_lines_move_although_the_policy_hangs_or_lies() {
     shop.answers(CT, HK).await;
 
     shop.run("dns site force bj down").await;
-    shop.shows("status", "gets bj, which is not among its candidates")
-        .await;
+    shop.shows("status", "gets bj, which is not among its candidates").await;
     shop.is_in_trouble(true).await;
     shop.answers(CT, SH).await;
     // With time for several of the leader's passes, none of which may repeat the call.
@@ -241,17 +180,13 @@ async fn a_dead_sites_lines_move_although_the_policy_hangs_or_lies() {
     let calls = shop.calls().await;
     shop.run("dns site set sh --name Shanghai").await;
     tokio::time::sleep(std::time::Duration::from_millis(1_500)).await;
-    assert!(
-        calls > 0.0 && shop.calls().await == calls,
-        "the input is the same"
-    );
+    assert!(calls > 0.0 && shop.calls().await == calls, "the input is the same");
 
     shop.run("dns site resume bj").await;
     shop.is_in_trouble(false).await;
     shop.answers(CT, HK).await;
 
-    shop.run(&format!("{set} --policy-setting act=hang --policy-hold 1h"))
-        .await;
+    shop.run(&format!("{set} --policy-setting act=hang --policy-hold 1h")).await;
     drop(shop.listeners.pop());
     shop.answers(CT, SH).await;
     drop(shop.listeners.remove(0));
@@ -267,27 +202,17 @@ async fn the_included_policy_passes_the_suite_and_one_that_flaps_or_lies_does_no
     let passed = ran(&format!("plugin test {included}"), &own).await.done();
     assert!(passed.contains("passes the conformance suite"), "{passed}");
 
-    let snapshot = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../examples/plugins/steering/snapshot.json"
-    );
+    let snapshot =
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/plugins/steering/snapshot.json");
     let line = format!("plugin run {included} steer --snapshot {snapshot}");
     let proposed = ran(&line, &own).await.done();
-    assert!(
-        proposed.contains("default: bj (weight 100): sh is over"),
-        "{proposed}"
-    );
+    assert!(proposed.contains("default: bj (weight 100): sh is over"), "{proposed}");
 
-    for (act, words) in [
-        ("flap", "does not settle"),
-        ("choose-the-dead", "not among its candidates"),
-    ] {
+    for (act, words) in
+        [("flap", "does not settle"), ("choose-the-dead", "not among its candidates")]
+    {
         let line = format!("plugin test {} --setting act={act}", wayward().display());
         let failed = ran(&line, &own).await;
-        assert!(
-            failed.code != Some(0) && failed.stderr.contains(words),
-            "{}",
-            failed.stderr
-        );
+        assert!(failed.code != Some(0) && failed.stderr.contains(words), "{}", failed.stderr);
     }
 }

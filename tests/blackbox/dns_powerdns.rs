@@ -30,40 +30,23 @@ fn binding(server: &PowerDns, address: &str) -> Value {
 /// A group that is bound to a PowerDNS with one foreign record.
 async fn bound() -> (Cluster, PowerDns) {
     let server = PowerDns::start(ZONE).await;
-    server
-        .replace("by-hand.example.test", "A", 60, &["192.0.2.99"])
-        .await;
+    server.replace("by-hand.example.test", "A", 60, &["192.0.2.99"]).await;
     let cluster = cluster_with_plugins(&built_plugins()).await;
-    bind(
-        &cluster.client(0),
-        "home",
-        &binding(&server, &server.api_address()),
-    )
-    .await;
+    bind(&cluster.client(0), "home", &binding(&server, &server.api_address())).await;
     (cluster, server)
 }
 
 fn foreign_stands(sets: &BTreeMap<(String, String), RecordSet>) {
     let foreign = sets.get(&("by-hand.example.test".to_owned(), "A".to_owned()));
-    let wanted = RecordSet {
-        ttl: 60,
-        values: vec!["192.0.2.99".to_owned()],
-    };
+    let wanted = RecordSet { ttl: 60, values: vec!["192.0.2.99".to_owned()] };
     assert_eq!(foreign, Some(&wanted), "the foreign record was touched");
 }
 
 async fn dig_sees(server: &PowerDns, name: &str, rtype: &str, wanted: &[&str]) {
-    eventually(
-        &format!("dig {name} {rtype} finds {wanted:?}"),
-        async || {
-            let found = dig(server.dns_address(), name, rtype);
-            if found == wanted {
-                Ok(())
-            } else {
-                Err(format!("{found:?}"))
-            }
-        },
-    )
+    eventually(&format!("dig {name} {rtype} finds {wanted:?}"), async || {
+        let found = dig(server.dns_address(), name, rtype);
+        if found == wanted { Ok(()) } else { Err(format!("{found:?}")) }
+    })
     .await;
 }
 
@@ -81,45 +64,20 @@ async fn records_come_change_and_go_as_dig_sees_it() {
         json!({"name": "alias", "type": "CNAME", "ttl": 300, "values": ["www.example.test"]});
     let www = a("www", 300, &["192.0.2.1", "192.0.2.2"]);
     want_accepted(&client, ZONE, json!([www, texts, mail, alias])).await;
-    dig_sees(
-        &server,
-        "www.example.test",
-        "A",
-        &["192.0.2.1", "192.0.2.2"],
-    )
-    .await;
+    dig_sees(&server, "www.example.test", "A", &["192.0.2.1", "192.0.2.2"]).await;
     dig_sees(&server, "example.test", "TXT", &["\"v=spf1 -all\""]).await;
     dig_sees(&server, "example.test", "MX", &["10 mail.example.test."]).await;
-    dig_sees(
-        &server,
-        "alias.example.test",
-        "CNAME",
-        &["www.example.test."],
-    )
-    .await;
+    dig_sees(&server, "alias.example.test", "CNAME", &["www.example.test."]).await;
     in_sync(&client, ZONE).await;
     assert_eq!(planned(&client, ZONE).await, Vec::<String>::new());
 
     let changed = a("www", 60, &["192.0.2.2", "192.0.2.3"]);
     want_accepted(&client, ZONE, json!([changed, texts])).await;
-    dig_sees(
-        &server,
-        "www.example.test",
-        "A",
-        &["192.0.2.2", "192.0.2.3"],
-    )
-    .await;
+    dig_sees(&server, "www.example.test", "A", &["192.0.2.2", "192.0.2.3"]).await;
     dig_sees(&server, "example.test", "MX", &[]).await;
     dig_sees(&server, "alias.example.test", "CNAME", &[]).await;
     dig_sees(&server, "example.test", "TXT", &["\"v=spf1 -all\""]).await;
-    assert_eq!(
-        server
-            .record_set("www.example.test", "A")
-            .await
-            .unwrap()
-            .ttl,
-        60
-    );
+    assert_eq!(server.record_set("www.example.test", "A").await.unwrap().ttl, 60);
 
     // An empty zone is rarely intended, so it needs a confirmation.
     let emptied = want(&client, ZONE, json!([])).await;
@@ -161,15 +119,11 @@ async fn changes_by_hand_are_put_back_counted_and_logged() {
     dig_sees(&server, "www.example.test", "A", &["192.0.2.1"]).await;
     in_sync(&client, ZONE).await;
 
-    server
-        .replace("www.example.test", "A", 300, &["203.0.113.7"])
-        .await;
+    server.replace("www.example.test", "A", 300, &["203.0.113.7"]).await;
     dig_sees(&server, "www.example.test", "A", &["192.0.2.1"]).await;
     server.delete("www.example.test", "A").await;
     dig_sees(&server, "www.example.test", "A", &["192.0.2.1"]).await;
-    server
-        .replace("www.example.test", "A", 5, &["192.0.2.1"])
-        .await;
+    server.replace("www.example.test", "A", 5, &["192.0.2.1"]).await;
     eventually("the TTL is put back", async || {
         let set = server.record_set("www.example.test", "A").await;
         if set.as_ref().is_some_and(|set| set.ttl == 300) {
@@ -185,11 +139,7 @@ async fn changes_by_hand_are_put_back_counted_and_logged() {
     eventually("three repairs are counted", async || {
         let status = zone_status(&cluster.client(leader), ZONE).await?;
         let repaired = status["drift_repaired"].as_u64().unwrap_or(0);
-        if repaired >= 3 {
-            Ok(())
-        } else {
-            Err(status.to_string())
-        }
+        if repaired >= 3 { Ok(()) } else { Err(status.to_string()) }
     })
     .await;
     let metrics = cluster.client(leader).get("/metrics").await.body;
@@ -199,8 +149,7 @@ async fn changes_by_hand_are_put_back_counted_and_logged() {
     assert!(counted, "no counter of drift in the leader's metrics");
     let log = cluster.members[leader].log();
     assert!(
-        log.lines()
-            .any(|line| line.contains("www.example.test") && line.contains("put back")),
+        log.lines().any(|line| line.contains("www.example.test") && line.contains("put back")),
         "nothing in the leader's log says that drift was reverted"
     );
 }
@@ -210,12 +159,7 @@ async fn what_stands_there_and_is_not_ours_is_refused_until_it_is_adopted() {
     let (cluster, server) = bound().await;
     let client = cluster.client(2);
     let same_name = a("by-hand", 300, &["192.0.2.1"]);
-    want_accepted(
-        &client,
-        ZONE,
-        json!([same_name, a("www", 300, &["192.0.2.1"])]),
-    )
-    .await;
+    want_accepted(&client, ZONE, json!([same_name, a("www", 300, &["192.0.2.1"])])).await;
     // One refused record set does not stop the others.
     dig_sees(&server, "www.example.test", "A", &["192.0.2.1"]).await;
     status_says(&client, ZONE, &["by-hand.example.test", "adopt"]).await;
@@ -223,12 +167,7 @@ async fn what_stands_there_and_is_not_ours_is_refused_until_it_is_adopted() {
 
     let mut adopted = same_name.clone();
     adopted["adopt"] = json!(true);
-    want_accepted(
-        &client,
-        ZONE,
-        json!([adopted, a("www", 300, &["192.0.2.1"])]),
-    )
-    .await;
+    want_accepted(&client, ZONE, json!([adopted, a("www", 300, &["192.0.2.1"])])).await;
     dig_sees(&server, "by-hand.example.test", "A", &["192.0.2.1"]).await;
     in_sync(&client, ZONE).await;
 }
@@ -257,20 +196,11 @@ async fn a_plugin_without_grant_is_denied_and_told_what_would_grant_it() {
     let address = server.api_address();
     let status = status_says(&client, ZONE, &["powerdns", &address, "portolan dns"]).await;
     let plan = client.get(&format!("/api/v1/dns/plan?zone={ZONE}")).await;
-    assert!(
-        plan.body.contains(&address) && plan.body.contains("portolan dns"),
-        "{}",
-        plan.body
-    );
-    assert_eq!(
-        dig(server.dns_address(), "www.example.test", "A"),
-        Vec::<String>::new()
-    );
+    assert!(plan.body.contains(&address) && plan.body.contains("portolan dns"), "{}", plan.body);
+    assert_eq!(dig(server.dns_address(), "www.example.test", "A"), Vec::<String>::new());
 
     // The command, as an operator would paste it into a shell.
-    let said = status["error"]
-        .as_str()
-        .unwrap_or_else(|| panic!("no error in {status}"));
+    let said = status["error"].as_str().unwrap_or_else(|| panic!("no error in {status}"));
     let command = said.find("portolan dns").expect("a command");
     let command = said[command..].replacen("portolan", &binary().display().to_string(), 1);
     let command = command.as_str();
@@ -298,10 +228,7 @@ async fn a_credential_is_never_shown_logged_or_stored_in_the_clear() {
     ] {
         let reply = client.get(path).await;
         assert_eq!(reply.status, 200, "{path}: {}", reply.body);
-        assert!(
-            !reply.body.contains(server.key()),
-            "{path} shows the credential"
-        );
+        assert!(!reply.body.contains(server.key()), "{path} shows the credential");
     }
     let shown = client.get("/api/v1/dns/providers/home").await.json();
     assert_eq!(shown["plugin"], "powerdns");
@@ -334,22 +261,15 @@ async fn a_credential_is_never_shown_logged_or_stored_in_the_clear() {
 async fn a_leader_killed_in_the_middle_of_an_apply_leaves_no_trace() {
     const RECORDS: usize = 120;
     let server = PowerDns::start(ZONE).await;
-    server
-        .replace("by-hand.example.test", "A", 60, &["192.0.2.99"])
-        .await;
+    server.replace("by-hand.example.test", "A", 60, &["192.0.2.99"]).await;
     let cluster_client = async |cluster: &Cluster| cluster.client(cluster.follower().await);
     let mut cluster = cluster_with_plugins(&built_plugins()).await;
     let proxy = HoldingProxy::start(&server.api_address(), "PATCH", Hold::Answer).await;
     let client = cluster_client(&cluster).await;
     bind(&client, "home", &binding(&server, proxy.address())).await;
 
-    let names: Vec<String> = (0..RECORDS)
-        .map(|number| format!("host-{number:03}"))
-        .collect();
-    let records: Vec<Value> = names
-        .iter()
-        .map(|name| a(name, 300, &["192.0.2.1"]))
-        .collect();
+    let names: Vec<String> = (0..RECORDS).map(|number| format!("host-{number:03}")).collect();
+    let records: Vec<Value> = names.iter().map(|name| a(name, 300, &["192.0.2.1"])).collect();
     want_accepted(&client, ZONE, json!(records)).await;
     // The server has acted on a part of the changes; the leader never hears of it.
     proxy.holding().await;
@@ -366,23 +286,15 @@ async fn a_leader_killed_in_the_middle_of_an_apply_leaves_no_trace() {
     assert_eq!(sets.len(), RECORDS + 1);
     for name in names {
         let set = &sets[&(format!("{name}.{ZONE}"), "A".to_owned())];
-        assert_eq!(
-            *set,
-            RecordSet {
-                ttl: 300,
-                values: vec!["192.0.2.1".to_owned()]
-            }
-        );
+        assert_eq!(*set, RecordSet { ttl: 300, values: vec!["192.0.2.1".to_owned()] });
     }
 
     // Changes that were applied halfway are known to be ours, and are removed once they are not desired.
     cluster.restart_all().await;
     want_nothing(&client, ZONE).await;
-    eventually("all of ours is gone", async || {
-        match server.record_sets().await.len() {
-            1 => Ok(()),
-            left => Err(format!("{left} record sets stand")),
-        }
+    eventually("all of ours is gone", async || match server.record_sets().await.len() {
+        1 => Ok(()),
+        left => Err(format!("{left} record sets stand")),
     })
     .await;
     foreign_stands(&server.record_sets().await);
@@ -405,38 +317,13 @@ async fn wrong_records_are_refused_with_their_place() {
     }
     let nobody = want(&client, "unbound.test", json!([good])).await;
     assert!(nobody.status < 500, "{} {}", nobody.status, nobody.body);
-    refused(
-        &client,
-        "other",
-        json!({"plugin": "no-such-plugin"}),
-        "no-such-plugin",
-    )
-    .await;
-    refused(
-        &client,
-        "other",
-        json!({"plugin": "powerdns", "hosts": ["ftp://a"]}),
-        "hosts",
-    )
-    .await;
-    refused(
-        &client,
-        "other",
-        json!({"plugin": "powerdns", "zons": []}),
-        "zons",
-    )
-    .await;
+    refused(&client, "other", json!({"plugin": "no-such-plugin"}), "no-such-plugin").await;
+    refused(&client, "other", json!({"plugin": "powerdns", "hosts": ["ftp://a"]}), "hosts").await;
+    refused(&client, "other", json!({"plugin": "powerdns", "zons": []}), "zons").await;
 }
 
 async fn refused(client: &Client, name: &str, binding: Value, part: &str) {
-    let reply = client
-        .put(&format!("/api/v1/dns/providers/{name}"), &binding)
-        .await;
-    assert!(
-        (400..500).contains(&reply.status),
-        "{} {}",
-        reply.status,
-        reply.body
-    );
+    let reply = client.put(&format!("/api/v1/dns/providers/{name}"), &binding).await;
+    assert!((400..500).contains(&reply.status), "{} {}", reply.status, reply.body);
     assert!(reply.body.contains(part), "no {part:?} in {}", reply.body);
 }

@@ -33,12 +33,7 @@ impl Account {
         }
         let group = cluster_with_plugins(&built_plugins()).await;
         bind(&group.client(0), "ali", &binding(&service.url())).await;
-        Self {
-            group,
-            records: service.records(),
-            service,
-            home: TempDir::new().unwrap(),
-        }
+        Self { group, records: service.records(), service, home: TempDir::new().unwrap() }
     }
 
     /// Starts the command at a follower, and waits until the zone has a record of the test.
@@ -68,11 +63,7 @@ impl Account {
                 tokio::time::sleep(std::time::Duration::from_millis(10)).await;
             }
         };
-        let Output {
-            status,
-            stdout,
-            stderr,
-        } = tokio::select! {
+        let Output { status, stdout, stderr } = tokio::select! {
             output = child.wait_with_output() => output.unwrap(),
             () = watch => unreachable!(),
         };
@@ -87,11 +78,7 @@ impl Account {
         let text = fs::read_to_string(&report).unwrap();
         assert!(!text.contains(SECRET) && !text.contains(KEY_ID), "{text}");
         let plugin = built_plugins().join("alidns.wasm");
-        let line = format!(
-            "plugin test {} --replay {}",
-            plugin.display(),
-            report.display()
-        );
+        let line = format!("plugin test {} --replay {}", plugin.display(), report.display());
         let cache = self.home.path().to_str().unwrap();
         let ran = ran(&line, &[("XDG_CACHE_HOME", cache)]).await;
         (ran.code, ran.stdout + &ran.stderr)
@@ -106,14 +93,9 @@ async fn an_account_passes_although_the_leader_dies_and_its_report_replays() {
     account.group.members[leader].kill9();
     let (code, said) = account.end(child).await;
     assert_eq!(code, Some(0), "{said}");
-    assert!(
-        said.contains("the test begins again") && said.contains("ali passes"),
-        "{said}"
-    );
+    assert!(said.contains("the test begins again") && said.contains("ali passes"), "{said}");
 
-    account
-        .service
-        .fail_next("AddDomainRecord", 403, "Forbidden.RAM");
+    account.service.fail_next("AddDomainRecord", 403, "Forbidden.RAM");
     let (code, said) = account.replay().await;
     assert_eq!(code, Some(0), "{said}");
 }
@@ -127,9 +109,7 @@ async fn nothing_is_left_after_ctrl_c_or_a_failure_which_replays_as_one() {
     let (code, said) = account.end(child).await;
     assert!(code == Some(1) && said.contains("it was stopped"), "{said}");
 
-    account
-        .service
-        .fail_next("UpdateDomainRecord", 403, "Forbidden.RAM");
+    account.service.fail_next("UpdateDomainRecord", 403, "Forbidden.RAM");
     let child = account.begin().await;
     for (code, said) in [account.end(child).await, account.replay().await] {
         assert!(code == Some(1) && said.contains("Forbidden.RAM"), "{said}");

@@ -54,17 +54,10 @@ async fn gets(server: SocketAddr, name: &str, wanted: &[&str]) {
 
 #[on_virtual_time]
 async fn sets_change_one_by_one_through_all_members() {
-    let setup = Setup {
-        config: CONFIG.into(),
-        dns: true,
-        ..Setup::default()
-    };
+    let setup = Setup { config: CONFIG.into(), dns: true, ..Setup::default() };
     let cluster = Cluster::start_with(setup).await;
     let follower = cluster.follower().await;
-    let (client, server) = (
-        &cluster.client(follower),
-        cluster.members[follower].dns_address(),
-    );
+    let (client, server) = (&cluster.client(follower), cluster.members[follower].dns_address());
     bind(client, "own", &json!({"plugin": "local", "zones": [ZONE]})).await;
 
     let new = ("if-none-match", "*");
@@ -74,23 +67,9 @@ async fn sets_change_one_by_one_through_all_members() {
     let zone = client.get(&whole).await;
     send(client, "PUT …/www/TXT", set(&["hello"]), 200).await;
     let first = ("if-match", made.header("etag"));
-    ask(
-        client,
-        "PATCH …/www/A",
-        first,
-        json!({"add": ["192.0.2.2"]}),
-        200,
-    )
-    .await;
+    ask(client, "PATCH …/www/A", first, json!({"add": ["192.0.2.2"]}), 200).await;
     ask(client, "DELETE …/www/A", first, Value::Null, 412).await;
-    ask(
-        client,
-        &format!("PUT {whole}"),
-        ("if-match", zone.header("etag")),
-        zone.json(),
-        412,
-    )
-    .await;
+    ask(client, &format!("PUT {whole}"), ("if-match", zone.header("etag")), zone.json(), 412).await;
     gets(server, "www", &["192.0.2.1", "192.0.2.2"]).await;
 
     for (request, body, field) in [
@@ -100,40 +79,15 @@ async fn sets_change_one_by_one_through_all_members() {
         ("PUT …/*/DNAME", set(&["a.example.net"]), "values"),
         ("PUT …/www.example.org./A", set(&["192.0.2.1"]), "name"),
     ] {
-        assert_eq!(
-            send(client, request, body, 422).await["error"]["at"],
-            field,
-            "{request}"
-        );
+        assert_eq!(send(client, request, body, 422).await["error"]["at"], field, "{request}");
     }
 
-    send(
-        client,
-        "POST …/www/A/pause?value=192.0.2.1",
-        Value::Null,
-        200,
-    )
-    .await;
+    send(client, "POST …/www/A/pause?value=192.0.2.1", Value::Null, 200).await;
     gets(server, "www", &["192.0.2.2"]).await;
-    let paused = send(
-        client,
-        "POST …/www/A/pause?value=192.0.2.2",
-        Value::Null,
-        200,
-    )
-    .await;
-    assert!(
-        paused["note"].as_str().unwrap().contains("get no A record"),
-        "{paused}"
-    );
+    let paused = send(client, "POST …/www/A/pause?value=192.0.2.2", Value::Null, 200).await;
+    assert!(paused["note"].as_str().unwrap().contains("get no A record"), "{paused}");
     gets(server, "www", &[]).await;
-    send(
-        client,
-        &format!("PUT {whole}"),
-        client.get(&whole).await.json(),
-        200,
-    )
-    .await;
+    send(client, &format!("PUT {whole}"), client.get(&whole).await.json(), 200).await;
     send(client, "POST …/www/A/resume", Value::Null, 200).await;
     gets(server, "www", &["192.0.2.1", "192.0.2.2"]).await;
 
@@ -141,13 +95,7 @@ async fn sets_change_one_by_one_through_all_members() {
         let client = cluster.client(index % 3);
         async move {
             let address = format!("192.0.2.{index}");
-            send(
-                &client,
-                &format!("PUT …/host{index}/A"),
-                set(&[&address]),
-                200,
-            )
-            .await;
+            send(&client, &format!("PUT …/host{index}/A"), set(&[&address]), 200).await;
             send(&client, "PATCH …/pool/A", json!({"add": [address]}), 200).await;
         }
     });
@@ -162,23 +110,14 @@ async fn sets_change_one_by_one_through_all_members() {
     send(client, &format!("PATCH {whole}"), swap(&json!("1")), 412).await;
     send(client, &format!("PATCH {whole}"), swap(&pool["etag"]), 200).await;
     gets(server, "pool", &["192.0.2.7", "host7.example.test."]).await;
-    assert_eq!(
-        send(client, "GET …?find=host7", Value::Null, 200).await["total"],
-        2
-    );
+    assert_eq!(send(client, "GET …?find=host7", Value::Null, 200).await["total"], 2);
 }
 
 #[tokio::test]
 async fn a_large_zone_at_powerdns_keeps_what_is_paused_and_what_is_unmanaged() {
     let powerdns = PowerDns::start(ZONE).await;
-    powerdns
-        .replace("by-hand.example.test", "A", 60, &["192.0.2.99"])
-        .await;
-    let setup = Setup {
-        plugins: Some(built_plugins()),
-        members: Some(1),
-        ..Setup::default()
-    };
+    powerdns.replace("by-hand.example.test", "A", 60, &["192.0.2.99"]).await;
+    let setup = Setup { plugins: Some(built_plugins()), members: Some(1), ..Setup::default() };
     let mut cluster = Cluster::start_with(setup).await;
     cluster.all_ready().await;
     let (client, server) = (&cluster.client(0), powerdns.dns_address());
@@ -192,60 +131,29 @@ async fn a_large_zone_at_powerdns_keeps_what_is_paused_and_what_is_unmanaged() {
     want_accepted(client, ZONE, (0..1_000).map(host).collect()).await;
     in_sync(client, ZONE).await;
     // From this read on, the plugin knows that the zone is large.
-    send(
-        client,
-        &format!("GET /api/v1/dns/plan?zone={ZONE}"),
-        Value::Null,
-        200,
-    )
-    .await;
+    send(client, &format!("GET /api/v1/dns/plan?zone={ZONE}"), Value::Null, 200).await;
 
     let refusal = send(client, "PUT …/by-hand/A", set(&["192.0.2.3"]), 409).await;
     assert!(refusal.to_string().contains("192.0.2.99"), "{refusal}");
-    send(
-        client,
-        "PATCH …/by-hand/A",
-        json!({"values": ["192.0.2.3"], "adopt": true}),
-        200,
-    )
-    .await;
+    send(client, "PATCH …/by-hand/A", json!({"values": ["192.0.2.3"], "adopt": true}), 200).await;
     gets(server, "by-hand", &["192.0.2.3"]).await;
 
     send(client, "POST …/host1/A/pause", Value::Null, 200).await;
     gets(server, "host1", &[]).await;
-    send(
-        client,
-        "PATCH …/host1/A",
-        json!({"add": ["192.0.2.2"]}),
-        200,
-    )
-    .await;
+    send(client, "PATCH …/host1/A", json!({"add": ["192.0.2.2"]}), 200).await;
     gets(server, "host1", &["192.0.2.2"]).await;
     send(client, "PUT …/host1/A?line=CT", set(&["192.0.2.4"]), 200).await;
     gets(server, "host1", &["192.0.2.4"]).await;
     let paused = send(client, "POST …/host1/A/pause?line=CT", Value::Null, 200).await;
-    assert!(
-        paused["note"]
-            .as_str()
-            .unwrap()
-            .ends_with("on the line default"),
-        "{paused}"
-    );
+    assert!(paused["note"].as_str().unwrap().ends_with("on the line default"), "{paused}");
     gets(server, "host1", &["192.0.2.2"]).await;
     let status = &send(client, "GET …?limit=1", Value::Null, 200).await["status"];
-    assert_eq!(
-        (&status["drift_repaired"], &status["refused"]),
-        (&json!(0), &json!(0))
-    );
+    assert_eq!((&status["drift_repaired"], &status["refused"]), (&json!(0), &json!(0)));
 }
 
 #[on_virtual_time]
 async fn a_role_with_one_zone_manages_its_services_and_gains_nothing_else() {
-    let setup = Setup {
-        members: Some(1),
-        dns: true,
-        ..Setup::default()
-    };
+    let setup = Setup { members: Some(1), dns: true, ..Setup::default() };
     let cluster = Cluster::start_with(setup).await;
     let admin = &cluster.client(0);
     let binding =
@@ -263,16 +171,9 @@ async fn a_role_with_one_zone_manages_its_services_and_gains_nothing_else() {
     .await;
     let role = json!({"rules": [{"scope": "dns", "verbs": ["read", "write"], "only": [ZONE]}]});
     send(admin, "PUT /api/v1/access/roles/shop", role, 200).await;
-    let token = admin
-        .post(
-            "/api/v1/access/tokens",
-            &json!({"name": "shop", "role": "shop"}),
-        )
-        .await
-        .json();
-    let shop = &cluster
-        .client(0)
-        .with_token(token["token"].as_str().unwrap());
+    let token =
+        admin.post("/api/v1/access/tokens", &json!({"name": "shop", "role": "shop"})).await.json();
+    let shop = &cluster.client(0).with_token(token["token"].as_str().unwrap());
 
     let own = json!({"zone": ZONE, "record": "www"});
     let null = Value::Null;
@@ -280,27 +181,15 @@ async fn a_role_with_one_zone_manages_its_services_and_gains_nothing_else() {
         ("PUT services/ours", &own, 200),
         ("PATCH services/ours", &json!({"ttl": 30}), 200),
         ("POST services/ours/fail-back", &null, 200),
-        (
-            "PATCH services/ours",
-            &json!({"zone": "other.test", "record": "shop"}),
-            403,
-        ),
-        (
-            "PATCH services/ours",
-            &json!({"check": {"type": "command", "command": "lag"}}),
-            403,
-        ),
+        ("PATCH services/ours", &json!({"zone": "other.test", "record": "shop"}), 403),
+        ("PATCH services/ours", &json!({"check": {"type": "command", "command": "lag"}}), 403),
         (
             "PATCH services/ours",
             &json!({"target": {"sites": null, "namespace": "a", "cluster": "b"}}),
             403,
         ),
         ("PATCH services/ours", &json!({"survivor": {}}), 403),
-        (
-            "PUT services/theirs",
-            &json!({"zone": ZONE, "record": "taken"}),
-            403,
-        ),
+        ("PUT services/theirs", &json!({"zone": ZONE, "record": "taken"}), 403),
         ("PATCH services/theirs", &json!({"zone": ZONE}), 404),
         ("GET services/theirs", &null, 404),
         ("DELETE services/theirs", &null, 404),
@@ -309,13 +198,7 @@ async fn a_role_with_one_zone_manages_its_services_and_gains_nothing_else() {
         ("POST sites/sh/drain", &null, 403),
         ("GET zones/other.test/record-sets", &null, 403),
     ] {
-        send(
-            shop,
-            &request.replacen(' ', " /api/v1/dns/", 1),
-            body.clone(),
-            status,
-        )
-        .await;
+        send(shop, &request.replacen(' ', " /api/v1/dns/", 1), body.clone(), status).await;
     }
     for target in [
         json!({"sites": null, "namespace": "a", "cluster": "b"}),
@@ -326,31 +209,20 @@ async fn a_role_with_one_zone_manages_its_services_and_gains_nothing_else() {
     }
     let zone = format!("/api/v1/dns/zones/{ZONE}");
     let entry = &shop.get(&format!("{zone}/changes")).await.json()["entries"][0]["id"];
-    let preview = shop
-        .get(&format!("{zone}/revert?entry={entry}"))
-        .await
-        .json();
+    let preview = shop.get(&format!("{zone}/revert?entry={entry}")).await.json();
     let revert = json!({"entry": entry, "preview": preview["preview"]});
     send(shop, &format!("POST {zone}/revert"), revert, 403).await;
 
     for list in ["services", "zones", "status"] {
         let seen = shop.get(&format!("/api/v1/dns/{list}")).await.body;
-        assert!(
-            seen.contains(ZONE) && !seen.contains("other.test"),
-            "{seen}"
-        );
+        assert!(seen.contains(ZONE) && !seen.contains("other.test"), "{seen}");
     }
     let site = &shop.get("/api/v1/dns/sites").await.json()["sites"][0];
-    assert_eq!(
-        (&site["known_addresses"], &site["member"]),
-        (&json!(["127.0.0.1"]), &null)
-    );
+    assert_eq!((&site["known_addresses"], &site["member"]), (&json!(["127.0.0.1"]), &null));
 
     eventually("the service's set is listed", async || {
         let reply = shop.get(&format!("{SETS}/www/A")).await;
-        (reply.json()["service"] == "ours")
-            .then_some(())
-            .ok_or(reply.body)
+        (reply.json()["service"] == "ours").then_some(()).ok_or(reply.body)
     })
     .await;
     send(shop, "POST …/www/A/pause", Value::Null, 409).await;

@@ -183,17 +183,13 @@ impl Stage {
     /// Waits until the records of web, CT and CU are at these sites.
     async fn records_are_at(&self, sites: [usize; 3]) {
         let wanted = sites.map(|site| vec![RECORDS[site].to_owned()]);
-        eventually_within(
-            MOVES_WITHIN,
-            &format!("the records are at {sites:?}"),
-            async || {
-                let found = records(&self.dns, &self.ali);
-                if found == wanted {
-                    return Ok(());
-                }
-                Err(format!("{found:?}; {}", self.all_views().await))
-            },
-        )
+        eventually_within(MOVES_WITHIN, &format!("the records are at {sites:?}"), async || {
+            let found = records(&self.dns, &self.ali);
+            if found == wanted {
+                return Ok(());
+            }
+            Err(format!("{found:?}; {}", self.all_views().await))
+        })
         .await;
     }
 
@@ -338,11 +334,7 @@ impl Gate {
                 }
             }
         });
-        Self {
-            address,
-            shut,
-            accepting,
-        }
+        Self { address, shut, accepting }
     }
 
     fn shut(&self, shut: bool) {
@@ -377,11 +369,7 @@ fn records(dns: &PowerDns, ali: &AliStub) -> [Vec<String>; 3] {
         let records = records.filter(|it| it.rr == "www" && it.line == line);
         records.map(|record| record.value).collect()
     };
-    [
-        dig(dns.dns_address(), NAME, "A"),
-        of_line("telecom"),
-        of_line("unicom"),
-    ]
+    [dig(dns.dns_address(), NAME, "A"), of_line("telecom"), of_line("unicom")]
 }
 
 /// Reads the records again and again, and notes each change.
@@ -471,10 +459,7 @@ async fn two_sites_share_their_lines_through_the_zone_alone() {
     // They reconnect: the zone is as before, and there is one history.
     stage.network.mend(0, 1);
     stage.is_whole_again().await;
-    for (line, zone) in [
-        ("web: default (ipv4)", ZONE),
-        ("lined: CT (ipv4)", LINED_ZONE),
-    ] {
+    for (line, zone) in [("web: default (ipv4)", ZONE), ("lined: CT (ipv4)", LINED_ZONE)] {
         let told = |from: &str, to: &str| {
             format!("{line} went from {from} to {to} while the group had no quorum (survivor mode)")
         };
@@ -513,11 +498,7 @@ async fn two_sites_share_their_lines_through_the_zone_alone() {
     let expected = [moves.clone(), moves, vec![at(1)]];
     eventually("every state of every record was one of these", async || {
         let seen = stage.seen.lock().expect("nobody panicked with it").clone();
-        if seen == expected {
-            Ok(())
-        } else {
-            Err(format!("{seen:?}"))
-        }
+        if seen == expected { Ok(()) } else { Err(format!("{seen:?}")) }
     })
     .await;
 }
@@ -549,12 +530,7 @@ async fn whenever_two_sites_find_one_another_again_one_has_the_line() {
     .await;
     let mut expected = vec![vec![RECORDS[0].to_owned()]];
     let began = Instant::now();
-    for moment in [
-        Moment::BeforeTheClaim,
-        Moment::Claimed,
-        Moment::Taken,
-        Moment::AskedBack,
-    ] {
+    for moment in [Moment::BeforeTheClaim, Moment::Claimed, Moment::Taken, Moment::AskedBack] {
         // They lose contact, and the site that has the line dies. The gate stops a takeover between two
         // steps.
         stage.network.cut(0, 1);
@@ -569,22 +545,14 @@ async fn whenever_two_sites_find_one_another_again_one_has_the_line() {
                     .await
             }
             Moment::Claimed => {
-                stage
-                    .shows(1, "a claim that is read back", |value| {
-                        value.contains(" hold=")
-                    })
-                    .await
+                stage.shows(1, "a claim that is read back", |value| value.contains(" hold=")).await
             }
             Moment::Taken | Moment::AskedBack => stage.records_are_at([1, 1, 1]).await,
         }
         if moment == Moment::AskedBack {
             stage.gate.shut(true);
             stage.revive(0).await;
-            stage
-                .shows(0, "that it wants its line", |value| {
-                    value.contains(" want=")
-                })
-                .await;
+            stage.shows(0, "that it wants its line", |value| value.contains(" want=")).await;
         }
 
         // At this moment they reconnect.
@@ -594,11 +562,7 @@ async fn whenever_two_sites_find_one_another_again_one_has_the_line() {
         if moment != Moment::AskedBack {
             stage.revive(0).await;
         }
-        stage
-            .view_is(1, ZONE, "s1 has found the group", |view| {
-                view["quorum"] != "lost"
-            })
-            .await;
+        stage.view_is(1, ZONE, "s1 has found the group", |view| view["quorum"] != "lost").await;
         stage.gate.shut(false);
         stage.records_are_at([0, 0, 1]).await;
         stage.is_whole_again().await;
@@ -610,10 +574,7 @@ async fn whenever_two_sites_find_one_another_again_one_has_the_line() {
         assert_eq!(seen[0], expected, "{moment:?}");
         let has_one = |owners: &Vec<String>| owners.len() == 1;
         assert!(seen.iter().flatten().all(has_one), "{moment:?}: {seen:?}");
-        println!(
-            "{moment:?}: whole again {:.1?} after the beginning",
-            began.elapsed()
-        );
+        println!("{moment:?}: whole again {:.1?} after the beginning", began.elapsed());
     }
 
     // Both members return the same history. Each change begins where the last one ended, as it was
@@ -633,26 +594,19 @@ async fn whenever_two_sites_find_one_another_again_one_has_the_line() {
     })
     .await;
     // The group knows the changes that a site made alone as its own, not as drift.
-    let foreign = changes
-        .iter()
-        .filter(|change| change["reason"] == "changed outside");
+    let foreign = changes.iter().filter(|change| change["reason"] == "changed outside");
     assert_eq!(foreign.count(), 0, "{changes:?}");
 }
 
 /// The contents of a record, as a history has them.
 fn contents(data: &Value) -> Vec<&str> {
     let values = data["values"].as_array().into_iter().flatten();
-    values
-        .filter_map(|value| value["content"].as_str())
-        .collect()
+    values.filter_map(|value| value["content"].as_str()).collect()
 }
 
 #[on_virtual_time]
 async fn a_zone_that_the_group_serves_itself_cannot_outlive_its_quorum() {
-    let setup = Setup {
-        members: Some(1),
-        ..Setup::default()
-    };
+    let setup = Setup { members: Some(1), ..Setup::default() };
     let cluster = Cluster::start_with(setup).await;
     let client = cluster.client(0);
     let local = json!({"plugin": "local", "zones": [ZONE]});

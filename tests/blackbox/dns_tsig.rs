@@ -10,16 +10,8 @@ use crate::dns::{CONFIG, bind, in_sync, want_accepted};
 
 const ZONE: &str = "example.com";
 const PROVIDER: &str = "/api/v1/dns/providers/here";
-const FIRST: [&str; 3] = [
-    "first",
-    "hmac-sha256",
-    "dGhlIGZpcnN0IHNlY3JldCBvZiBhIHRlc3Q=",
-];
-const SECOND: [&str; 3] = [
-    "second.example",
-    "hmac-sha512",
-    "YW5vdGhlciBzZWNyZXQgb2YgYSB0ZXN0",
-];
+const FIRST: [&str; 3] = ["first", "hmac-sha256", "dGhlIGZpcnN0IHNlY3JldCBvZiBhIHRlc3Q="];
+const SECOND: [&str; 3] = ["second.example", "hmac-sha512", "YW5vdGhlciBzZWNyZXQgb2YgYSB0ZXN0"];
 
 /// `www`, and enough text for a transfer of several messages.
 fn records(www: &str) -> Value {
@@ -27,9 +19,7 @@ fn records(www: &str) -> Value {
         json!({"name": format!("t{number}"), "type": "TXT", "ttl": 60, "values": ["x".repeat(200)]})
     });
     let a = |name, address| json!({"name": name, "type": "A", "ttl": 60, "values": [address]});
-    texts
-        .chain([a("www", www), a("ns", "192.0.2.53")])
-        .collect()
+    texts.chain([a("www", www), a("ns", "192.0.2.53")]).collect()
 }
 
 /// All that `dig` prints for a question about the zone.
@@ -87,14 +77,8 @@ async fn secondaries_follow_a_zone_with_their_keys_and_nobody_else_gets_it() {
     let whole = dig(server, Some(FIRST), "AXFR");
     assert!(whole.matches("\tTSIG\t").count() > 2, "{whole}");
     for signed in [whole, dig(server, Some(SECOND), "SOA")] {
-        assert!(
-            signed.contains("hostmaster") && signed.contains("\tTSIG\t"),
-            "{signed}"
-        );
-        assert!(
-            !signed.contains("verify") && !signed.contains("WARNING -- Some TSIG"),
-            "{signed}"
-        );
+        assert!(signed.contains("hostmaster") && signed.contains("\tTSIG\t"), "{signed}");
+        assert!(!signed.contains("verify") && !signed.contains("WARNING -- Some TSIG"), "{signed}");
     }
     for (key, rtype, words) in [
         (None, "AXFR", "Transfer failed"),
@@ -102,10 +86,7 @@ async fn secondaries_follow_a_zone_with_their_keys_and_nobody_else_gets_it() {
         (Some(["third", FIRST[1], FIRST[2]]), "SOA", "BADKEY"),
     ] {
         let said = dig(server, key, rtype);
-        assert!(
-            said.contains(words) && !said.contains("hostmaster"),
-            "{said}"
-        );
+        assert!(said.contains(words) && !said.contains("hostmaster"), "{said}");
     }
 
     // A key goes together with its secret, and its secondary is then reported.
@@ -120,16 +101,13 @@ async fn secondaries_follow_a_zone_with_their_keys_and_nobody_else_gets_it() {
     .await;
     want_accepted(&client, ZONE, records("192.0.2.3")).await;
     answers(&named, "192.0.2.3").await;
-    let log = eventually(
-        "the leader says that a secondary lacks the key",
-        async || {
-            let log = cluster.members[0].log();
-            match log.contains("does not accept signed notifies") {
-                true => Ok(log),
-                false => Err(knot.log()),
-            }
-        },
-    )
+    let log = eventually("the leader says that a secondary lacks the key", async || {
+        let log = cluster.members[0].log();
+        match log.contains("does not accept signed notifies") {
+            true => Ok(log),
+            false => Err(knot.log()),
+        }
+    })
     .await;
     let shown = client.get(PROVIDER).await.body + &log;
     assert!(!shown.contains(FIRST[2]) && !shown.contains(SECOND[2]));

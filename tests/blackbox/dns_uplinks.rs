@@ -35,16 +35,8 @@ fn run(network: &Network, host: u8, script: &str) -> String {
 fn connect(network: &Network) {
     let internet = run(network, INTERNET, "ip netns identify");
     let internet = internet.trim();
-    run(
-        network,
-        MEMBER,
-        "echo 2 > /proc/sys/net/ipv4/conf/all/rp_filter",
-    );
-    run(
-        network,
-        INTERNET,
-        &format!("ip address add {SOURCES}/32 dev lo"),
-    );
+    run(network, MEMBER, "echo 2 > /proc/sys/net/ipv4/conf/all/rp_filter");
+    run(network, INTERNET, &format!("ip address add {SOURCES}/32 dev lo"));
     for n in 0..3 {
         let script = format!(
             "ip link add wan{n} type veth peer name isp{n} netns {internet}
@@ -60,9 +52,8 @@ fn connect(network: &Network) {
 
 /// The URL of a page that shows the client's address, over whichever link it comes.
 fn source(network: &Network) -> String {
-    let listener = network.within(INTERNET, async || {
-        TcpListener::bind((SOURCES, 0)).await?.into_std()
-    });
+    let listener =
+        network.within(INTERNET, async || TcpListener::bind((SOURCES, 0)).await?.into_std());
     let listener = TcpListener::from_std(listener.unwrap()).unwrap();
     let url = format!("http://{}/", listener.local_addr().unwrap());
     tokio::spawn(async move {
@@ -145,20 +136,12 @@ async fn each_uplink_has_its_own_address_and_a_dead_one_loses_its_line() {
     };
     let urls = [source(&network), source(&network)];
     let resolvers = [reflector(&network), reflector(&network)];
-    bind(
-        &client,
-        "here",
-        &json!({"plugin": "local", "zones": ["example.com"]}),
-    )
-    .await;
+    bind(&client, "here", &json!({"plugin": "local", "zones": ["example.com"]})).await;
     let by_interface = json!({"method": "sources", "urls": urls, "via": "wan1"});
     put(&client, "sites/ct", site("CT", by_interface)).await;
     let anyhow = site("CU", json!({"method": "dns", "resolvers": resolvers}));
     let refused = client.put("/api/v1/dns/sites/cu", &anyhow).await;
-    assert_eq!(
-        refused.json()["error"]["at"],
-        "addresses.ipv4.detect[0].via"
-    );
+    assert_eq!(refused.json()["error"]["at"], "addresses.ipv4.detect[0].via");
     let by_address = json!({"method": "dns", "resolvers": resolvers, "via": WAN2});
     put(&client, "sites/cu", site("CU", by_address)).await;
     let service = json!({"zone": "example.com", "record": "www", "types": ["A"]});
@@ -166,11 +149,7 @@ async fn each_uplink_has_its_own_address_and_a_dead_one_loses_its_line() {
     clients_get([WAN1, WAN2]).await;
 
     // The provider loses all packets. The link keeps its carrier and its address, and the member lives.
-    run(
-        &network,
-        INTERNET,
-        &format!("ip route add blackhole {WAN1}"),
-    );
+    run(&network, INTERNET, &format!("ip route add blackhole {WAN1}"));
     clients_get([WAN2, WAN2]).await;
     says(&client, "/api/v1/status", "the site ct is down").await;
     says(&client, "/api/v1/dns/sites/ct", "its uplink is down").await;
@@ -184,10 +163,5 @@ async fn each_uplink_has_its_own_address_and_a_dead_one_loses_its_line() {
     // The other interface is gone. The default route would still reach the reflectors.
     run(&network, MEMBER, "ip link delete wan2");
     clients_get(["10.201.1.3"; 2]).await;
-    says(
-        &client,
-        "/api/v1/status",
-        "no interface of the member has this address",
-    )
-    .await;
+    says(&client, "/api/v1/status", "no interface of the member has this address").await;
 }

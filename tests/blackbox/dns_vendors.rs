@@ -39,31 +39,23 @@ impl Server {
 }
 
 async fn steer(client: &Client, vendor: &dyn Vendor, line: &str, port: u16) {
-    let Binding {
-        plugin,
-        settings,
-        credentials,
-        hosts,
-    } = vendor.binding();
+    let Binding { plugin, settings, credentials, hosts } = vendor.binding();
     let binding = json!({
         "plugin": plugin, "settings": settings, "credentials": credentials, "hosts": hosts,
         "zones": [vendor.zone()],
     });
     bind(client, "vendor", &binding).await;
     // The other site has the line `default`; where that is the line in question, it comes second.
-    for (code, line, address, check_address) in [
-        ("home", line, HOME, "127.0.0.2"),
-        ("other", "default", OTHER, "127.0.0.3"),
-    ] {
+    for (code, line, address, check_address) in
+        [("home", line, HOME, "127.0.0.2"), ("other", "default", OTHER, "127.0.0.3")]
+    {
         let priority = u32::from(code == "other");
         let site = json!({
             "lines": [{"line": line, "priority": priority}],
             "addresses": {"ipv4": [address]},
             "check_address": check_address,
         });
-        let reply = client
-            .put(&format!("/api/v1/dns/sites/{code}"), &site)
-            .await;
+        let reply = client.put(&format!("/api/v1/dns/sites/{code}"), &site).await;
         assert_eq!(reply.status, 200, "{}", reply.complaint());
     }
     let service = json!({

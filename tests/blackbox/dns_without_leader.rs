@@ -72,11 +72,8 @@ async fn has_no_leader(client: &Client) -> Result<(), String> {
 
 #[on_virtual_time]
 async fn a_member_without_a_leader_answers_also_after_a_restart() {
-    let setup = Setup {
-        config: format!("[dns]\nlines = {LINES:?}\n"),
-        dns: true,
-        ..Setup::default()
-    };
+    let setup =
+        Setup { config: format!("[dns]\nlines = {LINES:?}\n"), dns: true, ..Setup::default() };
     let mut cluster = Cluster::start_with(setup).await;
     let client = cluster.client(0);
     let local = json!({"plugin": "local", "zones": [ZONE]});
@@ -105,17 +102,11 @@ async fn a_member_without_a_leader_answers_also_after_a_restart() {
     let what = "the survivor finds that nobody leads";
     eventually(what, async || has_no_leader(&client).await).await;
     assert_eq!(all_answered(server), Ok(()));
-    assert_eq!(
-        dig(server, &format!("nothing.{ZONE}"), &[]).as_deref(),
-        Ok("")
-    );
+    assert_eq!(dig(server, &format!("nothing.{ZONE}"), &[]).as_deref(), Ok(""));
 
     // It restarts, and no other member runs.
     cluster.members[survivor].kill9();
-    assert!(
-        all_answered(server).is_err(),
-        "nobody else answers in its place"
-    );
+    assert!(all_answered(server).is_err(), "nobody else answers in its place");
     cluster.members[survivor].start();
     cluster.members[survivor].listening().await;
     eventually("it answers again", async || all_answered(server)).await;

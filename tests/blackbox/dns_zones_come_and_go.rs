@@ -86,10 +86,7 @@ async fn a_zone_without_a_provider_is_served_and_told_until_it_is_removed() {
     assert_eq!(dig(server, NAME, "A"), ["192.0.2.1"]);
     let address = cluster.members[0].address();
     let note = ran("export", &[("PORTOLAN_SERVER", &address)]).await.stderr;
-    assert!(
-        note.contains("no provider serves them: the records of example.com"),
-        "{note}"
-    );
+    assert!(note.contains("no provider serves them: the records of example.com"), "{note}");
 
     let removed = delete(&client, &zone).await;
     assert!((200..300).contains(&removed.status), "{}", removed.body);

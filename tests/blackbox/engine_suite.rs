@@ -56,11 +56,7 @@ impl StandIns {
         let net = Kvrocks::network();
         // So that a migration lasts for longer than one look at it.
         net.pace_migrations(100, std::time::Duration::from_millis(5));
-        Self {
-            engine: portolan_engine::Kvrocks::new("suite"),
-            net,
-            nodes: Mutex::default(),
-        }
+        Self { engine: portolan_engine::Kvrocks::new("suite"), net, nodes: Mutex::default() }
     }
 }
 
@@ -114,21 +110,14 @@ struct Servers {
 impl Servers {
     fn new(flavour: Flavour) -> Self {
         let (engine, kind): (Box<dyn Engine>, _) = match flavour {
-            Flavour::Kvrocks => (
-                Box::new(portolan_engine::Kvrocks::new("suite")),
-                EngineKind::Kvrocks,
-            ),
-            Flavour::Redis7 | Flavour::Redis8 | Flavour::Valkey9 => (
-                Box::new(portolan_engine::Redis::new("suite")),
-                EngineKind::Redis,
-            ),
+            Flavour::Kvrocks => {
+                (Box::new(portolan_engine::Kvrocks::new("suite")), EngineKind::Kvrocks)
+            }
+            Flavour::Redis7 | Flavour::Redis8 | Flavour::Valkey9 => {
+                (Box::new(portolan_engine::Redis::new("suite")), EngineKind::Redis)
+            }
         };
-        Self {
-            engine,
-            kind,
-            flavour,
-            nodes: Mutex::default(),
-        }
+        Self { engine, kind, flavour, nodes: Mutex::default() }
     }
 }
 

@@ -56,10 +56,7 @@ pub(crate) fn serve(command: &Command, log: File, stop: CancellationToken) -> Pr
         writeln!(&*log, "portolan: {:#}", anyhow::Error::new(error)).unwrap();
         code
     };
-    Program {
-        log: lines.finish().into(),
-        main: Box::pin(main),
-    }
+    Program { log: lines.finish().into(), main: Box::pin(main) }
 }
 
 #[on_virtual_time]
@@ -76,11 +73,7 @@ async fn members_live_on_the_clock_of_the_story_however_slow_the_machine_is() {
     std::thread::sleep(Duration::from_secs(2));
     assert_eq!(now_ms(), began);
     sleep(Duration::from_secs(9)).await;
-    assert!(
-        now_ms().abs_diff(began + 9_000) <= 1,
-        "{}",
-        now_ms() - began
-    );
+    assert!(now_ms().abs_diff(began + 9_000) <= 1, "{}", now_ms() - began);
     assert_eq!(client.get(&lease).await.status, 200);
     sleep(Duration::from_secs(2)).await;
     assert_eq!(client.get(&lease).await.status, 404);

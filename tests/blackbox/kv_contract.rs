@@ -12,9 +12,7 @@ async fn every_member_answers_data_requests_as_the_contract_shows() {
         let client = member.client();
         let key = format!("key-of-{index}");
 
-        let put = client
-            .post("/write", &json!({"Put": {"key": key, "value": "bar"}}))
-            .await;
+        let put = client.post("/write", &json!({"Put": {"key": key, "value": "bar"}})).await;
         assert_eq!((put.status, put.body.as_str()), (200, "\"OK\""));
         assert_eq!(put.header("content-type"), "application/json");
 
@@ -22,10 +20,7 @@ async fn every_member_answers_data_requests_as_the_contract_shows() {
         assert_eq!((read.status, read.json()), (200, json!({"OK": "bar"})));
 
         let all = client.get("/read-all").await;
-        assert_eq!(
-            (all.status, all.json()),
-            (200, json!({"OK": [{"k": key, "v": "bar"}]}))
-        );
+        assert_eq!((all.status, all.json()), (200, json!({"OK": [{"k": key, "v": "bar"}]})));
 
         for _ in ["there", "already gone"] {
             let delete = client.post("/write", &json!({"Del": {"key": key}})).await;
@@ -41,28 +36,14 @@ async fn every_member_answers_data_requests_as_the_contract_shows() {
 #[on_virtual_time]
 async fn text_of_every_kind_survives_from_any_member_to_any_other() {
     let cluster = Cluster::start().await;
-    let texts = [
-        "",
-        " ",
-        "\"quoted\" \\ back",
-        "line\nbreak\u{0}\u{1f}",
-        "港口 ⚓ ß",
-        "{\"OK\":1}",
-    ];
+    let texts =
+        ["", " ", "\"quoted\" \\ back", "line\nbreak\u{0}\u{1f}", "港口 ⚓ ß", "{\"OK\":1}"];
     for (number, text) in texts.into_iter().enumerate() {
         let key = format!("{number}-{text}");
         let (writer, reader) = (cluster.client(number % 3), cluster.client((number + 1) % 3));
         writer.write(&key, text).await.unwrap();
         assert_eq!(reader.read(&key).await.unwrap(), text);
-        assert_eq!(
-            reader
-                .read_all()
-                .await
-                .unwrap()
-                .get(&key)
-                .map(String::as_str),
-            Some(text)
-        );
+        assert_eq!(reader.read_all().await.unwrap().get(&key).map(String::as_str), Some(text));
     }
 }
 
@@ -72,11 +53,7 @@ async fn an_acknowledged_write_is_read_from_every_member_at_once() {
     for round in 0..100 {
         let writer = round % 3;
         let value = format!("round {round}");
-        cluster
-            .client(writer)
-            .write("register", &value)
-            .await
-            .unwrap();
+        cluster.client(writer).write("register", &value).await.unwrap();
         for reader in 0..3 {
             let read = cluster.client(reader).read("register").await.unwrap();
             assert_eq!(read, value, "written through {writer}, read from {reader}");
@@ -101,28 +78,14 @@ async fn every_member_shows_its_metrics_as_the_contract_shows_them() {
         let ok = &metrics["Ok"];
         assert_eq!(ok["id"], json!(member.id()));
         assert_eq!(ok["current_leader"], json!(cluster.members[leader].id()));
-        assert_eq!(
-            ok["state"],
-            if index == leader {
-                "Leader"
-            } else {
-                "Follower"
-            }
-        );
-        assert_eq!(
-            ok["membership_config"]["membership"]["configs"],
-            json!([[1, 2, 3]])
-        );
+        assert_eq!(ok["state"], if index == leader { "Leader" } else { "Follower" });
+        assert_eq!(ok["membership_config"]["membership"]["configs"], json!([[1, 2, 3]]));
         for other in &cluster.members {
             let node = &ok["membership_config"]["membership"]["nodes"][other.id().to_string()];
             assert_eq!(*node, json!({"addr": other.address()}));
         }
         for field in ["snapshot", "purged"] {
-            assert!(
-                ok[field].is_null() || ok[field]["index"].is_u64(),
-                "{field}: {}",
-                ok[field]
-            );
+            assert!(ok[field].is_null() || ok[field]["index"].is_u64(), "{field}: {}", ok[field]);
         }
         // The contract's example shows them beside `Ok`, the software that it describes has them inside:
         // they are in both places.
@@ -182,33 +145,18 @@ async fn metrics_are_json_or_prometheus_text_by_what_the_client_says() {
         (accept("*/*"), "", false),
         (accept("text/plain"), "", false),
         (accept(scraper), "", false),
-        (
-            accept("text/html,application/xhtml+xml,*/*;q=0.8"),
-            "",
-            false,
-        ),
+        (accept("text/html,application/xhtml+xml,*/*;q=0.8"), "", false),
         (accept("application/json"), "", true),
         (accept("application/json;q=0.9, */*;q=0.1"), "", true),
         (vec![json_type], "null", true),
         (vec![("accept", "*/*"), json_type], "null", true),
     ] {
-        let reply = client
-            .send("GET", "/metrics", &headers, body)
-            .await
-            .unwrap();
+        let reply = client.send("GET", "/metrics", &headers, body).await.unwrap();
         assert_eq!(reply.status, 200);
-        let kind = if wants_json {
-            "application/json"
-        } else {
-            "text/plain"
-        };
+        let kind = if wants_json { "application/json" } else { "text/plain" };
         let found = reply.header("content-type");
         assert!(found.starts_with(kind), "{headers:?} {body:?} got {found}");
-        assert_eq!(
-            reply.body.contains("# HELP "),
-            !wants_json,
-            "{headers:?} {body:?}"
-        );
+        assert_eq!(reply.body.contains("# HELP "), !wants_json, "{headers:?} {body:?}");
     }
     assert!(client.get("/raft/metrics").await.json()["Ok"].is_object());
 }
@@ -232,21 +180,13 @@ async fn prometheus_text_explains_every_family_and_counts_by_route() {
             assert!(explained.contains(family), "{family} has no HELP line");
         }
     }
-    for wanted in [
-        "portolan_http_",
-        "portolan_raft_",
-        "portolan_store_",
-        "process_",
-    ] {
+    for wanted in ["portolan_http_", "portolan_raft_", "portolan_store_", "process_"] {
         assert!(
             explained.iter().any(|name| name.starts_with(wanted)),
             "no {wanted}* in {explained:?}"
         );
     }
-    assert!(
-        text.contains("route=\"/write\""),
-        "requests are not counted by route"
-    );
+    assert!(text.contains("route=\"/write\""), "requests are not counted by route");
     assert!(!text.contains("of-mine"), "a path became a label");
 }
 
@@ -258,11 +198,7 @@ async fn the_first_page_is_alive_for_probes_and_for_people() {
         assert_eq!(probe.status, 200);
         assert!(probe.header("content-type").starts_with("text/plain"));
         let browser = [("accept", "text/html,application/xhtml+xml")];
-        let page = cluster
-            .client(2)
-            .send("GET", path, &browser, "")
-            .await
-            .unwrap();
+        let page = cluster.client(2).send("GET", path, &browser, "").await.unwrap();
         assert_eq!(page.status, 200);
         assert!(page.header("content-type").starts_with("text/html"));
     }
@@ -278,46 +214,24 @@ async fn any_member_takes_changes_of_the_membership() {
     cluster.members.push(fourth);
 
     for index in 0..3 {
-        let reply = cluster
-            .client(index)
-            .post("/add-learner", &json!([4, address]))
-            .await;
+        let reply = cluster.client(index).post("/add-learner", &json!([4, address])).await;
         assert_eq!(reply.status, 200, "{}", reply.complaint());
         assert_same_shape(&reply.json(), &example_of_change());
-        assert_eq!(
-            reply.json()["Ok"]["membership"]["configs"],
-            json!([[1, 2, 3]])
-        );
-        assert_eq!(
-            reply.json()["Ok"]["membership"]["nodes"]["4"],
-            json!({"addr": address})
-        );
+        assert_eq!(reply.json()["Ok"]["membership"]["configs"], json!([[1, 2, 3]]));
+        assert_eq!(reply.json()["Ok"]["membership"]["nodes"]["4"], json!({"addr": address}));
     }
-    for (index, voters) in [[1, 2, 3, 4].as_slice(), &[1, 2, 3, 4], &[1, 2, 3]]
-        .iter()
-        .enumerate()
-    {
-        let reply = cluster
-            .client(index)
-            .post("/change-membership", &json!(voters))
-            .await;
+    for (index, voters) in [[1, 2, 3, 4].as_slice(), &[1, 2, 3, 4], &[1, 2, 3]].iter().enumerate() {
+        let reply = cluster.client(index).post("/change-membership", &json!(voters)).await;
         assert_eq!(reply.status, 200, "{}", reply.complaint());
         assert_eq!(reply.json()["Ok"]["membership"]["configs"], json!([voters]));
         assert_eq!(reply.json()["Ok"]["data"], json!({"value": null}));
         if voters.contains(&4) {
             assert_same_shape(&reply.json(), &example_of_change());
             cluster.members[3].ready().await;
-            cluster
-                .client(3)
-                .write("through the fourth", "yes")
-                .await
-                .unwrap();
+            cluster.client(3).write("through the fourth", "yes").await.unwrap();
         }
     }
-    assert_eq!(
-        cluster.client(0).read("through the fourth").await.unwrap(),
-        "yes"
-    );
+    assert_eq!(cluster.client(0).read("through the fourth").await.unwrap(), "yes");
 }
 
 /// The contract's example, with this test's members.

@@ -76,10 +76,7 @@ async fn a_member_that_lost_files_says_which_and_does_not_start() {
         let (status, said) = member.start_and_fail().await;
         assert_eq!(status.code(), Some(1), "{fault}: {said}");
         let name = path.file_name().unwrap().to_str().unwrap();
-        assert!(
-            said.contains(name),
-            "{fault}: {name} is not named in: {said}"
-        );
+        assert!(said.contains(name), "{fault}: {name} is not named in: {said}");
         put_back(&whole, &data);
     }
     // The log's inventory is lost together with the log.
@@ -118,9 +115,7 @@ async fn a_missing_checkpoint_that_the_log_needs_is_named_and_nothing_is_moved()
     write_keys(&member, "more").await;
     eventually("the log gave something back", async || {
         let purged = member.metrics().await?["purged"].take();
-        (!purged.is_null())
-            .then_some(())
-            .ok_or("not yet".to_owned())
+        (!purged.is_null()).then_some(()).ok_or("not yet".to_owned())
     })
     .await;
     assert!(member.stop().await.success());
@@ -136,9 +131,7 @@ async fn a_missing_checkpoint_that_the_log_needs_is_named_and_nothing_is_moved()
     }
     let state = fs::read_dir(member.data().join("state")).unwrap();
     let names: Vec<PathBuf> = state.map(|entry| entry.unwrap().path()).collect();
-    let aside = names
-        .iter()
-        .filter(|path| path.to_string_lossy().contains("damaged"));
+    let aside = names.iter().filter(|path| path.to_string_lossy().contains("damaged"));
     assert_eq!(aside.count(), 0, "{names:?}");
 
     put_back(&whole, member.data());
@@ -152,10 +145,7 @@ async fn an_old_copy_of_a_directory_ends_with_a_sentence_and_the_others_go_on() 
     // The others still have the whole log, or only a snapshot.
     let short = "[raft]\nsnapshot_after = 20\nlog_keep = 5\nlog_chunk_bytes = 4096\n";
     for (was_leader, config) in [(false, ""), (true, ""), (false, short)] {
-        let setup = Setup {
-            config: config.into(),
-            ..Setup::default()
-        };
+        let setup = Setup { config: config.into(), ..Setup::default() };
         let mut cluster = Cluster::start_with(setup).await;
         write_keys(&cluster.members[0], "before").await;
         let index = match was_leader {
@@ -192,10 +182,7 @@ async fn an_old_copy_of_a_directory_ends_with_a_sentence_and_the_others_go_on() 
 #[tokio::test]
 async fn a_copy_made_while_its_member_ran_is_told_although_the_leader_has_changed() {
     // No checkpoint is written meanwhile: a copy of a half-written one is damaged.
-    let setup = Setup {
-        config: "[raft]\ncheckpoint_ms = 3600000\n".into(),
-        ..Setup::default()
-    };
+    let setup = Setup { config: "[raft]\ncheckpoint_ms = 3600000\n".into(), ..Setup::default() };
     for was_leader in [false, true] {
         let mut cluster = Cluster::start_with(setup.clone()).await;
         write_keys(&cluster.members[0], "before").await;

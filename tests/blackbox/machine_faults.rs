@@ -16,10 +16,7 @@ const DISK_BYTES: u64 = 96 << 20;
 
 /// Everything below the directory that was put aside as damaged.
 fn put_aside(directory: &Path) -> String {
-    let found = Command::new("find")
-        .arg(directory)
-        .args(["-name", "damaged*"])
-        .output();
+    let found = Command::new("find").arg(directory).args(["-name", "damaged*"]).output();
     String::from_utf8(found.unwrap().stdout).unwrap()
 }
 
@@ -33,10 +30,7 @@ async fn delete(client: &Client) -> bool {
 #[tokio::test]
 async fn a_full_disk_ends_members_and_costs_nothing() {
     let disk = Disk::new(DISK_BYTES).unwrap();
-    let setup = Setup {
-        below: Some(disk.path().to_owned()),
-        ..Setup::default()
-    };
+    let setup = Setup { below: Some(disk.path().to_owned()), ..Setup::default() };
     let mut cluster = Cluster::start_with(setup).await;
     let workload = Workload::start("client", 4, &cluster.addresses());
     workload.goes_on_for(300).await;
@@ -49,10 +43,7 @@ async fn a_full_disk_ends_members_and_costs_nothing() {
             let _ = delete(&cluster.client(index).waiting(Duration::from_secs(1))).await;
         }
         let members = cluster.members.iter_mut();
-        match members
-            .filter_map(|it| it.has_ended().then_some(()))
-            .count()
-        {
+        match members.filter_map(|it| it.has_ended().then_some(())).count() {
             0 | 1 => Err("most of them still run"),
             _ => Ok(()),
         }
@@ -103,10 +94,7 @@ async fn a_disk_that_is_full_or_fails_or_is_read_only_ends_a_member_and_costs_no
             false => member.start_and_fail().await,
         };
         assert_eq!(status.code(), Some(1), "{said}");
-        assert!(
-            said.contains(refusal) && !said.contains("damaged"),
-            "{said}"
-        );
+        assert!(said.contains(refusal) && !said.contains("damaged"), "{said}");
     }
     disk.make_room();
     member.start_ready().await;
@@ -127,10 +115,7 @@ async fn a_disk_that_is_full_or_fails_or_is_read_only_ends_a_member_and_costs_no
     remount("remount,ro");
     let (status, said) = member.start_and_fail().await;
     assert_eq!(status.code(), Some(1), "{said}");
-    assert!(
-        said.contains("for writing") && !said.contains("damaged"),
-        "{said}"
-    );
+    assert!(said.contains("for writing") && !said.contains("damaged"), "{said}");
     remount("remount,rw");
 
     member.start_ready().await;
@@ -182,10 +167,7 @@ async fn too_few_open_files_never_look_like_damage() {
         }
         member.kill9();
         let said = &member.log()[said_before..];
-        assert!(
-            !said.contains("damaged") && !said.contains("put aside"),
-            "{files} files: {said}"
-        );
+        assert!(!said.contains("damaged") && !said.contains("put aside"), "{files} files: {said}");
     }
     assert!(refused > 3, "only {refused} starts were refused");
     assert_eq!(put_aside(member.data()), "");
@@ -200,9 +182,7 @@ async fn a_member_takes_as_many_open_files_as_it_may() {
     let mut member = Daemon::new(home.path(), 1).open_files_at_first(256);
     member.start_ready().await;
     let limits = fs::read_to_string(format!("/proc/{}/limits", member.running().id())).unwrap();
-    let limits = limits
-        .lines()
-        .find(|line| line.starts_with("Max open files"));
+    let limits = limits.lines().find(|line| line.starts_with("Max open files"));
     let words: Vec<&str> = limits.unwrap().split_whitespace().collect();
     let (soft, hard) = (words[3], words[4]);
     assert!(soft == hard && soft != "256", "{words:?}");
@@ -237,13 +217,7 @@ async fn a_member_answers_while_it_waits_for_its_data() {
     let slow = member.data().join("log.json");
     let content = fs::read(&slow).unwrap();
     fs::remove_file(&slow).unwrap();
-    assert!(
-        Command::new("mkfifo")
-            .arg(&slow)
-            .status()
-            .unwrap()
-            .success()
-    );
+    assert!(Command::new("mkfifo").arg(&slow).status().unwrap().success());
 
     member.start();
     // It opens when the member has begun to read.

@@ -13,9 +13,7 @@ use crate::stage::RealStage;
 async fn drained(stage: &RealStage) -> Vec<String> {
     let nodes = stage.statuses().await.unwrap().into_iter();
     let drained = nodes.filter(|it| it["drained"] == true);
-    drained
-        .map(|it| it["addr"].as_str().unwrap().to_owned())
-        .collect()
+    drained.map(|it| it["addr"].as_str().unwrap().to_owned()).collect()
 }
 
 /// Rolls a cluster under a writer, and returns the indexes of the nodes in the order of their restarts. The command
@@ -40,10 +38,7 @@ async fn roll_under_load(options: RedisOptions, shards: usize, per_shard: usize)
         };
         load.goes_on_for(20).await;
         assert_eq!(drained(&stage).await, [line]);
-        let info = stage.nodes[index]
-            .call(&["INFO", "replication"])
-            .await
-            .text();
+        let info = stage.nodes[index].call(&["INFO", "replication"]).await.text();
         assert!(info.contains("role:slave"), "{info}");
         stage.nodes[index].kill();
         load.goes_on_for(20).await;
@@ -100,10 +95,7 @@ async fn recover(stage: &RealStage, stopped: &Ran, reason: &str, node: &str) {
     assert!(stopped.code == Some(1) && error.contains(reason), "{error}");
     assert_eq!(drained(stage).await, [node]);
     let (_, advice) = error.rsplit_once("`portolan ").unwrap();
-    stage
-        .portolan(advice.split('`').next().unwrap())
-        .await
-        .done();
+    stage.portolan(advice.split('`').next().unwrap()).await.done();
     stage.all_up().await;
 }
 
@@ -113,35 +105,18 @@ async fn a_roll_stops_at_the_first_problem_and_says_how_to_go_on() {
     stage.all_up().await;
     let [master, replica] = [0, 1].map(|it| stage.nodes[it].addr());
 
-    stage
-        .portolan(&format!("node set ns/c {replica} --priority 0"))
-        .await
-        .done();
+    stage.portolan(&format!("node set ns/c {replica} --priority 0")).await.done();
     let refused = roll(&stage, "", "true").await.failed(4);
-    assert!(
-        refused.contains("no replica that can be promoted"),
-        "{refused}"
-    );
-    stage
-        .portolan(&format!("node drain ns/c {master}"))
-        .await
-        .failed(4);
-    stage
-        .portolan(&format!("node set ns/c {replica} --priority default"))
-        .await
-        .done();
+    assert!(refused.contains("no replica that can be promoted"), "{refused}");
+    stage.portolan(&format!("node drain ns/c {master}")).await.failed(4);
+    stage.portolan(&format!("node set ns/c {replica} --priority default")).await.done();
     roll(&stage, "", "echo {site}").await.failed(2);
     roll(&stage, "--skip 127.0.0.1:1", "true").await.failed(2);
-    let plan = roll(&stage, "--dry-run --json", "false {addr}")
-        .await
-        .json();
+    let plan = roll(&stage, "--dry-run --json", "false {addr}").await.json();
     assert_eq!(plan["nodes"][1]["command"][2], format!("false {master}"));
 
     let idle = roll(&stage, "--timeout 3s", "env | grep ^PORTOLAN_").await;
-    assert!(
-        idle.stderr
-            .contains(&format!("PORTOLAN_NODE_ADDR={replica}"))
-    );
+    assert!(idle.stderr.contains(&format!("PORTOLAN_NODE_ADDR={replica}")));
     assert!(!idle.stderr.contains("s3cret"));
     let refused = roll(&stage, "", "true").await.failed(4);
     assert!(refused.contains("is drained"), "{refused}");
@@ -151,37 +126,18 @@ async fn a_roll_stops_at_the_first_problem_and_says_how_to_go_on() {
     let interrupted = roll(&stage, "", "kill -INT $PPID; exec sleep 3600").await;
     recover(&stage, &interrupted, "interrupted by SIGINT", &replica).await;
 
-    let failed = roll(
-        &stage,
-        "--no-restart",
-        &format!("test {{addr}} = {replica}"),
-    )
-    .await;
+    let failed = roll(&stage, "--no-restart", &format!("test {{addr}} = {replica}")).await;
     recover(&stage, &failed, "sh has failed (exit status: 1)", &master).await;
     let (_, skip) = failed.stderr.split_once("repeat the roll with ").unwrap();
-    let rest = roll(&stage, &format!("--no-restart {skip}"), "true")
-        .await
-        .done();
-    assert!(
-        rest.ends_with(&format!("{master}: done\ncluster ns/c is rolled: 1 node\n")),
-        "{rest}"
-    );
+    let rest = roll(&stage, &format!("--no-restart {skip}"), "true").await.done();
+    assert!(rest.ends_with(&format!("{master}: done\ncluster ns/c is rolled: 1 node\n")), "{rest}");
 
     stage.nodes[0].kill();
     let refused = roll(&stage, "", "true").await.failed(4);
     assert!(refused.contains(&format!("{master} is down")), "{refused}");
-    stage
-        .portolan(&format!("node drain ns/c {master}"))
-        .await
-        .done();
-    stage
-        .portolan(&format!("node resume ns/c {master} --timeout 0s"))
-        .await
-        .failed(1);
+    stage.portolan(&format!("node drain ns/c {master}")).await.done();
+    stage.portolan(&format!("node resume ns/c {master} --timeout 0s")).await.failed(1);
     assert_eq!(drained(&stage).await, [master.as_str()]);
-    stage
-        .portolan(&format!("node resume ns/c {master} --force"))
-        .await
-        .done();
+    stage.portolan(&format!("node resume ns/c {master} --force")).await.done();
     assert_eq!(drained(&stage).await, [""; 0]);
 }

@@ -45,11 +45,7 @@ async fn a_member_that_lost_its_data_elects_nobody_who_lacks_it() {
     b.start();
     b.listening().await;
     let write = c.client().write("key-0", "elected without the rest").await;
-    assert!(
-        write.is_err(),
-        "{} leads with a member that lost its data",
-        c.id()
-    );
+    assert!(write.is_err(), "{} leads with a member that lost its data", c.id());
     b.kill9();
     fs::remove_dir_all(b.data()).unwrap();
     let (status, said) = b.plainly().start_and_fail().await;
@@ -105,10 +101,7 @@ async fn a_founder_that_lost_its_data_founds_no_second_group_under_its_address()
     let mut founder = cluster.members.remove(0);
     lose(&mut founder);
     let client = cluster.client(0);
-    eventually("the others go on", async || {
-        client.write("after", "the founder").await
-    })
-    .await;
+    eventually("the others go on", async || client.write("after", "the founder").await).await;
 
     let (status, said) = founder.start_and_fail().await;
     assert_eq!(status.code(), Some(1), "{said}");
@@ -129,26 +122,17 @@ async fn a_member_of_another_group_under_a_members_address_is_told_by_the_leader
     let last = 3 - leader - lost;
     // A group of two of its own, at the address of one of the three.
     lose(&mut cluster.members[lost]);
-    let other = Cluster::start_with(Setup {
-        members: Some(1),
-        ..Setup::default()
-    })
-    .await;
+    let other = Cluster::start_with(Setup { members: Some(1), ..Setup::default() }).await;
     let stranger = cluster.members.remove(lost);
-    let mut stranger = stranger
-        .plainly()
-        .without_id()
-        .join(&other.members[0].address());
+    let mut stranger = stranger.plainly().without_id().join(&other.members[0].address());
     stranger.start_ready().await;
     other.voters_are(&[1, 2]).await;
 
     let leader = if leader > lost { leader - 1 } else { leader };
     let last = if last > lost { last - 1 } else { last };
     let (leader, last) = (cluster.client(leader), cluster.client(last));
-    for (client, part) in [
-        (&leader, "belongs to group"),
-        (&stranger.client(), "takes this daemon"),
-    ] {
+    for (client, part) in [(&leader, "belongs to group"), (&stranger.client(), "takes this daemon")]
+    {
         eventually("the mix-up is told", async || {
             let ready = client.get("/readyz").await;
             assert_eq!(ready.status, 200, "it works all the same: {}", ready.body);
@@ -161,12 +145,8 @@ async fn a_member_of_another_group_under_a_members_address_is_told_by_the_leader
     }
     last.write("goes", "on").await.unwrap();
     let status = last.get("/api/v1/status").await.json();
-    let kinds: Vec<_> = status["troubles"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|it| &it["kind"])
-        .collect();
+    let kinds: Vec<_> =
+        status["troubles"].as_array().unwrap().iter().map(|it| &it["kind"]).collect();
     assert!(kinds.contains(&&json!("member-mix-up")), "{status:#}");
 }
 

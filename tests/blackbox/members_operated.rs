@@ -43,10 +43,8 @@ async fn a_member_is_added_promoted_made_the_leader_and_removed() {
     assert_eq!(cluster.leader().await, 3);
     eventually("all are listed with their state", async || {
         let table = done(&cluster, "member list").await;
-        let rows: Vec<Vec<&str>> = table
-            .lines()
-            .map(|line| line.split_whitespace().collect())
-            .collect();
+        let rows: Vec<Vec<&str>> =
+            table.lines().map(|line| line.split_whitespace().collect()).collect();
         let leader = ["4", address.as_str(), "leader"];
         let version = env!("CARGO_PKG_VERSION");
         let is_whole = rows.len() == 5

@@ -36,9 +36,7 @@ async fn member(home: &Path, config: &str, components: &[&Path]) -> Daemon {
 /// The plugin may still be compiled, and the group may not have its feature level yet.
 async fn set(client: &Client, name: &str, webhook: &Value) {
     eventually("the webhook is set", async || {
-        let reply = client
-            .put(&format!("/api/v1/webhooks/{name}"), webhook)
-            .await;
+        let reply = client.put(&format!("/api/v1/webhooks/{name}"), webhook).await;
         (reply.status == 200).then_some(()).ok_or(reply.body)
     })
     .await;
@@ -48,9 +46,7 @@ async fn set(client: &Client, name: &str, webhook: &Value) {
 async fn break_site(client: &Client, code: &str, closed: &Port) {
     let check = json!({"type": "tcp", "port": closed.number(), "interval_ms": 200, "timeout_ms": 200, "down_after": 1});
     let site = json!({"lines": ["default"], "addresses": {"ipv4": ["127.0.0.1"]}, "check": check});
-    let reply = client
-        .put(&format!("/api/v1/dns/sites/{code}"), &site)
-        .await;
+    let reply = client.put(&format!("/api/v1/dns/sites/{code}"), &site).await;
     assert_eq!(reply.status, 200, "{}", reply.complaint());
 }
 
@@ -63,10 +59,7 @@ fn complaint(ran: Ran) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_included_notifier_goes_through_a_proxy_that_only_who_may_grant_can_change() {
     const LOGIN: &str = "portolan:s3cret-of-the-proxy";
-    let (home, robot) = (
-        TempDir::new().unwrap(),
-        Front::start(Wecom::default()).await,
-    );
+    let (home, robot) = (TempDir::new().unwrap(), Front::start(Wecom::default()).await);
     let proxy = ForwardProxy::start(Some(LOGIN), None).await;
     let member = member(home.path(), "", &[]).await;
     let (client, url, dir) = (member.client(), robot.url(), home.path().display());
@@ -82,12 +75,8 @@ async fn an_included_notifier_goes_through_a_proxy_that_only_who_may_grant_can_c
     let mut shown = ask(&member, &login).await.done();
     let state = ask(&member, "export").await.done();
     fs::write(home.path().join("state.yaml"), &state).unwrap();
-    ask(&member, "webhook set ops --kinds site-down")
-        .await
-        .done();
-    ask(&member, &format!("apply {dir}/state.yaml"))
-        .await
-        .done();
+    ask(&member, "webhook set ops --kinds site-down").await.done();
+    ask(&member, &format!("apply {dir}/state.yaml")).await.done();
     proxy.take_targets();
     ask(&member, "webhook test ops").await.done();
     assert_eq!(robot.messages().len(), 1);
@@ -125,44 +114,26 @@ async fn an_included_notifier_goes_through_a_proxy_that_only_who_may_grant_can_c
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_alarm_and_its_end_reach_wecom_through_a_plugin() {
-    let (home, robot) = (
-        TempDir::new().unwrap(),
-        Front::start(Wecom::default()).await,
-    );
+    let (home, robot) = (TempDir::new().unwrap(), Front::start(Wecom::default()).await);
     let (url, wecom) = (robot.url(), built_plugins().join("wecom.wasm"));
     let member = member(home.path(), QUICK_ROTATION, &[&wecom]).await;
     let (client, server) = (member.client(), member.address());
     let shell = [("PORTOLAN_SERVER", &*server), ("KEY", Wecom::KEY)];
-    set(
-        &client,
-        "ops",
-        &json!({"plugin": "wecom", "credentials": {"key": "a-wrong-key"}}),
-    )
-    .await;
+    set(&client, "ops", &json!({"plugin": "wecom", "credentials": {"key": "a-wrong-key"}})).await;
 
     // Each mistake says what to do.
     let misspelt = ran("webhook set ops --credential-env kye=KEY", &shell).await;
     assert!(complaint(misspelt).contains("the plugin wecom takes only key"));
     let settings =
         format!("--setting endpoint={url} --setting mention_users=1007 --kinds site-down");
-    ask(&member, &format!("webhook set ops {settings}"))
-        .await
-        .done();
+    ask(&member, &format!("webhook set ops {settings}")).await.done();
     let denied = complaint(ask(&member, "webhook test ops").await);
     let grant = format!("webhook grant ops {url}");
-    assert!(
-        denied.contains(&format!("to grant it: portolan {grant}")),
-        "{denied}"
-    );
+    assert!(denied.contains(&format!("to grant it: portolan {grant}")), "{denied}");
     ask(&member, &grant).await.done();
     let refused = complaint(ask(&member, "webhook test ops").await);
-    assert!(
-        refused.contains("93000") && refused.contains("follows `key=`"),
-        "{refused}"
-    );
-    ran("webhook set ops --credential-env key=KEY", &shell)
-        .await
-        .done();
+    assert!(refused.contains("93000") && refused.contains("follows `key=`"), "{refused}");
+    ran("webhook set ops --credential-env key=KEY", &shell).await.done();
 
     // The group trusts the component for the webhook, and tries a new version for it.
     let plugin = client.get("/api/v1/plugins/wecom").await.json();
@@ -170,9 +141,7 @@ async fn an_alarm_and_its_end_reach_wecom_through_a_plugin() {
     let in_use = complaint(ask(&member, "plugin delete wecom").await);
     assert!(in_use.contains("the webhook ops"), "{in_use}");
     let next = home.path().join("next.wasm");
-    let demanding = changed("wecom", "0.2.0", |it| {
-        it["settings"]["required"] = json!(["room"])
-    });
+    let demanding = changed("wecom", "0.2.0", |it| it["settings"]["required"] = json!(["room"]));
     fs::write(&next, demanding).unwrap();
     let breaks = complaint(ask(&member, &format!("plugin install {}", next.display())).await);
     assert!(breaks.contains("the webhook ops (settings"), "{breaks}");
@@ -184,22 +153,12 @@ async fn an_alarm_and_its_end_reach_wecom_through_a_plugin() {
     let mut shown = ask(&member, "export").await.done();
     fs::write(&state, &shown).unwrap();
     assert!(shown.contains("mention_users"), "{shown}");
-    ask(
-        &member,
-        "webhook set ops --setting mention_users=null --host a.example",
-    )
-    .await
-    .done();
-    ask(&member, &format!("apply {}", state.display()))
-        .await
-        .done();
+    ask(&member, "webhook set ops --setting mention_users=null --host a.example").await.done();
+    ask(&member, &format!("apply {}", state.display())).await.done();
     assert_eq!(client.get(OPS).await.json(), webhook);
     for page in ["/ui/webhooks", "/ui/webhook?name=ops"] {
         let page = client.get(page).await.body;
-        assert!(
-            page.contains("wecom") && page.contains("127.0.0.1"),
-            "{page}"
-        );
+        assert!(page.contains("wecom") && page.contains("127.0.0.1"), "{page}");
         shown += &page;
     }
 
@@ -218,12 +177,7 @@ async fn an_alarm_and_its_end_reach_wecom_through_a_plugin() {
     };
     assert_eq!(told("[firing] site-down sh: ", 2).await.mentions, ["1007"]);
     ask(&member, "dns site delete sh").await.done();
-    assert!(
-        told("[resolved] site-down sh: ", 1)
-            .await
-            .mentions
-            .is_empty()
-    );
+    assert!(told("[resolved] site-down sh: ", 1).await.mentions.is_empty());
 
     // A robot that has had too much gets nothing more for now.
     robot.trouble(When::Any, Trouble::Throttled(None));
@@ -232,11 +186,7 @@ async fn an_alarm_and_its_end_reach_wecom_through_a_plugin() {
     assert!(complaint(ask(&member, "webhook test ops").await).contains("has asked for a pause"));
     assert_eq!(robot.requests().len(), requests);
 
-    shown.extend([
-        webhook.to_string(),
-        ask(&member, "audit --json").await.done(),
-        member.log(),
-    ]);
+    shown.extend([webhook.to_string(), ask(&member, "audit --json").await.done(), member.log()]);
     assert!(!shown.contains(Wecom::KEY));
 }
 
@@ -244,12 +194,7 @@ async fn an_alarm_and_its_end_reach_wecom_through_a_plugin() {
 async fn a_notifier_that_crashes_or_hangs_holds_up_no_other_webhook() {
     let home = TempDir::new().unwrap();
     // The call that hangs outlasts the test.
-    let member = member(
-        home.path(),
-        "[sandbox]\ndeadline_ms = 3600000\n",
-        &[&unruly()],
-    )
-    .await;
+    let member = member(home.path(), "[sandbox]\ndeadline_ms = 3600000\n", &[&unruly()]).await;
     let (client, closed) = (member.client(), Port::reserve());
     let service = Stub::new([Answer::ok("")]).await;
     for then in ["crash", "hang", "succeed"] {
@@ -258,19 +203,11 @@ async fn a_notifier_that_crashes_or_hangs_holds_up_no_other_webhook() {
         set(&client, then, &webhook).await;
     }
     let told = |path: &str| {
-        let asked = service
-            .asked()
-            .into_iter()
-            .filter(|it| it.line.contains(path));
+        let asked = service.asked().into_iter().filter(|it| it.line.contains(path));
         Vec::from_iter(asked.map(|it| it.json()[0].clone()))
     };
     let hears = async |path: &str, site: &str| {
-        let heard = async || {
-            told(path)
-                .contains(&json!(site))
-                .then_some(())
-                .ok_or("nothing")
-        };
+        let heard = async || told(path).contains(&json!(site)).then_some(()).ok_or("nothing");
         eventually(&format!("{path} hears of {site}"), heard).await;
     };
 
@@ -289,18 +226,8 @@ async fn a_notifier_that_crashes_or_hangs_holds_up_no_other_webhook() {
 /// Runs a command for authors on a component, against a service that takes `SECRET`.
 async fn authored(command: &str, component: &Path, url: &str, flags: &str, secret: &str) -> Ran {
     let cache = portolan_tests::target().join("tmp/authors-cache");
-    let line = format!(
-        "plugin {command} {} {flags} --host {url}",
-        component.display()
-    );
-    ran(
-        &line,
-        &[
-            ("SECRET", secret),
-            ("XDG_CACHE_HOME", cache.to_str().unwrap()),
-        ],
-    )
-    .await
+    let line = format!("plugin {command} {} {flags} --host {url}", component.display());
+    ran(&line, &[("SECRET", secret), ("XDG_CACHE_HOME", cache.to_str().unwrap())]).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -308,17 +235,12 @@ async fn wecom_conforms_and_mentions_nobody_whom_an_alarm_names() {
     let robot = Front::start(Wecom::default()).await;
     let (wecom, url) = (built_plugins().join("wecom.wasm"), robot.url());
     let flags = format!("--setting endpoint={url} --credential-env key=SECRET");
-    authored("test", &wecom, &url, &flags, Wecom::KEY)
-        .await
-        .done();
+    authored("test", &wecom, &url, &flags, Wecom::KEY).await.done();
     let messages = robot.messages();
     assert_eq!(messages.len(), 3);
     assert!(messages[0].content.contains("@no-such-user>, 上海 🌏\n"));
     assert!(messages[1].content.contains("(600 alarms)"));
-    assert!(
-        messages.iter().all(|it| it.mentions.is_empty()),
-        "{messages:?}"
-    );
+    assert!(messages.iter().all(|it| it.mentions.is_empty()), "{messages:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -328,15 +250,7 @@ async fn telegram_conforms_and_sends_a_block_that_is_guessed_to_be_inert() {
     let flags = |chat| {
         format!("--setting endpoint={url} --setting chat_id={chat} --credential-env token=SECRET")
     };
-    authored(
-        "test",
-        &telegram,
-        &url,
-        &flags(Telegram::CHAT),
-        Telegram::TOKEN,
-    )
-    .await
-    .done();
+    authored("test", &telegram, &url, &flags(Telegram::CHAT), Telegram::TOKEN).await.done();
     let messages = bot.messages();
     assert_eq!(messages.len(), 3);
     assert!(messages.iter().all(|it| it.is_inert), "{messages:?}");
@@ -344,21 +258,11 @@ async fn telegram_conforms_and_sends_a_block_that_is_guessed_to_be_inert() {
     bot.trouble(When::Any, Trouble::Throttled(Some(34)));
     for (chat, token, expected) in [
         (Telegram::CHAT, Telegram::TOKEN, "retry after 34"),
-        (
-            Telegram::CHAT,
-            "123456:another-token",
-            "check the credential `token`",
-        ),
-        (
-            Telegram::FORMER_CHAT,
-            Telegram::TOKEN,
-            "change the setting `chat_id` to -1001234567890",
-        ),
+        (Telegram::CHAT, "123456:another-token", "check the credential `token`"),
+        (Telegram::FORMER_CHAT, Telegram::TOKEN, "change the setting `chat_id` to -1001234567890"),
     ] {
         let flags = format!("deliver {}", flags(chat));
-        let said = authored("run", &telegram, &url, &flags, token)
-            .await
-            .refused();
+        let said = authored("run", &telegram, &url, &flags, token).await.refused();
         assert!(said.contains(expected), "{said}");
     }
 }
@@ -367,13 +271,8 @@ async fn telegram_conforms_and_sends_a_block_that_is_guessed_to_be_inert() {
 async fn the_suite_finds_a_notifier_that_ignores_the_answer() {
     let service = Stub::new([Answer::ok("")]).await;
     let flags = format!("--setting url={}", service.url());
-    let said = authored("test", &unruly(), &service.url(), &flags, "")
-        .await
-        .refused();
-    assert!(
-        said.contains("429 is `throttled`") && said.contains("reports success"),
-        "{said}"
-    );
+    let said = authored("test", &unruly(), &service.url(), &flags, "").await.refused();
+    assert!(said.contains("429 is `throttled`") && said.contains("reports success"), "{said}");
 }
 
 async fn a_new_notifier_conforms(language: &str) {

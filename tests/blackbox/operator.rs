@@ -17,9 +17,8 @@ use crate::stage::RealStage;
 async fn troubles(client: &Client) -> Result<Vec<String>, String> {
     let status = client.send("GET", "/api/v1/status", &[], "").await?.json();
     let troubles = status["troubles"].as_array().ok_or("no list")?.iter();
-    let kinds: Vec<String> = troubles
-        .filter_map(|it| it["kind"].as_str().map(str::to_owned))
-        .collect();
+    let kinds: Vec<String> =
+        troubles.filter_map(|it| it["kind"].as_str().map(str::to_owned)).collect();
     match status["ok"] == kinds.is_empty() {
         true => Ok(kinds),
         false => Err(status.to_string()),
@@ -38,9 +37,7 @@ async fn in_trouble(client: &Client, kinds: &[&str]) {
     .await;
     eventually(&format!("the metric tells of {kinds:?}"), async || {
         let metrics = client.send("GET", "/metrics", &[], "").await?.body;
-        let lines = metrics
-            .lines()
-            .filter(|line| line.starts_with("portolan_trouble{"));
+        let lines = metrics.lines().filter(|line| line.starts_with("portolan_trouble{"));
         let told = lines.clone().filter(|line| !line.ends_with(" 0"));
         let told: Vec<&str> = told.filter_map(|line| line.split('"').nth(1)).collect();
         let (mut told, mut kinds) = (told, kinds.to_vec());
@@ -78,10 +75,7 @@ async fn a_member_that_is_gone_is_trouble_whoever_is_asked() {
     in_trouble(&group.client(leader), &[]).await;
     group.members[gone].kill9();
     in_trouble(&group.client(leader), &["member-silent"]).await;
-    assert_eq!(
-        troubles(&group.client(follower)).await.unwrap(),
-        ["member-silent"]
-    );
+    assert_eq!(troubles(&group.client(follower)).await.unwrap(), ["member-silent"]);
     group.members[gone].start_ready().await;
     in_trouble(&group.client(leader), &[]).await;
 
@@ -91,9 +85,7 @@ async fn a_member_that_is_gone_is_trouble_whoever_is_asked() {
     let last = group.client(follower);
     eventually("the last member tells that nobody leads", async || {
         let found = troubles(&last).await?;
-        let told = found
-            .iter()
-            .any(|kind| kind == "no-leader" || kind == "member-not-ready");
+        let told = found.iter().any(|kind| kind == "no-leader" || kind == "member-not-ready");
         told.then_some(()).ok_or_else(|| format!("{found:?}"))
     })
     .await;
@@ -104,24 +96,18 @@ async fn a_leader_that_was_taken_out_says_so_and_where_the_group_is() {
     let group = Cluster::start().await;
     let leader = group.leader().await;
     let others: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
-    let left: Vec<u64> = others
-        .iter()
-        .map(|index| group.members[*index].id())
-        .collect();
+    let left: Vec<u64> = others.iter().map(|index| group.members[*index].id()).collect();
     let rest = group.client(others[0]);
     let reply = rest.post("/change-membership", &json!(left)).await;
     assert_eq!(reply.status, 200, "{}", reply.complaint());
 
     let taken_out = group.client(leader);
     let there = group.members[others[0]].address();
-    eventually(
-        "the one taken out sends its clients to the group",
-        async || {
-            let refused = taken_out.write("a", "b").await.err().unwrap_or_default();
-            let tells = refused.contains("410") && refused.contains(&there);
-            tells.then_some(()).ok_or(refused)
-        },
-    )
+    eventually("the one taken out sends its clients to the group", async || {
+        let refused = taken_out.write("a", "b").await.err().unwrap_or_default();
+        let tells = refused.contains("410") && refused.contains(&there);
+        tells.then_some(()).ok_or(refused)
+    })
     .await;
     in_trouble(&taken_out, &["member-removed"]).await;
     rest.write("a", "b").await.unwrap();
@@ -177,11 +163,7 @@ async fn members_that_call_one_another_by_name_are_a_group_and_strangers_stay_ou
         let proxied = "host: portolan.example\r\norigin: https://portolan.example";
         assert!(ask(proxied).await.contains(" 200 "));
         assert!(ask("host: evil.example").await.contains(" 421 "));
-        assert!(
-            ask("host: localhost\r\norigin: http://evil.example")
-                .await
-                .contains(" 403 ")
-        );
+        assert!(ask("host: localhost\r\norigin: http://evil.example").await.contains(" 403 "));
         let upgrade = "GET /raft/peer HTTP/1.1\r\nhost: evil.example\r\nconnection: upgrade\r\n\
                        upgrade: portolan-peer/1\r\n\r\n";
         assert!(answer(&member.address(), upgrade).await.contains(" 421 "));
@@ -195,10 +177,8 @@ async fn bodies_that_never_end_take_little_memory_and_hold_nobody_up() {
     let mut member = Daemon::new(home.path(), 1);
     member.start_ready().await;
     let before = member.running().resident_bytes();
-    let head = format!(
-        "POST /write HTTP/1.1\r\nhost: localhost\r\ncontent-length: {}\r\n\r\n",
-        LARGE + 1
-    );
+    let head =
+        format!("POST /write HTTP/1.1\r\nhost: localhost\r\ncontent-length: {}\r\n\r\n", LARGE + 1);
     let body = vec![b' '; LARGE];
     let mut open = vec![];
     for _ in 0..40 {
@@ -216,17 +196,9 @@ async fn bodies_that_never_end_take_little_memory_and_hold_nobody_up() {
 
 #[tokio::test]
 async fn a_server_that_does_not_answer_is_given_up() {
-    let group = Cluster::start_with(Setup {
-        members: Some(1),
-        ..Setup::default()
-    })
-    .await;
+    let group = Cluster::start_with(Setup { members: Some(1), ..Setup::default() }).await;
     let status = crate::command_line::portolan(&group, "status").await;
-    assert!(
-        status.0.starts_with("Nothing is in trouble.\n"),
-        "{}",
-        status.0
-    );
+    assert!(status.0.starts_with("Nothing is in trouble.\n"), "{}", status.0);
     group.members[0].pause();
     let began = Instant::now();
     let (said, code) = crate::command_line::portolan(&group, "status").await;
@@ -245,31 +217,12 @@ async fn a_list_passes_for_no_object() {
     let client = member.client();
     let site = json!({"lines": ["CT"], "addresses": {"ipv4": ["127.0.0.2"]}});
     for (method, path, right, wrong) in [
-        (
-            "POST",
-            "/api/v1/namespaces",
-            json!({"namespace": "x"}),
-            json!(["x"]),
-        ),
-        (
-            "POST",
-            "/write",
-            json!({"Put": {"key": "a", "value": "b"}}),
-            json!({"Put": ["a", "b"]}),
-        ),
-        (
-            "PUT",
-            "/api/v1/dns/sites/sh",
-            site,
-            json!({"lines": [["CT", 1]]}),
-        ),
+        ("POST", "/api/v1/namespaces", json!({"namespace": "x"}), json!(["x"])),
+        ("POST", "/write", json!({"Put": {"key": "a", "value": "b"}}), json!({"Put": ["a", "b"]})),
+        ("PUT", "/api/v1/dns/sites/sh", site, json!({"lines": [["CT", 1]]})),
     ] {
         let reply = client.send_json(method, path, &wrong).await;
-        assert!(
-            (400..500).contains(&reply.status),
-            "{path} {wrong}: {}",
-            reply.body
-        );
+        assert!((400..500).contains(&reply.status), "{path} {wrong}: {}", reply.body);
         let reply = client.send_json(method, path, &right).await;
         assert!(reply.status < 300, "{path} {right}: {}", reply.complaint());
     }

@@ -31,23 +31,15 @@ async fn shards_are_spread_over_sites_and_one_in_a_single_site_is_a_notice() {
     scene.warns(IN_ONE_PLACE, false).await;
 
     let path = format!("/nodes/{}", scene.nodes[3].id().await);
-    scene
-        .answers(200, "PATCH", &path, json!({"site": "east"}))
-        .await;
+    scene.answers(200, "PATCH", &path, json!({"site": "east"})).await;
     scene.warns(IN_ONE_PLACE, true).await;
     scene.is_calm().await;
 }
 
 #[tokio::test]
 async fn failover_prefers_the_home_site_then_the_priority_and_never_priority_0() {
-    let placements = [
-        ("east", 10),
-        ("east", 0),
-        ("west", 20),
-        ("west", 10),
-        ("east", 30),
-    ]
-    .map(|(site, priority)| json!({"site": site, "priority": priority}));
+    let placements = [("east", 10), ("east", 0), ("west", 20), ("west", 10), ("east", 30)]
+        .map(|(site, priority)| json!({"site": site, "priority": priority}));
     // A ping that only some replicas have got would give them more data than the others.
     let options =
         RedisOptions::standalone(Flavour::Redis7).with("repl-ping-replica-period", "3600");
@@ -56,12 +48,7 @@ async fn failover_prefers_the_home_site_then_the_priority_and_never_priority_0()
 
     for (master, successor) in [(0, 4), (4, 3), (3, 2)] {
         dies_after_writes(&mut scene, master).await;
-        assert_eq!(
-            scene.successor_of(master).await,
-            successor,
-            "{}",
-            scene.story().await
-        );
+        assert_eq!(scene.successor_of(master).await, successor, "{}", scene.story().await);
     }
     scene.has_lost_nothing().await;
     dies_after_writes(&mut scene, 2).await;

@@ -40,9 +40,7 @@ pub(crate) async fn started(home: &Path, flags: &str) -> (PathBuf, String) {
         turn.lock().unwrap();
     }
     let folder = home.join("acme");
-    ran(&format!("plugin new {flags} {}", folder.display()), &[])
-        .await
-        .done();
+    ran(&format!("plugin new {flags} {}", folder.display()), &[]).await.done();
     let mut make = make(home, &folder, "test");
     make.env("CARGO_BUILD_BUILD_DIR", caches.join("cargo"));
     make.env("GOCACHE", caches.join("go"));
@@ -92,56 +90,34 @@ async fn a_new_provider_changes_a_record(language: &str) {
 
     // What goes wrong at first says what to do.
     let denied = portolan(format!("{read}=TOKEN")).await.refused();
-    assert!(
-        denied.ends_with(&format!("to grant it: --host {url}\n")),
-        "{denied}"
-    );
-    let wrong = portolan(format!("{read}=WRONG --host {url}"))
-        .await
-        .refused();
-    assert!(
-        wrong.contains("refuses the credential: the service answers 401"),
-        "{wrong}"
-    );
+    assert!(denied.ends_with(&format!("to grant it: --host {url}\n")), "{denied}");
+    let wrong = portolan(format!("{read}=WRONG --host {url}")).await.refused();
+    assert!(wrong.contains("refuses the credential: the service answers 401"), "{wrong}");
     let pack = format!(
         "plugin pack {acme}/component.wasm --manifest {acme}/Makefile -o {acme}/plugin.wasm"
     );
     assert!(portolan(pack).await.refused().contains("it is not JSON"));
 
-    portolan(format!("plugin install {acme}/plugin.wasm"))
+    portolan(format!("plugin install {acme}/plugin.wasm")).await.done();
+    portolan(format!("dns providers set acme --plugin acme {account}=TOKEN --host {url}"))
         .await
         .done();
-    portolan(format!(
-        "dns providers set acme --plugin acme {account}=TOKEN --host {url}"
-    ))
-    .await
-    .done();
     let paused = json!({"content": "192.0.2.1", "weight": 1, "enabled": false});
     let weighted = json!({"content": "192.0.2.2", "weight": 3});
     for (rtype, values, shown) in [
         ("A", json!(["192.0.2.1"]), "192.0.2.1"),
-        (
-            "A",
-            json!([paused, weighted]),
-            "192.0.2.1 (weight 1) (disabled) 192.0.2.2 (weight 3)",
-        ),
+        ("A", json!([paused, weighted]), "192.0.2.1 (weight 1) (disabled) 192.0.2.2 (weight 3)"),
         ("CNAME", json!(["a.example"]), "a.example"),
     ] {
         let records =
             json!({"records": [{"name": "www", "type": rtype, "ttl": 5, "values": values}]});
-        let reply = member
-            .client()
-            .put("/api/v1/dns/zones/scratch.test/records", &records)
-            .await;
+        let reply = member.client().put("/api/v1/dns/zones/scratch.test/records", &records).await;
         assert_eq!(reply.status / 100, 2, "{}", reply.body);
-        eventually(
-            "the service has the record, with its smallest TTL",
-            async || {
-                let zone = portolan(format!("{read}=TOKEN --host {url}")).await.done();
-                let is_there = zone == format!("www.scratch.test {rtype} 60s {shown}\n");
-                is_there.then_some(()).ok_or(zone)
-            },
-        )
+        eventually("the service has the record, with its smallest TTL", async || {
+            let zone = portolan(format!("{read}=TOKEN --host {url}")).await.done();
+            let is_there = zone == format!("www.scratch.test {rtype} 60s {shown}\n");
+            is_there.then_some(()).ok_or(zone)
+        })
         .await;
     }
 }
@@ -211,46 +187,26 @@ const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/plugins
 async fn a_provider_of_version_0_1_0_takes_the_suite_live_and_from_a_recording() {
     let home = TempDir::new().unwrap();
     let (mut service, url, token) = service(Path::new(EXAMPLES)).await;
-    let shell = [
-        ("XDG_CACHE_HOME", home.path().to_str().unwrap()),
-        ("TOKEN", &token),
-    ];
+    let shell = [("XDG_CACHE_HOME", home.path().to_str().unwrap()), ("TOKEN", &token)];
     let portolan = async |line: String| ran(&line, &shell).await;
-    let plugin = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/conformance/frozen-0.1.0/example.wasm"
-    );
+    let plugin = concat!(env!("CARGO_MANIFEST_DIR"), "/conformance/frozen-0.1.0/example.wasm");
     let tape = home.path().join("tape.json").display().to_string();
     let account = format!(
         "--zone scratch.test --setting url={url} --host {url} --credential-env token=TOKEN"
     );
 
-    portolan(format!("plugin test {plugin} {account} --record {tape}"))
-        .await
-        .done();
+    portolan(format!("plugin test {plugin} {account} --record {tape}")).await.done();
     assert!(!fs::read_to_string(&tape).unwrap().contains(&token));
-    let times = portolan(format!("plugin bench {plugin} {account} --json"))
-        .await
-        .done();
+    let times = portolan(format!("plugin bench {plugin} {account} --json")).await.done();
     let times: Value = serde_json::from_str(&times).unwrap();
     for row in ["cold_load", "cached_load", "call", "read"] {
-        assert!(
-            times[format!("{row}_seconds")].as_f64() > Some(0.0),
-            "{times}"
-        );
+        assert!(times[format!("{row}_seconds")].as_f64() > Some(0.0), "{times}");
     }
 
     service.kill().await.unwrap();
-    portolan(format!(
-        "plugin test {plugin} --zone scratch.test --replay {tape}"
-    ))
-    .await
-    .done();
-    let other = portolan(format!(
-        "plugin test {plugin} --zone other.test --replay {tape}"
-    ))
-    .await
-    .refused();
+    portolan(format!("plugin test {plugin} --zone scratch.test --replay {tape}")).await.done();
+    let other =
+        portolan(format!("plugin test {plugin} --zone other.test --replay {tape}")).await.refused();
     assert!(other.contains("but the recording has"), "{other}");
 }
 
@@ -262,9 +218,7 @@ async fn a_policy_plans_for_a_snapshot_in_a_file() {
         "plugin run {} propose --snapshot {EXAMPLES}/policy/snapshot.json --json",
         plugin.display()
     );
-    let plan = ran(&line, &[("XDG_CACHE_HOME", home.path().to_str().unwrap())])
-        .await
-        .done();
+    let plan = ran(&line, &[("XDG_CACHE_HOME", home.path().to_str().unwrap())]).await.done();
     let plan: Value = serde_json::from_str(&plan).unwrap();
     assert_eq!(plan["moves"][0]["to_shard"], 12, "{plan}");
 }
@@ -275,15 +229,9 @@ async fn each_saved_version_is_built_and_swapped_in_and_a_broken_one_is_not() {
     let mut member = Daemon::new(home.path(), 1);
     member.start_ready().await;
     let save = |source: &[u8]| fs::write(folder.path().join("source"), source).unwrap();
-    fs::write(
-        folder.path().join("Makefile"),
-        "plugin.wasm: source\n\tcp source $@\n",
-    )
-    .unwrap();
+    fs::write(folder.path().join("Makefile"), "plugin.wasm: source\n\tcp source $@\n").unwrap();
     save(&alidns("0.2.0", |_| ()));
-    let built = ran(&format!("plugin build {}", folder.path().display()), &[])
-        .await
-        .done();
+    let built = ran(&format!("plugin build {}", folder.path().display()), &[]).await.done();
     assert!(built.ends_with("is the plugin alidns 0.2.0\n"), "{built}");
 
     let mut dev = std::process::Command::new(binary());
@@ -306,10 +254,7 @@ async fn a_new_provider_needs_a_good_name_and_overwrites_nothing() {
     let new = async |name| ran(&format!("plugin new {}/{name}", home.path().display()), &[]).await;
     assert!(new("Acme_DNS").await.refused().contains("lower-case"));
     let missing = new("acme --lang c --world dns-provider").await.refused();
-    assert!(
-        missing.contains("`portolan plugin wit dns-provider`"),
-        "{missing}"
-    );
+    assert!(missing.contains("`portolan plugin wit dns-provider`"), "{missing}");
     assert_eq!(fs::read_dir(&home).unwrap().count(), 0);
     new("acme").await.done();
     let source = home.path().join("acme/src/lib.rs");
@@ -323,21 +268,10 @@ async fn a_plugin_shows_what_it_asks_for_and_is_not_packed_twice() {
     let file = built_plugins().join("powerdns.wasm");
     let plugin = async |line| ran(&format!("plugin {line} {}", file.display()), &[]).await;
     let text = plugin("inspect").await.done();
-    assert!(
-        text.contains("\ncredentials    api-key (header)\n"),
-        "{text}"
-    );
+    assert!(text.contains("\ncredentials    api-key (header)\n"), "{text}");
     let json: Value = serde_json::from_str(&plugin("inspect --json").await.done()).unwrap();
     assert_eq!(json["size"], fs::metadata(&file).unwrap().len());
     let imports = json["imports"].to_string();
-    assert!(
-        imports.contains("plugin/http") && !imports.contains("wasi:cli"),
-        "{json}"
-    );
-    assert!(
-        plugin("pack")
-            .await
-            .refused()
-            .contains("has a manifest already")
-    );
+    assert!(imports.contains("plugin/http") && !imports.contains("wasi:cli"), "{json}");
+    assert!(plugin("pack").await.refused().contains("has a manifest already"));
 }

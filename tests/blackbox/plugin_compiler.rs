@@ -19,11 +19,7 @@ use crate::plugins::{in_state, plugins};
 fn heavy() -> Vec<u8> {
     // Multiply by 7 and combine the result with the argument, again and again.
     let steps = repeat_n([0x41, 7, 0x6c, 0x20, 0, 0x73], 20_000).flatten();
-    let body: Vec<u8> = [0, 0x20, 0]
-        .into_iter()
-        .chain(steps)
-        .chain([0x0b])
-        .collect();
+    let body: Vec<u8> = [0, 0x20, 0].into_iter().chain(steps).chain([0x0b]).collect();
     let module = [
         b"\0asm\x01\0\0\0".to_vec(),
         // One type, from an integer to an integer, and one function of this type.
@@ -76,11 +72,7 @@ fn compiler(daemon: &Daemon) -> Option<Pid> {
         let read = |file: &str| fs::read_to_string(process.join(file)).unwrap_or_default();
         // Behind the name, which ends with the last bracket: the state and the parent.
         let stat = read("stat");
-        let mut fields = stat
-            .rsplit(')')
-            .next()
-            .unwrap_or_default()
-            .split_whitespace();
+        let mut fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace();
         let is_alive = fields.next().is_some_and(|state| state != "Z");
         is_alive && fields.next() == Some(parent.as_str()) && read("cmdline").contains("compiler")
     };
@@ -119,10 +111,8 @@ async fn a_daemon_serves_while_its_plugins_are_being_compiled() {
     let binding = json!({"plugin": "powerdns"});
     // Now somebody waits for it, so a compiler with the usual priority takes over.
     let needed = async {
-        eventually("the first compiler ends", async || {
-            kill(spare, None).err().ok_or("it has not")
-        })
-        .await;
+        eventually("the first compiler ends", async || kill(spare, None).err().ok_or("it has not"))
+            .await;
         suspended_compiler(&member).await
     };
     let (refused, compiler) =
@@ -184,11 +174,7 @@ async fn plugins_that_were_compiled_ahead_are_there_at_once() {
     let compile = || {
         let output = compile_plugins(&directory, &cache(home.path()));
         let text = |bytes| String::from_utf8(bytes).unwrap();
-        (
-            output.status.code(),
-            text(output.stdout),
-            text(output.stderr),
-        )
+        (output.status.code(), text(output.stdout), text(output.stderr))
     };
 
     // A broken plugin keeps no other from being compiled.
@@ -197,10 +183,7 @@ async fn plugins_that_were_compiled_ahead_are_there_at_once() {
     let lines: Vec<&str> = printed.lines().collect();
     let reason = "broken.wasm: not a WebAssembly component";
     assert!(lines[0].contains(reason), "{printed}");
-    assert!(
-        lines[1].starts_with("powerdns ") && lines[1].ends_with(" s"),
-        "{printed}"
-    );
+    assert!(lines[1].starts_with("powerdns ") && lines[1].ends_with(" s"), "{printed}");
     assert!(said.ends_with("1 of 2 plugins cannot be used\n"), "{said}");
 
     fs::remove_file(broken).unwrap();
@@ -226,11 +209,7 @@ async fn a_plugin_in_use_is_compiled_at_the_usual_priority_and_a_leader_without_
     let home = TempDir::new().unwrap();
     let directory = plugin_directory(home.path());
     fs::write(directory.join("heavy.wasm"), heavy()).unwrap();
-    assert!(
-        compile_plugins(&directory, &cache(home.path()))
-            .status
-            .success()
-    );
+    assert!(compile_plugins(&directory, &cache(home.path())).status.success());
     let mut group = Cluster::start().await;
     let with_cache = |member: Daemon, cache: PathBuf| {
         member.variable("PORTOLAN_SANDBOX_CACHE_DIR", cache.to_str().unwrap())
@@ -248,10 +227,7 @@ async fn a_plugin_in_use_is_compiled_at_the_usual_priority_and_a_leader_without_
     group.all_caught_up().await;
 
     let slow = group.follower().await;
-    restart(&mut group, slow, |it| {
-        with_cache(it, home.path().join("empty"))
-    })
-    .await;
+    restart(&mut group, slow, |it| with_cache(it, home.path().join("empty"))).await;
     let member = &group.members[slow];
     let urgent = eventually("it is compiled at the daemon's priority", async || {
         let compiler = compiler(member).ok_or("there is no such process")?;
@@ -259,9 +235,7 @@ async fn a_plugin_in_use_is_compiled_at_the_usual_priority_and_a_leader_without_
         // One that has just begun has not lowered its priority yet.
         tokio::time::sleep(std::time::Duration::from_millis(200)).await;
         let is_still = niceness(compiler) == niceness(member.running().id());
-        (is_usual && is_still)
-            .then_some(compiler)
-            .ok_or("it has a lower one")
+        (is_usual && is_still).then_some(compiler).ok_or("it has a lower one")
     });
     let compiler = urgent.await;
     kill(compiler, Signal::SIGSTOP).unwrap();
@@ -269,15 +243,9 @@ async fn a_plugin_in_use_is_compiled_at_the_usual_priority_and_a_leader_without_
     let path = format!("/api/v1/members/{}/transfer", member.id());
     let reply = member.client().post(&path, &json!({})).await;
     assert!(reply.status < 300, "{}", reply.complaint());
-    prints(
-        member.running(),
-        "still being compiled; handing the leadership over",
-    )
-    .await;
+    prints(member.running(), "still being compiled; handing the leadership over").await;
     eventually("another member leads", async || {
-        (group.leader().await != slow)
-            .then_some(())
-            .ok_or("not yet")
+        (group.leader().await != slow).then_some(()).ok_or("not yet")
     })
     .await;
     kill(compiler, Signal::SIGCONT).unwrap();

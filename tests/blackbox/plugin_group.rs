@@ -14,25 +14,15 @@ use crate::plugins::in_state;
 
 /// Waits until a process has printed this.
 pub(crate) async fn prints(process: &Process, text: &str) {
-    eventually(text, async || {
-        process
-            .log()
-            .contains(text)
-            .then_some(())
-            .ok_or(process.log())
-    })
-    .await;
+    eventually(text, async || process.log().contains(text).then_some(()).ok_or(process.log()))
+        .await;
 }
 
 async fn writes(client: &Client, service: &AliStub, name: &str) {
     let record = json!({"name": name, "type": "A", "ttl": 600, "values": ["192.0.2.1"]});
     want_accepted(client, ZONE, json!([record])).await;
     eventually("the record is there", async || {
-        service
-            .records()
-            .into_iter()
-            .find(|record| record.rr == name)
-            .ok_or("there is none")
+        service.records().into_iter().find(|record| record.rr == name).ok_or("there is none")
     })
     .await;
 }
@@ -55,11 +45,7 @@ pub(crate) async fn restart(
 async fn a_group_upgrades_a_plugin_although_its_leader_dies_and_notices_other_bytes() {
     let service = AliStub::start(KEY_ID, SECRET, &[ZONE, "spare.example"]).await;
     let [home, directory, other_directory] = [(); 3].map(|()| TempDir::new().unwrap());
-    let mut group = Cluster::start_with(Setup {
-        config: CONFIG.into(),
-        ..Setup::default()
-    })
-    .await;
+    let mut group = Cluster::start_with(Setup { config: CONFIG.into(), ..Setup::default() }).await;
     let asked = group.follower().await;
     restart(&mut group, asked, |member| member.plugins(directory.path())).await;
     let client = group.client(asked);
@@ -67,30 +53,14 @@ async fn a_group_upgrades_a_plugin_although_its_leader_dies_and_notices_other_by
     // Installed through one member, and run by another one.
     let file = home.path().join("first.wasm");
     fs::write(&file, alidns("0.2.0", |_| ())).unwrap();
-    ask(
-        &group.members[asked],
-        &format!("plugin install {}", file.display()),
-    )
-    .await
-    .done();
+    ask(&group.members[asked], &format!("plugin install {}", file.display())).await.done();
     runs(&client, "0.2.0").await;
     bind(&client, "ali", &binding(&service.url())).await;
     let mut logs = Command::new(binary());
-    logs.args([
-        "plugin",
-        "logs",
-        "alidns",
-        "-f",
-        "--server",
-        client.address(),
-    ]);
+    logs.args(["plugin", "logs", "alidns", "-f", "--server", client.address()]);
     let logs = Process::start("logs", logs, &home.path().join("logs"));
     writes(&client, &service, "before").await;
-    prints(
-        &logs,
-        "ali, apply: changing a record name=before.example.com",
-    )
-    .await;
+    prints(&logs, "ali, apply: changing a record name=before.example.com").await;
 
     // One member has a version that asks for more.
     let second = alidns("0.3.0", |manifest| {
@@ -99,9 +69,7 @@ async fn a_group_upgrades_a_plugin_although_its_leader_dies_and_notices_other_by
     });
     put(directory.path(), "alidns.wasm", &second);
     let held = in_state(&client, "alidns.wasm", "held").await;
-    let shown = ask(&group.members[asked], "plugin show alidns")
-        .await
-        .done();
+    let shown = ask(&group.members[asked], "plugin show alidns").await.done();
     assert!(
         shown.contains("new hosts: new.example\n  new credentials: access-key-secret (body, hmac)"),
         "{shown}"
@@ -110,10 +78,7 @@ async fn a_group_upgrades_a_plugin_although_its_leader_dies_and_notices_other_by
     // The leader stands still while it is accepted, and dies. The operator repeats the command if it fails.
     let leader = group.leader().await;
     assert_ne!(leader, asked);
-    let path = format!(
-        "/api/v1/plugins/alidns/accept?digest={}",
-        held["digest"].as_str().unwrap()
-    );
+    let path = format!("/api/v1/plugins/alidns/accept?digest={}", held["digest"].as_str().unwrap());
     group.members[leader].pause();
     let accepted = eventually("it is accepted", async || {
         let reply = client.send("POST", &path, &[], "").await?;
@@ -133,21 +98,12 @@ async fn a_group_upgrades_a_plugin_although_its_leader_dies_and_notices_other_by
     // It comes back with other bytes, and with trust in them.
     let webhook = Stub::new([Answer::ok("")]).await;
     let set = client
-        .put(
-            "/api/v1/dns/webhooks/ops",
-            &json!({"url": webhook.url(), "allow_private": true}),
-        )
+        .put("/api/v1/dns/webhooks/ops", &json!({"url": webhook.url(), "allow_private": true}))
         .await;
     assert_eq!(set.status / 100, 2, "{}", set.body);
-    put(
-        other_directory.path(),
-        "alidns.wasm",
-        &alidns("9.0.0", |_| ()),
-    );
+    put(other_directory.path(), "alidns.wasm", &alidns("9.0.0", |_| ()));
     restart(&mut group, leader, |member| {
-        member
-            .plugins(other_directory.path())
-            .variable("PORTOLAN_PLUGINS_TRUST", "directory")
+        member.plugins(other_directory.path()).variable("PORTOLAN_PLUGINS_TRUST", "directory")
     })
     .await;
     eventually("status and webhook tell of it", async || {
@@ -157,10 +113,8 @@ async fn a_group_upgrades_a_plugin_although_its_leader_dies_and_notices_other_by
         (is_told && is_alarmed).then_some(()).ok_or(status.body)
     })
     .await;
-    restart(&mut group, leader, |member| {
-        member.variable("PORTOLAN_PLUGINS_TRUST", "accepted")
-    })
-    .await;
+    restart(&mut group, leader, |member| member.variable("PORTOLAN_PLUGINS_TRUST", "accepted"))
+        .await;
     runs(&group.client(leader), "0.3.0").await;
 }
 
@@ -177,18 +131,10 @@ async fn an_account_is_checked_against_the_zones_of_its_credentials() {
     };
     let table = check(&account).await.done();
     let words: Vec<&str> = table.split_whitespace().collect();
-    assert_eq!(
-        words.join(" "),
-        "ZONE STATE example.com served spare.example not used"
-    );
+    assert_eq!(words.join(" "), "ZONE STATE example.com served spare.example not used");
 
     account["zones"] = json!([ZONE, "typo.example"]);
-    assert!(
-        check(&account)
-            .await
-            .refused()
-            .contains("does not have typo.example")
-    );
+    assert!(check(&account).await.refused().contains("does not have typo.example"));
     account["credentials"]["access-key-secret"] = json!("another-secret");
     let wrong = check(&account).await.stderr;
     assert!(wrong.contains("refuses the credential"), "{wrong}");

@@ -69,9 +69,7 @@ impl Publisher {
 
 /// Has a shell run the only command that a search has printed, with more flags.
 async fn paste(found: &str, flags: &str, server: &str) -> Ran {
-    let commands = found
-        .lines()
-        .filter_map(|it| it.strip_prefix("  portolan "));
+    let commands = found.lines().filter_map(|it| it.strip_prefix("  portolan "));
     let commands = Vec::from_iter(commands);
     assert_eq!(commands.len(), 1, "{found}");
     let output = Command::new("/bin/sh")
@@ -110,15 +108,9 @@ async fn a_plugin_is_found_in_an_index_and_installed_and_upgraded_by_the_printed
     publisher.signs("index --expires-in 1d", site).await.done();
 
     let found = publisher.search("ALIYUNCS dns-provider").await.done();
-    assert_has(
-        &found,
-        &["alidns 0.1.0 (dns-provider", "access-key-secret (hmac)"],
-    );
+    assert_has(&found, &["alidns 0.1.0 (dns-provider", "access-key-secret (hmac)"]);
     let judged = paste(&found, "--dry-run", &server).await.done();
-    assert_has(
-        &judged,
-        &["is a new DNS provider", "hosts: alidns.aliyuncs.com"],
-    );
+    assert_has(&judged, &["is a new DNS provider", "hosts: alidns.aliyuncs.com"]);
     assert_eq!(ask(&member, "plugin show alidns").await.code, Some(3));
     // The member requires a signature, so the one beside the component has come along.
     paste(&found, "", &server).await.done();
@@ -138,10 +130,7 @@ async fn a_plugin_is_found_in_an_index_and_installed_and_upgraded_by_the_printed
     publisher.signs("sign", &file).await.done();
     publisher.signs("index", site).await.done();
     let inspected = ran(&format!("plugin inspect {}", file.display()), &[]).await;
-    assert_has(
-        &inspected.done(),
-        &["license        MIT", "https://a.example/git"],
-    );
+    assert_has(&inspected.done(), &["license        MIT", "https://a.example/git"]);
     let changes = [
         "-> 0.10.0",
         "new hosts: new.example",
@@ -150,10 +139,7 @@ async fn a_plugin_is_found_in_an_index_and_installed_and_upgraded_by_the_printed
         "license: MIT, was ",
     ];
     // A copy of the folder is a mirror.
-    let on_disk = format!(
-        "plugin search alidns --index {} --key {key}",
-        site.display()
-    );
+    let on_disk = format!("plugin search alidns --index {} --key {key}", site.display());
     let found = ran(&on_disk, &[]).await.done();
     assert_has(&paste(&found, "--dry-run", &server).await.done(), &changes);
     runs(&client, "0.1.0").await;
@@ -171,10 +157,7 @@ async fn a_plugin_is_found_in_an_index_and_installed_and_upgraded_by_the_printed
         "suspended by the breaker: none",
     ];
     assert_has(&shown, &facts);
-    let all = publisher
-        .search("alidns --all-versions --json")
-        .await
-        .done();
+    let all = publisher.search("alidns --all-versions --json").await.done();
     let all: Value = serde_json::from_str(&all).unwrap();
     assert_eq!(all["plugins"][0]["digest"], running["digest"]);
     assert_eq!(all["plugins"][1]["version"], "0.1.0");
@@ -223,10 +206,7 @@ async fn a_download_needs_a_digest_stays_on_https_and_has_a_limit() {
     let digest = hex::encode(<sha2::Sha256 as sha2::Digest>::digest(&component));
     let (ca_file, target) = (home.join("ca.pem"), home.join("pulled.wasm"));
     let pull = async |url: &str, variables: &[(&str, &str)]| {
-        let line = format!(
-            "plugin pull {url} --digest {digest} -o {}",
-            target.display()
-        );
+        let line = format!("plugin pull {url} --digest {digest} -o {}", target.display());
         ran(&line, variables).await
     };
     let plain = format!("{}/drain.wasm", publisher.url);
@@ -240,21 +220,14 @@ async fn a_download_needs_a_digest_stays_on_https_and_has_a_limit() {
     assert_eq!(fs::read(&target).unwrap(), component);
 
     let server = Stub::tls(&ca_file, redirect).await;
-    let url = format!(
-        "https://localhost:{}/a.wasm?key=sesame",
-        server.address.port()
-    );
+    let url = format!("https://localhost:{}/a.wasm?key=sesame", server.address.port());
     assert_has(&pull(&url, &[]).await.refused(), &["SSL_CERT_FILE"]);
     let trusting = [("SSL_CERT_FILE", ca_file.to_str().unwrap())];
     let refused = pull(&url, &trusting).await.refused();
     assert_has(&refused, &["redirected from HTTPS"]);
     assert!(!refused.contains("sesame"), "{refused}");
 
-    fs::write(
-        publisher.site.join("index.json"),
-        vec![b' '; (16 << 20) + 1],
-    )
-    .unwrap();
+    fs::write(publisher.site.join("index.json"), vec![b' '; (16 << 20) + 1]).unwrap();
     let refused = publisher.search("").await.refused();
     assert_has(&refused, &["cannot download", "larger than 16 MiB"]);
 }

@@ -108,11 +108,7 @@ impl Stage {
         let client = member.client();
         in_state(&client, "alidns.wasm", "ready").await;
         bind(&client, "ali", &binding(endpoint)).await;
-        Self {
-            member,
-            directory,
-            _home: home,
-        }
+        Self { member, directory, _home: home }
     }
 
     async fn restart(&mut self) {
@@ -171,9 +167,7 @@ async fn a_new_version_is_held_with_its_changes_until_it_is_accepted() {
     let status = eventually("the status tells of it", async || {
         let status = client.send("GET", "/api/v1/status", &[], "").await?.json();
         let is_told = status["troubles"][0]["kind"] == "plugin-held";
-        is_told
-            .then(|| status.clone())
-            .ok_or_else(|| status.to_string())
+        is_told.then(|| status.clone()).ok_or_else(|| status.to_string())
     })
     .await;
     assert_eq!(status["ok"], true, "{status}");
@@ -318,11 +312,7 @@ async fn with_trust_in_the_directory_its_files_run_as_they_are_until_that_change
     // As after an upgrade from a release that has trusted names: what is in use is trusted from then on.
     put(&stage.directory, "alidns.wasm", &alidns("0.2.0", |_| ()));
     stage.member.stop().await;
-    let Stage {
-        member,
-        directory,
-        _home,
-    } = stage;
+    let Stage { member, directory, _home } = stage;
     let mut member = member.config("");
     member.start_ready().await;
     let client = member.client();

@@ -23,9 +23,7 @@ pub(crate) async fn plugins(client: &Client) -> Result<Vec<Value>, String> {
 pub(crate) async fn in_state(client: &Client, file: &str, state: &str) -> Value {
     eventually(&format!("{file} is {state}"), async || {
         let all = plugins(client).await?;
-        let found = all
-            .iter()
-            .find(|plugin| plugin["file"] == file && plugin["state"] == state);
+        let found = all.iter().find(|plugin| plugin["file"] == file && plugin["state"] == state);
         found.cloned().ok_or_else(|| format!("{all:?}"))
     })
     .await
@@ -48,22 +46,12 @@ async fn the_directory_is_followed_and_a_broken_file_disturbs_nothing() {
     assert_eq!(powerdns["digest"].as_str().unwrap().len(), 64);
     assert!(powerdns["error"].is_null());
     let broken = in_state(&client, "broken.wasm", "failed").await;
-    assert!(
-        broken["error"].as_str().unwrap().contains("component"),
-        "{broken}"
-    );
+    assert!(broken["error"].as_str().unwrap().contains("component"), "{broken}");
 
     // One is dropped in, under a temporary name first as careful copies do it.
     fs::copy(built.join("alidns.wasm"), directory.join(".alidns.part")).unwrap();
-    fs::rename(
-        directory.join(".alidns.part"),
-        directory.join("alidns.wasm"),
-    )
-    .unwrap();
-    assert_eq!(
-        in_state(&client, "alidns.wasm", "ready").await["name"],
-        "alidns"
-    );
+    fs::rename(directory.join(".alidns.part"), directory.join("alidns.wasm")).unwrap();
+    assert_eq!(in_state(&client, "alidns.wasm", "ready").await["name"], "alidns");
 
     // A replacement that is broken leaves the version before it running.
     fs::write(directory.join("powerdns.wasm"), "no component either").unwrap();
@@ -78,28 +66,17 @@ async fn the_directory_is_followed_and_a_broken_file_disturbs_nothing() {
     eventually("the second of one name is refused", async || {
         let twin = in_state(&client, "broken.wasm", "failed").await;
         let reason = twin["error"].as_str().unwrap_or_default().to_owned();
-        if reason.contains("alidns") {
-            Ok(())
-        } else {
-            Err(reason)
-        }
+        if reason.contains("alidns") { Ok(()) } else { Err(reason) }
     })
     .await;
     fs::remove_file(directory.join("broken.wasm")).unwrap();
     fs::remove_file(directory.join("alidns.wasm")).unwrap();
     eventually("one plugin is left", async || {
         let all = plugins(&client).await?;
-        if all.len() == 1 {
-            Ok(())
-        } else {
-            Err(format!("{all:?}"))
-        }
+        if all.len() == 1 { Ok(()) } else { Err(format!("{all:?}")) }
     })
     .await;
-    client
-        .write("the member", "was not disturbed")
-        .await
-        .unwrap();
+    client.write("the member", "was not disturbed").await.unwrap();
 }
 
 #[tokio::test]

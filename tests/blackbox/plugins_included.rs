@@ -19,11 +19,7 @@ async fn versions(client: &Client, name: &str) -> Vec<String> {
     let all = listed(client).await.unwrap().into_iter();
     let describe = |it: Value| {
         let word = |field: &str| it[field].as_str().unwrap_or("none").to_owned();
-        let origin = if it["included"] == true {
-            " included"
-        } else {
-            ""
-        };
+        let origin = if it["included"] == true { " included" } else { "" };
         format!("{} {}{origin}", word("state"), word("version"))
     };
     all.filter(|it| it["name"] == name).map(describe).collect()
@@ -65,11 +61,7 @@ async fn the_bare_program_changes_a_record_and_compiles_only_the_plugin_for_that
     eventually("the account is set", async || {
         let reply = client.put("/api/v1/dns/providers/home", &account).await;
         let is_set = (200..300).contains(&reply.status);
-        assert!(
-            is_set || reply.body.contains("being compiled"),
-            "{}",
-            reply.body
-        );
+        assert!(is_set || reply.body.contains("being compiled"), "{}", reply.body);
         is_set.then_some(()).ok_or(reply.body)
     })
     .await;
@@ -143,10 +135,7 @@ async fn a_file_takes_the_place_of_an_included_plugin_which_is_held_when_the_fil
     fs::remove_file(directory.join("alidns.wasm")).unwrap();
     are_versions(&client, &["ready 0.0.9", "held 0.1.0 included"]).await;
     let running = runs(&client, "0.0.9").await["digest"].take();
-    let decline = format!(
-        "plugin accept alidns --digest {:.12}",
-        running.as_str().unwrap()
-    );
+    let decline = format!("plugin accept alidns --digest {:.12}", running.as_str().unwrap());
     ask(&member, &decline).await.done();
     are_versions(&client, &["ready 0.0.9"]).await;
 
@@ -169,9 +158,7 @@ async fn where_signatures_are_required_an_included_plugin_must_be_signed_too() {
     compiled_plugins();
     let home = TempDir::new().unwrap();
     let folder = home.path().display();
-    let public = ran(&format!("plugin keygen {folder}/key"), &[])
-        .await
-        .done();
+    let public = ran(&format!("plugin keygen {folder}/key"), &[]).await.done();
     let public = public.trim();
     let config = format!("plugins_keys = [\"{public}\"]\nplugins_require_signature = true\n");
     let mut member = Daemon::new(home.path(), 1).config(&config);
@@ -179,11 +166,7 @@ async fn where_signatures_are_required_an_included_plugin_must_be_signed_too() {
     let client = member.client();
     let account = binding("http://127.0.0.1:1");
     let refused = client.put("/api/v1/dns/providers/ali", &account).await;
-    assert!(
-        refused.body.contains("there is no plugin alidns"),
-        "{}",
-        refused.body
-    );
+    assert!(refused.body.contains("there is no plugin alidns"), "{}", refused.body);
 
     for line in [
         format!("plugin extract {folder} alidns"),
@@ -211,9 +194,6 @@ async fn the_included_plugins_are_those_of_the_sources_and_overwrite_no_other_fi
     assert!(written.lines().count() >= 12, "{written}");
     for file in written.lines() {
         let built = built_plugins().join(file.rsplit('/').next().unwrap());
-        assert!(
-            fs::read(file).unwrap() == fs::read(built).unwrap(),
-            "{file}"
-        );
+        assert!(fs::read(file).unwrap() == fs::read(built).unwrap(), "{file}");
     }
 }

@@ -210,20 +210,14 @@ async fn slots_move_under_load(flavour: Flavour) {
     assert_eq!(keys_in(&stage.nodes[0], 0..1_000).await, 0);
 
     // Cancelled in the middle: wherever the slots are by then, each has one owner and all of its keys.
-    let id = stage
-        .migrate(json!({"target": 2, "slot": "1000-5460"}))
-        .await[0];
+    let id = stage.migrate(json!({"target": 2, "slot": "1000-5460"})).await[0];
     eventually("it is under way", async || {
         let job = stage.job(id).await?;
         let is_under_way = match flavour {
             Flavour::Redis7 => job["slots_done"].as_u64() > Some(0),
             _ => job["state"] == "running" || job["state"] == "done",
         };
-        if is_under_way {
-            Ok(())
-        } else {
-            Err(job.to_string())
-        }
+        if is_under_way { Ok(()) } else { Err(job.to_string()) }
     })
     .await;
     let path = format!("{CLUSTER}/migrations/{id}/cancel");
@@ -272,11 +266,7 @@ async fn a_migration_by_hand_can_be_paused_and_goes_on_where_it_was() {
     let id = stage.migrate(json!({"target": 1, "slot": "0-1499"})).await[0];
     eventually("some slots have moved", async || {
         let job = stage.job(id).await?;
-        if job["slots_done"].as_u64() > Some(0) {
-            Ok(())
-        } else {
-            Err(job.to_string())
-        }
+        if job["slots_done"].as_u64() > Some(0) { Ok(()) } else { Err(job.to_string()) }
     })
     .await;
     let act = async |action: &str| {
@@ -356,11 +346,7 @@ async fn a_cluster_is_imported_and_changed(flavour: Flavour) {
     assert_eq!(imported["engine"], "redis");
     let shards = imported["shards"].as_array().unwrap();
     assert_eq!(shards.len(), 3);
-    assert!(
-        shards
-            .iter()
-            .all(|shard| shard["nodes"].as_array().unwrap().len() == 2)
-    );
+    assert!(shards.iter().all(|shard| shard["nodes"].as_array().unwrap().len() == 2));
     assert_eq!(shards[0]["nodes"][0]["addr"], servers[0].addr());
     assert_eq!(shards[0]["nodes"][0]["id"], servers[0].id().await);
 
@@ -398,18 +384,12 @@ async fn a_cluster_is_imported_and_changed(flavour: Flavour) {
         .await;
     };
     migrate(3).await;
-    let served = servers[6]
-        .call(&["CLUSTER", "COUNTKEYSINSLOT", "100"])
-        .await;
+    let served = servers[6].call(&["CLUSTER", "COUNTKEYSINSLOT", "100"]).await;
     assert_eq!(served.number(), 0);
-    let reply = client
-        .send_json("DELETE", &format!("{clusters}/i/shards/3"), &Value::Null)
-        .await;
+    let reply = client.send_json("DELETE", &format!("{clusters}/i/shards/3"), &Value::Null).await;
     assert_eq!(reply.status, 409, "it serves slots: {}", reply.body);
     migrate(0).await;
-    let reply = client
-        .send_json("DELETE", &format!("{clusters}/i/shards/3"), &Value::Null)
-        .await;
+    let reply = client.send_json("DELETE", &format!("{clusters}/i/shards/3"), &Value::Null).await;
     assert_eq!(reply.status, 200, "{}", reply.complaint());
     eventually("the nodes forget one another", async || {
         for server in &servers {
@@ -480,10 +460,7 @@ async fn a_hash_of_257_mb_moves_and_no_master_is_replaced_for_it() {
     let mut stage = RealStage::real(Flavour::Redis7, 2, 2).await;
     let slot = hash_slot(b"huge");
     let from = usize::from(slot > 8_191);
-    let (old, new) = (
-        stage.master(from).await.unwrap(),
-        stage.master(1 - from).await.unwrap(),
-    );
+    let (old, new) = (stage.master(from).await.unwrap(), stage.master(1 - from).await.unwrap());
     // Field by field: one script for all of them can keep the master silent until it is replaced.
     let fill = "return redis.call('HSET', KEYS[1], ARGV[1], string.rep('x', 1048576))";
     for field in 0..FIELDS {

@@ -21,10 +21,8 @@ struct Shard {
 
 impl Shard {
     async fn new(flavour: Flavour) -> Self {
-        let options = RedisOptions {
-            node_timeout_ms: NODE_TIMEOUT_MS,
-            ..RedisOptions::new(flavour)
-        };
+        let options =
+            RedisOptions { node_timeout_ms: NODE_TIMEOUT_MS, ..RedisOptions::new(flavour) };
         let servers = RedisServer::start_many(3, &options).await;
         redis_cluster_by_hand(&servers, 2).await;
         let engine = Redis::new("test");
@@ -33,12 +31,7 @@ impl Shard {
         for server in &servers {
             ids.push(server.id().await.parse().unwrap());
         }
-        Self {
-            servers,
-            ids,
-            engine,
-            before: before.unwrap(),
-        }
+        Self { servers, ids, engine, before: before.unwrap() }
     }
 
     /// Without the engine: a replica takes over, and all nodes know it.
@@ -87,20 +80,12 @@ impl Shard {
 
     /// The topology before the failover, with its master appointed.
     fn appointed(&self) -> Topology {
-        Topology {
-            appointed: vec![self.ids[0].clone()],
-            ..self.before.clone()
-        }
+        Topology { appointed: vec![self.ids[0].clone()], ..self.before.clone() }
     }
 }
 
 fn access(server: &RedisServer) -> NodeAccess {
-    NodeAccess {
-        addr: server.addr().parse().unwrap(),
-        username: None,
-        password: None,
-        tls: None,
-    }
+    NodeAccess { addr: server.addr().parse().unwrap(), username: None, password: None, tls: None }
 }
 
 async fn what_the_nodes_decided_stays(flavour: Flavour) {

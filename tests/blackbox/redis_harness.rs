@@ -8,10 +8,8 @@ use portolan_tests::{
 const KEYS: usize = 10_000;
 
 async fn cluster_of(flavour: Flavour, password: Option<&str>) -> Vec<RedisServer> {
-    let options = RedisOptions {
-        password: password.map(str::to_owned),
-        ..RedisOptions::new(flavour)
-    };
+    let options =
+        RedisOptions { password: password.map(str::to_owned), ..RedisOptions::new(flavour) };
     let servers = RedisServer::start_many(6, &options).await;
     redis_cluster_by_hand(&servers, 1).await;
     servers
@@ -103,10 +101,7 @@ async fn counts_losses(flavour: Flavour, password: Option<&str>) {
     assert_eq!(client.delete(deleted).await, Ok(true));
     client.set(older, &format!("{older}=1")).await.unwrap();
     client.set(foreign, "somebody else's").await.unwrap();
-    client
-        .set(never, &format!("{never}={beyond}"))
-        .await
-        .unwrap();
+    client.set(never, &format!("{never}={beyond}")).await.unwrap();
 
     // … then each is reported as lost or wrong.
     let losses = report.verify(&seeds, password).await;
@@ -128,11 +123,9 @@ async fn redis_harness_a_paused_master_leaves_outcomes_open() {
     let before = load.acknowledged();
 
     servers[0].pause();
-    eventually("a writer gives up an answer", async || {
-        match load.unknown() {
-            0 => Err("every write is answered"),
-            _ => Ok(()),
-        }
+    eventually("a writer gives up an answer", async || match load.unknown() {
+        0 => Err("every write is answered"),
+        _ => Ok(()),
     })
     .await;
     servers[0].resume();
@@ -164,10 +157,7 @@ async fn redis_harness_the_client_follows_a_slot_that_is_asked_for_and_moves() {
             let slot = ["CLUSTER", "COUNTKEYSINSLOT", "12182"];
             server.call(&slot).await.text()
         };
-        assert_eq!(
-            (on(source).await, on(target).await),
-            ("1".into(), "1".into())
-        );
+        assert_eq!((on(source).await, on(target).await), ("1".into(), "1".into()));
         let there = Ok(Some("asked for".to_owned()));
         assert_eq!(client.get("{foo}new").await, there);
 
@@ -192,18 +182,14 @@ async fn redis_harness_a_server_without_cluster_mode_and_a_wrong_password() {
         .await;
         let info = server.call(&["INFO", "cluster"]).await.text();
         assert!(info.contains("cluster_enabled:0"), "{info}");
-        let mut stranger = portolan_tests::RespClient::connect(&server.addr())
-            .await
-            .unwrap();
+        let mut stranger = portolan_tests::RespClient::connect(&server.addr()).await.unwrap();
         let refusal = stranger.call(&["GET", "x"]).await.text();
         assert!(refusal.starts_with("NOAUTH"), "{refusal}");
         server.pause();
         server.resume();
-        eventually("it answers again", async || {
-            match server.call(&["SET", "x", "1"]).await {
-                reply if reply == Resp::ok() => Ok(()),
-                reply => Err(reply.text()),
-            }
+        eventually("it answers again", async || match server.call(&["SET", "x", "1"]).await {
+            reply if reply == Resp::ok() => Ok(()),
+            reply => Err(reply.text()),
         })
         .await;
     }

@@ -107,10 +107,7 @@ async fn a_stranger_takes_a_masters_address(flavour: Flavour, stranger: RedisOpt
 
     let nodes = format!("{CLUSTER}/shards/0/nodes");
     let path = format!("{nodes}/{}", old_id.as_str().unwrap());
-    let reply = stage
-        .client()
-        .send_json("DELETE", &path, &Value::Null)
-        .await;
+    let reply = stage.client().send_json("DELETE", &path, &Value::Null).await;
     assert_eq!(reply.status, 200, "{}", reply.complaint());
     let add = json!({"addr": old, "role": "slave"});
     let reply = stage.client().post(&nodes, &add).await;
@@ -142,24 +139,15 @@ async fn a_valkey_master_that_is_back_without_its_data_is_replaced_by_its_replic
 
 #[tokio::test]
 async fn a_master_that_is_back_without_cluster_mode_is_replaced_by_its_replica() {
-    let alone = RedisOptions {
-        cluster: false,
-        ..slow_to_copy(Flavour::Redis7)
-    };
+    let alone = RedisOptions { cluster: false, ..slow_to_copy(Flavour::Redis7) };
     a_stranger_takes_a_masters_address(Flavour::Redis7, alone).await;
 }
 
 /// Automatic failover is off, and only one node of three answers: the nodes elect, and the store follows.
 async fn what_the_nodes_decide_is_followed(flavour: Flavour) {
-    let options = RedisOptions {
-        node_timeout_ms: 2_000,
-        ..RedisOptions::new(flavour)
-    };
+    let options = RedisOptions { node_timeout_ms: 2_000, ..RedisOptions::new(flavour) };
     let nodes = RedisServer::start_many(6, &options).await;
-    let setup = Setup {
-        plugins: Some(built_plugins()),
-        ..Setup::default()
-    };
+    let setup = Setup { plugins: Some(built_plugins()), ..Setup::default() };
     let mut stage = RealStage::of(setup, nodes, 2).await;
     stage.set(json!({"automatic_failover": false})).await;
     stage.fill().await;

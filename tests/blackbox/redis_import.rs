@@ -14,14 +14,9 @@ struct Group(Cluster);
 
 impl Group {
     async fn new() -> Self {
-        let setup = Setup {
-            members: Some(1),
-            ..Setup::default()
-        };
+        let setup = Setup { members: Some(1), ..Setup::default() };
         let group = Self(Cluster::start_with(setup).await);
-        group
-            .post("/api/v1/namespaces", &json!({"namespace": "ns"}))
-            .await;
+        group.post("/api/v1/namespaces", &json!({"namespace": "ns"})).await;
         group
     }
 
@@ -46,12 +41,7 @@ impl Group {
 
 fn done(reply: &Reply) {
     assert_eq!(reply.status, 201, "{}", reply.complaint());
-    assert_eq!(
-        reply.json()["pushed"]["failed"],
-        json!([]),
-        "{}",
-        reply.body
-    );
+    assert_eq!(reply.json()["pushed"]["failed"], json!([]), "{}", reply.body);
 }
 
 fn refused(reply: &Reply, part: &str) {
@@ -102,9 +92,7 @@ async fn what_cannot_be_looked_after_is_named_before_it_is_imported() {
     let opened = servers[0].call(&[&open[..], &[&to]].concat()).await;
     assert_eq!(opened, Resp::ok());
     refused(&group.import("c", &seeds).await, "7 at 127.0.0.1");
-    servers[0]
-        .call(&["CLUSTER", "SETSLOT", "7", "STABLE"])
-        .await;
+    servers[0].call(&["CLUSTER", "SETSLOT", "7", "STABLE"]).await;
 
     // Like a container that announces its inner address.
     let announce = ["CONFIG", "SET", "cluster-announce-ip", "127.0.0.99"];
@@ -144,10 +132,7 @@ async fn a_node_has_one_place_however_it_is_spelled() {
     let nodes = json!([spelled("localhost", a), b.addr()]);
     done(&group.create("c", &nodes, 1).await);
     is_whole(&[a, b]).await;
-    refused(
-        &group.import("again", &json!({"nodes": [a.addr()]})).await,
-        "belongs to cluster c",
-    );
+    refused(&group.import("again", &json!({"nodes": [a.addr()]})).await, "belongs to cluster c");
 }
 
 #[tokio::test]
@@ -193,16 +178,7 @@ async fn a_user_other_than_the_default_one_may_look_after_a_cluster() {
     let group = Group::new().await;
     let servers = RedisServer::start_many(2, &RedisOptions::default()).await;
     for server in &servers {
-        let user = [
-            "ACL",
-            "SETUSER",
-            "keeper",
-            "on",
-            ">a password",
-            "~*",
-            "&*",
-            "+@all",
-        ];
+        let user = ["ACL", "SETUSER", "keeper", "on", ">a password", "~*", "&*", "+@all"];
         assert_eq!(server.call(&user).await, Resp::ok());
         let default = ["ACL", "SETUSER", "default", "-cluster", "-info"];
         assert_eq!(server.call(&default).await, Resp::ok());

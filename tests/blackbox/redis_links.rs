@@ -10,12 +10,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
 fn access(addr: &str) -> NodeAccess {
-    NodeAccess {
-        addr: addr.parse().unwrap(),
-        username: None,
-        password: None,
-        tls: None,
-    }
+    NodeAccess { addr: addr.parse().unwrap(), username: None, password: None, tls: None }
 }
 
 async fn refusal(node: &NodeAccess) -> Result<String, String> {
@@ -40,10 +35,8 @@ async fn redis_engine_a_restarted_server_is_spoken_to_as_if_nothing_had_happened
 
 #[tokio::test]
 async fn redis_engine_a_server_with_too_many_clients_says_so() {
-    let options = RedisOptions {
-        settings: vec![("maxclients", "12".into())],
-        ..RedisOptions::default()
-    };
+    let options =
+        RedisOptions { settings: vec![("maxclients", "12".into())], ..RedisOptions::default() };
     let server = RedisServer::start(options).await;
     let mut clients = vec![];
     while let Ok(mut client) = RespClient::connect(&server.addr()).await {
@@ -59,9 +52,7 @@ async fn redis_engine_a_server_with_too_many_clients_says_so() {
 #[tokio::test]
 async fn redis_engine_a_server_that_runs_a_script_says_so() {
     let server = RedisServer::start(RedisOptions::default()).await;
-    server
-        .call(&["CONFIG", "SET", "lua-time-limit", "10"])
-        .await;
+    server.call(&["CONFIG", "SET", "lua-time-limit", "10"]).await;
     let mut client = server.client().await;
     let script = tokio::spawn(async move {
         let endless = ["EVAL", "while true do end", "0"];
@@ -72,10 +63,7 @@ async fn redis_engine_a_server_that_runs_a_script_says_so() {
     assert!(words.contains("BUSY"), "{words}");
     server.call(&["SCRIPT", "KILL"]).await;
     script.await.unwrap().unwrap();
-    eventually("it is there again", async || {
-        Redis::new("test").probe(&node).await
-    })
-    .await;
+    eventually("it is there again", async || Redis::new("test").probe(&node).await).await;
 }
 
 /// As after a partition, in which TCP has come to wait a minute before it sends again.
@@ -83,10 +71,7 @@ async fn redis_engine_a_server_that_runs_a_script_says_so() {
 async fn redis_engine_a_connection_that_stays_silent_is_replaced() {
     let server = RedisServer::start(RedisOptions::default()).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (engine, node) = (
-        Redis::new("test"),
-        access(&listener.local_addr().unwrap().to_string()),
-    );
+    let (engine, node) = (Redis::new("test"), access(&listener.local_addr().unwrap().to_string()));
     let forward = async || {
         let (mut client, _) = listener.accept().await.unwrap();
         let mut server = TcpStream::connect(server.addr()).await.unwrap();
@@ -100,9 +85,7 @@ async fn redis_engine_a_connection_that_stays_silent_is_replaced() {
     // The first one stays open, and nothing forwards its bytes any more. Like the leader, this gives up on each probe.
     let answered = eventually("the node answers", async || {
         let probe = timeout(Duration::from_secs(1), engine.probe(&node)).await;
-        probe
-            .map_err(|late| late.to_string())?
-            .map_err(|error| error.to_string())
+        probe.map_err(|late| late.to_string())?.map_err(|error| error.to_string())
     });
     tokio::select! {
         _ = answered => {}
@@ -140,10 +123,7 @@ async fn redis_engine_a_server_in_protected_mode_says_so() {
 #[tokio::test]
 async fn redis_engine_what_is_no_redis_is_a_stranger() {
     let node = says(b"HTTP/1.1 400 Bad Request\r\n\r\n").await;
-    let alone = RedisOptions {
-        cluster: false,
-        ..RedisOptions::default()
-    };
+    let alone = RedisOptions { cluster: false, ..RedisOptions::default() };
     let alone = RedisServer::start(alone).await;
     for node in [node, access(&alone.addr())] {
         let answer = Redis::new("test").probe(&node).await;

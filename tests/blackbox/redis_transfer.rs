@@ -21,10 +21,7 @@ impl Pair {
     async fn new(flavour: Flavour, settings: [Vec<(&'static str, String)>; 2]) -> Self {
         let mut servers = vec![];
         for settings in settings {
-            let options = RedisOptions {
-                settings,
-                ..RedisOptions::new(flavour)
-            };
+            let options = RedisOptions { settings, ..RedisOptions::new(flavour) };
             servers.push(RedisServer::start(options).await);
         }
         redis_cluster_by_hand(&servers, 0).await;
@@ -54,10 +51,7 @@ impl Pair {
         assert_eq!(self.engine.migrate(transfer).await, Ok(Started::Accepted));
         eventually("the slot is at its target", async || {
             match self.engine.poll_migration(transfer).await {
-                Ok(Some(Migration {
-                    state: MigrationState::Succeeded,
-                    ..
-                })) => Ok(()),
+                Ok(Some(Migration { state: MigrationState::Succeeded, .. })) => Ok(()),
                 Ok(Some(status)) if status.moved == transfer.slots.into() => Ok(()),
                 other => Err(format!("{other:?}")),
             }

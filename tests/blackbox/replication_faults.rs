@@ -46,20 +46,14 @@ async fn all_members_killed_at_once_keep_every_acknowledged_write() {
         cluster.restart_all().await;
         for index in 0..3 {
             let contents = cluster.client(index).read_all().await.unwrap();
-            history.check(
-                &format!("member {} in the {round} round", index + 1),
-                &contents,
-            );
+            history.check(&format!("member {} in the {round} round", index + 1), &contents);
         }
     }
 }
 
 #[on_virtual_time]
 async fn a_member_that_was_down_for_longer_than_the_log_is_kept_catches_up_by_snapshot() {
-    let setup = Setup {
-        config: SHORT_LOG.into(),
-        ..Setup::default()
-    };
+    let setup = Setup { config: SHORT_LOG.into(), ..Setup::default() };
     let mut cluster = Cluster::start_with(setup).await;
     let down = cluster.follower().await;
     let others: Vec<String> = (0..3)
@@ -73,18 +67,13 @@ async fn a_member_that_was_down_for_longer_than_the_log_is_kept_catches_up_by_sn
 
     workload.goes_on_for(1_000).await;
     let leader = cluster.leader().await;
-    eventually(
-        "the leader's log begins after what the member has seen",
-        async || {
-            let purged = log_index(&cluster.members[leader].metrics().await?["purged"]);
-            match purged > last_seen + 200 {
-                true => Ok(()),
-                false => Err(format!(
-                    "purged to {purged}, the member has seen {last_seen}"
-                )),
-            }
-        },
-    )
+    eventually("the leader's log begins after what the member has seen", async || {
+        let purged = log_index(&cluster.members[leader].metrics().await?["purged"]);
+        match purged > last_seen + 200 {
+            true => Ok(()),
+            false => Err(format!("purged to {purged}, the member has seen {last_seen}")),
+        }
+    })
     .await;
 
     cluster.members[down].start_ready().await;
@@ -93,14 +82,8 @@ async fn a_member_that_was_down_for_longer_than_the_log_is_kept_catches_up_by_sn
     cluster.all_caught_up().await;
     let metrics = cluster.members[down].metrics().await.unwrap();
     let snapshot = log_index(&metrics["snapshot"]);
-    assert!(
-        snapshot > last_seen,
-        "it caught up without a snapshot: {metrics:#}"
-    );
-    history.check(
-        "the member",
-        &cluster.client(down).read_all_stale().await.unwrap(),
-    );
+    assert!(snapshot > last_seen, "it caught up without a snapshot: {metrics:#}");
+    history.check("the member", &cluster.client(down).read_all_stale().await.unwrap());
 }
 
 fn log_index(log_id: &Value) -> u64 {
@@ -118,49 +101,23 @@ async fn without_a_majority_stale_reads_work_and_all_else_says_why_it_does_not()
     }
 
     let client = cluster.client(survivor);
-    let stale = client
-        .send("POST", "/read?consistency=stale", &[], "\"kept\"")
-        .await
-        .unwrap();
-    assert_eq!(
-        (stale.status, stale.body.as_str()),
-        (200, "{\"OK\":\"yes\"}")
-    );
+    let stale = client.send("POST", "/read?consistency=stale", &[], "\"kept\"").await.unwrap();
+    assert_eq!((stale.status, stale.body.as_str()), (200, "{\"OK\":\"yes\"}"));
     assert_eq!(client.read_all_stale().await.unwrap()["kept"], "yes");
 
     // Each of these answers by itself: the harness's client would call a silent server's timeout.
     let reason = client.read("kept").await.unwrap_err();
-    assert!(
-        reason.contains(" 503 ") || reason.contains(" 504 "),
-        "{reason}"
-    );
+    assert!(reason.contains(" 503 ") || reason.contains(" 504 "), "{reason}");
     let reason = client.read_all().await.unwrap_err();
-    assert!(
-        reason.contains(" 503 ") || reason.contains(" 504 "),
-        "{reason}"
-    );
+    assert!(reason.contains(" 503 ") || reason.contains(" 504 "), "{reason}");
     let reason = client.write("lost", "perhaps").await.unwrap_err();
-    assert!(
-        reason.contains(" 503 ") || reason.contains(" 504 "),
-        "{reason}"
-    );
-    let change = client
-        .post("/change-membership", &serde_json::json!([1]))
-        .await;
-    assert!(
-        [503, 504].contains(&change.status),
-        "{} {}",
-        change.status,
-        change.complaint()
-    );
+    assert!(reason.contains(" 503 ") || reason.contains(" 504 "), "{reason}");
+    let change = client.post("/change-membership", &serde_json::json!([1])).await;
+    assert!([503, 504].contains(&change.status), "{} {}", change.status, change.complaint());
 
     eventually("it is no longer ready", async || {
         let ready = client.send("GET", "/readyz", &[], "").await?;
-        if ready.status == 503 {
-            Ok(())
-        } else {
-            Err(format!("{} {}", ready.status, ready.body))
-        }
+        if ready.status == 503 { Ok(()) } else { Err(format!("{} {}", ready.status, ready.body)) }
     })
     .await;
     assert_eq!(client.get("/healthz").await.status, 200);
@@ -174,11 +131,7 @@ async fn a_member_that_stood_still_does_not_serve_the_past() {
     let cluster = Cluster::start().await;
     let leader = cluster.leader().await;
     let paused = &cluster.members[leader];
-    cluster
-        .client(leader)
-        .write("register", "old")
-        .await
-        .unwrap();
+    cluster.client(leader).write("register", "old").await.unwrap();
 
     // A leader that is stopped for a while comes back believing that it leads.
     paused.pause();
@@ -195,10 +148,7 @@ async fn a_member_that_stood_still_does_not_serve_the_past() {
         assert_eq!(read, "new", "a deposed leader served a read of its own");
     }
     let client = cluster.client(leader);
-    let read = eventually("it serves reads again", async || {
-        client.read("register").await
-    })
-    .await;
+    let read = eventually("it serves reads again", async || client.read("register").await).await;
     assert_eq!(read, "new");
 }
 
@@ -211,15 +161,9 @@ async fn a_read_needs_either_follower_but_one_of_them() {
     let followers = [1, 2].map(|step| &cluster.members[(leader + step) % 3]);
     for follower in followers {
         follower.pause();
-        assert_eq!(
-            eventually("a read", async || client.read("k").await).await,
-            "v"
-        );
+        assert_eq!(eventually("a read", async || client.read("k").await).await, "v");
         follower.resume();
     }
     followers.iter().for_each(|it| it.pause());
-    eventually("no read", async || {
-        client.read("k").await.err().ok_or("it is answered")
-    })
-    .await;
+    eventually("no read", async || client.read("k").await.err().ok_or("it is answered")).await;
 }

@@ -24,12 +24,7 @@ impl Routed {
             network: network.clone(),
             ..Setup::default()
         });
-        let mut routed = Self {
-            cluster,
-            line,
-            routers: Vec::new(),
-            network,
-        };
+        let mut routed = Self { cluster, line, routers: Vec::new(), network };
         routed.add(|first| first).await.ready().await;
         let first = routed.address(0);
         for _ in 1..voters {
@@ -77,9 +72,8 @@ impl Routed {
     /// The leader's index and its term.
     pub(crate) async fn leader(&self) -> (usize, Value) {
         let leader = self.cluster.leader().await;
-        let metrics = eventually("the leader answers", async || {
-            self.cluster.members[leader].metrics().await
-        });
+        let metrics =
+            eventually("the leader answers", async || self.cluster.members[leader].metrics().await);
         (leader, metrics.await["current_term"].take())
     }
 }

@@ -20,19 +20,12 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// One member that probes four times a second, for stories in which the interval plays no part.
 pub(crate) fn brisk() -> Setup {
-    Setup {
-        config: "[shards]\nprobe_interval_ms = 250\n".to_owned(),
-        ..alone()
-    }
+    Setup { config: "[shards]\nprobe_interval_ms = 250\n".to_owned(), ..alone() }
 }
 
 /// So many [`brisk`] members that speak Sentinel's protocol, which the clients of a replica set need.
 pub(crate) fn as_sentinels(members: u64) -> Setup {
-    Setup {
-        members: Some(members),
-        sentinel: true,
-        ..brisk()
-    }
+    Setup { members: Some(members), sentinel: true, ..brisk() }
 }
 
 /// Stories name nodes by their place in `nodes`: shard by shard, the first master before its replicas.
@@ -72,10 +65,7 @@ impl Scene {
     pub(crate) async fn of(setup: Setup, nodes: Vec<RedisServer>, per_shard: usize) -> Self {
         let stage = RealStage::of(setup, nodes, per_shard).await;
         stage.all_up().await;
-        Self {
-            stage,
-            acknowledged: BTreeMap::new(),
-        }
+        Self { stage, acknowledged: BTreeMap::new() }
     }
 
     /// One member, and a replica set of so many nodes.
@@ -177,11 +167,7 @@ impl Scene {
                 return Err(format!("{} follows {follows:?}", replica.addr()));
             }
             let (copy, original) = (replica.contents().await?, master.contents().await?);
-            let sizes = format!(
-                "they differ, with {} and {} keys",
-                copy.len(),
-                original.len()
-            );
+            let sizes = format!("they differ, with {} and {} keys", copy.len(), original.len());
             (copy == original).then_some(()).ok_or(sizes)
         })
         .await;
@@ -194,9 +180,7 @@ impl Scene {
             let member = self.group.members[self.group.running()[0]].sentinel_address();
             self.until("clients are told the master", async || {
                 let named = master_named_by(&member, "c").await?;
-                (named == self.nodes[node].addr())
-                    .then_some(())
-                    .ok_or(named)
+                (named == self.nodes[node].addr()).then_some(()).ok_or(named)
             })
             .await;
         }
@@ -236,9 +220,7 @@ impl Scene {
         self.is_master(0, master).await;
         for replica in (0..self.nodes.len()).filter(|node| *node != master) {
             self.is_copy(replica, master).await;
-            self.nodes[replica]
-                .caught_up_with(&self.nodes[master])
-                .await;
+            self.nodes[replica].caught_up_with(&self.nodes[master]).await;
         }
         self.probed().await;
     }
@@ -279,15 +261,10 @@ impl Scene {
 
     /// Waits until a warning has these words, or until none has.
     pub(crate) async fn warns(&self, words: &str, is_expected: bool) {
-        self.until(
-            &format!("a warning of {words:?} is {is_expected}"),
-            async || {
-                let warnings = self.view().await["warnings"].to_string();
-                (warnings.contains(words) == is_expected)
-                    .then_some(())
-                    .ok_or(warnings)
-            },
-        )
+        self.until(&format!("a warning of {words:?} is {is_expected}"), async || {
+            let warnings = self.view().await["warnings"].to_string();
+            (warnings.contains(words) == is_expected).then_some(()).ok_or(warnings)
+        })
         .await;
     }
 
@@ -321,11 +298,9 @@ impl Scene {
 
     /// Waits until there is no trouble. Whether a site could be lost is evaluated later, and does not count.
     pub(crate) async fn is_calm(&self) {
-        self.until("there is no trouble", async || {
-            match self.all_troubles().await {
-                troubles if troubles.iter().all(|it| it["kind"] == "site-at-risk") => Ok(()),
-                troubles => Err(json!(troubles).to_string()),
-            }
+        self.until("there is no trouble", async || match self.all_troubles().await {
+            troubles if troubles.iter().all(|it| it["kind"] == "site-at-risk") => Ok(()),
+            troubles => Err(json!(troubles).to_string()),
         })
         .await;
     }

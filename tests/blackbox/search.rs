@@ -52,14 +52,8 @@ async fn furnish(client: &Client) {
         {"scope": "keys", "verbs": ["read"], "only": ["team/*"]},
     ]});
     for (path, body) in [
-        (
-            "dns/providers/own",
-            json!({"plugin": "local", "zones": [ZONE, "shop.test"]}),
-        ),
-        (
-            "dns/sites/sh",
-            json!({"lines": ["default"], "addresses": {"ipv4": ["192.0.2.1"]}}),
-        ),
+        ("dns/providers/own", json!({"plugin": "local", "zones": [ZONE, "shop.test"]})),
+        ("dns/sites/sh", json!({"lines": ["default"], "addresses": {"ipv4": ["192.0.2.1"]}})),
         ("dns/zones/xn--fsqu00a.test/records", record.clone()),
         ("dns/zones/shop.test/records", record),
         ("dns/services/a-shop", service(ZONE, "a")),
@@ -77,10 +71,7 @@ async fn furnish(client: &Client) {
 #[tokio::test]
 async fn a_client_finds_what_it_may_read_and_lists_come_in_parts() {
     let nodes = RedisServer::start_many(1, &RedisOptions::new(Flavour::Redis7)).await;
-    let setup = Setup {
-        members: Some(2),
-        ..Setup::default()
-    };
+    let setup = Setup { members: Some(2), ..Setup::default() };
     let managed = ManagedCluster::create(setup, &nodes, 1).await;
     let group = &managed.group;
     let admin = group.client(1 - group.leader().await);

@@ -132,9 +132,7 @@ async fn group(home: &Path, search: &mut Search) -> ([Daemon; 3], String) {
     let invited = eventually("the group has its authority", async || {
         let invite = json!({"valid_ms": 600_000});
         let reply = client.post("/api/v1/members/invitations", &invite).await;
-        (reply.status == 200)
-            .then(|| reply.json())
-            .ok_or(reply.body)
+        (reply.status == 200).then(|| reply.json()).ok_or(reply.body)
     })
     .await;
     let invitation = invited["invitation"].as_str().unwrap();
@@ -270,11 +268,9 @@ async fn answers(client: &Client, search: &mut Search) {
         if route.method != "GET" || ["/raft/peer", "/api/v1/kv/watch"].contains(&&*route.template) {
             continue;
         }
-        let path = names
-            .iter()
-            .fold(route.template.to_owned(), |path, (parameter, name)| {
-                path.replace(parameter, name)
-            });
+        let path = names.iter().fold(route.template.to_owned(), |path, (parameter, name)| {
+            path.replace(parameter, name)
+        });
         assert!(!path.contains('{'), "give {path} a name");
         let reply = client.get(&path).await;
         if HOLDERS.contains(&&*path) {
@@ -317,9 +313,7 @@ async fn no_secret_is_in_clear_where_it_does_not_belong() {
     assert!(in_clear.is_empty(), "{in_clear:#?}");
 
     // The search does find what is there.
-    let keys = at_home
-        .iter()
-        .filter(|(name, _)| *name == "the cluster key");
+    let keys = at_home.iter().filter(|(name, _)| *name == "the cluster key");
     assert_eq!(keys.count(), members.len(), "{at_home:?}");
     search.secrets = vec![("a value", VALUE.into())];
     let found: BTreeSet<&str> = search.found().into_iter().map(|(_, place)| place).collect();
@@ -333,11 +327,7 @@ fn a_secret_is_recognised_wherever_it_begins() {
     let secret: &[u8] = b"a-secret-of-somebody";
     for before in 0..3 {
         let text = [&b"xy"[..before], secret, b"z"].concat();
-        for encoded in [
-            hex::encode(&text),
-            STANDARD.encode(&text),
-            URL_SAFE_NO_PAD.encode(&text),
-        ] {
+        for encoded in [hex::encode(&text), STANDARD.encode(&text), URL_SAFE_NO_PAD.encode(&text)] {
             let mut search = Search::default();
             search.secret("it", secret);
             search.secret("another", "a-secret-of-nobody");

@@ -6,22 +6,14 @@ use serde_json::Value;
 pub(crate) fn assert_same_shape(actual: &Value, example: &Value) {
     let mut problems = vec![];
     compare("$", actual, example, Extra::Refused, &mut problems);
-    assert!(
-        problems.is_empty(),
-        "{}\nin {actual:#}",
-        problems.join("\n")
-    );
+    assert!(problems.is_empty(), "{}\nin {actual:#}", problems.join("\n"));
 }
 
 /// Panics unless `actual` has at least the fields of `example`, each with a value of the same type.
 pub(crate) fn assert_covers_shape(actual: &Value, example: &Value) {
     let mut problems = vec![];
     compare("$", actual, example, Extra::Allowed, &mut problems);
-    assert!(
-        problems.is_empty(),
-        "{}\nin {actual:#}",
-        problems.join("\n")
-    );
+    assert!(problems.is_empty(), "{}\nin {actual:#}", problems.join("\n"));
 }
 
 #[derive(Clone, Copy, PartialEq)]

@@ -30,12 +30,7 @@ fn shard_example() -> Value {
 
 async fn ok(client: &Client, method: &str, path: &str, body: Value, status: u16) -> Value {
     let reply = client.send_json(method, path, &body).await;
-    assert_eq!(
-        reply.status,
-        status,
-        "{method} {path}: {}",
-        reply.complaint()
-    );
+    assert_eq!(reply.status, status, "{method} {path}: {}", reply.complaint());
     reply.json()
 }
 
@@ -52,11 +47,7 @@ fn addrs(nodes: &[RedisServer]) -> Vec<String> {
 /// A node that is in no cluster, and holds a key.
 async fn filled() -> RedisServer {
     let mut node = RedisServer::start(kvrocks().with("persist-cluster-nodes-enabled", "no")).await;
-    let alone = format!(
-        "{} 127.0.0.1 {} master - 0-16383",
-        "f".repeat(40),
-        node.port()
-    );
+    let alone = format!("{} 127.0.0.1 {} master - 0-16383", "f".repeat(40), node.port());
     let reply = node.call(&["CLUSTERX", "SETNODES", &alone, "1"]).await;
     assert_eq!(reply, Resp::ok());
     put(&node, "key", "value").await;
@@ -69,14 +60,7 @@ async fn with_namespace(home: &TempDir) -> (Daemon, Client) {
     let mut member = Daemon::new(home.path(), 1).config("[shards]\nprobe_interval_ms = 3600000\n");
     member.start_ready().await;
     let client = member.client();
-    ok(
-        &client,
-        "POST",
-        NAMESPACES,
-        json!({"namespace": "test-ns"}),
-        201,
-    )
-    .await;
+    ok(&client, "POST", NAMESPACES, json!({"namespace": "test-ns"}), 201).await;
     (member, client)
 }
 
@@ -85,9 +69,7 @@ async fn every_endpoint_answers_as_the_contract_says_on_any_member() {
     needs_kvrocks!();
     let group = Cluster::start().await;
     let clients: Vec<Client> = (0..3).map(|index| group.client(index)).collect();
-    let [one, two, three] = &clients[..] else {
-        panic!("three members")
-    };
+    let [one, two, three] = &clients[..] else { panic!("three members") };
     let nodes = RedisServer::start_many(6, &kvrocks()).await;
     let addr = addrs(&nodes);
 
@@ -96,38 +78,23 @@ async fn every_endpoint_answers_as_the_contract_says_on_any_member() {
     assert_eq!(reply["data"], "created");
     let again = ok(two, "POST", NAMESPACES, namespace, 409).await;
     let message = again["error"]["message"].as_str().unwrap();
-    assert!(
-        message.starts_with("the entry already existed"),
-        "{message}"
-    );
+    assert!(message.starts_with("the entry already existed"), "{message}");
     for client in &clients {
-        assert_eq!(
-            get(client, NAMESPACES).await,
-            json!({"namespaces": ["test-ns"]})
-        );
+        assert_eq!(get(client, NAMESPACES).await, json!({"namespaces": ["test-ns"]}));
     }
 
     let create = json!({"name": "test-cluster", "nodes": addr[..4], "replicas": 2, "password": ""});
     let reply = ok(two, "POST", CLUSTERS, create, 201).await;
     assert_eq!(reply["data"], "created");
     assert_eq!(reply["pushed"]["reached"].as_array().unwrap().len(), 4);
-    assert_eq!(
-        get(three, CLUSTERS).await,
-        json!({"clusters": ["test-cluster"]})
-    );
+    assert_eq!(get(three, CLUSTERS).await, json!({"clusters": ["test-cluster"]}));
 
     let cluster = get(three, CLUSTER).await;
     let example =
         json!({"cluster": {"name": "test-cluster", "version": 0, "shards": [shard_example()]}});
     assert_covers_shape(&cluster, &example);
-    assert_eq!(
-        cluster["cluster"]["shards"][0]["slot_ranges"],
-        json!(["0-8191"])
-    );
-    assert_eq!(
-        cluster["cluster"]["shards"][1]["slot_ranges"],
-        json!(["8192-16383"])
-    );
+    assert_eq!(cluster["cluster"]["shards"][0]["slot_ranges"], json!(["0-8191"]));
+    assert_eq!(cluster["cluster"]["shards"][1]["slot_ranges"], json!(["8192-16383"]));
     for (node, stored) in nodes[..4].iter().zip(
         cluster["cluster"]["shards"]
             .as_array()
@@ -138,11 +105,7 @@ async fn every_endpoint_answers_as_the_contract_says_on_any_member() {
         assert_eq!(node.topology_version().await, 1);
         assert_eq!(stored["id"], node.id().await);
     }
-    assert_eq!(
-        nodes[1].follows().await,
-        Some(nodes[0].addr()),
-        "a replica follows its master"
-    );
+    assert_eq!(nodes[1].follows().await, Some(nodes[0].addr()), "a replica follows its master");
 
     let reply = ok(
         one,
@@ -173,19 +136,8 @@ async fn every_endpoint_answers_as_the_contract_says_on_any_member() {
     let id = listed["nodes"][1]["id"].as_str().unwrap().to_owned();
     let reply = ok(two, "DELETE", &format!("{path}/{id}"), Value::Null, 200).await;
     assert_eq!(reply["data"], "ok");
-    assert_eq!(
-        nodes[5].topology_version().await,
-        -1,
-        "it forgot the cluster"
-    );
-    ok(
-        two,
-        "DELETE",
-        &format!("{CLUSTER}/shards/2"),
-        Value::Null,
-        200,
-    )
-    .await;
+    assert_eq!(nodes[5].topology_version().await, -1, "it forgot the cluster");
+    ok(two, "DELETE", &format!("{CLUSTER}/shards/2"), Value::Null, 200).await;
     assert_eq!(nodes[4].topology_version().await, -1);
     assert_eq!(nodes[0].topology_version().await, 5);
 
@@ -209,20 +161,11 @@ async fn every_endpoint_answers_as_the_contract_says_on_any_member() {
     assert_eq!(leader, json!(expected));
 
     assert_eq!(
-        one.send_json("DELETE", "/api/v1/namespaces/test-ns", &Value::Null)
-            .await
-            .status,
+        one.send_json("DELETE", "/api/v1/namespaces/test-ns", &Value::Null).await.status,
         403
     );
     ok(one, "DELETE", CLUSTER, Value::Null, 200).await;
-    ok(
-        one,
-        "DELETE",
-        "/api/v1/namespaces/test-ns",
-        Value::Null,
-        200,
-    )
-    .await;
+    ok(one, "DELETE", "/api/v1/namespaces/test-ns", Value::Null, 200).await;
     assert_eq!(get(three, NAMESPACES).await, json!({"namespaces": []}));
 }
 
@@ -239,100 +182,25 @@ async fn what_is_wrong_is_refused_with_a_sentence_and_changes_nothing() {
     let cluster = json!({"name": "test-cluster", "nodes": addr[..2], "replicas": 1});
     ok(&client, "POST", CLUSTERS, cluster.clone(), 201).await;
     let before = get(&client, CLUSTER).await;
-    let master = before["cluster"]["shards"][0]["nodes"][0]["id"]
-        .as_str()
-        .unwrap()
-        .to_owned();
+    let master = before["cluster"]["shards"][0]["nodes"][0]["id"].as_str().unwrap().to_owned();
 
     let make = |nodes: Value| json!({"name": "other", "nodes": nodes, "replicas": 1});
     let nobody = "a".repeat(40);
     let shards = format!("{CLUSTER}/shards");
     let cases = [
-        (
-            "POST",
-            NAMESPACES.to_owned(),
-            json!({"namespace": ""}),
-            400,
-            "must not be empty",
-        ),
-        (
-            "POST",
-            NAMESPACES.to_owned(),
-            json!({"namespace": "a/b"}),
-            400,
-            "letters, digits",
-        ),
-        (
-            "POST",
-            NAMESPACES.to_owned(),
-            json!({"name": "a"}),
-            400,
-            "namespace",
-        ),
-        (
-            "DELETE",
-            format!("{NAMESPACES}/none"),
-            Value::Null,
-            404,
-            "does not exist",
-        ),
-        (
-            "POST",
-            format!("{NAMESPACES}/none/clusters"),
-            cluster.clone(),
-            404,
-            "namespace none",
-        ),
-        (
-            "GET",
-            format!("{NAMESPACES}/none/clusters"),
-            Value::Null,
-            404,
-            "does not exist",
-        ),
+        ("POST", NAMESPACES.to_owned(), json!({"namespace": ""}), 400, "must not be empty"),
+        ("POST", NAMESPACES.to_owned(), json!({"namespace": "a/b"}), 400, "letters, digits"),
+        ("POST", NAMESPACES.to_owned(), json!({"name": "a"}), 400, "namespace"),
+        ("DELETE", format!("{NAMESPACES}/none"), Value::Null, 404, "does not exist"),
+        ("POST", format!("{NAMESPACES}/none/clusters"), cluster.clone(), 404, "namespace none"),
+        ("GET", format!("{NAMESPACES}/none/clusters"), Value::Null, 404, "does not exist"),
         ("POST", CLUSTERS.into(), cluster, 409, "already existed"),
-        (
-            "POST",
-            CLUSTERS.into(),
-            make(json!([])),
-            400,
-            "at least one node",
-        ),
-        (
-            "POST",
-            CLUSTERS.into(),
-            make(json!([addr[2], addr[2]])),
-            409,
-            "twice",
-        ),
-        (
-            "POST",
-            CLUSTERS.into(),
-            make(json!([addr[0]])),
-            409,
-            "belongs to cluster test-cluster",
-        ),
-        (
-            "POST",
-            CLUSTERS.into(),
-            make(json!(["nowhere"])),
-            400,
-            "host:port",
-        ),
-        (
-            "POST",
-            CLUSTERS.into(),
-            make(json!([filled.addr()])),
-            409,
-            "holds keys",
-        ),
-        (
-            "POST",
-            CLUSTERS.into(),
-            make(json!([gone.addr()])),
-            502,
-            "cannot be reached",
-        ),
+        ("POST", CLUSTERS.into(), make(json!([])), 400, "at least one node"),
+        ("POST", CLUSTERS.into(), make(json!([addr[2], addr[2]])), 409, "twice"),
+        ("POST", CLUSTERS.into(), make(json!([addr[0]])), 409, "belongs to cluster test-cluster"),
+        ("POST", CLUSTERS.into(), make(json!(["nowhere"])), 400, "host:port"),
+        ("POST", CLUSTERS.into(), make(json!([filled.addr()])), 409, "holds keys"),
+        ("POST", CLUSTERS.into(), make(json!([gone.addr()])), 502, "cannot be reached"),
         (
             "POST",
             CLUSTERS.into(),
@@ -354,34 +222,10 @@ async fn what_is_wrong_is_refused_with_a_sentence_and_changes_nothing() {
             400,
             "kvrocks",
         ),
-        (
-            "GET",
-            format!("{CLUSTERS}/none"),
-            Value::Null,
-            404,
-            "does not exist",
-        ),
-        (
-            "DELETE",
-            format!("{CLUSTERS}/none"),
-            Value::Null,
-            404,
-            "does not exist",
-        ),
-        (
-            "POST",
-            format!("{CLUSTERS}/none/sync"),
-            Value::Null,
-            404,
-            "does not exist",
-        ),
-        (
-            "POST",
-            format!("{CLUSTERS}/other/import"),
-            json!({"nodes": []}),
-            400,
-            "name a node",
-        ),
+        ("GET", format!("{CLUSTERS}/none"), Value::Null, 404, "does not exist"),
+        ("DELETE", format!("{CLUSTERS}/none"), Value::Null, 404, "does not exist"),
+        ("POST", format!("{CLUSTERS}/none/sync"), Value::Null, 404, "does not exist"),
+        ("POST", format!("{CLUSTERS}/other/import"), json!({"nodes": []}), 400, "name a node"),
         (
             "POST",
             format!("{CLUSTERS}/other/import"),
@@ -396,42 +240,12 @@ async fn what_is_wrong_is_refused_with_a_sentence_and_changes_nothing() {
             409,
             "belongs to",
         ),
-        (
-            "POST",
-            shards.clone(),
-            json!({"nodes": []}),
-            400,
-            "at least one node",
-        ),
-        (
-            "GET",
-            format!("{shards}/2"),
-            Value::Null,
-            404,
-            "shards 0 to 1",
-        ),
+        ("POST", shards.clone(), json!({"nodes": []}), 400, "at least one node"),
+        ("GET", format!("{shards}/2"), Value::Null, 404, "shards 0 to 1"),
         ("GET", format!("{shards}/x"), Value::Null, 400, "path"),
-        (
-            "DELETE",
-            format!("{shards}/0"),
-            Value::Null,
-            409,
-            "migrate them",
-        ),
-        (
-            "DELETE",
-            format!("{shards}/2"),
-            Value::Null,
-            404,
-            "does not exist",
-        ),
-        (
-            "POST",
-            format!("{shards}/2/nodes"),
-            json!({"addr": addr[2]}),
-            404,
-            "does not exist",
-        ),
+        ("DELETE", format!("{shards}/0"), Value::Null, 409, "migrate them"),
+        ("DELETE", format!("{shards}/2"), Value::Null, 404, "does not exist"),
+        ("POST", format!("{shards}/2/nodes"), json!({"addr": addr[2]}), 404, "does not exist"),
         (
             "POST",
             format!("{shards}/0/nodes"),
@@ -446,34 +260,10 @@ async fn what_is_wrong_is_refused_with_a_sentence_and_changes_nothing() {
             400,
             "slave",
         ),
-        (
-            "POST",
-            format!("{shards}/0/nodes"),
-            json!({"addr": addr[1]}),
-            409,
-            "belongs to",
-        ),
-        (
-            "DELETE",
-            format!("{shards}/0/nodes/short"),
-            Value::Null,
-            400,
-            "40 letters",
-        ),
-        (
-            "DELETE",
-            format!("{shards}/0/nodes/{nobody}"),
-            Value::Null,
-            404,
-            "does not exist",
-        ),
-        (
-            "DELETE",
-            format!("{shards}/0/nodes/{master}"),
-            Value::Null,
-            409,
-            "is the master",
-        ),
+        ("POST", format!("{shards}/0/nodes"), json!({"addr": addr[1]}), 409, "belongs to"),
+        ("DELETE", format!("{shards}/0/nodes/short"), Value::Null, 400, "40 letters"),
+        ("DELETE", format!("{shards}/0/nodes/{nobody}"), Value::Null, 404, "does not exist"),
+        ("DELETE", format!("{shards}/0/nodes/{master}"), Value::Null, 409, "is the master"),
     ];
     for (method, path, body, status, part) in cases {
         let reply = client.send_json(method, &path, &body).await;
@@ -485,10 +275,7 @@ async fn what_is_wrong_is_refused_with_a_sentence_and_changes_nothing() {
         assert!(said.contains(part), "no {part:?} in {what}");
     }
     assert_eq!(get(&client, CLUSTER).await, before);
-    assert_eq!(
-        get(&client, CLUSTERS).await,
-        json!({"clusters": ["test-cluster"]})
-    );
+    assert_eq!(get(&client, CLUSTERS).await, json!({"clusters": ["test-cluster"]}));
     assert_eq!(nodes[2].topology_version().await, -1, "it got no topology");
 }
 
@@ -517,23 +304,12 @@ async fn a_node_that_missed_a_change_is_named_and_hears_of_it_by_sync() {
     // A node that somebody else gave a higher version refuses, unless it is forced.
     let id = nodes[0].id().await;
     let line = format!("{id} 127.0.0.1 {} master - 0-16383", nodes[0].port());
-    nodes[0]
-        .client()
-        .await
-        .call(&["CLUSTERX", "SETNODES", &line, "9"])
-        .await;
+    nodes[0].client().await.call(&["CLUSTERX", "SETNODES", &line, "9"]).await;
     let reply = ok(&client, "POST", &sync, Value::Null, 200).await;
     assert_eq!(reply["pushed"]["failed"][0]["addr"], addr[0]);
     let reason = reply["pushed"]["failed"][0]["reason"].as_str().unwrap();
     assert!(reason.contains("Invalid cluster version"), "{reason}");
-    ok(
-        &client,
-        "POST",
-        &format!("{sync}?force=true"),
-        Value::Null,
-        200,
-    )
-    .await;
+    ok(&client, "POST", &format!("{sync}?force=true"), Value::Null, 200).await;
     assert_eq!(nodes[0].topology_version().await, 2);
 }
 
@@ -548,11 +324,7 @@ async fn passwords_are_shown_when_asked_for_and_sealed_on_disk() {
     for wrong in ["", "wrong"] {
         let reply = client.post(CLUSTERS, &create(wrong)).await;
         assert_eq!(reply.status, 400, "{}", reply.complaint());
-        assert!(
-            reply.body.contains("refuses the password"),
-            "{}",
-            reply.body
-        );
+        assert!(reply.body.contains("refuses the password"), "{}", reply.body);
     }
     ok(&client, "POST", CLUSTERS, create(PASSWORD), 201).await;
     assert_eq!(node.topology_version().await, 1);

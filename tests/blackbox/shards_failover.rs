@@ -74,9 +74,7 @@ async fn a_failover_by_hand_waits_for_the_replica_or_changes_nothing() {
 
     replica.reconnect_to(master);
     replica.caught_up_with(master).await;
-    let reply = client
-        .post(&path, &json!({"preferred_node_id": replica.id().await}))
-        .await;
+    let reply = client.post(&path, &json!({"preferred_node_id": replica.id().await})).await;
     assert_eq!(reply.status, 200, "{}", reply.complaint());
     assert_eq!(reply.json()["data"]["new_master_id"], replica.id().await);
     assert_eq!(stage.master(0).await.unwrap(), replica.addr());
@@ -110,12 +108,7 @@ async fn nodes_that_are_behind_or_differ_are_mended_and_one_that_is_ahead_is_rep
         let replica = replica.port();
         let other = "b".repeat(40);
         let text = format!("{line}\n{other} 127.0.0.1 {} slave {id}", replica + 1);
-        [
-            "CLUSTERX".to_owned(),
-            "SETNODES".into(),
-            text,
-            version.to_owned(),
-        ]
+        ["CLUSTERX".to_owned(), "SETNODES".into(), text, version.to_owned()]
     };
     let tell = async |version: &str, force: bool| {
         let mut words = topology(version).to_vec();
@@ -131,11 +124,7 @@ async fn nodes_that_are_behind_or_differ_are_mended_and_one_that_is_ahead_is_rep
     assert!(!nodes().await.contains(&replica_id));
     eventually("the content is mended", async || {
         let nodes = nodes().await;
-        if nodes.contains(&replica_id) {
-            Ok(())
-        } else {
-            Err(nodes)
-        }
+        if nodes.contains(&replica_id) { Ok(()) } else { Err(nodes) }
     })
     .await;
     stage.event("topology-pushed").await;
@@ -144,11 +133,7 @@ async fn nodes_that_are_behind_or_differ_are_mended_and_one_that_is_ahead_is_rep
     let event = stage.event("conflict").await;
     let text = event["text"].as_str().unwrap();
     assert!(text.contains("ahead of the version 2 here"), "{text}");
-    assert_eq!(
-        master.topology_version().await,
-        9,
-        "it is not overwritten unasked"
-    );
+    assert_eq!(master.topology_version().await, 9, "it is not overwritten unasked");
 }
 
 #[tokio::test]
@@ -158,10 +143,7 @@ async fn a_master_that_the_leader_alone_does_not_reach_stays_until_a_majority_do
     // The members are on the first three hosts.
     let network = Arc::new(Network::new(5));
     let nodes = RedisServer::start_on(&network, MASTER..5, &kvrocks()).await;
-    let setup = Setup {
-        network: Some(network.clone()),
-        ..Setup::default()
-    };
+    let setup = Setup { network: Some(network.clone()), ..Setup::default() };
     let stage = RealStage::of(setup, nodes, 2).await;
     let (master, replica) = (&stage.nodes[0], &stage.nodes[1]);
     let leader = u8::try_from(stage.group.leader().await).unwrap();

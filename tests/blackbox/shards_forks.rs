@@ -32,11 +32,9 @@ impl RealStage {
 
     /// Waits until a node is trusted again; it must then hold what its master holds.
     async fn is_repaired(&self, node: usize, master: usize) {
-        eventually("it needs no resync", async || {
-            match self.is_astray(node).await {
-                true => Err(format!("{:?}", self.events().await)),
-                false => Ok(()),
-            }
+        eventually("it needs no resync", async || match self.is_astray(node).await {
+            true => Err(format!("{:?}", self.events().await)),
+            false => Ok(()),
         })
         .await;
         let (node, master) = (&self.nodes[node], &self.nodes[master]);
@@ -93,8 +91,7 @@ impl RealStage {
     /// The leader stops probing, so it repairs nothing. Then the old master of a pair returns, and an operator
     /// sends the topology to both nodes.
     async fn returns_unwatched(&mut self) {
-        self.change_settings(json!({"probe_interval_ms": 600_000}))
-            .await;
+        self.change_settings(json!({"probe_interval_ms": 600_000})).await;
         // Nothing shows that the last probe is over.
         tokio::time::sleep(std::time::Duration::from_secs(3)).await;
         self.nodes[0].restart().await;
@@ -129,9 +126,7 @@ async fn a_master_that_missed_two_failovers_is_found() {
     }
     // More writes than the first one ever had, so that sequence numbers no longer show the difference.
     write(&stage.nodes[second], "second", 3 * LOST).await;
-    stage.nodes[third]
-        .caught_up_with(&stage.nodes[second])
-        .await;
+    stage.nodes[third].caught_up_with(&stage.nodes[second]).await;
     stage.probed().await;
     assert_eq!(stage.successor_of(second).await, third);
 
@@ -140,9 +135,7 @@ async fn a_master_that_missed_two_failovers_is_found() {
     assert!(text.contains(&format!("up to {LOST} writes")), "{text}");
     // The second one lost nothing.
     stage.nodes[second].restart().await;
-    stage.nodes[second]
-        .caught_up_with(&stage.nodes[third])
-        .await;
+    stage.nodes[second].caught_up_with(&stage.nodes[third]).await;
     assert!(!stage.is_astray(second).await);
     assert_eq!(stage.count_events("needs-resync").await, 1);
     stage.is_repaired(0, third).await;
@@ -183,11 +176,7 @@ async fn a_former_master_that_keeps_writes_of_its_own_is_no_master_again() {
     assert!(text.contains("would keep them"), "{text}");
     let (old, new) = (&stage.nodes[0], &stage.nodes[1]);
     old.caught_up_with(new).await;
-    assert_eq!(
-        old.value("lost-0").await,
-        Ok(Some("lost".into())),
-        "the trap"
-    );
+    assert_eq!(old.value("lost-0").await, Ok(Some("lost".into())), "the trap");
     assert!(stage.is_astray(0).await);
 
     let path = format!("{CLUSTER}/shards/0/failover");
@@ -210,18 +199,13 @@ async fn a_former_master_with_writes_of_its_own_drops_them_where_it_compares_his
     stage.nodes[0].restart().await;
     let text = stage.told_of(0, "needs-resync").await;
     // Each start adds one write.
-    let dropped = format!(
-        "up to {} writes that its shard does not have: it drops them",
-        LOST + 1
-    );
+    let dropped = format!("up to {} writes that its shard does not have: it drops them", LOST + 1);
     assert!(text.contains(&dropped), "{text}");
     assert!(!stage.is_astray(0).await);
     let (old, new) = (&stage.nodes[0], &stage.nodes[1]);
-    eventually("it has what its successor has", async || {
-        match old.contents().await? {
-            contents if contents == new.contents().await? => Ok(()),
-            other => Err(format!("{other:?}")),
-        }
+    eventually("it has what its successor has", async || match old.contents().await? {
+        contents if contents == new.contents().await? => Ok(()),
+        other => Err(format!("{other:?}")),
     })
     .await;
     assert_eq!(old.follows().await, Some(new.addr()));
@@ -244,10 +228,7 @@ async fn who_would_keep_its_writes_is_made_a_full_copy_and_takes_over() {
     stage.nodes[0].restart().await;
     let loss = stage.event("writes-lost").await;
     let counted = format!("shard 0 has lost up to {LOST} writes");
-    assert!(
-        loss["text"].as_str().unwrap().starts_with(&counted),
-        "{loss}"
-    );
+    assert!(loss["text"].as_str().unwrap().starts_with(&counted), "{loss}");
     counts_again(stage).await;
 }
 
@@ -278,9 +259,7 @@ async fn who_has_copied_everything_by_itself_counts_again() {
 async fn a_replica_that_is_too_far_behind_takes_over_only_when_it_is_told_to() {
     needs_kvrocks!();
     let mut stage = RealStage::in_network(&kvrocks(), 2).await;
-    stage
-        .change_settings(json!({"failover_max_lag": LOST - 1}))
-        .await;
+    stage.change_settings(json!({"failover_max_lag": LOST - 1})).await;
     stage.runs_ahead_of(&[1]).await;
     // Wait until a probe has seen the last write, and the store has it too.
     tokio::time::sleep(std::time::Duration::from_secs(12)).await;

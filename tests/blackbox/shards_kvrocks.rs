@@ -21,10 +21,7 @@ async fn a_node_that_is_taken_out_is_let_go_with_its_data_and_taken_in_again_onc
     put(master, "b", "1").await;
     assert_eq!(Vec::from_iter(replica.keys().await), ["a"]);
     let moved = replica.call(&["SET", "a", "2"]).await.text();
-    assert!(
-        moved.starts_with("MOVED") && moved.ends_with(&master.addr()),
-        "{moved}"
-    );
+    assert!(moved.starts_with("MOVED") && moved.ends_with(&master.addr()), "{moved}");
 
     let nodes = format!("{CLUSTER}/shards/0/nodes");
     let add = json!({"addr": replica.addr()});
@@ -36,9 +33,7 @@ async fn a_node_that_is_taken_out_is_let_go_with_its_data_and_taken_in_again_onc
     assert_eq!(reply.status, 201, "{}", reply.complaint());
     eventually("it has all keys again", async || {
         let keys = Vec::from_iter(replica.keys().await);
-        (keys == ["a", "b"])
-            .then_some(())
-            .ok_or(format!("{keys:?}"))
+        (keys == ["a", "b"]).then_some(()).ok_or(format!("{keys:?}"))
     })
     .await;
     replica.caught_up_with(master).await;
@@ -96,9 +91,7 @@ async fn the_same_slots_go_there_and_back_and_there_again_with_their_keys() {
     put(&stage.nodes[0], &key, "0").await;
     for round in 1..=4 {
         let target = round % 2;
-        let id = stage
-            .migrate(json!({"target": target, "slot": "0-9"}))
-            .await[0];
+        let id = stage.migrate(json!({"target": target, "slot": "0-9"})).await[0];
         stage.job_is(id, "done").await;
         let node = &stage.nodes[target];
         assert_eq!(

@@ -40,9 +40,7 @@ async fn a_thousand_slots_move_under_load_and_no_value_is_wrong_or_lost() {
         client.set(&key, "0").await.unwrap();
         written.insert(key, 0);
     }
-    let ids = stage
-        .migrate(json!({"target": 1, "slot": "0-999", "slot_only": "false"}))
-        .await;
+    let ids = stage.migrate(json!({"target": 1, "slot": "0-999", "slot_only": "false"})).await;
     assert_eq!(ids.len(), 1);
     let mut round = 0;
     while stage.job(ids[0]).await.unwrap()["state"] != "done" {
@@ -83,16 +81,10 @@ async fn a_queue_runs_one_after_the_other_and_can_be_paused_cancelled_and_resume
     assert_eq!(shards[0]["migrating_slot"], 0);
     assert_eq!(shards[0]["target_shard_index"], 1);
     assert_eq!(shards[1]["import_slot"], 0);
-    assert_eq!(
-        act(first, "cancel").await.status,
-        409,
-        "Kvrocks cannot stop one"
-    );
+    assert_eq!(act(first, "cancel").await.status, 409, "Kvrocks cannot stop one");
 
     let rest = stage.migrate(json!({"target": 1, "slot": "5,7-9"})).await;
-    let [second, third] = rest[..] else {
-        panic!("{rest:?}")
-    };
+    let [second, third] = rest[..] else { panic!("{rest:?}") };
     assert_eq!(act(second, "cancel").await.status, 200);
     assert_eq!(act(third, "pause").await.status, 200);
     release_migration(&stage.nodes[0]).await;
@@ -102,10 +94,7 @@ async fn a_queue_runs_one_after_the_other_and_can_be_paused_cancelled_and_resume
     assert_eq!(stage.job(third).await.unwrap()["state"], "paused");
     assert_eq!(act(third, "resume").await.status, 200);
     stage.job_is(third, "done").await;
-    assert_eq!(
-        stage.shards().await[1]["slot_ranges"],
-        json!(["0", "7-9", "8192-16383"])
-    );
+    assert_eq!(stage.shards().await[1]["slot_ranges"], json!(["0", "7-9", "8192-16383"]));
     assert_eq!(act(99, "cancel").await.status, 404);
     assert_eq!(act(third, "explode").await.status, 404);
 }
@@ -124,10 +113,7 @@ async fn a_new_leader_finishes_what_the_old_one_began_and_begins_it_no_second_ti
     release_migration(&stage.nodes[0]).await;
     stage.job_is(id, "done").await;
     assert_eq!(asked(&stage.nodes[0]).await, 1);
-    assert_eq!(
-        stage.nodes[1].value(&key_in(5)).await,
-        Ok(Some("value".into()))
-    );
+    assert_eq!(stage.nodes[1].value(&key_in(5)).await, Ok(Some("value".into())));
 }
 
 #[tokio::test]
@@ -140,11 +126,7 @@ async fn a_target_that_dies_costs_attempts_and_no_data() {
     let id = stage.migrate(json!({"target": 1, "slot": "0-9"})).await[0];
     let job = eventually("an attempt has failed", async || {
         let job = stage.job(id).await?;
-        if job["attempts"].as_u64() >= Some(1) {
-            Ok(job)
-        } else {
-            Err(job.to_string())
-        }
+        if job["attempts"].as_u64() >= Some(1) { Ok(job) } else { Err(job.to_string()) }
     })
     .await;
     let reason = job["reason"].as_str().unwrap();
@@ -193,46 +175,30 @@ async fn wrong_migrations_are_refused_with_a_sentence() {
         (json!({"slot": 1}), 400, "target"),
         (json!({"target": 1}), 400, "slot"),
         (json!({"target": 2, "slot": 1}), 404, "shards 0 to 1"),
-        (
-            json!({"target": 0, "slot": 1}),
-            400,
-            "shard 0 serves the slots 1 already",
-        ),
+        (json!({"target": 0, "slot": 1}), 400, "shard 0 serves the slots 1 already"),
         (json!({"target": 1, "slot": 16384}), 400, "0 to 16383"),
         (json!({"target": 1, "slot": "9-5"}), 400, "not a slot range"),
         (json!({"target": 1, "slot": ""}), 400, "not a slot range"),
         (json!({"target": 1, "slot": [1]}), 400, "ranges as text"),
         (json!({"target": 1, "slot": "1-5,3"}), 400, "twice"),
-        (
-            json!({"target": 1, "slot": 1, "slot_only": "perhaps"}),
-            400,
-            "true, false",
-        ),
+        (json!({"target": 1, "slot": 1, "slot_only": "perhaps"}), 400, "true, false"),
     ];
     for (body, status, part) in cases {
         let reply = client.post(&path, &body).await;
         assert_eq!(reply.status, status, "{body}: {}", reply.complaint());
-        assert!(
-            reply.body.contains(part),
-            "no {part:?} for {body} in {}",
-            reply.body
-        );
+        assert!(reply.body.contains(part), "no {part:?} for {body} in {}", reply.body);
     }
     note_commands(&stage.nodes[0]).await;
     hold_migration(&stage.nodes[0], 5).await;
     let id = stage.migrate(json!({"target": 1, "slot": 5})).await[0];
     stage.job_is(id, "running").await;
-    let again = client
-        .post(&path, &json!({"target": 1, "slot": "0-9"}))
-        .await;
+    let again = client.post(&path, &json!({"target": 1, "slot": "0-9"})).await;
     assert_eq!(again.status, 409, "{}", again.complaint());
     release_migration(&stage.nodes[0]).await;
     stage.job_is(id, "done").await;
 
     // Only the ownership changes: the keys stay where they are, as the contract says.
-    let id = stage
-        .migrate(json!({"target": 1, "slot": "100", "slot_only": true}))
-        .await[0];
+    let id = stage.migrate(json!({"target": 1, "slot": "100", "slot_only": true})).await[0];
     stage.job_is(id, "done").await;
     assert_eq!(asked(&stage.nodes[0]).await, 1);
 }

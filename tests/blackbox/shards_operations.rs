@@ -40,10 +40,7 @@ async fn a_cluster_has_settings_of_its_own() {
     stage.nodes[0].kill();
     let event = stage.event("failover-refused").await;
     let text = event["text"].as_str().unwrap();
-    assert!(
-        text.contains("automatic failover is switched off"),
-        "{text}"
-    );
+    assert!(text.contains("automatic failover is switched off"), "{text}");
     assert_eq!(stage.master(0).await.unwrap(), stage.nodes[0].addr());
     let status = client.get(&format!("{CLUSTER}?status=true")).await;
     let nodes = status.json()["data"]["cluster"]["shards"][0]["nodes"].clone();
@@ -65,10 +62,7 @@ async fn a_cluster_has_settings_of_its_own() {
     }
 
     let reply = client.put(&path, &json!({})).await;
-    assert_eq!(
-        reply.json()["data"]["effective"]["automatic_failover"],
-        true
-    );
+    assert_eq!(reply.json()["data"]["effective"]["automatic_failover"], true);
     stage.event("failover").await;
 }
 
@@ -172,18 +166,12 @@ async fn a_password_that_the_nodes_have_changed_is_taken_over() {
     }
     let reply = put("wrong").await;
     assert_eq!(reply.status, 409, "{}", reply.complaint());
-    assert!(
-        reply.body.contains(&stage.nodes[1].addr()),
-        "{}",
-        reply.body
-    );
+    assert!(reply.body.contains(&stage.nodes[1].addr()), "{}", reply.body);
     assert!(!reply.body.contains("wrong"), "{}", reply.body);
     let reply = put("new").await;
     assert_eq!(reply.status, 200, "{}", reply.complaint());
     eventually("both nodes are up", async || {
-        let shown = client
-            .get(&format!("{CLUSTER}?secrets=true&status=true"))
-            .await;
+        let shown = client.get(&format!("{CLUSTER}?secrets=true&status=true")).await;
         let nodes = shown.json()["data"]["cluster"]["shards"][0]["nodes"].clone();
         for node in nodes.as_array().unwrap() {
             assert_eq!(node["password"], "new");
@@ -198,13 +186,12 @@ async fn a_password_that_the_nodes_have_changed_is_taken_over() {
     assert!(!shown.body.contains("new"), "{}", shown.body);
     // New connections of all members use it.
     let path = format!("{CLUSTER}/shards/0/failover");
-    eventually(
-        "the two hand over, once the new replica has its data",
-        async || match client.post(&path, &json!({})).await {
+    eventually("the two hand over, once the new replica has its data", async || {
+        match client.post(&path, &json!({})).await {
             reply if reply.status == 200 => Ok(()),
             reply => Err(reply.complaint()),
-        },
-    )
+        }
+    })
     .await;
 }
 
@@ -254,10 +241,7 @@ impl Watcher {
             last.unwrap_or_default()
         );
         stream.write_all(request.as_bytes()).await.unwrap();
-        Self {
-            stream,
-            text: String::new(),
-        }
+        Self { stream, text: String::new() }
     }
 
     /// What came so far, once `part` has come.
@@ -268,8 +252,7 @@ impl Watcher {
             let read = read.unwrap_or_else(|_| panic!("no {part:?} in {}", self.text));
             let read = read.unwrap();
             assert_ne!(read, 0, "it ended without {part:?}: {}", self.text);
-            self.text
-                .push_str(&String::from_utf8_lossy(&buffer[..read]));
+            self.text.push_str(&String::from_utf8_lossy(&buffer[..read]));
         }
         self.text.clone()
     }
@@ -299,11 +282,7 @@ async fn events_can_be_watched_as_they_happen() {
     let path = format!("{CLUSTER}/shards/0/failover");
     eventually("the failover is carried out", async || {
         let reply = stage.client().post(&path, &json!({})).await;
-        if reply.status == 200 {
-            Ok(())
-        } else {
-            Err(reply.complaint())
-        }
+        if reply.status == 200 { Ok(()) } else { Err(reply.complaint()) }
     })
     .await;
     let text = later.until("event: failover").await;

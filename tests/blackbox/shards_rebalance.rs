@@ -23,11 +23,7 @@ impl RealStage {
     async fn plan_is(&self, id: &Value, state: &str) -> Value {
         eventually(&format!("plan {id} is {state}"), async || {
             let plan = self.plan(id).await?;
-            if plan["state"] == state {
-                Ok(plan)
-            } else {
-                Err(plan.to_string())
-            }
+            if plan["state"] == state { Ok(plan) } else { Err(plan.to_string()) }
         })
         .await
     }
@@ -52,18 +48,11 @@ async fn a_shard_that_was_added_gets_its_share_and_one_that_is_drained_can_go() 
     let stage = RealStage::real(Flavour::Valkey9, 2, 1).await;
     let client = stage.client();
     let more = RedisServer::start(RedisOptions::new(Flavour::Valkey9)).await;
-    let reply = client
-        .post(
-            &format!("{CLUSTER}/shards"),
-            &json!({"nodes": [more.addr()]}),
-        )
-        .await;
+    let reply = client.post(&format!("{CLUSTER}/shards"), &json!({"nodes": [more.addr()]})).await;
     assert_eq!(reply.status, 201, "{}", reply.complaint());
 
     // A plan first: nothing moves.
-    let plan = stage
-        .rebalance(json!({"policy": "even-slots", "trigger": "scale-out"}))
-        .await;
+    let plan = stage.rebalance(json!({"policy": "even-slots", "trigger": "scale-out"})).await;
     assert_eq!(plan["state"], "proposed", "{plan}");
     let moves = plan["moves"].as_array().unwrap();
     assert!(!moves.is_empty());
@@ -86,10 +75,7 @@ async fn a_shard_that_was_added_gets_its_share_and_one_that_is_drained_can_go() 
     assert!(done["moves"][0]["migration"].is_u64());
     let counts = stage.counts().await;
     assert_eq!(counts.iter().sum::<u64>(), 16_384);
-    assert!(
-        counts.iter().all(|count| (5_300..5_600).contains(count)),
-        "{counts:?}"
-    );
+    assert!(counts.iter().all(|count| (5_300..5_600).contains(count)), "{counts:?}");
 
     let reply = apply(&other["id"]).await;
     assert_eq!(reply.status, 409, "{}", reply.complaint());
@@ -103,18 +89,14 @@ async fn a_shard_that_was_added_gets_its_share_and_one_that_is_drained_can_go() 
 
     // Once it is empty, it can be deleted.
     let path = format!("{CLUSTER}/shards/0");
-    let reply = client
-        .send_json("PATCH", &path, &json!({"draining": true, "zone": "a"}))
-        .await;
+    let reply = client.send_json("PATCH", &path, &json!({"draining": true, "zone": "a"})).await;
     assert_eq!(reply.status, 200, "{}", reply.complaint());
     assert_eq!(reply.json()["data"]["shard"]["zone"], "a");
     let drain = json!({"policy": "drain", "trigger": "drain", "dry_run": false});
     let plan = stage.rebalance(drain).await;
     stage.plan_is(&plan["id"], "done").await;
     assert_eq!(stage.counts().await[0], 0);
-    let reply = client
-        .get(&format!("{CLUSTER}/plans/{}/explain", plan["id"]))
-        .await;
+    let reply = client.get(&format!("{CLUSTER}/plans/{}/explain", plan["id"])).await;
     let explanation = reply.json()["data"]["explanation"].clone();
     let sentence = explanation["moves"][0].as_str().unwrap();
     assert!(sentence.contains("from shard 0 to shard"), "{sentence}");
@@ -144,18 +126,13 @@ async fn a_cluster_balances_itself_where_it_is_told_to() {
     assert_eq!(reply.status, 200, "{}", reply.complaint());
     assert_eq!(get().await["max_slots"], 1_000);
     stage.event("plan").await;
-    eventually("some slots have moved", async || {
-        match stage.counts().await[0] {
-            4_096 => Err("none has".to_owned()),
-            _ => Ok(()),
-        }
+    eventually("some slots have moved", async || match stage.counts().await[0] {
+        4_096 => Err("none has".to_owned()),
+        _ => Ok(()),
     })
     .await;
     let counts = stage.counts().await;
-    assert!(
-        counts[0] <= 4_096 + 2_000,
-        "{counts:?}: at most 1,000 at a time"
-    );
+    assert!(counts[0] <= 4_096 + 2_000, "{counts:?}: at most 1,000 at a time");
     let shards = stage.shards().await;
     let ranges = shards[1]["slot_ranges"].to_string();
     assert!(ranges.contains("\"0-4095\""), "{ranges}");
@@ -172,22 +149,14 @@ async fn what_cannot_be_planned_is_refused_with_a_sentence() {
     let client = stage.client();
     let path = format!("{CLUSTER}/rebalance");
     let cases = [
-        (
-            json!({"policy": "nobody"}),
-            400,
-            "migration policies here: drain",
-        ),
+        (json!({"policy": "nobody"}), 400, "migration policies here: drain"),
         (json!({"policy": "powerdns"}), 400, "not a migration policy"),
         (
             json!({"policy": "even-slots", "settings": {"threshold_percent": "much"}}),
             400,
             "threshold_percent",
         ),
-        (
-            json!({"policy": "even-slots", "settings": {"x": 1}}),
-            400,
-            "x",
-        ),
+        (json!({"policy": "even-slots", "settings": {"x": 1}}), 400, "x"),
         (json!({"polcy": "even-slots"}), 400, "polcy"),
         (json!({"trigger": "boredom"}), 400, "boredom"),
     ];
@@ -199,14 +168,8 @@ async fn what_cannot_be_planned_is_refused_with_a_sentence() {
     let automatic = format!("{CLUSTER}/automatic");
     let cases = [
         (json!({"policy": "nobody"}), "migration policies here"),
-        (
-            json!({"policy": "even-slots", "interval_s": 1}),
-            "interval_s",
-        ),
-        (
-            json!({"policy": "even-slots", "hours": {"from": 3, "to": 3}}),
-            "hours",
-        ),
+        (json!({"policy": "even-slots", "interval_s": 1}), "interval_s"),
+        (json!({"policy": "even-slots", "hours": {"from": 3, "to": 3}}), "hours"),
     ];
     for (body, part) in cases {
         let reply = client.put(&automatic, &body).await;
@@ -230,16 +193,7 @@ async fn what_cannot_be_planned_is_refused_with_a_sentence() {
     assert_eq!(plan["state"], "proposed", "{plan}");
     stage.nodes[0].kill();
     stage.event("node-down").await;
-    let reply = client
-        .post(
-            &format!("{CLUSTER}/plans/{}/apply", plan["id"]),
-            &Value::Null,
-        )
-        .await;
+    let reply = client.post(&format!("{CLUSTER}/plans/{}/apply", plan["id"]), &Value::Null).await;
     assert_eq!(reply.status, 409, "{}", reply.complaint());
-    assert!(
-        reply.body.contains("the master of shard 0"),
-        "{}",
-        reply.body
-    );
+    assert!(reply.body.contains("the master of shard 0"), "{}", reply.body);
 }

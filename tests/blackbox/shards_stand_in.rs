@@ -64,9 +64,7 @@ async fn a_successor_that_is_slow_to_take_over_stays_and_one_that_hangs_is_repla
         replicas.iter().for_each(KvrocksNode::hang_at_promotion);
         let successor = eventually("a replica is told to take over", async || {
             let master = stage.master(0).await?;
-            let told = replicas
-                .iter()
-                .find(|it| it.is_hung() && it.addr() == master);
+            let told = replicas.iter().find(|it| it.is_hung() && it.addr() == master);
             told.ok_or(master)
         })
         .await;
@@ -79,11 +77,9 @@ async fn a_successor_that_is_slow_to_take_over_stays_and_one_that_hangs_is_repla
 
         successor.set_hung(!wakes);
         let master = if wakes { successor } else { other };
-        eventually("the shard takes writes", async || {
-            match set(master, "key", "2").await {
-                Resp::Simple(_) => Ok(()),
-                other => Err(other.text()),
-            }
+        eventually("the shard takes writes", async || match set(master, "key", "2").await {
+            Resp::Simple(_) => Ok(()),
+            other => Err(other.text()),
         })
         .await;
         assert_eq!(stage.master(0).await.unwrap(), master.addr());
@@ -115,15 +111,9 @@ async fn a_node_of_an_old_release_stops_replicating_when_it_is_taken_out() {
     let stage = recorded(1, 2).await;
     let (master, replica) = (&stage.nodes[0], &stage.nodes[1]);
     assert_eq!(set(master, "a", "1").await, Resp::ok());
-    eventually("the replica has the key", async || {
-        replica.value("a").ok_or("not yet")
-    })
-    .await;
+    eventually("the replica has the key", async || replica.value("a").ok_or("not yet")).await;
     let path = format!("{CLUSTER}/shards/0/nodes/{}", replica.node_id());
-    let reply = stage
-        .client()
-        .send_json("DELETE", &path, &json!(null))
-        .await;
+    let reply = stage.client().send_json("DELETE", &path, &json!(null)).await;
     assert_eq!(reply.status, 200, "{}", reply.complaint());
     assert_eq!(replica.follows(), None);
     assert_eq!(replica.value("a").as_deref(), Some("1"));
@@ -167,10 +157,7 @@ async fn a_node_that_stored_a_version_without_its_role_gets_it_later() {
         assert!(conflict.contains("failed to add master"), "{conflict}");
     }
     assert_eq!(old.topology_version(), new.topology_version());
-    eventually("it follows its successor", async || {
-        old.follows().ok_or("it does not")
-    })
-    .await;
+    eventually("it follows its successor", async || old.follows().ok_or("it does not")).await;
 }
 
 #[on_virtual_time]
@@ -185,11 +172,9 @@ async fn slots_that_have_arrived_are_not_sent_again_though_their_source_knows_no
     // From now on only the target sees how the migration ends.
     source.refuse_connections().await;
     stage.net.release_migrations();
-    eventually("the target takes writes", async || {
-        match set(target, &key, "new").await {
-            Resp::Simple(_) => Ok(()),
-            other => Err(other.text()),
-        }
+    eventually("the target takes writes", async || match set(target, &key, "new").await {
+        Resp::Simple(_) => Ok(()),
+        other => Err(other.text()),
     })
     .await;
     source.kill();
@@ -255,11 +240,7 @@ async fn one_change_is_one_event_however_many_nodes_missed_it() {
         node.accept_connections().await;
     }
     eventually("all have heard", async || {
-        let versions: Vec<i64> = stage
-            .nodes
-            .iter()
-            .map(KvrocksNode::topology_version)
-            .collect();
+        let versions: Vec<i64> = stage.nodes.iter().map(KvrocksNode::topology_version).collect();
         match versions.iter().all(|version| *version == 2) {
             true => Ok(()),
             false => Err(format!("{versions:?}")),

@@ -33,12 +33,8 @@ const CONFIG: &str = "
 
 /// Sites on loopback, with [`WWW`] at the embedded DNS server. Returns the address of the witness's server, too.
 async fn on_loopback(members: u64) -> (TwoSites, SocketAddr) {
-    let setup = Setup {
-        config: CONFIG.to_owned(),
-        members: Some(members),
-        dns: true,
-        ..Setup::default()
-    };
+    let setup =
+        Setup { config: CONFIG.to_owned(), members: Some(members), dns: true, ..Setup::default() };
     let sites = TwoSites::start(setup).await;
     sites.bind_local(ZONE).await;
     sites.steer(WWW, 1, None).await;

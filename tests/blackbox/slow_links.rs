@@ -28,9 +28,7 @@ async fn trouble(client: &Client, kind: &str) -> Result<String, String> {
     let status = client.send("GET", "/api/v1/status", &[], "").await?.json();
     let mut troubles = status["troubles"].as_array().into_iter().flatten();
     let found = troubles.find(|it| it["kind"] == kind);
-    found
-        .map(|it| it["message"].to_string())
-        .ok_or_else(|| status["troubles"].to_string())
+    found.map(|it| it["message"].to_string()).ok_or_else(|| status["troubles"].to_string())
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -52,19 +50,13 @@ async fn at_10_mbit_large_values_commit_and_a_follower_catches_up() {
         client.write("later", "small").await.unwrap();
     }
     let returned = group.cluster.client(absent);
-    eventually("it has caught up", async || {
-        holds(&returned, "large-2").await
-    })
-    .await;
+    eventually("it has caught up", async || holds(&returned, "large-2").await).await;
     assert_eq!(group.leader().await, led);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn at_2_mbit_on_a_long_lossy_line_what_fits_commits_and_the_rest_is_refused() {
-    let line = Line {
-        delay: Duration::from_millis(100),
-        loss_percent: 1,
-    };
+    let line = Line { delay: Duration::from_millis(100), loss_percent: 1 };
     let group = Routed::start(3, WAN, line).await;
     let led @ (leader, _) = group.leader().await;
     group.limit(2_000);
@@ -108,10 +100,7 @@ async fn a_member_that_is_far_behind_is_trouble_until_a_snapshot_has_reached_it(
 
     group.limit(20_000);
     let returned = group.cluster.client(absent);
-    eventually("it has caught up", async || {
-        holds(&returned, "missed-99").await
-    })
-    .await;
+    eventually("it has caught up", async || holds(&returned, "missed-99").await).await;
     eventually("it is no trouble any more", async || {
         trouble(&client, "member-behind").await.map_or(Ok(()), Err)
     })

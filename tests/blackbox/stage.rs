@@ -36,11 +36,7 @@ impl StandInStage {
         }
         let addrs: Vec<String> = nodes.iter().map(KvrocksNode::addr).collect();
         let cluster = ManagedCluster::create_at(alone(), &addrs, None, per_shard).await;
-        Self {
-            cluster,
-            net,
-            nodes,
-        }
+        Self { cluster, net, nodes }
     }
 }
 
@@ -79,19 +75,12 @@ impl RealStage {
 
     /// A group with this setup, and a cluster of these servers.
     pub(crate) async fn of(setup: Setup, nodes: Vec<RedisServer>, per_shard: usize) -> Self {
-        Self::around(
-            ManagedCluster::create(setup, &nodes, per_shard).await,
-            nodes,
-        )
+        Self::around(ManagedCluster::create(setup, &nodes, per_shard).await, nodes)
     }
 
     /// These members and servers, whether or not there is a cluster yet.
     pub(crate) fn around(cluster: ManagedCluster, nodes: Vec<RedisServer>) -> Self {
-        Self {
-            cluster,
-            net: (),
-            nodes,
-        }
+        Self { cluster, net: (), nodes }
     }
 
     /// The addresses of the servers.
@@ -146,12 +135,11 @@ pub(crate) async fn put(node: &RedisServer, key: &str, value: &str) {
 
 /// Waits until a node acknowledges a write.
 pub(crate) async fn takes_write(node: &RedisServer, key: &str, value: &str) {
-    eventually(&format!("{} takes {key}", node.addr()), async || match node
-        .call(&["SET", key, value])
-        .await
-    {
-        Resp::Simple(_) => Ok(()),
-        other => Err(other.text()),
+    eventually(&format!("{} takes {key}", node.addr()), async || {
+        match node.call(&["SET", key, value]).await {
+            Resp::Simple(_) => Ok(()),
+            other => Err(other.text()),
+        }
     })
     .await;
 }
@@ -181,17 +169,11 @@ pub(crate) async fn config_set(node: &RedisServer, name: &str, value: &str) {
 
 /// A group of one member, without plugins.
 pub(crate) fn alone() -> Setup {
-    Setup {
-        members: Some(1),
-        ..Setup::default()
-    }
+    Setup { members: Some(1), ..Setup::default() }
 }
 
 fn with_plugins() -> Setup {
-    Setup {
-        plugins: Some(built_plugins()),
-        ..Setup::default()
-    }
+    Setup { plugins: Some(built_plugins()), ..Setup::default() }
 }
 
 impl<N, W> Deref for Stage<N, W> {

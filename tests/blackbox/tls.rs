@@ -48,12 +48,7 @@ impl Group {
         let mut first = Daemon::new(home.path(), 1).secure_at(&network, 0);
         let shell = first.found();
         first.start_ready().await;
-        let mut group = Self {
-            members: vec![first],
-            shell,
-            network,
-            home,
-        };
+        let mut group = Self { members: vec![first], shell, network, home };
         for host in 1..size {
             let invitation = group.invite("").await;
             let mut member = group.daemon(u64::from(host) + 1, host).join(&invitation);
@@ -150,11 +145,9 @@ pub(crate) async fn refuses(
 
 /// Waits until a member has logged this.
 async fn logs(daemon: &Daemon, part: &str) {
-    eventually("the attempt is in the log", async || {
-        match daemon.log().contains(part) {
-            true => Ok(()),
-            false => Err(format!("no {part:?}")),
-        }
+    eventually("the attempt is in the log", async || match daemon.log().contains(part) {
+        true => Ok(()),
+        false => Err(format!("no {part:?}")),
     })
     .await;
 }
@@ -201,10 +194,7 @@ async fn strangers_gain_nothing_and_are_logged() {
     logs(first, "no member of this group").await;
     let own = fs::read(first.certificates().join("member.pem")).unwrap();
     let own = read_certificates(&own).unwrap();
-    let name = MemberName {
-        id: 2,
-        ..MemberName::of(&own[0]).unwrap()
-    };
+    let name = MemberName { id: 2, ..MemberName::of(&own[0]).unwrap() };
     let foreign = Authority::found("Portolan").unwrap();
     let forged = foreign.issue("member 2", &[name.to_string()]).unwrap();
     assert!(refuses(&address, authority, Some(&forged)).await);
@@ -268,18 +258,9 @@ async fn the_stolen_directory_of_a_removed_member_opens_no_door() {
     let mut removed = group.members.pop().unwrap();
     assert!(removed.stop().await.success());
     let said = group.portolan("member remove 3").await;
-    assert!(
-        said.stderr.contains("portolan tls rotate"),
-        "{}",
-        said.stderr
-    );
+    assert!(said.stderr.contains("portolan tls rotate"), "{}", said.stderr);
     said.done();
-    group
-        .first()
-        .client()
-        .write("secret", "kept")
-        .await
-        .unwrap();
+    group.first().client().write("secret", "kept").await.unwrap();
 
     let stolen = group.home.path().join("stolen");
     copy(removed.data(), &stolen);
@@ -372,9 +353,7 @@ async fn the_authority_is_rotated_while_clients_write() {
     })
     .await;
     for member in &group.members {
-        let read = eventually("every member goes on", async || {
-            member.client().read("round").await
-        });
+        let read = eventually("every member goes on", async || member.client().read("round").await);
         assert_eq!(read.await, round.to_string());
     }
 }
@@ -409,8 +388,5 @@ async fn a_certificate_of_a_client_takes_the_place_of_a_token() {
         assert!(known.contains(part), "{part} in {known}");
     }
     let stranger = ask("eve.example").await;
-    assert!(
-        stranger.contains(" 401 ") && stranger.contains("belongs to nobody"),
-        "{stranger}"
-    );
+    assert!(stranger.contains(" 401 ") && stranger.contains("belongs to nobody"), "{stranger}");
 }

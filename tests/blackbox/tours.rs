@@ -20,10 +20,7 @@ const NOT_RUN: [(&str, &str); 4] = [
     ("make run", "the tours begin with it"),
     ("make targets", "they are installed already"),
     ("make test", "it runs the tours"),
-    (
-        "portolan webhook test",
-        "the chat service is not on this machine",
-    ),
+    ("portolan webhook test", "the chat service is not on this machine"),
 ];
 
 /// A section that another test runs on several machines.
@@ -203,10 +200,7 @@ fn read(page: &str) -> String {
 /// Runs the commands `before`, and then those in the sections of a page. `PAGE#SECTION` is one of another page.
 fn follow(page: &str, sections: &[&str], before: &str) {
     let mut machine = Machine::start();
-    let before = Step {
-        commands: before.to_owned(),
-        ..Step::default()
-    };
+    let before = Step { commands: before.to_owned(), ..Step::default() };
     before.run(&mut machine);
     for &section in sections {
         let (page, section) = section.split_once('#').unwrap_or((page, section));
@@ -228,9 +222,7 @@ fn every_command_is_in_a_tour() {
     let pages = docs.filter(|page| page.ends_with(".md"));
     for page in pages.chain(["README.md".to_owned()]) {
         for step in steps(&read(&page)) {
-            let Step {
-                section, commands, ..
-            } = &step;
+            let Step { section, commands, .. } = &step;
             let mut tours = TOURS.iter().filter(|(of, _)| *of == page);
             let is_elsewhere = (page.as_str(), section.as_str()) == ELSEWHERE;
             assert!(

@@ -127,10 +127,8 @@ async fn rows(release: &Path) -> Rows {
     let started = InProcess::start(&port, None, home.path(), start, Versions::default()).await;
     let started = started.unwrap_or_else(|error| panic!("{}: {error}", release.display()));
     have_level([&started], Versions::default().features).await;
-    let contents = eventually("the member has its data", async || {
-        started.member.contents().await
-    })
-    .await;
+    let contents =
+        eventually("the member has its data", async || started.member.contents().await).await;
     let mut rows = Rows::new();
     for (space, key, record) in contents.rows_after(None) {
         let is_own = OWN_ROWS.iter().any(|own| key.starts_with(own));
@@ -250,10 +248,7 @@ async fn the_data_of_every_release_is_read() {
             assert_eq!(rows.get(key), Some(row), "{}: {key}", release.display());
         }
         if let Some((_, created, _)) = contents.rows.get(LEVEL_ROW) {
-            assert_eq!(
-                rows[LEVEL_ROW].1, *created,
-                "the level was raised, not lost"
-            );
+            assert_eq!(rows[LEVEL_ROW].1, *created, "the level was raised, not lost");
         }
         let paths: Vec<&str> = contents.answers.keys().map(String::as_str).collect();
         let answers = answers(&release, &paths, &contents.token).await;
@@ -362,9 +357,7 @@ async fn a_group_has_the_next_level_once_its_last_member_is_upgraded() {
             let txn = Txn::new().put(Space::User, "k", value.clone());
             writer.member.txn(txn).await.unwrap();
             for reader in [&first, &second, &third] {
-                let read = reader
-                    .member
-                    .get(Space::User, "k", Consistency::Linearizable);
+                let read = reader.member.get(Space::User, "k", Consistency::Linearizable);
                 assert_eq!(read.await.unwrap().unwrap().value, value);
             }
         }
@@ -394,10 +387,7 @@ async fn a_group_has_the_next_level_once_its_last_member_is_upgraded() {
 async fn members_without_a_common_protocol_name_both_releases() {
     let this = Versions::default();
     let newest = this.protocols.1;
-    let far = Versions {
-        protocols: (newest + 1, newest + 2),
-        ..next_release()
-    };
+    let far = Versions { protocols: (newest + 1, newest + 2), ..next_release() };
     let homes = [(); 2].map(|()| TempDir::new().unwrap());
     let ports = [(); 2].map(|()| Port::reserve());
     let (port, data, start) = (&ports[0], homes[0].path(), StartMode::Bootstrap);
@@ -407,12 +397,7 @@ async fn members_without_a_common_protocol_name_both_releases() {
     let second = InProcess::start(port, Some(2), data, start, far.clone()).await;
     let second = second.unwrap();
     let refused = eventually("the group has a leader", async || {
-        match first
-            .member
-            .membership()
-            .add_learner(2, port.address())
-            .await
-        {
+        match first.member.membership().add_learner(2, port.address()).await {
             Err(Error::CannotAdd { reason, .. }) => Ok(reason),
             other => Err(format!("{other:?}")),
         }

@@ -13,10 +13,7 @@ use tokio::task::JoinHandle;
 use crate::routed::Routed;
 
 /// On this line, a change stays joint long enough to be seen.
-const LINE: Line = Line {
-    delay: Duration::from_millis(50),
-    loss_percent: 0,
-};
+const LINE: Line = Line { delay: Duration::from_millis(50), loss_percent: 0 };
 const TIMING: &str = "[raft]\nheartbeat_ms = 300\nelection_ms = [1200, 1500]\n";
 
 async fn membership(client: &Client) -> Result<Value, String> {
@@ -96,10 +93,7 @@ async fn a_follower_that_leaves_can_ask_for_all_voters_to_be_replaced() {
     let follower = group.cluster.client((group.leader().await.0 + 1) % 3);
     let reply = follower.post("/change-membership", &json!([4, 5, 6])).await;
     assert_eq!(reply.status, 200, "{}", reply.complaint());
-    assert_eq!(
-        reply.json()["Ok"]["membership"]["configs"],
-        json!([[4, 5, 6]])
-    );
+    assert_eq!(reply.json()["Ok"]["membership"]["configs"], json!([[4, 5, 6]]));
     only_members_are(&group.cluster, &[4, 5, 6]).await;
 }
 
@@ -109,9 +103,7 @@ async fn a_leader_that_reaches_one_of_three_followers_makes_way() {
     let mut cluster = Cluster::without_members(Setup::default());
     for place in 0..4 {
         let member = cluster.new_member(place as u64 + 1);
-        let mut member = member
-            .argument("--advertise")
-            .argument(board.address(place));
+        let mut member = member.argument("--advertise").argument(board.address(place));
         if place > 0 {
             member = member.join(board.address(0));
         }
@@ -150,11 +142,7 @@ async fn set_voters(client: &Client, ids: &[u64]) {
 
 #[on_virtual_time]
 async fn a_removed_member_returns_and_leads_one_that_has_missed_that() {
-    let mut cluster = Cluster::start_with(Setup {
-        members: Some(4),
-        ..Setup::default()
-    })
-    .await;
+    let mut cluster = Cluster::start_with(Setup { members: Some(4), ..Setup::default() }).await;
     let first = cluster.client(0);
     set_voters(&first, &[1, 2, 3]).await;
     first.write("without", "4").await.unwrap();
@@ -169,9 +157,7 @@ async fn a_removed_member_returns_and_leads_one_that_has_missed_that() {
 
     // Member 3 remembers that 4 was removed, and meets it as the leader.
     eventually("member 4 leads", async || {
-        let reply = first
-            .send("POST", "/api/v1/members/4/transfer", &[], "")
-            .await?;
+        let reply = first.send("POST", "/api/v1/members/4/transfer", &[], "").await?;
         (reply.status == 200).then_some(()).ok_or(reply.body)
     })
     .await;
@@ -210,11 +196,7 @@ async fn a_copy_of_a_removed_member_and_its_emptied_directory_stay_out() {
     let refused = eventually("the copy is refused", async || {
         let reply = first.post("/add-learner", &learner).await;
         assert_ne!(reply.status, 200);
-        reply
-            .body
-            .contains("old copy")
-            .then_some(())
-            .ok_or(reply.body)
+        reply.body.contains("old copy").then_some(()).ok_or(reply.body)
     });
     refused.await;
 
@@ -222,13 +204,7 @@ async fn a_copy_of_a_removed_member_and_its_emptied_directory_stay_out() {
     let mut emptied = Daemon::new(&data.with_extension("emptied"), 3).standby();
     emptied.start();
     emptied.listening().await;
-    let refused = first
-        .post("/add-learner", &json!([3, emptied.address()]))
-        .await;
+    let refused = first.post("/add-learner", &json!([3, emptied.address()])).await;
     assert_eq!(refused.status, 409, "{}", refused.body);
-    assert!(
-        refused.body.contains("another data directory"),
-        "{}",
-        refused.body
-    );
+    assert!(refused.body.contains("another data directory"), "{}", refused.body);
 }

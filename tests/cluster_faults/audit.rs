@@ -47,23 +47,17 @@ impl Audit {
         testbed.writers.write_for(Duration::ZERO).await;
         if let Some(values) = testbed.values.take() {
             let has_them = |shard: &&Shard| {
-                shard
-                    .writers
-                    .iter()
-                    .any(|it| testbed.writers.all[*it].slot() + 4 == values.slot())
+                shard.writers.iter().any(|it| testbed.writers.all[*it].slot() + 4 == values.slot())
             };
             let owner = testbed.shards.iter().find(has_them).unwrap();
-            values
-                .check(&testbed.nodes[owner.master].addr(), exposure)
-                .await;
+            values.check(&testbed.nodes[owner.master].addr(), exposure).await;
             testbed.cluster.probed().await;
         }
 
         let paused = testbed.writers.pause().await;
-        let present = eventually("replicas have their masters' contents", async || {
-            read_back(testbed).await
-        })
-        .await;
+        let present =
+            eventually("replicas have their masters' contents", async || read_back(testbed).await)
+                .await;
         let (mut acks, mut unanswered) = (vec![], 0);
         for writer in &testbed.writers.all {
             let (its_acks, its_unanswered) = writer.history().take();
@@ -128,9 +122,7 @@ async fn whole(testbed: &Testbed) -> Result<Vec<Shard>, String> {
         })?;
     }
     let status = testbed.ask("GET", "/api/v1/status", "").await?;
-    none(&status["troubles"], |trouble| {
-        trouble["subject"].as_str().unwrap().starts_with("ns/c")
-    })?;
+    none(&status["troubles"], |trouble| trouble["subject"].as_str().unwrap().starts_with("ns/c"))?;
     Ok(shards)
 }
 
@@ -165,9 +157,7 @@ async fn has_one_master(testbed: &Testbed, shard: &Shard) -> Result<(), String> 
     }
     match named.iter().all(|addr| *addr == master) {
         true => Ok(()),
-        false => Err(format!(
-            "{master} is the master, but members and nodes name {named:?}"
-        )),
+        false => Err(format!("{master} is the master, but members and nodes name {named:?}")),
     }
 }
 

@@ -220,23 +220,14 @@ impl<'a> Scene<'a> {
         let replica = pick(&mut self.rng, &self.shard.replicas);
         let mut operator = self.testbed.nodes[replica].client().await;
         let settings = [
-            [
-                "ACL SETUSER default -slaveof",
-                "ACL SETUSER default +slaveof",
-            ],
-            [
-                "ACL SETUSER default -slaveof +slaveof|-",
-                "ACL SETUSER default +slaveof",
-            ],
+            ["ACL SETUSER default -slaveof", "ACL SETUSER default +slaveof"],
+            ["ACL SETUSER default -slaveof +slaveof|-", "ACL SETUSER default +slaveof"],
             ["CONFIG SET maxclients 1", "CONFIG SET maxclients 1000"],
         ];
         let [block, unblock] = pick(&mut self.rng, &settings);
         self.testbed.note(&format!("  {block}"));
         let before = self.recent_writes_on(&self.shard.replicas).await;
-        assert_eq!(
-            operator.call(&Vec::from_iter(block.split(' '))).await,
-            Resp::ok()
-        );
+        assert_eq!(operator.call(&Vec::from_iter(block.split(' '))).await, Resp::ok());
         self.master().kill();
         let exposure = self.struck(self.intact(), before);
         self.testbed.writers.write_for(Duration::ZERO).await;
@@ -262,18 +253,11 @@ impl<'a> Scene<'a> {
         self.testbed.cluster.probed().await;
         let target = (self.index + pick(&mut self.rng, &[1, 2])) % SHARDS;
         let slots = format!("{}-{slot}", slot - 8);
-        self.testbed
-            .cluster
-            .migrate(json!({"target": target, "slot": slots}))
-            .await;
-        let mut receiver = self.testbed.nodes[self.testbed.shards[target].master]
-            .client()
-            .await;
+        self.testbed.cluster.migrate(json!({"target": target, "slot": slots})).await;
+        let mut receiver = self.testbed.nodes[self.testbed.shards[target].master].client().await;
         let enough = self.rng.below(3_000) as i64;
         eventually("values have arrived", async || {
-            let count = receiver
-                .call(&["CLUSTER", "COUNTKEYSINSLOT", &slot.to_string()])
-                .await;
+            let count = receiver.call(&["CLUSTER", "COUNTKEYSINSLOT", &slot.to_string()]).await;
             (count.number() > enough).then_some(()).ok_or("too few")
         })
         .await;
@@ -304,10 +288,8 @@ impl<'a> Scene<'a> {
             return;
         }
         // It is refused while a replica has not been seen with all data, or is slow to catch up.
-        eventually("a failover is granted", async || {
-            self.testbed.ask("POST", &path, "").await
-        })
-        .await;
+        eventually("a failover is granted", async || self.testbed.ask("POST", &path, "").await)
+            .await;
         self.testbed.replaced(self.index).await;
     }
 
@@ -343,9 +325,7 @@ impl<'a> Scene<'a> {
         let mut exposure = self.restart_intact().await;
         exposure.migrating = Some(writer);
         if is_sent {
-            exposure
-                .copied
-                .extend(self.testbed.writers.all[writer].recent());
+            exposure.copied.extend(self.testbed.writers.all[writer].recent());
         }
         exposure
     }

@@ -95,13 +95,7 @@ async fn run(releases: &[Flavour], mode: ClusterMode) {
         let mut tally = Tally::default();
         let schedule = Schedule::short(seed.unwrap_or(SHORT_SEED), flavour, mode);
         play(flavour, schedule, None, &mut tally).await;
-        assert!(
-            tally
-                .faults
-                .keys()
-                .eq(&Fault::of_short_schedule(flavour, mode)),
-            "{tally}"
-        );
+        assert!(tally.faults.keys().eq(&Fault::of_short_schedule(flavour, mode)), "{tally}");
         assert!(tally.leader_deaths > 0, "{tally}");
         assert!(tally.counted > 0, "no count was put to the test: {tally}");
         eprintln!("{flavour}, {mode}: {tally}");

@@ -121,24 +121,12 @@ pub(crate) fn judge(found: Findings, exposure: Option<&Exposure>) -> Result<Verd
         Remains::NoReplica => !counts.is_empty(),
     };
     let must_be_counted = |ack: &Ack| !(is_announced && exposure.is_in_last_instant(ack));
-    if found
-        .missing
-        .iter()
-        .filter(|it| must_be_counted(it))
-        .count()
-        > allowed
-    {
-        let why = format!(
-            "events count only {allowed} (struck at {})",
-            exposure.struck_ms
-        );
+    if found.missing.iter().filter(|it| must_be_counted(it)).count() > allowed {
+        let why = format!("events count only {allowed} (struck at {})", exposure.struck_ms);
         none_of(found.missing, &why, must_be_counted)?;
     }
     let counted = found.missing.len().min(allowed);
-    Ok(Verdict {
-        counted,
-        last_instant: found.missing.len() - counted,
-    })
+    Ok(Verdict { counted, last_instant: found.missing.len() - counted })
 }
 
 impl Exposure {
@@ -149,12 +137,8 @@ impl Exposure {
         none_of(missing, "all nodes of their shard had them before", |ack| {
             !recent.contains(&ack.id)
         })?;
-        none_of(missing, "their master was not hit", |ack| {
-            ack.node != self.master
-        })?;
-        none_of(missing, "another copy of them was left", |ack| {
-            self.copied.contains(&ack.id)
-        })?;
+        none_of(missing, "their master was not hit", |ack| ack.node != self.master)?;
+        none_of(missing, "another copy of them was left", |ack| self.copied.contains(&ack.id))?;
         none_of(missing, "a migration's source took them anew", |ack| {
             self.migrating == Some(ack.id.0) && ack.at_ms > self.struck_ms
         })
@@ -182,10 +166,7 @@ impl Exposure {
 
     /// Whether an event says that the master was replaced, or restarted.
     fn is_its_end(&self, event: &Event) -> bool {
-        let restart = format!(
-            "{}, the master of shard {}, was restarted",
-            self.master, self.shard
-        );
+        let restart = format!("{}, the master of shard {}, was restarted", self.master, self.shard);
         let words = format!(" shard {} from {},", self.shard, self.master);
         event.kind == "failover" && event.text.contains(&words) || event.text.starts_with(&restart)
     }
@@ -213,9 +194,7 @@ fn no_false_alarm(
             && found.missing.is_empty()
             && found.unanswered == 0
         {
-            return Err(format!(
-                "an event reports {writes} lost writes, and none can be"
-            ));
+            return Err(format!("an event reports {writes} lost writes, and none can be"));
         }
         if count.is_lower_bound && writes > most {
             return Err(format!(
@@ -248,18 +227,10 @@ pub(crate) fn counts(events: &[Event]) -> Result<Vec<Count>, String> {
 }
 
 fn count(event: &Event) -> Option<Count> {
-    let (shard, rest) = event
-        .text
-        .strip_prefix("shard ")?
-        .split_once(" has lost ")?;
+    let (shard, rest) = event.text.strip_prefix("shard ")?.split_once(" has lost ")?;
     let (shard, at_ms) = (shard.parse().ok()?, event.at_ms);
     if rest.starts_with("an unknown number") {
-        return Some(Count {
-            shard,
-            is_lower_bound: false,
-            writes: UNKNOWN,
-            at_ms,
-        });
+        return Some(Count { shard, is_lower_bound: false, writes: UNKNOWN, at_ms });
     }
     let (is_lower_bound, rest) = match rest.strip_prefix("at least ") {
         Some(rest) => (true, rest),
@@ -273,12 +244,7 @@ fn count(event: &Event) -> Option<Count> {
         "bytes" => number / WRITE_BYTES,
         _ => return None,
     };
-    Some(Count {
-        shard,
-        is_lower_bound,
-        writes,
-        at_ms,
-    })
+    Some(Count { shard, is_lower_bound, writes, at_ms })
 }
 
 impl Verdict {

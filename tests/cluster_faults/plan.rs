@@ -103,10 +103,7 @@ impl Fault {
     }
 
     fn moves_values(self) -> bool {
-        matches!(
-            self,
-            Self::MoveValuesAndKill | Self::MoveValuesAndLoseMachine
-        )
+        matches!(self, Self::MoveValuesAndKill | Self::MoveValuesAndLoseMachine)
     }
 
     fn possible(faults: &[Self], flavour: Flavour, mode: ClusterMode) -> Vec<Self> {
@@ -148,10 +145,7 @@ impl Schedule {
     /// Each fault once, none of them long. The leader dies in one.
     pub(crate) fn short(seed: u64, flavour: Flavour, mode: ClusterMode) -> Self {
         let mut rng = Rng::new(seed);
-        let fatal = pick(
-            &mut rng,
-            &Fault::possible(&Fault::WITH_LEADER, flavour, mode),
-        );
+        let fatal = pick(&mut rng, &Fault::possible(&Fault::WITH_LEADER, flavour, mode));
         let faults = Fault::of_short_schedule(flavour, mode).into_iter();
         let faults = faults.map(|fault| (fault, fault == fatal));
         Self::shuffled(seed, mode, false, faults.collect(), rng)
@@ -163,13 +157,7 @@ impl Schedule {
         let plain = plain.into_iter().map(|fault| (fault, false));
         let fatal = Fault::possible(&Fault::WITH_LEADER, flavour, mode);
         let fatal = fatal.into_iter().map(|fault| (fault, true));
-        Self::shuffled(
-            seed,
-            mode,
-            true,
-            plain.chain(fatal).collect(),
-            Rng::new(seed),
-        )
+        Self::shuffled(seed, mode, true, plain.chain(fatal).collect(), Rng::new(seed))
     }
 
     fn shuffled(
@@ -192,12 +180,7 @@ impl Schedule {
                 details: rng.below(u64::MAX),
             });
         }
-        Self {
-            seed,
-            mode,
-            is_long,
-            incidents,
-        }
+        Self { seed, mode, is_long, incidents }
     }
 
     pub(crate) fn how_to_replay(&self) -> String {

@@ -30,10 +30,7 @@ impl Tally {
 
 impl fmt::Display for Tally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let verdict = Verdict {
-            counted: self.counted,
-            last_instant: self.last_instant,
-        };
+        let verdict = Verdict { counted: self.counted, last_instant: self.last_instant };
         let incidents: usize = self.faults.values().sum();
         write!(
             f,

@@ -57,11 +57,7 @@ pub(crate) struct Testbed {
 impl Testbed {
     pub(crate) async fn start(flavour: Flavour, schedule: Schedule) -> Self {
         let is_sharded = schedule.mode.is_sharded();
-        let hosts = if is_sharded {
-            NODE_HOSTS
-        } else {
-            REPLICA_SET_HOSTS
-        };
+        let hosts = if is_sharded { NODE_HOSTS } else { REPLICA_SET_HOSTS };
         let network = Arc::new(Network::new(hosts.end));
         let nodes = RedisServer::start_on(&network, hosts, &options(flavour, &schedule)).await;
         let setup = Setup {
@@ -183,16 +179,9 @@ impl Testbed {
 
     /// The schedule, and the test's steps among the cluster's events.
     fn report(&self) -> String {
-        let mut lines = vec![format!(
-            "{}, {}",
-            self.flavour,
-            self.schedule.how_to_replay()
-        )];
+        let mut lines = vec![format!("{}, {}", self.flavour, self.schedule.how_to_replay())];
         lines.extend(self.schedule.incidents.iter().map(|it| format!("  {it}")));
-        lines.push(format!(
-            "what happened, in seconds since {}:",
-            self.started_ms
-        ));
+        lines.push(format!("what happened, in seconds since {}:", self.started_ms));
         let events = self.events.iter();
         let events = events.map(|it| (it.at_ms, format!("    {}: {}", it.kind, it.text)));
         let mut timeline: Vec<_> = self.notes.iter().cloned().chain(events).collect();

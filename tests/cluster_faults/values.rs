@@ -49,10 +49,7 @@ pub(crate) struct Values {
 impl Values {
     /// Fills a slot at its master, and starts the client.
     pub(crate) async fn start(slot: u16, master: &str, nodes: Vec<String>, rng: Rng) -> Self {
-        let tag = (0..)
-            .map(|n| format!("{{v{n}}}"))
-            .find(|tag| hash_slot(tag) == slot)
-            .unwrap();
+        let tag = (0..).map(|n| format!("{{v{n}}}")).find(|tag| hash_slot(tag) == slot).unwrap();
         add_to_all(master, &tag, FIRST_SIZE).await.unwrap();
         let stop = CancellationToken::new();
         let client = tokio::spawn(add_until(stop.clone(), tag.clone(), nodes, rng));
@@ -69,10 +66,9 @@ impl Values {
         self.stop.cancel();
         let additions = self.client.await.unwrap();
         assert!(!additions.is_empty(), "the client has added nothing");
-        let sizes = eventually("the values are read", async || {
-            add_to_all(master, &self.tag, 0).await
-        })
-        .await;
+        let sizes =
+            eventually("the values are read", async || add_to_all(master, &self.tag, 0).await)
+                .await;
         let is_excused = |at_ms| {
             exposure
                 .is_some_and(|it| (it.struck_ms - LAST_INSTANT_MS..=it.struck_ms).contains(&at_ms))
@@ -89,35 +85,21 @@ impl Values {
             }
         }
         for (key, (size, least)) in sizes.into_iter().zip(least).enumerate() {
-            assert!(
-                size >= least,
-                "value {key} has {size} items, and had {least}"
-            );
+            assert!(size >= least, "value {key} has {size} items, and had {least}");
         }
         let keys = Vec::from_iter((0..KEYS).map(|key| format!("{}{key}", self.tag)));
         let delete = Vec::from_iter(["DEL"].into_iter().chain(keys.iter().map(String::as_str)));
-        RespClient::connect(master)
-            .await
-            .unwrap()
-            .call(&delete)
-            .await;
+        RespClient::connect(master).await.unwrap().call(&delete).await;
     }
 }
 
 async fn add_to_all(master: &str, tag: &str, count: usize) -> Result<Vec<usize>, String> {
-    let mut client = RespClient::connect(master)
-        .await
-        .map_err(|it| it.to_string())?;
+    let mut client = RespClient::connect(master).await.map_err(|it| it.to_string())?;
     let mut sizes = vec![];
     for keys in Vec::from_iter((0..KEYS).map(|key| format!("{tag}{key}"))).chunks(500) {
         let (length, count) = (keys.len().to_string(), count.to_string());
-        let words = ["EVAL", ADD, &length]
-            .into_iter()
-            .chain(keys.iter().map(String::as_str));
-        match client
-            .call(&Vec::from_iter(words.chain([count.as_str()])))
-            .await
-        {
+        let words = ["EVAL", ADD, &length].into_iter().chain(keys.iter().map(String::as_str));
+        match client.call(&Vec::from_iter(words.chain([count.as_str()]))).await {
             Resp::Array(some) => sizes.extend(some.iter().map(|it| it.number() as usize)),
             refusal => return Err(refusal.text()),
         }
@@ -149,11 +131,7 @@ async fn add_until(
             Resp::Array(size) => additions.push((key, size[0].number() as usize, at_ms)),
             refusal => {
                 let any = &nodes[index(&mut rng, nodes.len())];
-                owner = refusal
-                    .error()
-                    .and_then(redirection)
-                    .unwrap_or(any)
-                    .to_owned();
+                owner = refusal.error().and_then(redirection).unwrap_or(any).to_owned();
             }
         }
     }
@@ -169,9 +147,5 @@ async fn add(node: &str, key: &str, is_asking: bool) -> Resp {
         }
         client.try_call(&["EVAL", ADD, "1", key, "1"]).await
     };
-    timeout(REPLY_TIMEOUT, exchange)
-        .await
-        .ok()
-        .and_then(Result::ok)
-        .unwrap_or(Resp::Nil)
+    timeout(REPLY_TIMEOUT, exchange).await.ok().and_then(Result::ok).unwrap_or(Resp::Nil)
 }

@@ -144,11 +144,7 @@ impl Writers {
             let rng = Rng::new(seed.wrapping_add(writer.index as u64));
             tasks.spawn(Arc::clone(writer).run(seeds.clone(), Arc::clone(&gate), rng));
         }
-        Self {
-            all,
-            gate,
-            _tasks: tasks,
-        }
+        Self { all, gate, _tasks: tasks }
     }
 
     /// Has these writers write fast, and all others slowly.
@@ -333,11 +329,7 @@ struct Route {
 
 impl Route {
     fn to(node: &str, is_asking: bool) -> Self {
-        Self {
-            node: node.to_owned(),
-            is_asking,
-            connection: None,
-        }
+        Self { node: node.to_owned(), is_asking, connection: None }
     }
 
     async fn set(&mut self, key: &str) -> Outcome {

@@ -17,11 +17,7 @@ async fn the_official_client_and_the_plugin_understand_the_same_service() {
     let front = Front::start(Azure::default()).await;
     // More than a page.
     for number in 0..120 {
-        front.put(
-            &format!("old{number}.example.com"),
-            "A",
-            address("192.0.2.1"),
-        );
+        front.put(&format!("old{number}.example.com"), "A", address("192.0.2.1"));
     }
     let (provider, zone) = connect(&front).await;
     let bench = Bench::new(&*provider, &zone).await;
@@ -29,15 +25,9 @@ async fn the_official_client_and_the_plugin_understand_the_same_service() {
     assert_eq!(bench.change(None, Some(&ours)).await, Ok(Outcome::Applied));
 
     let binding = front.binding();
-    let arguments = [
-        &*binding.settings.to_string(),
-        &binding.credentials["client-secret"],
-    ];
+    let arguments = [&*binding.settings.to_string(), &binding.credentials["client-secret"]];
     let seen: Value = serde_json::from_str(&oracle::run("azure_dns", &arguments)).unwrap();
-    assert_eq!(
-        seen["zones"],
-        json!(["example.net", "example.net", "example.com"])
-    );
+    assert_eq!(seen["zones"], json!(["example.net", "example.net", "example.com"]));
     assert_eq!(seen["before"].as_object().unwrap().len(), 121);
     assert_eq!(
         seen["before"]["ours"]["srv_records"],
@@ -71,21 +61,13 @@ async fn a_write_between_the_last_read_and_ours_is_not_overwritten() {
     let bench = Bench::new(&*provider, &zone).await;
     let ours = set("www A", &["192.0.2.1"]);
     // A create, an update and a delete.
-    for (theirs, after) in [
-        ("192.0.2.7", Some(&ours)),
-        ("192.0.2.8", Some(&ours)),
-        ("192.0.2.9", None),
-    ] {
+    for (theirs, after) in
+        [("192.0.2.7", Some(&ours)), ("192.0.2.8", Some(&ours)), ("192.0.2.9", None)]
+    {
         let before = bench.read(&ours.key).await;
         front.put_before_next_write("www.example.com", "A", address(theirs));
-        assert_eq!(
-            bench.change(before.as_ref(), after).await,
-            Ok(Outcome::Stale)
-        );
-        assert_eq!(
-            front.addresses("www.example.com", "default").await,
-            [theirs]
-        );
+        assert_eq!(bench.change(before.as_ref(), after).await, Ok(Outcome::Stale));
+        assert_eq!(front.addresses("www.example.com", "default").await, [theirs]);
     }
 }
 
@@ -99,16 +81,12 @@ async fn an_alias_is_left_alone_and_an_empty_set_is_filled() {
     let (provider, zone) = connect(&front).await;
     let bench = Bench::new(&*provider, &zone).await;
     assert!(bench.observe().await.sets.is_empty());
-    let made = bench
-        .change(None, Some(&set("alias A", &["192.0.2.1"])))
-        .await;
+    let made = bench.change(None, Some(&set("alias A", &["192.0.2.1"]))).await;
     assert!(
         matches!(&made, Err(ProviderError::Conflict(text)) if text.contains("an alias")),
         "{made:?}"
     );
-    let made = bench
-        .change(None, Some(&set("empty A", &["192.0.2.1"])))
-        .await;
+    let made = bench.change(None, Some(&set("empty A", &["192.0.2.1"]))).await;
     assert_eq!(made, Ok(Outcome::Applied));
 }
 
@@ -135,10 +113,7 @@ async fn a_revoked_token_a_busy_set_and_a_full_zone_are_told_apart() {
 
     front.revoke_tokens();
     assert_eq!(bench.change(None, Some(&ours)).await, Ok(Outcome::Applied));
-    assert_eq!(
-        front.requests().iter().filter(|it| *it == "token").count(),
-        2
-    );
+    assert_eq!(front.requests().iter().filter(|it| *it == "token").count(), 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -148,10 +123,7 @@ async fn a_resource_group_chooses_among_zones_of_one_name() {
     let [com, net] = ["example.com", "example.net"].map(|it| ZoneName::parse(it).unwrap());
     let unclear = plugin.bind(front.binding()).read(&net, None, None).await;
     let unclear = unclear.unwrap_err().to_string();
-    assert!(
-        unclear.contains("(old, new)") && unclear.contains("`resource_group`"),
-        "{unclear}"
-    );
+    assert!(unclear.contains("(old, new)") && unclear.contains("`resource_group`"), "{unclear}");
 
     let mut binding = front.binding();
     binding.settings["resource_group"] = "new".into();
@@ -159,11 +131,6 @@ async fn a_resource_group_chooses_among_zones_of_one_name() {
     assert_eq!(chosen.read(&net, None, None).await.unwrap().sets, []);
     // A zone of another group must not pass for one without that set.
     let bench = Bench::new(&*chosen, &com).await;
-    let deleted = bench
-        .change(Some(&set("www A", &["192.0.2.1"])), None)
-        .await;
-    assert!(
-        matches!(deleted, Err(ProviderError::NotFound(_))),
-        "{deleted:?}"
-    );
+    let deleted = bench.change(Some(&set("www A", &["192.0.2.1"])), None).await;
+    assert!(matches!(deleted, Err(ProviderError::NotFound(_))), "{deleted:?}");
 }

@@ -13,22 +13,16 @@ const ZONE: &str = "example.com";
 /// The records as the service has them, in order.
 fn kept(service: &Service) -> Vec<String> {
     let records = service.records().into_iter();
-    let mut kept: Vec<String> = records
-        .map(|it| format!("{} {} {} {}", it.name, it.rtype, it.data, it.ttl))
-        .collect();
+    let mut kept: Vec<String> =
+        records.map(|it| format!("{} {} {} {}", it.name, it.rtype, it.data, it.ttl)).collect();
     kept.sort();
     kept
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_official_client_and_the_plugin_understand_the_same_service() {
-    let front = Front::start(Service::with_zones(&[
-        ZONE,
-        "a.example",
-        "b.example",
-        "c.example",
-    ]))
-    .await;
+    let front =
+        Front::start(Service::with_zones(&[ZONE, "a.example", "b.example", "c.example"])).await;
     for n in 0..7 {
         let record = DoRecord::new(&format!("old{n}"), "A", "192.0.2.1");
         front.insert(record);
@@ -37,16 +31,10 @@ async fn the_official_client_and_the_plugin_understand_the_same_service() {
     let seen: Value = serde_json::from_str(&seen).unwrap();
 
     // What the client saw.
-    assert_eq!(
-        seen["domains"],
-        json!([ZONE, "a.example", "b.example", "c.example"])
-    );
+    assert_eq!(seen["domains"], json!([ZONE, "a.example", "b.example", "c.example"]));
     assert_eq!(seen["before"].as_array().map(Vec::len), Some(7));
     let created = seen["created"].as_array().unwrap();
-    let data: Vec<&str> = created
-        .iter()
-        .map(|record| record["data"].as_str().unwrap())
-        .collect();
+    let data: Vec<&str> = created.iter().map(|record| record["data"].as_str().unwrap()).collect();
     assert_eq!(
         data,
         [
@@ -67,12 +55,7 @@ async fn the_official_client_and_the_plugin_understand_the_same_service() {
     let named = seen["named"].as_array().unwrap();
     let named: Vec<(&str, u64)> = named
         .iter()
-        .map(|record| {
-            (
-                record["data"].as_str().unwrap(),
-                record["ttl"].as_u64().unwrap(),
-            )
-        })
+        .map(|record| (record["data"].as_str().unwrap(), record["ttl"].as_u64().unwrap()))
         .collect();
     assert_eq!(named, [("192.0.2.20", 900), ("192.0.2.11", 900)]);
     assert_eq!(
@@ -102,16 +85,10 @@ async fn the_official_client_and_the_plugin_understand_the_same_service() {
     ];
     assert_eq!(read.len(), 7 + expected.len());
     for (name, contents) in expected {
-        assert_eq!(
-            Vec::from_iter(read[&key(name)].data.contents()).join(" "),
-            contents
-        );
+        assert_eq!(Vec::from_iter(read[&key(name)].data.contents()).join(" "), contents);
     }
     let after = set("pydo A", &["192.0.2.11"]);
-    assert_eq!(
-        bench.change(Some(&read[&after.key]), Some(&after)).await,
-        Ok(Outcome::Applied)
-    );
+    assert_eq!(bench.change(Some(&read[&after.key]), Some(&after)).await, Ok(Outcome::Applied));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -122,43 +99,24 @@ async fn contents_are_written_in_the_form_of_the_service_or_refused_beforehand()
     for (name, content, stored) in [
         ("apex CNAME", "example.com", "@"),
         ("a CAA", "0 issuewild \";\"", ";"),
-        (
-            "b CAA",
-            "128 iodef \"mailto:ca@example.com\"",
-            "mailto:ca@example.com",
-        ),
+        ("b CAA", "128 iodef \"mailto:ca@example.com\"", "mailto:ca@example.com"),
         ("_t._tcp SRV", "0 0 0 .", "."),
         ("t TXT", r#""say " "\"ah\" + %20; ""#, "say \"ah\" + %20; "),
     ] {
         let wanted = bench.normal(&set(name, &[content])).await;
-        assert_eq!(
-            bench.change(None, Some(&wanted)).await,
-            Ok(Outcome::Applied)
-        );
+        assert_eq!(bench.change(None, Some(&wanted)).await, Ok(Outcome::Applied));
         assert_eq!(bench.existing(&wanted.key).await.data, wanted.data);
-        assert!(
-            kept(&front).contains(&format!("{name} {stored} 300")),
-            "{:?}",
-            kept(&front)
-        );
+        assert!(kept(&front).contains(&format!("{name} {stored} 300")), "{:?}", kept(&front));
     }
     let too_long = format!("\"{}\"", "x".repeat(510));
     let texts =
         [r#""\255""#, r#""a\\b""#, r#""""#, r#""\"x\"""#, &too_long].map(|it| set("t TXT", &[it]));
-    let sets = [
-        &[
-            set("a A", &["192.0.2.1", "192.0.2.2"]),
-            set("m MX", &["0 ."]),
-        ],
-        &texts[..],
-    ]
-    .concat();
+    let sets =
+        [&[set("a A", &["192.0.2.1", "192.0.2.2"]), set("m MX", &["0 ."])], &texts[..]].concat();
     let results = provider.normalize(&zone, &sets).await.unwrap();
     assert!(
         results[0].is_ok()
-            && results[1..]
-                .iter()
-                .all(|it| matches!(it, Err(ProviderError::Unsupported(_)))),
+            && results[1..].iter().all(|it| matches!(it, Err(ProviderError::Unsupported(_)))),
         "{results:?}"
     );
 }
@@ -177,10 +135,7 @@ async fn duplicates_and_different_ttls_are_one_set_that_a_change_cleans_up() {
         let before = bench.existing(&key("www A")).await;
         assert_eq!((before.data.values.len(), before.data.ttl), (1, 60));
         let after = set("www A", &["192.0.2.1", "192.0.2.2"]);
-        assert_eq!(
-            bench.change(Some(&before), Some(&after)).await,
-            Ok(Outcome::Applied)
-        );
+        assert_eq!(bench.change(Some(&before), Some(&after)).await, Ok(Outcome::Applied));
         assert_eq!(kept(&front), ["www A 192.0.2.1 300", "www A 192.0.2.2 300"]);
     }
 }

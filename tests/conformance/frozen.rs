@@ -14,27 +14,15 @@ use crate::account::{options, zone};
 
 async fn conforms_behind_the_guard(vendor: &dyn Vendor) {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("conformance/frozen-0.1.0");
-    let (plugin, zone) = (
-        Plugin::from_folder(&folder, vendor, options()).await,
-        zone(vendor),
-    );
+    let (plugin, zone) = (Plugin::from_folder(&folder, vendor, options()).await, zone(vendor));
     let report = suite::run(&*plugin.bind(vendor.binding()), &zone).await;
     assert_eq!(report.unwrap(), suite::Report::default());
 
-    let wrong = plugin
-        .bind(vendor.wrong_binding())
-        .read(&zone, None, None)
-        .await;
+    let wrong = plugin.bind(vendor.wrong_binding()).read(&zone, None, None).await;
     assert!(matches!(wrong, Err(ProviderError::Auth(_))), "{wrong:?}");
-    let ungranted = plugin.bind(Binding {
-        hosts: Vec::new(),
-        ..vendor.binding()
-    });
+    let ungranted = plugin.bind(Binding { hosts: Vec::new(), ..vendor.binding() });
     let denied = ungranted.read(&zone, None, None).await;
-    assert!(
-        matches!(denied, Err(ProviderError::Denied(_))),
-        "{denied:?}"
-    );
+    assert!(matches!(denied, Err(ProviderError::Denied(_))), "{denied:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

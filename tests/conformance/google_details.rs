@@ -9,19 +9,11 @@ use serde_json::{Value, json};
 use crate::account::{connect, plugin};
 
 fn create(set: RecordSet) -> Change {
-    Change {
-        key: set.key.clone(),
-        before: None,
-        after: Some(set),
-    }
+    Change { key: set.key.clone(), before: None, after: Some(set) }
 }
 
 fn delete(set: RecordSet) -> Change {
-    Change {
-        key: set.key.clone(),
-        before: Some(set),
-        after: None,
-    }
+    Change { key: set.key.clone(), before: Some(set), after: None }
 }
 
 fn count(front: &Front<Google>, request: &str) -> usize {
@@ -36,12 +28,8 @@ async fn the_official_packages_accept_the_jwt_and_understand_the_same_service() 
     let ours = set("ours MX", &["10 mail.example.net"]);
     assert_eq!(bench.change(None, Some(&ours)).await, Ok(Outcome::Applied));
 
-    let arguments = [
-        &*front.url(),
-        Google::ACCOUNT,
-        &hex::encode(front.key()),
-        &front.last_assertion(),
-    ];
+    let arguments =
+        [&*front.url(), Google::ACCOUNT, &hex::encode(front.key()), &front.last_assertion()];
     let seen: Value = serde_json::from_str(&oracle::run("google_dns", &arguments)).unwrap();
     for claim in ["iss", "aud", "scope"] {
         assert!(seen["claims"][claim].is_string(), "{seen}");
@@ -52,10 +40,7 @@ async fn the_official_packages_accept_the_jwt_and_understand_the_same_service() 
         seen["before"]["ours.example.com. MX"],
         json!([ours.data.ttl, ["10 mail.example.net."]])
     );
-    assert_eq!(
-        seen["errors"],
-        json!(["Conflict", "PreconditionFailed", "BadRequest", "NotFound"])
-    );
+    assert_eq!(seen["errors"], json!(["Conflict", "PreconditionFailed", "BadRequest", "NotFound"]));
 
     let read = bench.observe().await.sets;
     for (name, contents) in [
@@ -78,10 +63,7 @@ async fn a_token_is_kept_until_the_service_refuses_it() {
     for _ in 0..2 {
         provider.read(&zone, None, None).await.unwrap();
     }
-    assert_eq!(
-        front.requests(),
-        ["token", "managedZones", "rrsets", "rrsets"]
-    );
+    assert_eq!(front.requests(), ["token", "managedZones", "rrsets", "rrsets"]);
     front.revoke_tokens();
     provider.read(&zone, None, None).await.unwrap();
     assert_eq!(front.requests()[4..], ["rrsets", "token", "rrsets"]);
@@ -89,13 +71,8 @@ async fn a_token_is_kept_until_the_service_refuses_it() {
     // A login that fails has changed nothing.
     front.revoke_tokens();
     front.next(When::Named("token"), Fault::Silence);
-    let applied = provider
-        .apply(&zone, &[create(set("www A", &["192.0.2.1"]))])
-        .await;
-    assert!(
-        matches!(applied, Err(ProviderError::Transient(_))),
-        "{applied:?}"
-    );
+    let applied = provider.apply(&zone, &[create(set("www A", &["192.0.2.1"]))]).await;
+    assert!(matches!(applied, Err(ProviderError::Transient(_))), "{applied:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -111,25 +88,16 @@ async fn changes_share_a_request_and_a_refused_one_holds_up_no_other() {
 
     // A text stays at `b`, so its CNAME is refused, and its address must stay, too.
     front.meddle("b.example.com", "TXT", "\"other\"").await;
-    let changes = [
-        delete(address("a")),
-        create(alias("a")),
-        delete(address("b")),
-        create(alias("b")),
-    ];
+    let changes =
+        [delete(address("a")), create(alias("a")), delete(address("b")), create(alias("b"))];
     let results = provider.apply(&zone, &changes).await.unwrap();
     assert_eq!(results[..2], [Ok(Outcome::Applied), Ok(Outcome::Applied)]);
     assert!(
-        results[2..]
-            .iter()
-            .all(|it| matches!(it, Err(ProviderError::Conflict(_)))),
+        results[2..].iter().all(|it| matches!(it, Err(ProviderError::Conflict(_)))),
         "{results:?}"
     );
     assert_eq!(count(&front, "changes"), 1 + 3, "all, and then each name");
-    assert_eq!(
-        front.addresses("b.example.com", "default").await,
-        ["192.0.2.1"]
-    );
+    assert_eq!(front.addresses("b.example.com", "default").await, ["192.0.2.1"]);
 
     let changes = [delete(alias("c")), create(set("c A", &["no address"]))];
     let results = provider.apply(&zone, &changes).await.unwrap();
@@ -150,9 +118,7 @@ async fn a_set_with_a_routing_policy_is_left_alone() {
     let (provider, zone) = connect(&front).await;
     let bench = Bench::new(&*provider, &zone).await;
     assert_eq!(bench.read(&key("www A")).await, None);
-    let made = bench
-        .change(None, Some(&set("www A", &["192.0.2.1"])))
-        .await;
+    let made = bench.change(None, Some(&set("www A", &["192.0.2.1"]))).await;
     assert!(
         matches!(&made, Err(ProviderError::Conflict(text)) if text.contains("routing policy")),
         "{made:?}"
@@ -168,10 +134,7 @@ async fn the_settings_choose_among_zones_of_one_name() {
     let usual = plugin.bind(front.binding());
     assert_eq!(usual.read(&com, None, None).await.unwrap().sets.len(), 1);
     let unclear = usual.read(&net, None, None).await.unwrap_err().to_string();
-    assert!(
-        unclear.contains("(old, new)") && unclear.contains("`managed_zones`"),
-        "{unclear}"
-    );
+    assert!(unclear.contains("(old, new)") && unclear.contains("`managed_zones`"), "{unclear}");
 
     let mut binding = front.binding();
     binding.settings["managed_zones"] = json!({"example.com": "inner", "example.net": "new"});

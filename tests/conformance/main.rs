@@ -85,10 +85,8 @@ macro_rules! conformance {
 
 const NOTHING: [&str; 0] = [];
 /// Refused where the service does not reliably keep quotation marks, backslashes and octets beyond ASCII.
-const ODD_TEXTS: [&str; 2] = [
-    r#"TXT "a \"quotation\" and a \\ backslash""#,
-    r#"TXT "\195\169\228\184\173""#,
-];
+const ODD_TEXTS: [&str; 2] =
+    [r#"TXT "a \"quotation\" and a \\ backslash""#, r#"TXT "\195\169\228\184\173""#];
 
 /// Refused where the service changes quotation marks, backslashes and spaces at the end.
 const TRIMMED_TEXTS: [&str; 2] = [ODD_TEXTS[0], r#"TXT " spaces at both ends ""#];

@@ -26,16 +26,9 @@ async fn powerdns_answers_by_the_longest_prefix() {
     let zone = zone();
     let bench = Bench::new(&*provider, &zone).await;
     let (default, telecom, unicom) = ("192.0.2.1", "192.0.2.2", "192.0.2.3");
-    for (key, address) in [
-        ("www A", default),
-        ("www A CT", telecom),
-        ("www A CU", unicom),
-    ] {
+    for (key, address) in [("www A", default), ("www A CT", telecom), ("www A CU", unicom)] {
         let wanted = set(key, &[address]);
-        assert_eq!(
-            bench.change(None, Some(&wanted)).await,
-            Ok(Outcome::Applied)
-        );
+        assert_eq!(bench.change(None, Some(&wanted)).await, Ok(Outcome::Applied));
         assert_eq!(bench.existing(&wanted.key).await.data, wanted.data);
     }
     for (client, address) in [

@@ -47,11 +47,7 @@ async fn names_that_are_guessed_to_come_back_in_unicode_can_be_changed() {
     let huawei = Front::start(Huawei::new()).await;
     alibaba.insert(AliRecord::new("中文", "CNAME", "中国.example.net"));
     dnspod.insert(DnspodRecord::new("中文", "CNAME", "中国.example.net"));
-    huawei.insert(HuaweiSet::new(
-        "中文.example.com",
-        "CNAME",
-        &["中国.example.net."],
-    ));
+    huawei.insert(HuaweiSet::new("中文.example.com", "CNAME", &["中国.example.net."]));
     changes_a_name_in_unicode(&alibaba).await;
     changes_a_name_in_unicode(&dnspod).await;
     changes_a_name_in_unicode(&huawei).await;
@@ -80,17 +76,10 @@ async fn alidns_keeps_the_shares_of_addresses_through_a_drain_and_a_busy_zone() 
     let vendor = alibaba().await;
     let (provider, zone) = connect(&vendor).await;
     let bench = Bench::new(&*provider, &zone).await;
-    vendor.insert(AliRecord {
-        is_balanced: false,
-        ..AliRecord::new("www", "A", TWO)
-    });
+    vendor.insert(AliRecord { is_balanced: false, ..AliRecord::new("www", "A", TWO) });
     let weighted = |name, shares: &[(&str, Option<u32>)]| {
         let mut set = set(name, &Vec::from_iter(shares.iter().map(|it| it.0)));
-        set.data
-            .values
-            .iter_mut()
-            .zip(shares)
-            .for_each(|(value, it)| value.weight = it.1);
+        set.data.values.iter_mut().zip(shares).for_each(|(value, it)| value.weight = it.1);
         set
     };
     let (both, drained) = ([(ONE, Some(400)), (TWO, Some(100))], [(TWO, Some(100))]);
@@ -114,10 +103,7 @@ async fn alidns_keeps_the_shares_of_addresses_through_a_drain_and_a_busy_zone() 
         set("_a._tcp SRV", &["0 0 0 ."]),
     ];
     for normal in provider.normalize(&zone, &refused).await.unwrap() {
-        assert!(
-            matches!(normal, Err(ProviderError::Unsupported(_))),
-            "{normal:?}"
-        );
+        assert!(matches!(normal, Err(ProviderError::Unsupported(_))), "{normal:?}");
     }
 }
 
@@ -129,10 +115,7 @@ async fn alidns_refuses_texts_that_the_service_would_change() {
     let text = |text: &str| set("www TXT", &[&format!("\"{text}\"")]);
     for refused in [r#"a \"b\" c"#, "a ", r"a\\b", r"a\\\\\\b", &"x".repeat(513)] {
         let normal = provider.normalize(&zone, &[text(refused)]).await.unwrap();
-        assert!(
-            matches!(normal[0], Err(ProviderError::Unsupported(_))),
-            "{refused}"
-        );
+        assert!(matches!(normal[0], Err(ProviderError::Unsupported(_))), "{refused}");
     }
     for kept in [" a", r"a\\\\b", &"x".repeat(512)] {
         reconcile(&bench, &text(kept)).await;
@@ -147,22 +130,14 @@ async fn dnspod_answers_after_weights_are_removed_if_weight_zero_is_guessed_to_b
     let mut weighted = set("www A", &[ONE, TWO]);
     weighted.data.values[0].weight = Some(3);
     weighted.data.values[1].weight = Some(1);
-    for addresses in [
-        &[ONE][..],
-        &[TWO],
-        &[ONE, TWO],
-        &["192.0.2.3"],
-        &["192.0.2.3", "192.0.2.4"],
-    ] {
+    for addresses in [&[ONE][..], &[TWO], &[ONE, TWO], &["192.0.2.3"], &["192.0.2.3", "192.0.2.4"]]
+    {
         reconcile(&bench, &weighted).await;
         reconcile(&bench, &set("www A", addresses)).await;
         assert_eq!(vendor.addresses(WWW, "default").await, addresses);
     }
     // The only record of a name is never deleted.
-    let id = vendor.insert(DnspodRecord {
-        weight: Some(0),
-        ..DnspodRecord::new("old", "A", ONE)
-    });
+    let id = vendor.insert(DnspodRecord { weight: Some(0), ..DnspodRecord::new("old", "A", ONE) });
     reconcile(&bench, &set("old A", &[ONE])).await;
     assert_eq!(vendor.addresses("old.example.com", "default").await, [ONE]);
     assert_eq!(vendor.records().last().unwrap().id, id);
@@ -195,10 +170,7 @@ async fn dnspod_works_without_what_its_international_site_is_guessed_to_lack() {
     vendor.insert_with_extras(WWW, ONE).await;
     reconcile(&bench, &set("www A", &[TWO])).await;
     let record = vendor.records().remove(0);
-    assert_eq!(
-        (&*record.value, record.ttl, &*record.remark),
-        (TWO, 300, "rack 7")
-    );
+    assert_eq!((&*record.value, record.ttl, &*record.remark), (TWO, 300, "rack 7"));
 }
 
 /// A zone that answers nobody is never reported as right, but a failover is still written.
@@ -209,10 +181,7 @@ async fn says_that_a_zone_is_off(vendor: &dyn Vendor, status: &str, switch_on: i
     assert!(is_told, "{read:?}");
     let bench = Bench::new(&*provider, &zone).await;
     let wanted = set(&format!("{status} A"), &[ONE]);
-    assert_eq!(
-        bench.change(None, Some(&wanted)).await,
-        Ok(Outcome::Applied)
-    );
+    assert_eq!(bench.change(None, Some(&wanted)).await, Ok(Outcome::Applied));
     switch_on();
     assert!(bench.observe().await.sets.contains_key(&wanted.key));
 }
@@ -269,19 +238,12 @@ async fn hetzner_makes_changes_whose_actions_outlast_a_call() {
     assert_eq!(caps.max_values, 50);
     let create = |number| {
         let set = set(&format!("n{number} A"), &[ONE]);
-        Change {
-            key: set.key.clone(),
-            before: None,
-            after: Some(set),
-        }
+        Change { key: set.key.clone(), before: None, after: Some(set) }
     };
     let changes: Vec<Change> = (0..caps.changes_per_call).map(create).collect();
     let results = provider.apply(&zone, &changes).await.unwrap();
     assert_eq!(results, vec![Ok(Outcome::Applied); changes.len()]);
     for change in &changes {
-        assert_eq!(
-            vendor.addresses(change.key.name.as_str(), "default").await,
-            [ONE]
-        );
+        assert_eq!(vendor.addresses(change.key.name.as_str(), "default").await, [ONE]);
     }
 }

@@ -77,10 +77,7 @@ async fn agrees_with_the_sdk(service: RecordService) {
     (mail.data.ttl, mail.data.values[0].enabled) = (900, false);
     assert_eq!((read.len(), &read[&mail.key].data), (2, &mail.data));
 
-    let without_token = AccessKey {
-        token: None,
-        ..AccessKey::TEMPORARY
-    };
+    let without_token = AccessKey { token: None, ..AccessKey::TEMPORARY };
     let provider = plugin.bind(front.binding_with(&without_token));
     let refused = provider.read(&zone, None, None).await;
     assert!(matches!(refused, Err(ProviderError::Auth(_))));
@@ -135,12 +132,7 @@ async fn stored_weights(service: RecordService) -> Vec<Vec<(u32, bool)>> {
         wanted
     };
     let mut stored = Vec::new();
-    for weights in [
-        &[None, None][..],
-        &[Some(3), None],
-        &[Some(3)],
-        &[None, None],
-    ] {
+    for weights in [&[None, None][..], &[Some(3), None], &[Some(3)], &[None, None]] {
         put(&bench, &weighted(weights)).await;
         let records = front.records().into_iter();
         stored.push(records.map(|it| (it.weight, it.balanced)).collect());

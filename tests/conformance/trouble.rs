@@ -21,10 +21,7 @@ pub(crate) async fn wrong_credential(vendor: &dyn Vendor) {
     let read = wrong.read(&zone, None, None).await;
     assert!(matches!(read, Err(ProviderError::Auth(_))), "{read:?}");
     let applied = create(&*wrong, &zone, &set).await;
-    assert!(
-        matches!(applied, Err(ProviderError::Auth(_))),
-        "{applied:?}"
-    );
+    assert!(matches!(applied, Err(ProviderError::Auth(_))), "{applied:?}");
     assert_eq!(bench.read(&set.key).await, None);
 }
 
@@ -40,10 +37,7 @@ pub(crate) async fn reading(vendor: &dyn Vendor) {
             continue;
         }
         let read = provider.read(&zone, None, None).await;
-        assert!(
-            matches!(read, Err(ProviderError::Transient(_))),
-            "{trouble:?}: {read:?}"
-        );
+        assert!(matches!(read, Err(ProviderError::Transient(_))), "{trouble:?}: {read:?}");
         assert_eq!(vendor.clear_troubles(), 0, "no read met {trouble:?}");
         assert_eq!(bench.existing(&set.key).await.data, set.data);
     }
@@ -61,10 +55,7 @@ pub(crate) async fn writing(vendor: &dyn Vendor) {
             continue;
         }
         let made = create(&*provider, &zone, &set).await;
-        assert!(
-            matches!(made, Err(ProviderError::UnknownOutcome(_))),
-            "{trouble:?}: {made:?}"
-        );
+        assert!(matches!(made, Err(ProviderError::UnknownOutcome(_))), "{trouble:?}: {made:?}");
         assert_eq!(vendor.clear_troubles(), 0, "no write met {trouble:?}");
 
         assert_eq!(bench.existing(&set.key).await.data, set.data, "{trouble:?}");
@@ -115,11 +106,8 @@ async fn create(
     zone: &ZoneName,
     set: &RecordSet,
 ) -> Result<Outcome, ProviderError> {
-    let change = portolan_dns::Change {
-        key: set.key.clone(),
-        before: None,
-        after: Some(set.clone()),
-    };
+    let change =
+        portolan_dns::Change { key: set.key.clone(), before: None, after: Some(set.clone()) };
     let mut results: PerItem<Outcome> = provider.apply(zone, &[change]).await?;
     assert_eq!(results.len(), 1);
     results.remove(0)

@@ -19,10 +19,7 @@ async fn texts_and_errors_in_gbk_are_read() {
     let bench = Bench::new(&*provider, &zone).await;
     let read = bench.observe().await.sets;
     let octets: String = "啊é丂龥誠".bytes().map(|it| format!("\\{it}")).collect();
-    assert_eq!(
-        Vec::from_iter(read[&key("@ TXT")].data.contents()),
-        [format!("\"{octets}\"")]
-    );
+    assert_eq!(Vec::from_iter(read[&key("@ TXT")].data.contents()), [format!("\"{octets}\"")]);
     assert_eq!(read.len(), 1);
 
     let mut stranger = front.binding();
@@ -45,10 +42,7 @@ async fn each_line_has_its_own_records() {
         let address = format!("192.0.2.{number}");
         let mut wanted = bench.a("www", &[&address]);
         wanted.key.line = LineCode::parse(line).unwrap();
-        assert_eq!(
-            bench.change(None, Some(&wanted)).await,
-            Ok(Outcome::Applied)
-        );
+        assert_eq!(bench.change(None, Some(&wanted)).await, Ok(Outcome::Applied));
         assert_eq!(bench.existing(&wanted.key).await.data, wanted.data);
         assert_eq!(front.addresses("www.example.com", line).await, [address]);
     }
@@ -60,26 +54,15 @@ async fn a_pause_is_a_request_of_its_own_and_its_failure_leaves_the_outcome_unkn
     let front = Front::start(WestCn::default()).await;
     let (provider, zone) = connect(&front).await;
     let bench = Bench::new(&*provider, &zone).await;
-    let mut paused = bench
-        .normal(&set("www A", &["192.0.2.1", "192.0.2.2"]))
-        .await;
+    let mut paused = bench.normal(&set("www A", &["192.0.2.1", "192.0.2.2"])).await;
     paused.data.values[1].enabled = false;
     let throttled = Answer::new(429, "text/plain", "Too many requests");
     front.next(When::Named("pause"), Fault::Refuse(throttled));
     let made = bench.change(None, Some(&paused)).await;
-    assert!(
-        matches!(made, Err(ProviderError::UnknownOutcome(_))),
-        "{made:?}"
-    );
+    assert!(matches!(made, Err(ProviderError::UnknownOutcome(_))), "{made:?}");
 
     let before = bench.existing(&paused.key).await;
-    assert_eq!(
-        bench.change(Some(&before), Some(&paused)).await,
-        Ok(Outcome::Applied)
-    );
-    assert_eq!(
-        front.addresses("www.example.com", "default").await,
-        ["192.0.2.1"]
-    );
+    assert_eq!(bench.change(Some(&before), Some(&paused)).await, Ok(Outcome::Applied));
+    assert_eq!(front.addresses("www.example.com", "default").await, ["192.0.2.1"]);
     assert!(!front.requests().contains(&"moddnsrecord".to_owned()));
 }

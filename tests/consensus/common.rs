@@ -51,12 +51,7 @@ impl Node {
         let member = Member::start(options).await?;
         let hang_up = Arc::new(Notify::new());
         let listener = tokio::spawn(listen(listener, member.clone(), hang_up.clone()));
-        Ok(Self {
-            member,
-            registry,
-            listener,
-            hang_up,
-        })
+        Ok(Self { member, registry, listener, hang_up })
     }
 
     /// Ends the connections that other members have opened to it. They can open new ones.
@@ -71,19 +66,11 @@ impl Node {
     }
 
     pub(crate) async fn put(&self, key: &str, value: &str) -> Revision {
-        self.member
-            .txn(Txn::new().put(Space::User, key, value.to_owned()))
-            .await
-            .unwrap()
-            .revision
+        self.member.txn(Txn::new().put(Space::User, key, value.to_owned())).await.unwrap().revision
     }
 
     pub(crate) async fn get(&self, key: &str) -> Option<String> {
-        let record = self
-            .member
-            .get(Space::User, key, Consistency::Linearizable)
-            .await
-            .unwrap();
+        let record = self.member.get(Space::User, key, Consistency::Linearizable).await.unwrap();
         record.map(|record| String::from_utf8(record.value.to_vec()).unwrap())
     }
 
@@ -98,20 +85,15 @@ impl Node {
             let labels = metric.get_label();
             labels.iter().any(|label| label.value() == kind)
         });
-        of_kind
-            .map(|metric| metric.get_counter().get_value())
-            .sum::<f64>() as u64
+        of_kind.map(|metric| metric.get_counter().get_value()).sum::<f64>() as u64
     }
 
     pub(crate) async fn leads(&self) {
         let mut leadership = self.member.leadership();
-        tokio::time::timeout(
-            Duration::from_secs(10),
-            leadership.wait_for(|now| now.is_self),
-        )
-        .await
-        .expect("the member must become leader")
-        .unwrap();
+        tokio::time::timeout(Duration::from_secs(10), leadership.wait_for(|now| now.is_self))
+            .await
+            .expect("the member must become leader")
+            .unwrap();
     }
 }
 
@@ -202,9 +184,7 @@ pub(crate) async fn solo(data: &Path) -> Node {
 
 pub(crate) async fn solo_at(listener: TcpListener, data: &Path) -> Node {
     let raft = RaftOptions::default();
-    let node = Node::start(listener, None, data, StartMode::Bootstrap, raft)
-        .await
-        .unwrap();
+    let node = Node::start(listener, None, data, StartMode::Bootstrap, raft).await.unwrap();
     node.leads().await;
     node
 }
@@ -213,9 +193,7 @@ pub(crate) async fn solo_at(listener: TcpListener, data: &Path) -> Node {
 pub(crate) async fn trio(raft: RaftOptions) -> (Vec<Node>, Vec<TempDir>) {
     let dir = directory();
     let (listener, start) = (bind().await, StartMode::Bootstrap);
-    let first = Node::start(listener, Some(1), dir.path(), start, raft.clone())
-        .await
-        .unwrap();
+    let first = Node::start(listener, Some(1), dir.path(), start, raft.clone()).await.unwrap();
     let (nodes, mut dirs) = with_two_more(first, raft).await;
     dirs.insert(0, dir);
     (nodes, dirs)
@@ -229,24 +207,12 @@ pub(crate) async fn with_two_more(first: Node, raft: RaftOptions) -> (Vec<Node>,
     for id in [2, 3] {
         let dir = directory();
         let (listener, start) = (bind().await, StartMode::Standby);
-        let node = Node::start(listener, Some(id), dir.path(), start, raft.clone())
-            .await
-            .unwrap();
+        let node = Node::start(listener, Some(id), dir.path(), start, raft.clone()).await.unwrap();
         let addr = node.member.advertise().to_owned();
-        nodes[0]
-            .member
-            .membership()
-            .add_learner(id, addr)
-            .await
-            .unwrap();
+        nodes[0].member.membership().add_learner(id, addr).await.unwrap();
         nodes.push(node);
         dirs.push(dir);
     }
-    nodes[0]
-        .member
-        .membership()
-        .change_membership(BTreeSet::from([1, 2, 3]))
-        .await
-        .unwrap();
+    nodes[0].member.membership().change_membership(BTreeSet::from([1, 2, 3])).await.unwrap();
     (nodes, dirs)
 }

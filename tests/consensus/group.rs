@@ -17,21 +17,13 @@ async fn a_group_of_one_keeps_what_it_acknowledged_over_a_restart() {
     let addr = node.member.advertise().to_owned();
     node.put("a", "1").await;
     let revision = node.put("b", "2").await;
-    node.member
-        .txn(Txn::new().delete(Space::User, "a"))
-        .await
-        .unwrap();
+    node.member.txn(Txn::new().delete(Space::User, "a")).await.unwrap();
     node.stop().await;
 
     let node = solo_at(rebind(&addr).await, data.path()).await;
     assert_eq!(node.get("a").await, None);
     assert_eq!(node.get("b").await.as_deref(), Some("2"));
-    let record = node
-        .member
-        .get(Space::User, "b", Consistency::Stale)
-        .await
-        .unwrap()
-        .unwrap();
+    let record = node.member.get(Space::User, "b", Consistency::Stale).await.unwrap().unwrap();
     assert_eq!((record.created, record.modified), (revision, revision));
     node.stop().await;
 }
@@ -40,11 +32,8 @@ async fn a_group_of_one_keeps_what_it_acknowledged_over_a_restart() {
 async fn a_guarded_transaction_happens_once() {
     let data = directory();
     let node = solo(data.path()).await;
-    let create = || {
-        Txn::new()
-            .guard(Space::System, "k", Revision::ZERO)
-            .put(Space::System, "k", "v")
-    };
+    let create =
+        || Txn::new().guard(Space::System, "k", Revision::ZERO).put(Space::System, "k", "v");
     let revision = node.member.txn(create()).await.unwrap().revision;
     let again = node.member.txn(create()).await;
     let failed = Error::GuardFailed {
@@ -61,9 +50,7 @@ async fn a_guarded_transaction_happens_once() {
 async fn a_watch_follows_transactions_and_ends_with_the_member() {
     let data = directory();
     let node = solo(data.path()).await;
-    let page = node
-        .member
-        .scan(Space::User, Scan::prefix("p/"), Consistency::Linearizable);
+    let page = node.member.scan(Space::User, Scan::prefix("p/"), Consistency::Linearizable);
     let from = page.await.unwrap().revision;
     let mut watch = node.member.watch(Space::User, "p/", from);
     node.put("q", "not watched").await;
@@ -84,14 +71,8 @@ async fn limits_are_kept_to_the_byte() {
     let long_key = Txn::new().put(Space::User, format!("{key}k"), "v");
     let long_value = Txn::new().put(Space::User, "k", format!("{value}v"));
     let empty = Txn::new().put(Space::User, "", "v");
-    assert!(matches!(
-        node.member.txn(long_key).await,
-        Err(Error::TooLarge { .. })
-    ));
-    assert!(matches!(
-        node.member.txn(long_value).await,
-        Err(Error::TooLarge { .. })
-    ));
+    assert!(matches!(node.member.txn(long_key).await, Err(Error::TooLarge { .. })));
+    assert!(matches!(node.member.txn(long_value).await, Err(Error::TooLarge { .. })));
     assert_eq!(node.member.txn(empty).await, Err(Error::EmptyKey));
     node.stop().await;
 }
@@ -106,32 +87,14 @@ async fn any_member_takes_any_request_and_reads_what_was_acknowledged() {
             assert_eq!(reader.get("k").await.as_deref(), Some(value.as_str()));
         }
     }
-    let same = nodes[2]
-        .member
-        .membership()
-        .add_learner(2, nodes[1].member.advertise().to_owned())
-        .await;
+    let same =
+        nodes[2].member.membership().add_learner(2, nodes[1].member.advertise().to_owned()).await;
     same.expect("adding a member again with its own address succeeds");
-    let other = nodes[1]
-        .member
-        .membership()
-        .add_learner(2, "127.0.0.1:1".into())
-        .await;
-    assert!(
-        matches!(other, Err(Error::IdTaken { id: 2, .. })),
-        "{other:?}"
-    );
-    let unknown = nodes[1]
-        .member
-        .membership()
-        .change_membership(BTreeSet::from([1, 7, 9]))
-        .await;
+    let other = nodes[1].member.membership().add_learner(2, "127.0.0.1:1".into()).await;
+    assert!(matches!(other, Err(Error::IdTaken { id: 2, .. })), "{other:?}");
+    let unknown = nodes[1].member.membership().change_membership(BTreeSet::from([1, 7, 9])).await;
     assert_eq!(unknown.unwrap_err(), Error::NotMembers { ids: vec![7, 9] });
-    let nobody = nodes[1]
-        .member
-        .membership()
-        .change_membership(BTreeSet::new())
-        .await;
+    let nobody = nodes[1].member.membership().change_membership(BTreeSet::new()).await;
     assert_eq!(nobody.unwrap_err(), Error::EmptyMembership);
     for node in nodes {
         node.stop().await;
@@ -149,9 +112,7 @@ async fn changes_of_the_membership_that_come_at_once_are_all_made() {
     }
     let leader = &nodes[0].member;
     let add = |it: &Node| {
-        leader
-            .membership()
-            .add_learner(it.member.id(), it.member.advertise().to_owned())
+        leader.membership().add_learner(it.member.id(), it.member.advertise().to_owned())
     };
     tokio::try_join!(add(&nodes[3]), add(&nodes[4])).unwrap();
 
@@ -165,10 +126,7 @@ async fn changes_of_the_membership_that_come_at_once_are_all_made() {
     // Its answer is the membership.
     let after = leader.membership().promote(1).await.unwrap();
     let votes = [1, 2, 3, 4, 5].map(|id| after.member(id).map(|(_, votes)| votes));
-    assert_eq!(
-        votes,
-        [Some(true), None, Some(false), Some(true), Some(true)]
-    );
+    assert_eq!(votes, [Some(true), None, Some(false), Some(true), Some(true)]);
     for node in nodes {
         node.stop().await;
     }
@@ -177,11 +135,7 @@ async fn changes_of_the_membership_that_come_at_once_are_all_made() {
 #[tokio::test(flavor = "multi_thread")]
 async fn members_share_one_key_and_a_leader_that_stops_hands_over() {
     let (mut nodes, _dirs) = trio(RaftOptions::default()).await;
-    let sealed = nodes[0]
-        .member
-        .cluster_key()
-        .unwrap()
-        .seal("here", b"secret");
+    let sealed = nodes[0].member.cluster_key().unwrap().seal("here", b"secret");
     for node in &nodes {
         let key = node.member.cluster_key().unwrap();
         assert_eq!(&*key.open("here", &sealed).unwrap(), b"secret");
@@ -202,9 +156,7 @@ async fn a_member_that_joins_becomes_a_voter_by_itself() {
     let first = solo(dirs[0].path()).await;
     first.put("k", "v").await;
     let start = StartMode::Join(vec![first.member.advertise().to_owned()]);
-    let second = Node::start(bind().await, None, dirs[1].path(), start, raft)
-        .await
-        .unwrap();
+    let second = Node::start(bind().await, None, dirs[1].path(), start, raft).await.unwrap();
     assert_eq!(second.member.id(), 2);
     let metrics = || serde_json::to_value(first.member.metrics()).unwrap();
     let voters = || metrics()["membership_config"]["membership"]["configs"].clone();
@@ -233,20 +185,12 @@ async fn a_member_that_was_away_for_longer_than_the_log_catches_up_by_snapshot()
     let addr = away.member.advertise().to_owned();
     away.stop().await;
     for round in 0..600 {
-        nodes[0]
-            .put(&format!("k{}", round % 50), &round.to_string())
-            .await;
+        nodes[0].put(&format!("k{}", round % 50), &round.to_string()).await;
     }
     // The leader keeps log for a member until it has failed to reach it once more.
     metric_above(&nodes[0], "purged", 100).await;
-    let back = Node::start(
-        rebind(&addr).await,
-        None,
-        dirs[2].path(),
-        StartMode::Bootstrap,
-        raft,
-    )
-    .await;
+    let back =
+        Node::start(rebind(&addr).await, None, dirs[2].path(), StartMode::Bootstrap, raft).await;
     let back = back.unwrap();
     assert_eq!(back.get("k49").await.as_deref(), Some("599"));
     assert_eq!(back.get("k0").await.as_deref(), Some("550"));
@@ -266,16 +210,9 @@ async fn without_a_majority_reads_say_so_and_stale_reads_go_on() {
     for node in nodes {
         node.stop().await;
     }
-    let read = last
-        .member
-        .get(Space::User, "k", Consistency::Linearizable)
-        .await;
+    let read = last.member.get(Space::User, "k", Consistency::Linearizable).await;
     assert!(matches!(read, Err(Error::NoLeader { .. })), "{read:?}");
-    let stale = last
-        .member
-        .get(Space::User, "k", Consistency::Stale)
-        .await
-        .unwrap();
+    let stale = last.member.get(Space::User, "k", Consistency::Stale).await.unwrap();
     assert_eq!(&*stale.unwrap().value, b"v");
     assert!(last.member.lifecycle().ready().await.is_err());
     last.stop().await;
@@ -292,9 +229,7 @@ async fn a_lost_checkpoint_is_rebuilt_from_the_log_or_from_another_member() {
     for rounds in [20, 500] {
         let (mut nodes, dirs) = trio(raft.clone()).await;
         for round in 0..rounds {
-            nodes[0]
-                .put(&format!("k{}", round % 10), &round.to_string())
-                .await;
+            nodes[0].put(&format!("k{}", round % 10), &round.to_string()).await;
         }
         let victim = nodes.pop().unwrap();
         assert!(victim.get("k9").await.is_some());
@@ -304,14 +239,8 @@ async fn a_lost_checkpoint_is_rebuilt_from_the_log_or_from_another_member() {
         std::fs::remove_dir_all(&state).unwrap();
 
         let listener = rebind(&addr).await;
-        let back = Node::start(
-            listener,
-            None,
-            dirs[2].path(),
-            StartMode::Bootstrap,
-            raft.clone(),
-        )
-        .await;
+        let back =
+            Node::start(listener, None, dirs[2].path(), StartMode::Bootstrap, raft.clone()).await;
         let back = back.unwrap();
         let last = (rounds - 1).to_string();
         assert_eq!(back.get("k9").await, Some(last), "{rounds} rounds");
@@ -327,45 +256,17 @@ async fn the_wrong_directory_is_a_clear_error() {
     let data = directory();
     let node = solo(data.path()).await;
     let raft = RaftOptions::default();
-    let held = Node::start(
-        bind().await,
-        None,
-        data.path(),
-        StartMode::Bootstrap,
-        raft.clone(),
-    );
+    let held = Node::start(bind().await, None, data.path(), StartMode::Bootstrap, raft.clone());
     assert!(matches!(held.await.err(), Some(StartError::Locked { .. })));
     node.put("k", "v").await;
     node.stop().await;
 
-    let wrong = Node::start(
-        bind().await,
-        Some(9),
-        data.path(),
-        StartMode::Bootstrap,
-        raft.clone(),
-    );
+    let wrong = Node::start(bind().await, Some(9), data.path(), StartMode::Bootstrap, raft.clone());
     let error = wrong.await.err();
-    assert!(
-        matches!(
-            error,
-            Some(StartError::WrongId {
-                found: 1,
-                wanted: 9,
-                ..
-            })
-        ),
-        "{error:?}"
-    );
+    assert!(matches!(error, Some(StartError::WrongId { found: 1, wanted: 9, .. })), "{error:?}");
 
-    let standby = Node::start(
-        bind().await,
-        None,
-        directory().path(),
-        StartMode::Standby,
-        raft,
-    )
-    .await;
+    let standby =
+        Node::start(bind().await, None, directory().path(), StartMode::Standby, raft).await;
     assert!(matches!(standby.err(), Some(StartError::StandbyWithoutId)));
 }
 
@@ -377,13 +278,8 @@ async fn a_join_with_an_id_that_is_taken_is_refused() {
     let raft = RaftOptions::default();
     let second = Node::start(bind().await, Some(1), data[1].path(), start, raft).await;
     let error = second.err();
-    let refused = matches!(
-        &error,
-        Some(StartError::Refused {
-            reason: Error::IdTaken { id: 1, .. },
-            ..
-        })
-    );
+    let refused =
+        matches!(&error, Some(StartError::Refused { reason: Error::IdTaken { id: 1, .. }, .. }));
     assert!(refused, "{error:?}");
     first.stop().await;
 }
@@ -425,10 +321,8 @@ async fn an_old_copy_is_refused_while_the_leader_remembers_what_its_member_confi
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_whose_connections_break_and_who_calls_again_is_not_challenged() {
     const LEASE_MS: u64 = 2_000;
-    let raft = RaftOptions {
-        election_ms: Some((LEASE_MS - 100, LEASE_MS)),
-        ..RaftOptions::default()
-    };
+    let raft =
+        RaftOptions { election_ms: Some((LEASE_MS - 100, LEASE_MS)), ..RaftOptions::default() };
     let (nodes, _dirs) = trio(raft).await;
     nodes[1].put("k", "before").await;
     let elections = || {

@@ -8,10 +8,7 @@ use portolan_consensus::{Consistency, Error, RaftOptions, ReadMode, Space, Start
 use tokio::runtime::Runtime;
 
 fn by_lease() -> RaftOptions {
-    RaftOptions {
-        read: ReadMode::Lease,
-        ..RaftOptions::default()
-    }
+    RaftOptions { read: ReadMode::Lease, ..RaftOptions::default() }
 }
 
 /// Longer than any lease lasts: that is the election timeout's upper bound.
@@ -53,10 +50,7 @@ async fn a_leader_without_followers_refuses_once_its_lease_has_run_out() {
         follower.stop().await;
     }
     tokio::time::sleep(beyond_the_lease()).await;
-    let read = leader
-        .member
-        .get(Space::User, "k", Consistency::Linearizable)
-        .await;
+    let read = leader.member.get(Space::User, "k", Consistency::Linearizable).await;
     assert!(matches!(read, Err(Error::NoLeader { .. })), "{read:?}");
     leader.stop().await;
 }
@@ -127,11 +121,8 @@ async fn a_leader_that_was_cut_off_does_not_answer_from_before_its_successor() {
     assert!(member.leadership().borrow().is_self);
     let held = member.get(Space::User, "k", Consistency::Stale).await;
     assert_eq!(&*held.unwrap().unwrap().value, b"old");
-    let asked = tokio::spawn(async move {
-        member
-            .get(Space::User, "k", Consistency::Linearizable)
-            .await
-    });
+    let asked =
+        tokio::spawn(async move { member.get(Space::User, "k", Consistency::Linearizable).await });
     tokio::time::sleep(Duration::from_millis(50)).await;
     drop(resume);
 

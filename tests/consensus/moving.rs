@@ -15,13 +15,7 @@ async fn start_at(listener: TcpListener, data: &Path) -> Result<Node, StartError
 }
 
 async fn is_ready(node: &Node) {
-    let ready = async || {
-        node.member
-            .lifecycle()
-            .ready()
-            .await
-            .map_err(|it| it.to_string())
-    };
+    let ready = async || node.member.lifecycle().ready().await.map_err(|it| it.to_string());
     eventually("it is ready", ready).await;
 }
 
@@ -43,10 +37,7 @@ async fn a_sole_member_keeps_its_data_at_another_address_but_does_not_run_twice(
     node.put("k", "v").await;
     node.stop().await;
     let mut copying = std::process::Command::new("cp");
-    copying
-        .arg("-a")
-        .arg(data.path().join("."))
-        .arg(copy.path());
+    copying.arg("-a").arg(data.path().join(".")).arg(copy.path());
     assert!(copying.status().unwrap().success());
 
     let node = solo_at(rebind(&old).await, data.path()).await;
@@ -90,12 +81,7 @@ async fn a_member_that_starts_elsewhere_tells_the_group_by_itself() {
 async fn one_of_two_voters_moves_after_the_group_was_told() {
     let (mut nodes, dirs) = trio(RaftOptions::default()).await;
     let pair = BTreeSet::from([1, 2]);
-    nodes[0]
-        .member
-        .membership()
-        .change_membership(pair)
-        .await
-        .unwrap();
+    nodes[0].member.membership().change_membership(pair).await.unwrap();
     nodes.pop().unwrap().stop().await;
     nodes[0].put("k", "v").await;
     let second = nodes.pop().unwrap();
@@ -106,13 +92,7 @@ async fn one_of_two_voters_moves_after_the_group_was_told() {
     let data = dirs[1].path();
     let moved = start_at(bind().await, data).await.unwrap();
     eventually("it names the command", async || {
-        let reason = moved
-            .member
-            .lifecycle()
-            .ready()
-            .await
-            .unwrap_err()
-            .to_string();
+        let reason = moved.member.lifecycle().ready().await.unwrap_err().to_string();
         let is_named = reason.contains("portolan member set 2 --address");
         is_named.then_some(()).ok_or(reason)
     })
@@ -124,12 +104,7 @@ async fn one_of_two_voters_moves_after_the_group_was_told() {
     is_ready(&second).await;
     let listener = bind().await;
     let new = listener.local_addr().unwrap().to_string();
-    let changed = nodes[0]
-        .member
-        .membership()
-        .set_address(2, new.clone())
-        .await
-        .unwrap();
+    let changed = nodes[0].member.membership().set_address(2, new.clone()).await.unwrap();
     assert_eq!(changed.member(2), Some((new.as_str(), true)));
     nodes[0].put("between", "it is still there").await;
     second.stop().await;
@@ -153,9 +128,7 @@ async fn a_group_that_has_moved_at_once_is_told_where_its_members_are() {
     for _ in 0..3 {
         listeners.push(bind().await);
     }
-    let addresses = listeners
-        .iter()
-        .map(|it| it.local_addr().unwrap().to_string());
+    let addresses = listeners.iter().map(|it| it.local_addr().unwrap().to_string());
     let moved: BTreeMap<MemberId, String> = (1..).zip(addresses).collect();
     let mut nodes = Vec::new();
     for (dir, listener) in dirs.iter().zip(listeners) {

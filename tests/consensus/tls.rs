@@ -55,11 +55,7 @@ impl Node {
     async fn start_ready(data: &Path, start: StartMode) -> Self {
         let node = Self::start(0, data, start).await.unwrap();
         eventually("the member is ready", async || {
-            node.member
-                .lifecycle()
-                .ready()
-                .await
-                .map_err(|it| it.to_string())
+            node.member.lifecycle().ready().await.map_err(|it| it.to_string())
         })
         .await;
         node
@@ -71,11 +67,7 @@ impl Node {
     }
 
     async fn get(&self) -> String {
-        let record = self
-            .member
-            .get(Space::User, "k", Consistency::Linearizable)
-            .await
-            .unwrap();
+        let record = self.member.get(Space::User, "k", Consistency::Linearizable).await.unwrap();
         String::from_utf8(record.unwrap().value.to_vec()).unwrap()
     }
 
@@ -140,11 +132,7 @@ async fn accept(
 
 async fn invite(node: &Node, learner: bool) -> Invitation {
     let hour = Duration::from_secs(3_600);
-    node.member
-        .invitations()
-        .invite(learner, hour)
-        .await
-        .unwrap()
+    node.member.invitations().invite(learner, hour).await.unwrap()
 }
 
 /// A founder, and a member that it has invited.
@@ -187,10 +175,7 @@ async fn without_an_invitation_nobody_joins_beyond_loopback() {
     let dir = tempfile::tempdir().unwrap();
     let start = StartMode::Join(vec!["0.0.0.0:1".to_owned()]);
     let error = Node::start(0, dir.path(), start).await.err();
-    assert!(
-        matches!(error, Some(StartError::InvitationNeeded { .. })),
-        "{error:?}"
-    );
+    assert!(matches!(error, Some(StartError::InvitationNeeded { .. })), "{error:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -203,10 +188,7 @@ async fn a_removed_member_learns_that_and_nothing_else() {
     let back = Node::start(port, dirs[1].path(), StartMode::Bootstrap);
     let back = back.await.unwrap();
     let read = eventually("it is told", async || {
-        let read = back
-            .member
-            .get(Space::User, "k", Consistency::Linearizable)
-            .await;
+        let read = back.member.get(Space::User, "k", Consistency::Linearizable).await;
         match read {
             Err(error @ Error::Removed { .. }) => Ok(error),
             other => Err(format!("{other:?}")),
@@ -218,12 +200,7 @@ async fn a_removed_member_learns_that_and_nothing_else() {
     assert_eq!(held, Ok(None));
     // Only an operator takes it back.
     let addr = back.member.advertise().to_owned();
-    first
-        .member
-        .membership()
-        .add_learner(2, addr)
-        .await
-        .unwrap();
+    first.member.membership().add_learner(2, addr).await.unwrap();
     eventually("it reads again", async || {
         let read = back.member.get(Space::User, "k", Consistency::Linearizable);
         read.await.map_err(|error| error.to_string())
@@ -237,12 +214,7 @@ async fn a_removed_member_learns_that_and_nothing_else() {
 async fn a_group_changes_its_authority_while_it_works() {
     let ([first, second], _dirs) = pair().await;
     let before = first.member.certificates().view().await.unwrap();
-    let new = second
-        .member
-        .certificates()
-        .rotate_authority()
-        .await
-        .unwrap();
+    let new = second.member.certificates().rotate_authority().await.unwrap();
     for round in 0..50 {
         first.put(&round.to_string()).await.unwrap();
     }

@@ -123,9 +123,8 @@ impl Clients {
         for place in 0..self.shared.members.len() {
             let client = self.shared.members.client(place);
             let sent = self.shared.now();
-            let contents = eventually("a member shows everything", async || {
-                client.read_all().await
-            });
+            let contents =
+                eventually("a member shows everything", async || client.read_all().await);
             let contents = contents.await;
             let outcome = Outcome::Done(self.shared.now());
             let read = |key: &String| Operation {
@@ -182,13 +181,7 @@ async fn run(shared: Shared, mut rng: Rng) -> Vec<Operation> {
                 (Deed::Write(value), outcome)
             }
         };
-        operations.push(Operation {
-            key,
-            deed,
-            sent,
-            outcome,
-            through: format!("place {place}"),
-        });
+        operations.push(Operation { key, deed, sent, outcome, through: format!("place {place}") });
         match (deed, outcome) {
             (Deed::Write(_), Outcome::Done(_)) => {
                 shared.acknowledged.fetch_add(1, Ordering::SeqCst);
@@ -223,8 +216,8 @@ fn outcome(reply: &Reply, now: impl FnOnce() -> Moment) -> Outcome {
 fn number(value: &str) -> Value {
     match value {
         "" => ABSENT,
-        value => value
-            .parse()
-            .unwrap_or_else(|_| panic!("a member shows {value:?}, which nobody wrote")),
+        value => {
+            value.parse().unwrap_or_else(|_| panic!("a member shows {value:?}, which nobody wrote"))
+        }
     }
 }

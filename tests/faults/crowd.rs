@@ -26,15 +26,9 @@ impl UsualPriority {
 
     /// Each thread has a priority of its own.
     fn set(&self, priority: &str) {
-        let tasks = self
-            .0
-            .iter()
-            .flat_map(|it| fs::read_dir(format!("/proc/{it}/task")));
+        let tasks = self.0.iter().flat_map(|it| fs::read_dir(format!("/proc/{it}/task")));
         let threads = tasks.flatten().flatten().map(|it| it.file_name());
-        let _ = Command::new("renice")
-            .args([priority, "-p"])
-            .args(threads)
-            .output();
+        let _ = Command::new("renice").args([priority, "-p"]).args(threads).output();
     }
 }
 
@@ -51,9 +45,7 @@ fn key(number: usize) -> String {
 }
 
 async fn transact(client: &Client, steps: impl Iterator<Item = Value>) -> Value {
-    let reply = client
-        .post(TXN, &json!({"then": Vec::from_iter(steps)}))
-        .await;
+    let reply = client.post(TXN, &json!({"then": Vec::from_iter(steps)})).await;
     assert_eq!(reply.status, 200, "{}", reply.complaint());
     reply.json()
 }
@@ -70,9 +62,7 @@ pub(crate) async fn press(client: &Client) {
     transact(client, [large].into_iter()).await;
 
     let watch = async |number| {
-        let mut watch = KeyWatch::open(client.address(), &key(number), &from)
-            .await
-            .unwrap();
+        let mut watch = KeyWatch::open(client.address(), &key(number), &from).await.unwrap();
         // Other clients may have pushed the beginning out of the history.
         if watch.status == 200 {
             watch.next().await.unwrap();
@@ -82,21 +72,13 @@ pub(crate) async fn press(client: &Client) {
     let requests = [
         ("GET", "/api/v1/kv?prefix=crowd/", String::new(), 10),
         ("GET", "/read-all", String::new(), 4),
-        (
-            "GET",
-            &format!("/api/v1/kv/{}", key(2 * STEPS)),
-            String::new(),
-            100,
-        ),
+        ("GET", &format!("/api/v1/kv/{}", key(2 * STEPS)), String::new(), 100),
         ("POST", "/read", json!(key(2 * STEPS)).to_string(), 10),
         ("POST", TXN, json!({"then": vec![get; 8]}).to_string(), 2),
         (
             "POST",
             TXN,
-            format!(
-                r#"{{"compare":[{{"key":"a","value":"{}"}}]}}"#,
-                r"\u0001".repeat(2_500_000)
-            ),
+            format!(r#"{{"compare":[{{"key":"a","value":"{}"}}]}}"#, r"\u0001".repeat(2_500_000)),
             2,
         ),
     ];
@@ -108,10 +90,7 @@ pub(crate) async fn press(client: &Client) {
     tokio::join!(join_all((0..WATCHERS).map(watch)), join_all(sent));
 
     for first in (0..=2 * STEPS).step_by(STEPS) {
-        transact(
-            client,
-            (first..first + STEPS).map(|it| json!({"delete": {"key": key(it)}})),
-        )
-        .await;
+        transact(client, (first..first + STEPS).map(|it| json!({"delete": {"key": key(it)}})))
+            .await;
     }
 }

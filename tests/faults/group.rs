@@ -40,10 +40,7 @@ pub(crate) enum Program<'a> {
     /// The daemon.
     Portolan,
     /// The member in `member/`, with a defect or without.
-    Unsound {
-        binary: &'a Path,
-        defect: Option<&'a str>,
-    },
+    Unsound { binary: &'a Path, defect: Option<&'a str> },
 }
 
 impl Program<'_> {
@@ -114,13 +111,7 @@ impl<'a> Group<'a> {
             if place > 0 {
                 member = member.join(group.board.address(0));
             }
-            group.places.push(Place {
-                member,
-                disk,
-                has_joined: false,
-                log_read: 0,
-                restarts: 0,
-            });
+            group.places.push(Place { member, disk, has_joined: false, log_read: 0, restarts: 0 });
             group.run(place);
             group.places[place].member.ready().await;
         }
@@ -156,10 +147,8 @@ impl<'a> Group<'a> {
             None => member,
         };
         match self.program {
-            Program::Portolan => member.config(&format!(
-                "{CONFIG}[limits]\nmax_live_bytes = {}\n",
-                users::STORE_BYTES
-            )),
+            Program::Portolan => member
+                .config(&format!("{CONFIG}[limits]\nmax_live_bytes = {}\n", users::STORE_BYTES)),
             Program::Unsound { binary, defect } => {
                 let member = member.program(binary);
                 match defect {
@@ -357,10 +346,7 @@ impl<'a> Group<'a> {
     /// Waits until the two others follow one of them, and have applied what it had.
     async fn others_hold_everything(&self, place: usize) {
         let others: Vec<usize> = (0..PLACES).filter(|other| *other != place).collect();
-        let ids: Vec<u64> = others
-            .iter()
-            .map(|other| self.places[*other].member.id())
-            .collect();
+        let ids: Vec<u64> = others.iter().map(|other| self.places[*other].member.id()).collect();
         let last = eventually("one of the two others leads", async || {
             let metrics = self.metrics(&others).await?;
             let leader = metrics[0]["current_leader"].as_u64();
@@ -400,10 +386,8 @@ impl<'a> Group<'a> {
             if metrics.iter().any(|it| it["current_leader"] != *leader) {
                 return Err("they follow different leaders".to_owned());
             }
-            let place = self
-                .places
-                .iter()
-                .position(|place| Some(place.member.id()) == leader.as_u64());
+            let place =
+                self.places.iter().position(|place| Some(place.member.id()) == leader.as_u64());
             place.ok_or_else(|| format!("{leader} leads"))
         })
         .await
@@ -455,9 +439,7 @@ impl<'a> Group<'a> {
             }
             at.restarts += 1;
             if at.restarts > self.program.restarts() {
-                return Err(format!(
-                    "the member ends with {status} and names no repair: {said}"
-                ));
+                return Err(format!("the member ends with {status} and names no repair: {said}"));
             }
         }
         self.run(place);
@@ -536,16 +518,8 @@ impl<'a> Group<'a> {
         self.empty(place);
         let neighbour = (place + 1) % PLACES;
         let disk = self.places[place].disk.take();
-        let member = self
-            .new_member(place, disk.as_ref())
-            .join(self.board.address(neighbour));
-        self.places[place] = Place {
-            member,
-            disk,
-            has_joined: false,
-            log_read: 0,
-            restarts: 0,
-        };
+        let member = self.new_member(place, disk.as_ref()).join(self.board.address(neighbour));
+        self.places[place] = Place { member, disk, has_joined: false, log_read: 0, restarts: 0 };
         self.run(place);
         Err("it joins as a new member".to_owned())
     }

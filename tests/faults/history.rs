@@ -217,10 +217,7 @@ mod tests {
     #[test]
     fn a_write_that_was_refused_is_never_seen() {
         let write = (Write(1), 1, Refused);
-        assert_eq!(
-            check(&history(&[write, (Read(ABSENT), 2, Done(3))])),
-            Ok(())
-        );
+        assert_eq!(check(&history(&[write, (Read(ABSENT), 2, Done(3))])), Ok(()));
         check(&history(&[write, (Read(1), 2, Done(3))])).unwrap_err();
     }
 

@@ -40,9 +40,7 @@ impl KeyWatchers {
     /// Stops counting, and waits until every watcher has the last number.
     pub(crate) async fn check(self) {
         self.stop.cancel();
-        timeout(PATIENCE, self.tasks.join_all())
-            .await
-            .expect("watchers get the last change");
+        timeout(PATIENCE, self.tasks.join_all()).await.expect("watchers get the last change");
     }
 }
 
@@ -55,9 +53,7 @@ async fn count(members: Addresses, stop: CancellationToken, goal: watch::Sender<
             "then": [put("count/odd", last + 1), put("count/even", last + 2)],
             "else": [{"get": {"key": "count/even"}}],
         });
-        let reply = members
-            .ask(turn, "POST", "/api/v1/kv/txn", &txn.to_string())
-            .await;
+        let reply = members.ask(turn, "POST", "/api/v1/kv/txn", &txn.to_string()).await;
         if let Some(outcome) = reply.filter(|it| it.status == 200).map(|it| it.json()) {
             (last, revision) = match outcome["items"].get(0) {
                 Some(found) => (number(found), found["revision"].clone()),
@@ -82,16 +78,11 @@ async fn follow(members: Addresses, first: usize, goal: watch::Receiver<u64>) {
         sleep(PAUSE).await;
         // Members that have got a snapshot lack the history, and say so. If all do, a watcher lists the keys.
         if refusals >= members.len()
-            && let Some(reply) = members
-                .ask(turn, "GET", "/api/v1/kv?prefix=count/even", "")
-                .await
+            && let Some(reply) = members.ask(turn, "GET", "/api/v1/kv?prefix=count/even", "").await
             && reply.status == 200
         {
             let page = reply.json();
-            (last, id) = (
-                page["items"].get(0).map_or(0, number),
-                page["revision"].to_string(),
-            );
+            (last, id) = (page["items"].get(0).map_or(0, number), page["revision"].to_string());
             (listed, refusals) = (listed + 1, 0);
         }
         let client = members.client(turn % members.len());

@@ -51,19 +51,12 @@ async fn hold(members: &Addresses, ttl_s: u64, rng: &mut Rng) -> Option<()> {
     let mut turn = rng.below(1_000) as usize;
     let mut promised = Instant::now() + ttl;
     let granted = members
-        .ask(
-            turn,
-            "POST",
-            "/api/v1/leases",
-            &format!(r#"{{"ttl_s":{ttl_s}}}"#),
-        )
+        .ask(turn, "POST", "/api/v1/leases", &format!(r#"{{"ttl_s":{ttl_s}}}"#))
         .await?
         .json();
     let id = granted["id"].as_str()?;
     let key = format!("/api/v1/kv/leased/{id}");
-    let put = members
-        .ask(turn + 1, "PUT", &format!("{key}?lease={id}"), "")
-        .await;
+    let put = members.ask(turn + 1, "PUT", &format!("{key}?lease={id}"), "").await;
     put.filter(|reply| reply.status == 200)?;
     let mut renewals = rng.below(4);
     loop {
@@ -73,11 +66,7 @@ async fn hold(members: &Addresses, ttl_s: u64, rng: &mut Rng) -> Option<()> {
         // Late, so that keep-alives race with the expiry.
         let renews = renewals > 0 && sent + PAUSE * rng.below(4) as u32 >= promised;
         let reply = match renews {
-            true => {
-                members
-                    .ask(turn, "POST", &format!("/api/v1/leases/{id}/keep-alive"), "")
-                    .await
-            }
+            true => members.ask(turn, "POST", &format!("/api/v1/leases/{id}/keep-alive"), "").await,
             false => members.ask(turn, "GET", &key, "").await,
         };
         renewals -= u64::from(renews);

@@ -112,10 +112,8 @@ pub(crate) enum Step {
 /// The schedule of a seed. Each fault happens once; order, places and combinations are random.
 pub(crate) fn plan(seed: u64) -> Vec<Step> {
     let mut rng = Rng::new(seed);
-    let mut rounds: Vec<Vec<(Fault, usize)>> = Fault::ALONE
-        .iter()
-        .map(|fault| vec![(*fault, any_place(&mut rng))])
-        .collect();
+    let mut rounds: Vec<Vec<(Fault, usize)>> =
+        Fault::ALONE.iter().map(|fault| vec![(*fault, any_place(&mut rng))]).collect();
     let mut faults = Fault::OVERLAPPING.to_vec();
     shuffle(&mut faults, &mut rng);
     while !faults.is_empty() {
@@ -198,9 +196,7 @@ mod tests {
                 let Step::Begin(_, place) = steps[at] else {
                     unreachable!("it was looked for");
                 };
-                let end = steps[at..]
-                    .iter()
-                    .position(|step| *step == Step::End(fault, place));
+                let end = steps[at..].iter().position(|step| *step == Step::End(fault, place));
                 let settled = steps[at..].iter().position(|step| *step == Step::Settle);
                 assert!(end.expect("it ends") < settled.expect("the group is mended"));
             }

@@ -45,9 +45,7 @@ pub(crate) async fn fill_store(client: &Client) {
     for method in ["PUT", "DELETE"] {
         eventually("a site is changed in a full store", async || {
             let body = json!({}).to_string();
-            let reply = client
-                .send(method, "/api/v1/dns/sites/full", &[], body)
-                .await?;
+            let reply = client.send(method, "/api/v1/dns/sites/full", &[], body).await?;
             let is_done = reply.status < 300 || method == "DELETE" && reply.status == 404;
             is_done.then_some(()).ok_or(reply.body)
         })
@@ -60,9 +58,7 @@ pub(crate) async fn make_room(client: &Client) {
     eventually("the filler is deleted", async || {
         for key in client.read_all().await?.keys() {
             if let Some(rest) = key.strip_prefix("filler") {
-                let reply = client
-                    .send("DELETE", &format!("{FILLER}{rest}"), &[], "")
-                    .await?;
+                let reply = client.send("DELETE", &format!("{FILLER}{rest}"), &[], "").await?;
                 (reply.status < 300).then_some(()).ok_or(reply.body)?;
             }
         }

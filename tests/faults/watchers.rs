@@ -43,13 +43,7 @@ impl Watchers {
         for (place, seen) in seen.iter().enumerate() {
             watchers.spawn(follow(members.clone(), place, Arc::clone(seen)));
         }
-        Self {
-            members: members.clone(),
-            stop,
-            teller,
-            seen,
-            _watchers: watchers,
-        }
+        Self { members: members.clone(), stop, teller, seen, _watchers: watchers }
     }
 
     /// Stops making events, and compares what each watcher saw with the journal.
@@ -69,10 +63,7 @@ impl Watchers {
         let journal = journal.as_array().expect("a list of events");
         for text in told {
             let times = journal.iter().filter(|event| event["text"] == text).count();
-            assert_eq!(
-                times, 1,
-                "{text:?} was acknowledged and is there {times} times"
-            );
+            assert_eq!(times, 1, "{text:?} was acknowledged and is there {times} times");
         }
         for (place, seen) in self.seen.iter().enumerate() {
             let what = format!("watcher {place} has seen the last event");
@@ -81,11 +72,7 @@ impl Watchers {
                 if seen.last() == journal.last() {
                     Ok(())
                 } else {
-                    Err(format!(
-                        "{:?} was its last, not {:?}",
-                        seen.last(),
-                        journal.last()
-                    ))
+                    Err(format!("{:?} was its last, not {:?}", seen.last(), journal.last()))
                 }
             })
             .await;
@@ -112,10 +99,8 @@ async fn tell(members: Addresses, stop: Arc<AtomicBool>) -> Vec<String> {
         }
         let client = members.client(number % members.len());
         let path = format!("/api/v1/dns/sites/s{number}");
-        for (method, body, event) in [
-            ("PUT", json!({}), "added"),
-            ("DELETE", json!({}), "deleted"),
-        ] {
+        for (method, body, event) in [("PUT", json!({}), "added"), ("DELETE", json!({}), "deleted")]
+        {
             let request = client.send(method, &path, &[], body.to_string());
             if let Ok(Ok(reply)) = timeout(SILENCE, request).await
                 && reply.status < 300

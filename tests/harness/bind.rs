@@ -57,10 +57,7 @@ fn configuration(setup: &Setup) -> String {
             "default" => "any;".to_owned(),
             _ => format!("key {}; !key default-key; 127.0.0.2;", key.name),
         };
-        text.push_str(&format!(
-            "view \"{}\" {{\n  match-clients {{ {clients} }};\n",
-            key.line
-        ));
+        text.push_str(&format!("view \"{}\" {{\n  match-clients {{ {clients} }};\n", key.line));
         let signing = match setup.signed {
             true => format!(
                 "dnssec-policy default; inline-signing no; key-directory \"{home}/{}\";",

@@ -75,12 +75,7 @@ pub struct Client {
 impl Client {
     /// A client of `host:port`.
     pub fn new(address: impl Into<String>) -> Self {
-        Self {
-            address: address.into(),
-            trusted: None,
-            token: None,
-            patience: REQUEST_TIMEOUT,
-        }
+        Self { address: address.into(), trusted: None, token: None, patience: REQUEST_TIMEOUT }
     }
 
     /// Waits this long for each response.
@@ -163,32 +158,21 @@ impl Client {
             .headers
             .iter()
             .map(|(name, value)| {
-                (
-                    name.as_str().to_owned(),
-                    String::from_utf8_lossy(value.as_bytes()).into_owned(),
-                )
+                (name.as_str().to_owned(), String::from_utf8_lossy(value.as_bytes()).into_owned())
             })
             .collect();
         let body = String::from_utf8_lossy(&body).into_owned();
-        Ok(Reply {
-            status: parts.status.as_u16(),
-            headers,
-            body,
-        })
+        Ok(Reply { status: parts.status.as_u16(), headers, body })
     }
 
     /// GET, panicking where there is no response.
     pub async fn get(&self, path: &str) -> Reply {
-        self.send("GET", path, &[], "")
-            .await
-            .unwrap_or_else(|error| panic!("{error}"))
+        self.send("GET", path, &[], "").await.unwrap_or_else(|error| panic!("{error}"))
     }
 
     /// Sends `body` as JSON, panicking where there is no response.
     pub async fn send_json(&self, method: &str, path: &str, body: &Value) -> Reply {
-        self.try_send_json(method, path, body)
-            .await
-            .unwrap_or_else(|error| panic!("{error}"))
+        self.try_send_json(method, path, body).await.unwrap_or_else(|error| panic!("{error}"))
     }
 
     /// POSTs `body` as JSON, panicking where there is no response.
@@ -202,13 +186,7 @@ impl Client {
     }
 
     async fn try_send_json(&self, method: &str, path: &str, body: &Value) -> Result<Reply, String> {
-        self.send(
-            method,
-            path,
-            &[("content-type", "application/json")],
-            body.to_string(),
-        )
-        .await
+        self.send(method, path, &[("content-type", "application/json")], body.to_string()).await
     }
 
     /// Writes one key through the KV contract. An error leaves open whether it was written.
@@ -217,11 +195,7 @@ impl Client {
         let reply = self.try_send_json("POST", "/write", &body).await?;
         match reply.status {
             200 if reply.body == "\"OK\"" => Ok(()),
-            _ => Err(format!(
-                "write of {key:?}: {} {}",
-                reply.status,
-                reply.complaint()
-            )),
+            _ => Err(format!("write of {key:?}: {} {}", reply.status, reply.complaint())),
         }
     }
 
@@ -230,11 +204,7 @@ impl Client {
         let reply = self.try_send_json("POST", "/read", &json!(key)).await?;
         match reply.json()["OK"].as_str() {
             Some(value) if reply.status == 200 => Ok(value.to_owned()),
-            _ => Err(format!(
-                "read of {key:?}: {} {}",
-                reply.status,
-                reply.complaint()
-            )),
+            _ => Err(format!("read of {key:?}: {} {}", reply.status, reply.complaint())),
         }
     }
 
@@ -252,20 +222,13 @@ impl Client {
         let reply = self.send("GET", path, &[], "").await?;
         let body = reply.json();
         let Some(pairs) = body["OK"].as_array().filter(|_| reply.status == 200) else {
-            return Err(format!(
-                "GET {path}: {} {}",
-                reply.status,
-                reply.complaint()
-            ));
+            return Err(format!("GET {path}: {} {}", reply.status, reply.complaint()));
         };
         let text = |pair: &Value, field: &str| match pair[field].as_str() {
             Some(text) => Ok(text.to_owned()),
             None => Err(format!("GET {path}: a pair without {field:?}: {pair}")),
         };
-        pairs
-            .iter()
-            .map(|pair| Ok((text(pair, "k")?, text(pair, "v")?)))
-            .collect()
+        pairs.iter().map(|pair| Ok((text(pair, "k")?, text(pair, "v")?))).collect()
     }
 
     /// The KV contract's metrics.
@@ -273,11 +236,7 @@ impl Client {
         let reply = self.send("GET", "/raft/metrics", &[], "").await?;
         match reply.status {
             200 => Ok(reply.json()),
-            _ => Err(format!(
-                "GET /raft/metrics: {} {}",
-                reply.status,
-                reply.complaint()
-            )),
+            _ => Err(format!("GET /raft/metrics: {} {}", reply.status, reply.complaint())),
         }
     }
 }

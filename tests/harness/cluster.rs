@@ -55,11 +55,7 @@ impl Cluster {
         let below = setup.below.clone();
         let home = TempDir::new_in(below.unwrap_or_else(virtual_time::temporary_directory));
         let home = home.expect("create a temporary directory");
-        Self {
-            members: vec![],
-            home,
-            setup,
-        }
+        Self { members: vec![], home, setup }
     }
 
     /// Starts the members: the first bootstraps, the others join it.
@@ -147,9 +143,7 @@ impl Cluster {
 
     /// The indexes of the members that run.
     pub fn running(&self) -> Vec<usize> {
-        (0..self.members.len())
-            .filter(|index| self.members[*index].is_running())
-            .collect()
+        (0..self.members.len()).filter(|index| self.members[*index].is_running()).collect()
     }
 
     /// Waits until every running member is ready.
@@ -161,23 +155,20 @@ impl Cluster {
 
     /// Waits until all running members name the same running leader; returns its index.
     pub async fn leader(&self) -> usize {
-        eventually(
-            "all running members agree on a running leader",
-            async || {
-                let mut named = BTreeSet::new();
-                for index in self.running() {
-                    named.insert(self.members[index].metrics().await?["current_leader"].as_u64());
-                }
-                let leader = match Vec::from_iter(&named)[..] {
-                    [Some(leader)] => *leader,
-                    _ => return Err(format!("they name {named:?}")),
-                };
-                let index = self.members.iter().position(|member| member.id() == leader);
-                index
-                    .filter(|index| self.members[*index].is_running())
-                    .ok_or_else(|| format!("member {leader} does not run"))
-            },
-        )
+        eventually("all running members agree on a running leader", async || {
+            let mut named = BTreeSet::new();
+            for index in self.running() {
+                named.insert(self.members[index].metrics().await?["current_leader"].as_u64());
+            }
+            let leader = match Vec::from_iter(&named)[..] {
+                [Some(leader)] => *leader,
+                _ => return Err(format!("they name {named:?}")),
+            };
+            let index = self.members.iter().position(|member| member.id() == leader);
+            index
+                .filter(|index| self.members[*index].is_running())
+                .ok_or_else(|| format!("member {leader} does not run"))
+        })
         .await
     }
 
@@ -193,38 +184,31 @@ impl Cluster {
     /// Waits until every running member knows exactly these voters.
     pub async fn voters_are(&self, ids: &[u64]) {
         let wanted = json!([ids]);
-        eventually(
-            &format!("every running member knows the voters {ids:?}"),
-            async || {
-                for index in self.running() {
-                    let metrics = self.members[index].metrics().await?;
-                    let configs = &metrics["membership_config"]["membership"]["configs"];
-                    if *configs != wanted {
-                        return Err(format!("member {} knows {configs}", index + 1));
-                    }
+        eventually(&format!("every running member knows the voters {ids:?}"), async || {
+            for index in self.running() {
+                let metrics = self.members[index].metrics().await?;
+                let configs = &metrics["membership_config"]["membership"]["configs"];
+                if *configs != wanted {
+                    return Err(format!("member {} knows {configs}", index + 1));
                 }
-                Ok(())
-            },
-        )
+            }
+            Ok(())
+        })
         .await;
     }
 
     /// Waits until all running members have applied the same log entry.
     pub async fn all_caught_up(&self) {
-        eventually(
-            "all running members have applied the same entry",
-            async || {
-                let mut applied: Vec<Value> = vec![];
-                for index in self.running() {
-                    applied
-                        .push(self.members[index].metrics().await?["last_applied"]["index"].take());
-                }
-                match applied.iter().all(|index| *index == applied[0]) {
-                    true => Ok(()),
-                    false => Err(format!("they have applied {applied:?}")),
-                }
-            },
-        )
+        eventually("all running members have applied the same entry", async || {
+            let mut applied: Vec<Value> = vec![];
+            for index in self.running() {
+                applied.push(self.members[index].metrics().await?["last_applied"]["index"].take());
+            }
+            match applied.iter().all(|index| *index == applied[0]) {
+                true => Ok(()),
+                false => Err(format!("they have applied {applied:?}")),
+            }
+        })
         .await;
     }
 
@@ -234,8 +218,7 @@ impl Cluster {
         if !virtual_time::is_on() {
             let running = self.members.iter().filter(|member| member.is_running());
             let mut kill = std::process::Command::new("kill");
-            kill.arg("-9")
-                .args(running.map(|it| it.running().id().to_string()));
+            kill.arg("-9").args(running.map(|it| it.running().id().to_string()));
             assert!(kill.status().expect("run kill").success(), "kill failed");
         }
         for member in self.members.iter_mut().filter(|member| member.is_running()) {
@@ -245,11 +228,7 @@ impl Cluster {
 
     /// Starts every member that does not run, and waits until all are ready.
     pub async fn restart_all(&mut self) {
-        for member in self
-            .members
-            .iter_mut()
-            .filter(|member| !member.is_running())
-        {
+        for member in self.members.iter_mut().filter(|member| !member.is_running()) {
             member.start();
         }
         self.all_ready().await;

@@ -39,10 +39,6 @@ impl Service for Deployment {
         } else {
             json!({"statusCode": 401, "statusString": "Unauthorized! You are not Cocoa!"})
         };
-        Answer {
-            status: 200,
-            headers: Vec::new(),
-            body: answer.to_string().into(),
-        }
+        Answer { status: 200, headers: Vec::new(), body: answer.to_string().into() }
     }
 }

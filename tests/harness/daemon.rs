@@ -165,8 +165,7 @@ impl Daemon {
     /// Loads the plugins of a directory.
     #[must_use]
     pub fn plugins(self, directory: &Path) -> Self {
-        self.argument("--plugins")
-            .argument(directory.to_str().expect("a UTF-8 path"))
+        self.argument("--plugins").argument(directory.to_str().expect("a UTF-8 path"))
     }
 
     /// Answers DNS queries at [`Daemon::dns_address`].
@@ -292,10 +291,7 @@ impl Daemon {
         let mut command = clean(Command::new(self.executable()));
         if virtual_time::is_on() {
             let is_plain = self.program.is_none() && self.open_files.is_none() && self.at.is_none();
-            assert!(
-                is_plain,
-                "another program, a limit or a network needs a real process"
-            );
+            assert!(is_plain, "another program, a limit or a network needs a real process");
         } else if self.arguments.iter().any(|it| it == "--plugins") {
             command.env(CACHE_VARIABLE, compiled_plugins());
         } else {
@@ -360,11 +356,7 @@ impl Daemon {
         let what = format!("member {} listens", self.id);
         eventually_within(PATIENCE, &what, async || {
             let ready = client.send("GET", "/readyz", &[], "").await?;
-            if ready.body.contains("\"starting\"") {
-                Err(ready.body)
-            } else {
-                Ok(())
-            }
+            if ready.body.contains("\"starting\"") { Err(ready.body) } else { Ok(()) }
         })
         .await;
     }
@@ -391,18 +383,14 @@ impl Daemon {
     async fn exit(&mut self) -> ExitStatus {
         let mut process = self.process.take().expect("it runs");
         let what = format!("member {} exits", self.id);
-        eventually_within(STOPS_WITHIN, &what, async || {
-            process.ended().ok_or("it still runs")
-        })
-        .await
+        eventually_within(STOPS_WITHIN, &what, async || process.ended().ok_or("it still runs"))
+            .await
     }
 
     /// Runs `portolan config <subcommand>` on its configuration file.
     pub fn config_command(&self, subcommand: &str) -> Output {
         let mut command = command();
-        command
-            .args(["config", subcommand, "--config"])
-            .arg(self.write_config());
+        command.args(["config", subcommand, "--config"]).arg(self.write_config());
         command.output().expect("run the daemon's binary")
     }
 
@@ -522,9 +510,7 @@ impl Daemon {
     /// A Prometheus metric, summed over the series that contain `label`. Zero if there is none.
     pub async fn sum(&self, metric: &str, label: &str) -> f64 {
         let text = self.client().get("/metrics").await.body;
-        let series = text
-            .lines()
-            .filter(|line| line.starts_with(metric) && line.contains(label));
+        let series = text.lines().filter(|line| line.starts_with(metric) && line.contains(label));
         let value = |line: &str| line.rsplit(' ').next()?.parse::<f64>().ok();
         series.filter_map(value).sum()
     }
@@ -563,10 +549,7 @@ pub fn binary() -> PathBuf {
         return PathBuf::from(path);
     }
     let this = env::current_exe().expect("this executable's path");
-    let places = [
-        this.with_file_name("portolan"),
-        target().join("debug/portolan"),
-    ];
+    let places = [this.with_file_name("portolan"), target().join("debug/portolan")];
     let found = places.into_iter().find(|path| path.is_file());
     found.expect("the daemon is not built: run `make daemon`, or name one in PORTOLAN_BIN")
 }
@@ -609,11 +592,7 @@ pub fn built_component(name: &str) -> PathBuf {
 pub fn built_plugins() -> PathBuf {
     let dist = Path::new(env!("CARGO_MANIFEST_DIR")).join("../plugins/dist");
     for name in ["powerdns.wasm", "alidns.wasm", "even-slots.wasm"] {
-        assert!(
-            dist.join(name).is_file(),
-            "no {name} in {}: run `make plugins`",
-            dist.display()
-        );
+        assert!(dist.join(name).is_file(), "no {name} in {}: run `make plugins`", dist.display());
     }
     dist.canonicalize().expect("it exists")
 }

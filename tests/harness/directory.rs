@@ -26,11 +26,7 @@ pub fn files(directory: &Path) -> Vec<PathBuf> {
 
 /// The total size of the files below `directory`.
 pub fn bytes_on_disk(directory: &Path) -> u64 {
-    files(directory)
-        .iter()
-        .filter_map(|file| fs::metadata(file).ok())
-        .map(|meta| meta.len())
-        .sum()
+    files(directory).iter().filter_map(|file| fs::metadata(file).ok()).map(|meta| meta.len()).sum()
 }
 
 /// The files below `directory` that contain `needle`.
@@ -49,11 +45,7 @@ pub fn log_files(data: &Path) -> Vec<PathBuf> {
         .into_iter()
         .filter(|file| file.extension().is_some_and(|extension| extension == "wal"))
         .collect();
-    assert!(
-        !found.is_empty(),
-        "no log file (*.wal) below {}",
-        data.display()
-    );
+    assert!(!found.is_empty(), "no log file (*.wal) below {}", data.display());
     found
 }
 
@@ -67,10 +59,7 @@ pub fn checkpoint_file(data: &Path) -> PathBuf {
 
 /// Cuts `bytes` off the end of a file.
 pub fn truncate(file: &Path, bytes: u64) {
-    let handle = OpenOptions::new()
-        .write(true)
-        .open(file)
-        .expect("open for truncation");
+    let handle = OpenOptions::new().write(true).open(file).expect("open for truncation");
     let length = handle.metadata().expect("metadata").len();
     assert!(length > bytes, "{} has only {length} bytes", file.display());
     handle.set_len(length - bytes).expect("truncate");

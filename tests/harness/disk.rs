@@ -81,10 +81,7 @@ impl Disk {
     pub async fn cut_power(&self) {
         let place = self.place.path().to_string_lossy();
         run("python3", &["-c", SHUT_DOWN, &place]).expect("shut the file system down");
-        eventually("the dead disk is released", async || {
-            run("umount", &[&place])
-        })
-        .await;
+        eventually("the dead disk is released", async || run("umount", &[&place])).await;
         self.replace_image();
         self.mount().expect("mount the disk again");
     }

@@ -29,8 +29,7 @@ impl Distance {
         let start = |name, command| Process::reading(Stdio::piped(), name, command, &log);
 
         let mut hub = Command::new("vde_switch");
-        hub.args(["--hub", "--tap", &detour.near, "--sock"])
-            .arg(&socket);
+        hub.args(["--hub", "--tap", &detour.near, "--sock"]).arg(&socket);
         let hub = start("a hub (package vde-switch)", hub);
         eventually("the hub listens", async || {
             let listens = socket.join("ctl").exists() && Detour::is_open(&detour.near);
@@ -47,10 +46,6 @@ impl Distance {
             Detour::is_open(&detour.far).then_some(()).ok_or("not yet")
         })
         .await;
-        Self {
-            _processes: [wire, hub],
-            _detour: detour,
-            _home: home,
-        }
+        Self { _processes: [wire, hub], _detour: detour, _home: home }
     }
 }

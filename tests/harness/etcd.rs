@@ -52,9 +52,7 @@ impl Etcd {
         let output = program().arg("--version").output();
         let output = output.expect("run etcd: put it on PATH, or its path in ETCD");
         let said = String::from_utf8_lossy(&output.stdout);
-        let version = said
-            .lines()
-            .find_map(|line| line.strip_prefix("etcd Version: "));
+        let version = said.lines().find_map(|line| line.strip_prefix("etcd Version: "));
         version.expect("etcd names its version").to_owned()
     }
 
@@ -92,9 +90,7 @@ impl Etcd {
         let member = &self.members[index];
         let (clients, peers) = (self.url(&member.clients), self.url(&member.peers));
         let mut command = program();
-        command
-            .arg("--data-dir")
-            .arg(self.home.path().join(&member.name));
+        command.arg("--data-dir").arg(self.home.path().join(&member.name));
         command.args(["--name", &member.name]);
         command.args([
             "--initial-cluster",
@@ -102,18 +98,8 @@ impl Etcd {
             "--initial-cluster-state",
             if index < FOUNDERS { "new" } else { "existing" },
         ]);
-        command.args([
-            "--listen-client-urls",
-            &clients,
-            "--advertise-client-urls",
-            &clients,
-        ]);
-        command.args([
-            "--listen-peer-urls",
-            &peers,
-            "--initial-advertise-peer-urls",
-            &peers,
-        ]);
+        command.args(["--listen-client-urls", &clients, "--advertise-client-urls", &clients]);
+        command.args(["--listen-peer-urls", &peers, "--initial-advertise-peer-urls", &peers]);
         command.args(["--logger", "zap", "--log-level", "warn"]);
         if let Some(directory) = &self.certificates {
             for (flag, file) in [
@@ -145,17 +131,13 @@ impl Etcd {
         let applied = async |etcd: &Self, index| {
             let status = etcd.call(index, "maintenance/status", "{}").await?;
             let applied = status["raftAppliedIndex"].as_str();
-            applied
-                .and_then(|it| it.parse::<u64>().ok())
-                .ok_or(status.to_string())
+            applied.and_then(|it| it.parse::<u64>().ok()).ok_or(status.to_string())
         };
         let wanted = applied(self, leader).await.expect("the leader's status");
         self.start_member(index);
         eventually("etcd's learner has caught up", async || {
             let has = applied(self, index).await?;
-            (has >= wanted)
-                .then_some(())
-                .ok_or(format!("{has} of {wanted}"))
+            (has >= wanted).then_some(()).ok_or(format!("{has} of {wanted}"))
         })
         .await;
     }
@@ -224,10 +206,7 @@ impl Etcd {
 
     /// The processes that run.
     pub fn processes(&self) -> Vec<&Process> {
-        self.members
-            .iter()
-            .filter_map(|member| member.process.as_ref())
-            .collect()
+        self.members.iter().filter_map(|member| member.process.as_ref()).collect()
     }
 
     /// A `PutRequest` of etcd's `rpc.proto`.

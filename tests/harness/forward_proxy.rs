@@ -33,21 +33,14 @@ impl ForwardProxy {
     /// Starts one that demands this `USER:PASSWORD`, and perhaps TLS.
     pub async fn start(login: Option<&str>, tls: Option<TlsAcceptor>) -> Self {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-        let rules = Arc::new(Rules {
-            login: login.map(str::to_owned),
-            targets: Mutex::default(),
-        });
+        let rules = Arc::new(Rules { login: login.map(str::to_owned), targets: Mutex::default() });
         let (address, shared) = (listener.local_addr().unwrap(), rules.clone());
         let accepting = tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 tokio::spawn(shared.clone().serve(stream, tls.clone()));
             }
         });
-        Self {
-            address,
-            rules,
-            _accepting: AbortOnDropHandle::new(accepting),
-        }
+        Self { address, rules, _accepting: AbortOnDropHandle::new(accepting) }
     }
 
     /// Its URL with this scheme.
@@ -95,11 +88,7 @@ impl Rules {
     async fn connect(&self, client: &mut Client) -> Option<String> {
         let mut head = String::new();
         while !head.ends_with("\r\n\r\n") {
-            client
-                .read_line(&mut head)
-                .await
-                .ok()
-                .filter(|it| *it > 0)?;
+            client.read_line(&mut head).await.ok().filter(|it| *it > 0)?;
         }
         let mut lines = head.lines();
         let target = lines.next()?.strip_prefix("CONNECT ")?.split(' ').next()?;

@@ -26,19 +26,12 @@ impl FrontedPowerDns {
     pub async fn start() -> Self {
         let server = PowerDns::start(ZONE).await;
         let front = Front::start(Relay::to(server.api_address())).await;
-        Self {
-            server,
-            front,
-            has_lines: false,
-        }
+        Self { server, front, has_lines: false }
     }
 
     /// The same with a line.
     pub async fn with_lines() -> Self {
-        Self {
-            has_lines: true,
-            ..Self::start().await
-        }
+        Self { has_lines: true, ..Self::start().await }
     }
 }
 
@@ -50,10 +43,7 @@ impl Vendor for FrontedPowerDns {
             true => json!({"url": url, "lines": {LINE: [ON_THE_LINE]}}),
             false => json!({"url": url}),
         };
-        Binding {
-            settings,
-            ..Binding::at(&url, "powerdns", &[("api-key", key)])
-        }
+        Binding { settings, ..Binding::at(&url, "powerdns", &[("api-key", key)]) }
     }
 
     fn wrong_binding(&self) -> Binding {
@@ -85,8 +75,7 @@ impl Vendor for FrontedPowerDns {
         let set = sets.iter().find(|set| set["name"] == format!("{name}."));
         let comments = set.and_then(|set| set["comments"].as_array());
         let told = comments.into_iter().flatten();
-        told.map(|comment| format!("{}: {}", comment["account"], comment["content"]))
-            .collect()
+        told.map(|comment| format!("{}: {}", comment["account"], comment["content"])).collect()
     }
 
     async fn addresses(&self, name: &str, line: &str) -> Vec<String> {

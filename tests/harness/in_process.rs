@@ -61,11 +61,7 @@ impl InProcess {
 
     /// Stops it. Its port is free then.
     pub async fn stop(self) {
-        self.member
-            .lifecycle()
-            .shutdown()
-            .await
-            .expect("stop the member");
+        self.member.lifecycle().shutdown().await.expect("stop the member");
         self.listener.abort();
         // It was aborted.
         let _ = self.listener.await;

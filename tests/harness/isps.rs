@@ -128,15 +128,8 @@ impl Isps {
     async fn put(&self, path: &str, body: Value) {
         // A new group refuses new fields for a moment, until it has its feature level.
         eventually(&format!("{path} is stored"), async || {
-            let reply = self
-                .client()
-                .put(&format!("/api/v1/dns/{path}"), &body)
-                .await;
-            assert!(
-                matches!(reply.status, 200 | 201 | 503),
-                "{path}: {}",
-                reply.body
-            );
+            let reply = self.client().put(&format!("/api/v1/dns/{path}"), &body).await;
+            assert!(matches!(reply.status, 200 | 201 | 503), "{path}: {}", reply.body);
             (reply.status != 503).then_some(()).ok_or(reply.body)
         })
         .await;
@@ -147,8 +140,7 @@ impl Isps {
         let zones = json!({"plugin": "local", "zones": ["shop.test", "cdn.test"]});
         self.put("providers/here", zones).await;
         let edge = json!({"name": "edge", "type": "A", "ttl": 1, "values": address(Origin::Cdn)});
-        self.put("zones/cdn.test/records", json!({"records": [edge]}))
-            .await;
+        self.put("zones/cdn.test/records", json!({"records": [edge]})).await;
         let sites = [
             ("sh", Origin::Shanghai, json!(["default", "CT", "CMCC"])),
             ("bj", Origin::Beijing, json!(["CU"])),
@@ -200,14 +192,12 @@ impl Isps {
 
     /// Loses all packets from an ISP to these places, from one moment to the next.
     pub fn cut(&self, isp: Isp, origins: &[Origin]) {
-        self.network
-            .cut_from(isp as u8, origins.iter().map(|it| *it as u8));
+        self.network.cut_from(isp as u8, origins.iter().map(|it| *it as u8));
     }
 
     /// Ends a [`cut`](Self::cut).
     pub fn mend(&self, isp: Isp, origins: &[Origin]) {
-        self.network
-            .mend_from(isp as u8, origins.iter().map(|it| *it as u8));
+        self.network.mend_from(isp as u8, origins.iter().map(|it| *it as u8));
     }
 
     /// Ends the server of a place.
@@ -230,8 +220,7 @@ impl Isps {
     async fn is_served(&self, isp: Isp, origin: Origin) {
         let dns = SocketAddr::from((self.network.address(VOTER_HOST), DNS_PORT));
         let subnet = format!("{}/32", self.network.address(isp as u8));
-        self.answers(isp, origin, || dig_from(dns, &subnet, NAME, "A"))
-            .await;
+        self.answers(isp, origin, || dig_from(dns, &subnet, NAME, "A")).await;
     }
 
     /// Waits until an ISP's resolver sends its clients to this place.

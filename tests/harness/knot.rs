@@ -17,12 +17,7 @@ impl NameServer {
     }
 
     async fn start_knot(signed: bool) -> Self {
-        let keys = vec![Key::new(
-            "default",
-            "default-key",
-            "hmac-sha384",
-            "tsig-key",
-        )];
+        let keys = vec![Key::new("default", "default-key", "hmac-sha384", "tsig-key")];
         Self::start("knot", keys, signed, |setup| {
             let file = setup.home.join("knot.conf");
             fs::write(&file, configuration(setup)).expect("write knot.conf");

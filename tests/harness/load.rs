@@ -76,11 +76,7 @@ impl Load {
         clients: usize,
         make: impl Fn(&mut Rng) -> Vec<u8> + Send + Sync + 'static,
     ) -> Self {
-        Self {
-            endpoint: endpoint.clone(),
-            clients,
-            make: Arc::new(make),
-        }
+        Self { endpoint: endpoint.clone(), clients, make: Arc::new(make) }
     }
 
     /// Warms up, then measures for `time`. `cpu_seconds` is read at both ends of the measurement.
@@ -151,19 +147,12 @@ impl Load {
             true => 1,
             false => GENERATOR_THREADS.min(self.clients),
         };
-        let seeds = |thread: usize| {
-            (thread..self.clients)
-                .step_by(threads)
-                .map(|s| s as u64 + 1)
-        };
+        let seeds = |thread: usize| (thread..self.clients).step_by(threads).map(|s| s as u64 + 1);
         (0..threads).map(|thread| seeds(thread).collect()).collect()
     }
 
     fn drive(&self, seeds: Vec<u64>, phase: &Arc<AtomicU8>) -> Tally {
-        let runtime = Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .expect("a runtime");
+        let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
         runtime.block_on(async {
             let mut clients = JoinSet::new();
             let connections = Connection::open_many(&self.endpoint, seeds.len()).await;
@@ -205,25 +194,17 @@ struct Tally {
 impl Tally {
     fn new() -> Self {
         let latency = Histogram::new(3).expect("three significant digits are supported");
-        Self {
-            answered: 0,
-            refused: 0,
-            latency,
-        }
+        Self { answered: 0, refused: 0, latency }
     }
 
     fn count(&mut self, took: Duration) {
         self.answered += 1;
-        self.latency
-            .record(took.as_micros() as u64)
-            .expect("the histogram grows");
+        self.latency.record(took.as_micros() as u64).expect("the histogram grows");
     }
 
     fn add(&mut self, other: &Self) {
         self.answered += other.answered;
         self.refused += other.refused;
-        self.latency
-            .add(&other.latency)
-            .expect("the histogram grows");
+        self.latency.add(&other.latency).expect("the histogram grows");
     }
 }

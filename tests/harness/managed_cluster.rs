@@ -164,10 +164,7 @@ impl ManagedCluster {
 
     /// Requests a migration, and returns the ids.
     pub async fn migrate(&self, body: Value) -> Vec<u64> {
-        let reply = self
-            .client()
-            .post(&format!("{CLUSTER}/migrate"), &body)
-            .await;
+        let reply = self.client().post(&format!("{CLUSTER}/migrate"), &body).await;
         assert_eq!(reply.status, 200, "{body}: {}", reply.complaint());
         assert_eq!(reply.json()["data"], "ok");
         let ids = reply.json()["migrations"].clone();

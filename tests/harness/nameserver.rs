@@ -22,16 +22,8 @@ const ZONE: &str = "example.com";
 /// A second zone.
 const OTHER_ZONE: &str = "example.org";
 /// The types of records that a server adds to a zone that it signs.
-const OF_SIGNERS: [&str; 8] = [
-    "RRSIG",
-    "NSEC",
-    "NSEC3",
-    "NSEC3PARAM",
-    "DNSKEY",
-    "CDS",
-    "CDNSKEY",
-    "TYPE65534",
-];
+const OF_SIGNERS: [&str; 8] =
+    ["RRSIG", "NSEC", "NSEC3", "NSEC3PARAM", "DNSKEY", "CDS", "CDNSKEY", "TYPE65534"];
 /// A name in the first zone that BIND lets no key change.
 const LOCKED: &str = "locked.example.com";
 
@@ -54,13 +46,7 @@ impl Key {
     ) -> Self {
         // Random, so that another server that has taken our port meanwhile refuses it.
         let secret: [u8; 32] = rand::random();
-        Self {
-            line,
-            name,
-            algorithm,
-            secret: STANDARD.encode(secret),
-            credential,
-        }
+        Self { line, name, algorithm, secret: STANDARD.encode(secret), credential }
     }
 
     /// As `dig` and `nsupdate` take it.
@@ -247,9 +233,7 @@ impl NameServer {
             .spawn()
             .unwrap_or_else(|error| panic!("cannot run nsupdate (bind9-dnsutils): {error}"));
         let mut input = child.stdin.take().expect("its input");
-        input
-            .write_all(script.as_bytes())
-            .expect("write the script");
+        input.write_all(script.as_bytes()).expect("write the script");
         drop(input);
         let output = child.wait_with_output().expect("its end");
         let said = String::from_utf8_lossy(&output.stderr);
@@ -324,8 +308,7 @@ impl Vendor for NameServer {
 
     fn wrong_binding(&self) -> Binding {
         let other = STANDARD.encode([7; 32]);
-        self.binding()
-            .with_credential(self.key("default").credential, &other)
+        self.binding().with_credential(self.key("default").credential, &other)
     }
 
     fn zone(&self) -> &str {

@@ -52,21 +52,10 @@ impl Network {
     }
 
     fn with(number: u32, subnet: [u8; 3], hosts: u8) -> Self {
-        let network = Self {
-            name: format!("pt{number}"),
-            subnet,
-            hosts,
-        };
+        let network = Self { name: format!("pt{number}"), subnet, hosts };
         ip(&["link", "add", &network.name, "type", "bridge"]);
         // A bridge without an address of its own takes that of a port, and changes it when ports come and go.
-        ip(&[
-            "link",
-            "set",
-            &network.name,
-            "address",
-            "02:00:00:00:00:fe",
-            "up",
-        ]);
+        ip(&["link", "set", &network.name, "address", "02:00:00:00:00:fe", "up"]);
         for host in 0..hosts {
             network.add_host(host);
         }
@@ -76,9 +65,7 @@ impl Network {
     fn add_host(&self, host: u8) {
         let (space, outer, inner) = (self.space(host), self.link(host), "eth0");
         ip(&["netns", "add", &space]);
-        ip(&[
-            "link", "add", &outer, "type", "veth", "peer", "name", inner, "netns", &space,
-        ]);
+        ip(&["link", "add", &outer, "type", "veth", "peer", "name", inner, "netns", &space]);
         ip(&["link", "set", &outer, "master", &self.name]);
         ip(&["link", "set", &outer, "up"]);
         let address = format!("{}/24", self.address(host));
@@ -119,9 +106,7 @@ impl Network {
             let thread = scope.spawn(|| {
                 // Only this thread moves there.
                 setns(&space, CloneFlags::CLONE_NEWNET).expect("enter the host's namespace");
-                let runtime = tokio::runtime::Builder::new_current_thread()
-                    .enable_all()
-                    .build();
+                let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
                 runtime.expect("start a runtime").block_on(work())
             });
             thread.join()
@@ -165,11 +150,7 @@ impl Network {
 
     /// Loses the packets from a host to one TCP port.
     pub fn block(&self, host: u8, to: SocketAddr) {
-        let rule = format!(
-            "rule add to {} ipproto tcp dport {} blackhole",
-            to.ip(),
-            to.port()
-        );
+        let rule = format!("rule add to {} ipproto tcp dport {} blackhole", to.ip(), to.port());
         self.ip_at(host, &Vec::from_iter(rule.split(' ')));
     }
 
@@ -260,13 +241,8 @@ pub(crate) struct Detour {
 impl Detour {
     pub(crate) fn new(network: &Arc<Network>, host: u8) -> Self {
         let [near, far, bridge] = ["n", "f", "b"].map(|it| format!("{}{it}{host}", network.name));
-        let detour = Self {
-            near,
-            far,
-            bridge,
-            cable: network.link(host),
-            network: Arc::clone(network),
-        };
+        let detour =
+            Self { near, far, bridge, cable: network.link(host), network: Arc::clone(network) };
         ip(&["link", "add", &detour.bridge, "up", "type", "bridge"]);
         for (tap, bridge) in [(&detour.near, &detour.bridge), (&detour.far, &network.name)] {
             ip(&["tuntap", "add", tap, "mode", "tap"]);

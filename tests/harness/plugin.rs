@@ -41,24 +41,13 @@ impl Plugin {
         while plugins.list().iter().any(|it| it.compiling_ms.is_some()) {
             changes.changed().await.unwrap();
         }
-        Self {
-            plugins,
-            metrics,
-            _directory: directory,
-        }
+        Self { plugins, metrics, _directory: directory }
     }
 
     /// Binds it.
     pub fn bind(&self, binding: Binding) -> Arc<dyn DnsProvider> {
-        let Binding {
-            plugin,
-            settings,
-            credentials,
-            hosts,
-        } = binding;
-        let credentials = credentials
-            .into_iter()
-            .map(|(name, value)| (name, value.into()));
+        let Binding { plugin, settings, credentials, hosts } = binding;
+        let credentials = credentials.into_iter().map(|(name, value)| (name, value.into()));
         let account = UnsealedBinding {
             binding: BindingName::parse("bound").unwrap(),
             plugin: plugin.to_owned(),

@@ -40,10 +40,7 @@ impl Port {
         let reservation = UdpSocket::bind((RESERVATIONS, number)).ok()?;
         let free = TcpListener::bind((Ipv4Addr::LOCALHOST, number)).is_ok()
             && UdpSocket::bind((Ipv4Addr::LOCALHOST, number)).is_ok();
-        free.then_some(Self {
-            number,
-            _reservation: reservation,
-        })
+        free.then_some(Self { number, _reservation: reservation })
     }
 
     /// The port's number.

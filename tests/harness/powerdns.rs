@@ -85,12 +85,7 @@ impl PowerDns {
         fs::write(home.path().join("pdns.conf"), configuration).expect("write pdns.conf");
 
         let process = Self::spawn(home.path());
-        let mut server = Self {
-            process,
-            options,
-            home,
-            _ports: vec![],
-        };
+        let mut server = Self { process, options, home, _ports: vec![] };
         server.answering().await;
         server.create_zone(&server.options.zone).await;
         server
@@ -143,14 +138,8 @@ impl PowerDns {
             "nameservers": [format!("ns1.{zone}.")],
             "soa_edit_api": "INCREASE",
         });
-        let reply = self
-            .api("POST", "/api/v1/servers/localhost/zones", &body)
-            .await;
-        assert_eq!(
-            reply.status, 201,
-            "PowerDNS did not create the zone: {}",
-            reply.body
-        );
+        let reply = self.api("POST", "/api/v1/servers/localhost/zones", &body).await;
+        assert_eq!(reply.status, 201, "PowerDNS did not create the zone: {}", reply.body);
     }
 
     fn client(&self) -> Client {
@@ -158,15 +147,9 @@ impl PowerDns {
     }
 
     async fn api(&self, method: &str, path: &str, body: &Value) -> Reply {
-        let headers = [
-            ("x-api-key", self.options.key.as_str()),
-            ("content-type", "application/json"),
-        ];
-        let body = if body.is_null() {
-            String::new()
-        } else {
-            body.to_string()
-        };
+        let headers =
+            [("x-api-key", self.options.key.as_str()), ("content-type", "application/json")];
+        let body = if body.is_null() { String::new() } else { body.to_string() };
         let reply = self.client().send(method, path, &headers, body).await;
         reply.unwrap_or_else(|error| panic!("{error}"))
     }
@@ -195,11 +178,7 @@ impl PowerDns {
     /// All record sets of the zone as `(name, type)`, without SOA and NS of the apex.
     pub async fn record_sets(&self) -> BTreeMap<(String, String), RecordSet> {
         let reply = self.read_zone(&self.options.zone).await;
-        assert_eq!(
-            reply.status, 200,
-            "PowerDNS did not show the zone: {}",
-            reply.body
-        );
+        assert_eq!(reply.status, 200, "PowerDNS did not show the zone: {}", reply.body);
         let text = |value: &Value| value.as_str().expect("text").to_owned();
         reply.json()["rrsets"]
             .as_array()
@@ -209,10 +188,8 @@ impl PowerDns {
             .map(|set| {
                 let name = text(&set["name"]).trim_end_matches('.').to_owned();
                 let records = set["records"].as_array().expect("records");
-                let mut values: Vec<String> = records
-                    .iter()
-                    .map(|record| text(&record["content"]))
-                    .collect();
+                let mut values: Vec<String> =
+                    records.iter().map(|record| text(&record["content"])).collect();
                 values.sort();
                 let ttl = set["ttl"].as_u64().expect("a ttl");
                 ((name, text(&set["type"])), RecordSet { ttl, values })
@@ -222,17 +199,13 @@ impl PowerDns {
 
     /// One record set, where it exists.
     pub async fn record_set(&self, name: &str, rtype: &str) -> Option<RecordSet> {
-        self.record_sets()
-            .await
-            .remove(&(name.to_owned(), rtype.to_owned()))
+        self.record_sets().await.remove(&(name.to_owned(), rtype.to_owned()))
     }
 
     /// Writes a record set by hand, without the daemon.
     pub async fn replace(&self, name: &str, rtype: &str, ttl: u64, values: &[&str]) {
-        let records: Vec<Value> = values
-            .iter()
-            .map(|value| json!({"content": value, "disabled": false}))
-            .collect();
+        let records: Vec<Value> =
+            values.iter().map(|value| json!({"content": value, "disabled": false})).collect();
         self.patch(&json!({
             "name": format!("{name}."), "type": rtype, "ttl": ttl,
             "changetype": "REPLACE", "records": records,
@@ -254,35 +227,22 @@ impl PowerDns {
         let mut sqlite = Command::new("sqlite3");
         sqlite.args(["-cmd", ".timeout 5000"]);
         // After a line break, a comment at the start is not taken for an option.
-        sqlite
-            .arg(self.home.path().join(DATABASE))
-            .arg(format!("\n{statements}"));
+        sqlite.arg(self.home.path().join(DATABASE)).arg(format!("\n{statements}"));
         let output = sqlite.output().expect("run sqlite3 (package sqlite3)");
-        assert!(
-            output.status.success(),
-            "{}",
-            String::from_utf8_lossy(&output.stderr)
-        );
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
     /// Deletes a record set by hand, without the daemon.
     pub async fn delete(&self, name: &str, rtype: &str) {
         let name = format!("{name}.");
-        self.patch(&json!({"name": name, "type": rtype, "changetype": "DELETE"}))
-            .await;
+        self.patch(&json!({"name": name, "type": rtype, "changetype": "DELETE"})).await;
     }
 
     /// Writes a record set as the API takes it, without the daemon.
     pub async fn patch(&self, set: &Value) {
-        let reply = self
-            .api("PATCH", &self.zone_path(), &json!({"rrsets": [set]}))
-            .await;
-        assert_eq!(
-            reply.status, 204,
-            "PowerDNS did not change the zone: {}",
-            reply.body
-        );
+        let reply = self.api("PATCH", &self.zone_path(), &json!({"rrsets": [set]})).await;
+        assert_eq!(reply.status, 204, "PowerDNS did not change the zone: {}", reply.body);
     }
 
     fn zone_path(&self) -> String {
@@ -302,14 +262,12 @@ pub fn dig_from(server: SocketAddr, subnet: &str, name: &str, rtype: &str) -> Ve
 
 fn dig_with(server: SocketAddr, options: &[&str], name: &str, rtype: &str) -> Vec<String> {
     let mut dig = Command::new("dig");
-    dig.args(options)
-        .args([
-            "+short",
-            "+tries=1",
-            "+time=5",
-            &format!("@{}", server.ip()),
-        ])
-        .args(["-p", &server.port().to_string(), name, rtype]);
+    dig.args(options).args(["+short", "+tries=1", "+time=5", &format!("@{}", server.ip())]).args([
+        "-p",
+        &server.port().to_string(),
+        name,
+        rtype,
+    ]);
     let output = crate::virtual_time::blocking(|| dig.output())
         .unwrap_or_else(|error| panic!("cannot run dig (package bind9-dnsutils): {error}"));
     let said = String::from_utf8_lossy(&output.stdout).into_owned();

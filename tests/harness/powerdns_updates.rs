@@ -19,12 +19,7 @@ impl NameServer {
     }
 
     async fn start_powerdns(signed: bool) -> Self {
-        let keys = vec![Key::new(
-            "default",
-            "default-key",
-            "hmac-sha256",
-            "tsig-key",
-        )];
+        let keys = vec![Key::new("default", "default-key", "hmac-sha256", "tsig-key")];
         Self::start("PowerDNS", keys, signed, |setup| {
             let address = SocketAddr::from((Ipv4Addr::LOCALHOST, setup.port));
             let updates = "dnsupdate=yes\nallow-dnsupdate-from=127.0.0.0/8\ngsqlite3-dnssec=yes\n";

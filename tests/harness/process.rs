@@ -49,11 +49,7 @@ impl Process {
             .stderr(err)
             .spawn()
             .unwrap_or_else(|error| panic!("cannot start {name} ({program}): {error}"));
-        Self {
-            name: name.to_owned(),
-            log: log.to_owned(),
-            child,
-        }
+        Self { name: name.to_owned(), log: log.to_owned(), child }
     }
 
     /// The process id.
@@ -129,16 +125,9 @@ impl Process {
     fn memory(&self, file: &str, label: &str) -> u64 {
         let status =
             fs::read_to_string(format!("/proc/{}/{file}", self.id())).expect("read status");
-        let line = status
-            .lines()
-            .find(|line| line.starts_with(label))
-            .expect("a line with that label");
-        let kib: u64 = line
-            .split_whitespace()
-            .nth(1)
-            .expect("a size")
-            .parse()
-            .expect("a number");
+        let line =
+            status.lines().find(|line| line.starts_with(label)).expect("a line with that label");
+        let kib: u64 = line.split_whitespace().nth(1).expect("a size").parse().expect("a number");
         kib * 1024
     }
 }

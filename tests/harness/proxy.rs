@@ -50,13 +50,8 @@ enum State {
 impl HoldingProxy {
     /// A proxy for the HTTP server at `server`.
     pub async fn start(server: &str, method: &str, hold: Hold) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0")
-            .await
-            .expect("bind the proxy");
-        let address = listener
-            .local_addr()
-            .expect("the proxy's address")
-            .to_string();
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind the proxy");
+        let address = listener.local_addr().expect("the proxy's address").to_string();
         let rule = Rule {
             server: server.to_owned(),
             trigger: format!("{method} "),
@@ -71,11 +66,7 @@ impl HoldingProxy {
                 }
             }
         });
-        Self {
-            address,
-            rule,
-            accepting,
-        }
+        Self { address, rule, accepting }
     }
 
     /// The proxy's own `host:port`.

@@ -40,10 +40,7 @@ impl Resolver {
         fs::write(&file, configuration).expect("write Unbound's configuration");
         let mut unbound = Command::new("unbound");
         unbound.args(["-d", "-c"]).arg(&file);
-        let (name, log) = (
-            format!("the resolver at {address}"),
-            home.path().join("log"),
-        );
+        let (name, log) = (format!("the resolver at {address}"), home.path().join("log"));
         Self {
             address: (address, 53).into(),
             _process: Process::start(&name, network.on(host, &unbound), &log),

@@ -50,11 +50,7 @@ impl Router {
                 while connections.try_join_next().is_some() {}
             }
         });
-        Self {
-            address,
-            shaper,
-            _forwarding: forwarding,
-        }
+        Self { address, shaper, _forwarding: forwarding }
     }
 
     /// The line's rate, which both directions of all its connections share.

@@ -83,12 +83,7 @@ impl Secondary {
             log.contains(ready).then_some(()).ok_or(log)
         })
         .await;
-        Self {
-            process,
-            zone: zone.to_owned(),
-            _home: home,
-            port,
-        }
+        Self { process, zone: zone.to_owned(), _home: home, port }
     }
 
     /// What it answers.

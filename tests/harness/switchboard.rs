@@ -63,9 +63,7 @@ impl Switchboard {
         let mut addresses = Vec::new();
         let mut proxies = JoinSet::new();
         for place in 0..places {
-            let listener = TcpListener::bind("127.0.0.1:0")
-                .await
-                .expect("bind a proxy");
+            let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind a proxy");
             let address = listener.local_addr().expect("the proxy's address");
             addresses.push(address.to_string());
             match virtual_time::is_on() {
@@ -73,11 +71,7 @@ impl Switchboard {
                 false => proxies.spawn(wires.clone().serve(place, listener)),
             };
         }
-        Self {
-            addresses,
-            wires,
-            _proxies: proxies,
-        }
+        Self { addresses, wires, _proxies: proxies }
     }
 
     /// The address that the member at `place` advertises.
@@ -91,9 +85,7 @@ impl Switchboard {
             process: (!virtual_time::is_on()).then(|| member.running().id()),
             listens_at: member.address(),
         });
-        self.wires
-            .0
-            .send_modify(|state| state.members[place] = member);
+        self.wires.0.send_modify(|state| state.members[place] = member);
     }
 
     /// Cuts the route from the member at `from` to the one at `to`.
@@ -196,9 +188,7 @@ impl Wires {
     async fn passable(&self, from: usize, to: usize) {
         let mut state = self.0.subscribe();
         // The sender lives in `self`: it cannot be gone while we are borrowed.
-        let _ = state
-            .wait_for(|state| !state.cut.contains(&(from, to)))
-            .await;
+        let _ = state.wait_for(|state| !state.cut.contains(&(from, to))).await;
     }
 
     /// The place of the member that made this connection.
@@ -230,9 +220,7 @@ async fn socket_between(local: u16, remote: u16) -> Option<String> {
     let shown = Command::new("ss").args(["-tneHO", &which]).output().await;
     let shown = shown.expect("run ss (package iproute2)").stdout;
     let shown = String::from_utf8_lossy(&shown).into_owned();
-    let number = shown
-        .split_whitespace()
-        .find_map(|field| field.strip_prefix("ino:"))?;
+    let number = shown.split_whitespace().find_map(|field| field.strip_prefix("ino:"))?;
     Some(format!("socket:[{number}]"))
 }
 

@@ -22,12 +22,10 @@ pub(crate) fn trust(directory: &Path) -> Result<ClientConfig, Failure> {
     for certificate in read_certificates(&trusted)? {
         roots.add(certificate)?;
     }
-    Ok(
-        ClientConfig::builder_with_provider(Arc::new(default_provider()))
-            .with_safe_default_protocol_versions()?
-            .with_root_certificates(roots)
-            .with_no_client_auth(),
-    )
+    Ok(ClientConfig::builder_with_provider(Arc::new(default_provider()))
+        .with_safe_default_protocol_versions()?
+        .with_root_certificates(roots)
+        .with_no_client_auth())
 }
 
 /// Shakes hands with the server at `address`. Its certificate must name that host.

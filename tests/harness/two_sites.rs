@@ -80,9 +80,7 @@ impl TwoSites {
             if sites.portolan.group.members.len() > 1 {
                 body["member"] = json!(site as u64 + 1);
             }
-            sites
-                .put(&format!("dns/sites/{}", site.code()), &body)
-                .await;
+            sites.put(&format!("dns/sites/{}", site.code()), &body).await;
         }
         sites
     }
@@ -107,18 +105,13 @@ impl TwoSites {
         fs::write(pages.join("index.html"), site.code()).expect("write the page");
         let client = Client::new(self.web_address(site).to_string());
         let mut server = Command::new("busybox");
-        server
-            .args(["httpd", "-f", "-p", client.address(), "-h"])
-            .arg(&pages);
+        server.args(["httpd", "-f", "-p", client.address(), "-h"]).arg(&pages);
         if let Some(network) = &self.network {
             server = network.on(site as u8, &server);
         }
         let server = Process::start("a web server", server, &pages.with_extension("log"));
         self.web_servers[site as usize] = Some(server);
-        eventually("the web server answers", async || {
-            client.send("GET", "/", &[], "").await
-        })
-        .await;
+        eventually("the web server answers", async || client.send("GET", "/", &[], "").await).await;
     }
 
     /// Kills a site's web server.
@@ -192,9 +185,7 @@ impl TwoSites {
     pub async fn resolves_to(&self, server: SocketAddr, name: &str, site: Site) {
         eventually(&format!("{name} is at {site:?}"), async || {
             let found = resolve(server, name).await?;
-            (found == self.address(site))
-                .then_some(())
-                .ok_or(found.to_string())
+            (found == self.address(site)).then_some(()).ok_or(found.to_string())
         })
         .await;
     }
@@ -206,12 +197,7 @@ impl TwoSites {
             if self.portolan.group.leader().await == site as usize {
                 return Ok(());
             }
-            Err(self
-                .portolan
-                .client()
-                .send("POST", &path, &[], "")
-                .await?
-                .body)
+            Err(self.portolan.client().send("POST", &path, &[], "").await?.body)
         })
         .await;
     }

@@ -26,10 +26,7 @@ impl Validators {
     /// `zones` are those of the server. `ds` is the data of the first one's DS record, the trust anchor.
     pub async fn start(server: SocketAddr, source: Ipv4Addr, zones: &[&str], ds: &str) -> Self {
         let root = zones[0];
-        let (home, port) = (
-            TempDir::new().expect("create a temporary directory"),
-            Port::reserve(),
-        );
+        let (home, port) = (TempDir::new().expect("create a temporary directory"), Port::reserve());
         let (fields, digest) = ds.rsplit_once(' ').expect("a DS record");
         let anchor = format!("trust-anchors {{ {root}. static-ds {fields} \"{digest}\"; }};\n");
         fs::write(home.path().join("anchor"), anchor).expect("write the trust anchor");
@@ -57,14 +54,7 @@ impl Validators {
             log.contains("start of service").then_some(()).ok_or(log)
         })
         .await;
-        Self {
-            _unbound: unbound,
-            server,
-            source,
-            root: root.to_owned(),
-            home,
-            port,
-        }
+        Self { _unbound: unbound, server, source, root: root.to_owned(), home, port }
     }
 
     /// Where Unbound listens.
@@ -95,18 +85,11 @@ impl Validators {
     pub fn delv(&self, name: &str, rtype: &str) -> String {
         let mut delv = Command::new("delv");
         delv.arg(format!("@{}", self.server.ip()));
-        delv.args([
-            "-p",
-            &self.server.port().to_string(),
-            "-b",
-            &self.source.to_string(),
-        ]);
+        delv.args(["-p", &self.server.port().to_string(), "-b", &self.source.to_string()]);
         delv.arg("-a").arg(self.home.path().join("anchor"));
         let said = printed(delv.args([&format!("+root={}", self.root), "+nodnssec", name, rtype]));
-        let (is_secure, is_insecure) = (
-            said.contains("fully validated"),
-            said.contains("unsigned answer"),
-        );
+        let (is_secure, is_insecure) =
+            (said.contains("fully validated"), said.contains("unsigned answer"));
         let has_failed =
             |line: &str| line.contains("resolution failed") && !line.contains("ncache");
         assert!(
@@ -118,21 +101,14 @@ impl Validators {
 }
 
 fn printed(command: &mut Command) -> String {
-    let output = command
-        .output()
-        .expect("run dig or delv (package bind9-dnsutils)");
+    let output = command.output().expect("run dig or delv (package bind9-dnsutils)");
     String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
 }
 
 fn outline(is_secure: bool, said: &str) -> String {
-    let records = said
-        .lines()
-        .filter(|line| !line.is_empty() && !line.starts_with(';'));
-    let data = |line: &str| {
-        Vec::from_iter(line.split_whitespace().skip(4))
-            .join(" ")
-            .to_lowercase()
-    };
+    let records = said.lines().filter(|line| !line.is_empty() && !line.starts_with(';'));
+    let data =
+        |line: &str| Vec::from_iter(line.split_whitespace().skip(4)).join(" ").to_lowercase();
     let mut words = Vec::from_iter(records.map(data));
     words.sort();
     words.insert(0, if is_secure { "secure" } else { "insecure" }.to_owned());

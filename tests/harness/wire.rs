@@ -42,20 +42,12 @@ enum Dialect {
 impl Endpoint {
     /// Plain HTTP at `host:port`.
     pub fn new(address: impl Into<String>) -> Self {
-        Self {
-            address: address.into(),
-            tls: None,
-            authorization: None,
-            dialect: Dialect::Http1,
-        }
+        Self { address: address.into(), tls: None, authorization: None, dialect: Dialect::Http1 }
     }
 
     /// gRPC in clear at `host:port`.
     pub(crate) fn grpc(address: impl Into<String>) -> Self {
-        Self {
-            dialect: Dialect::Grpc,
-            ..Self::new(address)
-        }
+        Self { dialect: Dialect::Grpc, ..Self::new(address) }
     }
 
     /// HTTP/2 in place of HTTP/1.1.
@@ -163,10 +155,7 @@ impl Connection {
     }
 
     fn new(protocol: Protocol) -> Self {
-        Self {
-            protocol,
-            buffer: Vec::with_capacity(4096),
-        }
+        Self { protocol, buffer: Vec::with_capacity(4096) }
     }
 
     /// Begins a call whose replies go on, on a multiplexed connection.
@@ -222,10 +211,7 @@ impl Stream {
 
     async fn read_more(&mut self, buffer: &mut Vec<u8>) -> Result<()> {
         match self.read_buf(buffer).await? {
-            0 => Err(Error::new(
-                ErrorKind::UnexpectedEof,
-                "the server closed the connection",
-            )),
+            0 => Err(Error::new(ErrorKind::UnexpectedEof, "the server closed the connection")),
             _ => Ok(()),
         }
     }
@@ -281,26 +267,17 @@ impl Head {
     fn parse(head: &[u8]) -> Result<Self> {
         let malformed = || Error::new(ErrorKind::InvalidData, "malformed response head");
         let text = std::str::from_utf8(head).map_err(|_| malformed())?;
-        let status = text
-            .get(9..12)
-            .and_then(|code| code.parse().ok())
-            .ok_or_else(malformed)?;
+        let status = text.get(9..12).and_then(|code| code.parse().ok()).ok_or_else(malformed)?;
         for line in text.lines().skip(1) {
             let Some((name, value)) = line.split_once(':') else {
                 continue;
             };
             if name.eq_ignore_ascii_case("content-length") {
                 let length = value.trim().parse().map_err(|_| malformed())?;
-                return Ok(Self {
-                    status,
-                    length: Some(length),
-                });
+                return Ok(Self { status, length: Some(length) });
             }
             if name.eq_ignore_ascii_case("transfer-encoding") {
-                return Ok(Self {
-                    status,
-                    length: None,
-                });
+                return Ok(Self { status, length: None });
             }
         }
         Err(malformed())
@@ -308,7 +285,5 @@ impl Head {
 }
 
 fn find(haystack: &[u8], needle: &[u8]) -> Option<usize> {
-    haystack
-        .windows(needle.len())
-        .position(|window| window == needle)
+    haystack.windows(needle.len()).position(|window| window == needle)
 }

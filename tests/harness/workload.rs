@@ -40,26 +40,14 @@ impl History {
 
     /// Panics unless `contents`, as read from `whom`, is what this history allows.
     pub fn check(&self, whom: &str, contents: &BTreeMap<String, String>) {
-        assert!(
-            self.stale_reads.is_empty(),
-            "stale reads: {:#?}",
-            self.stale_reads
-        );
+        assert!(self.stale_reads.is_empty(), "stale reads: {:#?}", self.stale_reads);
         for (key, value) in &self.acknowledged {
             let found = contents.get(key);
-            assert_eq!(
-                found,
-                Some(value),
-                "{whom} lost the acknowledged write of {key:?}"
-            );
+            assert_eq!(found, Some(value), "{whom} lost the acknowledged write of {key:?}");
         }
         for (key, value) in contents {
             let written = self.acknowledged.get(key).or_else(|| self.unknown.get(key));
-            assert_eq!(
-                written,
-                Some(value),
-                "{whom} shows {key:?}, which nobody wrote like this"
-            );
+            assert_eq!(written, Some(value), "{whom} shows {key:?}, which nobody wrote like this");
         }
     }
 }
@@ -95,26 +83,19 @@ impl Workload {
             };
             tasks.spawn(writer.run());
         }
-        Self {
-            stop,
-            acknowledged,
-            clients: tasks,
-        }
+        Self { stop, acknowledged, clients: tasks }
     }
 
     /// Waits until `count` more writes are acknowledged.
     pub async fn goes_on_for(&self, count: u64) {
         let goal = self.acknowledged.load(Ordering::Relaxed) + count;
-        eventually(
-            &format!("{count} more writes are acknowledged"),
-            async || {
-                let acknowledged = self.acknowledged.load(Ordering::Relaxed);
-                match acknowledged >= goal {
-                    true => Ok(()),
-                    false => Err(format!("{} are missing", goal - acknowledged)),
-                }
-            },
-        )
+        eventually(&format!("{count} more writes are acknowledged"), async || {
+            let acknowledged = self.acknowledged.load(Ordering::Relaxed);
+            match acknowledged >= goal {
+                true => Ok(()),
+                false => Err(format!("{} are missing", goal - acknowledged)),
+            }
+        })
         .await;
     }
 
@@ -165,9 +146,7 @@ impl Writer {
                 && read != value
             {
                 let member = reader + 1;
-                history
-                    .stale_reads
-                    .push(format!("member {member} read {key:?} as {read:?}"));
+                history.stale_reads.push(format!("member {member} read {key:?} as {read:?}"));
             }
             history.acknowledged.insert(key, value);
         }

@@ -17,11 +17,7 @@ struct Rebinding(AtomicUsize);
 
 impl Lookup for Rebinding {
     fn lookup(&self, _: String) -> Pin<Box<dyn Future<Output = io::Result<Vec<IpAddr>>> + Send>> {
-        let last = if self.0.fetch_add(1, Ordering::SeqCst) == 0 {
-            2
-        } else {
-            1
-        };
+        let last = if self.0.fetch_add(1, Ordering::SeqCst) == 0 { 2 } else { 1 };
         Box::pin(async move { Ok(vec![[127, 0, 0, last].into()]) })
     }
 }
@@ -40,11 +36,7 @@ async fn the_address_that_was_checked_is_the_one_that_is_dialled() {
     assert!(refusal(&private, &get).await.contains("Connection refused"));
     assert_eq!(lookup.0.load(Ordering::SeqCst), 1);
     let public = plugin.dns(grants(json!([origin])));
-    assert!(
-        refusal(&public, &get)
-            .await
-            .contains("127.0.0.1, which is not a public address")
-    );
+    assert!(refusal(&public, &get).await.contains("127.0.0.1, which is not a public address"));
     assert!(stub.received().is_empty());
 }
 
@@ -69,11 +61,7 @@ async fn no_spelling_of_an_address_gets_past_the_grants() {
             text.contains("which is not granted") || text.contains("invalid: the URL"),
             "{text}"
         );
-        refusal(
-            &plugin,
-            &format!("send GET {}", granted.url(&format!("/redirect?{url}"))),
-        )
-        .await;
+        refusal(&plugin, &format!("send GET {}", granted.url(&format!("/redirect?{url}")))).await;
         refusal(&plugin, &format!("fetch GET http {host}:{port} /echo")).await;
     }
     assert!(inside.received().is_empty());
@@ -82,13 +70,9 @@ async fn no_spelling_of_an_address_gets_past_the_grants() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_chain_of_redirects_ends_and_does_not_get_its_credential_back() {
     let (first, second) = (Stub::start().await, Stub::start().await);
-    let sandbox = sandbox(SandboxOptions {
-        requests: 100,
-        ..options()
-    });
-    let plugin = load(&sandbox, "hostile")
-        .await
-        .dns(grants(json!([first.grant(), second.grant()])));
+    let sandbox = sandbox(SandboxOptions { requests: 100, ..options() });
+    let plugin =
+        load(&sandbox, "hostile").await.dns(grants(json!([first.grant(), second.grant()])));
     let via = |end: &str| {
         format!(
             "send GET {}{}{end}\nx-key: {{{{key}}}}",
@@ -101,10 +85,7 @@ async fn a_chain_of_redirects_ends_and_does_not_get_its_credential_back() {
     assert!(!first.received()[1].contains(SECRET));
     for (end, expected) in [
         ("/circle", "more than 5 redirects"),
-        (
-            "//169.254.169.254/",
-            "to http://169.254.169.254, which is not granted",
-        ),
+        ("//169.254.169.254/", "to http://169.254.169.254, which is not granted"),
         ("file:///etc/passwd", "which is not granted"),
     ] {
         let text = refusal(&plugin, &via(end)).await;

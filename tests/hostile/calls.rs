@@ -13,12 +13,7 @@ use portolan_sandbox::{
 use serde_json::json;
 
 fn key(name: &str) -> RecordKey {
-    RecordKey {
-        name: name.into(),
-        rtype: "A".into(),
-        line: "CT".into(),
-        set_id: String::new(),
-    }
+    RecordKey { name: name.into(), rtype: "A".into(), line: "CT".into(), set_id: String::new() }
 }
 
 pub(crate) fn set(name: &str) -> RecordSet {
@@ -43,35 +38,17 @@ async fn a_plugin_is_called_with_plain_types() {
     assert_eq!(caps.record_types, ["A", "TXT"]);
 
     let page = plugin.zones(None).await.unwrap();
-    assert_eq!(
-        (page.zones[0].name.as_str(), page.zones[0].min_ttl),
-        ("one.example", Some(60))
-    );
+    assert_eq!((page.zones[0].name.as_str(), page.zones[0].min_ttl), ("one.example", Some(60)));
     let page = plugin.zones(page.next.as_deref()).await.unwrap();
-    assert_eq!(
-        (page.zones[0].name.as_str(), page.next),
-        ("two.example", None)
-    );
+    assert_eq!((page.zones[0].name.as_str(), page.next), ("two.example", None));
 
-    let page = plugin
-        .read("one.example", Some("a.one.example"), None)
-        .await
-        .unwrap();
-    assert_eq!(
-        (page.sets[0].key.name.as_str(), page.sets[0].ttl),
-        ("a.one.example", 600)
-    );
+    let page = plugin.read("one.example", Some("a.one.example"), None).await.unwrap();
+    assert_eq!((page.sets[0].key.name.as_str(), page.sets[0].ttl), ("a.one.example", 600));
 
     let wanted = [set("a.one.example"), set("b.one.example")];
     let answers = plugin.normalize("one.example", &wanted).await.unwrap();
     let first = answers[0].as_ref().unwrap();
-    assert_eq!(
-        first,
-        &RecordSet {
-            ttl: 600,
-            ..wanted[0].clone()
-        }
-    );
+    assert_eq!(first, &RecordSet { ttl: 600, ..wanted[0].clone() });
     assert_eq!(answers[1].as_ref().unwrap(), &wanted[1]);
 
     let change = |before: bool, after: bool| Change {
@@ -82,10 +59,7 @@ async fn a_plugin_is_called_with_plain_types() {
     let changes = [change(false, true), change(true, false), change(true, true)];
     let answers = plugin.apply("one.example", &changes).await.unwrap();
     let conflict = Err(ProviderError::Conflict("a.one.example".into()));
-    assert_eq!(
-        answers,
-        [Ok(Outcome::Applied), Ok(Outcome::Stale), conflict]
-    );
+    assert_eq!(answers, [Ok(Outcome::Applied), Ok(Outcome::Stale), conflict]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -99,32 +73,18 @@ async fn a_binding_must_fit_the_manifest() {
         plugin.dns(Arc::new(serde_json::from_value(grants).unwrap()))
     };
 
-    let error = bound(json!({ "server": 7 }), json!({ "key": "x" }))
-        .describe()
-        .await
-        .unwrap_err();
+    let error = bound(json!({ "server": 7 }), json!({ "key": "x" })).describe().await.unwrap_err();
     assert!(error.to_string().contains("settings /server"), "{error}");
     assert!(!error.may_have_acted());
 
     let error = bound(json!({}), json!({})).describe().await.unwrap_err();
-    assert!(
-        error
-            .to_string()
-            .contains("the credential `key` is missing (the API key)"),
-        "{error}"
-    );
+    assert!(error.to_string().contains("the credential `key` is missing (the API key)"), "{error}");
 
     let bound = bound(json!({ "server": "wrong" }), json!({ "key": "x" }));
     let error = bound.describe().await.unwrap_err();
-    assert_eq!(
-        error.provider(),
-        Some(&ProviderError::Invalid(r#"{"server":"wrong"}"#.into()))
-    );
+    assert_eq!(error.provider(), Some(&ProviderError::Invalid(r#"{"server":"wrong"}"#.into())));
     let (settings, names) = tell(&bound, "settings").await.unwrap();
-    assert_eq!(
-        (settings.as_str(), names.as_str()),
-        (r#"{"server":"wrong"}"#, "key")
-    );
+    assert_eq!((settings.as_str(), names.as_str()), (r#"{"server":"wrong"}"#, "key"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -132,40 +92,18 @@ async fn a_plugin_that_lies_is_caught() {
     let sandbox = sandbox(options());
     let plugin = load(&sandbox, "hostile").await.dns(grants(json!([])));
     let two = [set("a.short.example"), set("b.short.example")];
-    let change = Change {
-        key: key("a.short.example"),
-        before: None,
-        after: Some(two[0].clone()),
-    };
+    let change = Change { key: key("a.short.example"), before: None, after: Some(two[0].clone()) };
 
     let lies: Vec<(CallError, &str)> = vec![
+        (plugin.normalize("short.example", &two).await.unwrap_err(), "1 results for 2 items"),
+        (plugin.normalize("renamed.example", &two).await.unwrap_err(), "became x.a.short.example"),
+        (plugin.apply("short.example", &[change]).await.unwrap_err(), "0 results for 1 items"),
+        (plugin.zones(Some("circle")).await.unwrap_err(), "names itself"),
         (
-            plugin.normalize("short.example", &two).await.unwrap_err(),
-            "1 results for 2 items",
-        ),
-        (
-            plugin.normalize("renamed.example", &two).await.unwrap_err(),
-            "became x.a.short.example",
-        ),
-        (
-            plugin.apply("short.example", &[change]).await.unwrap_err(),
-            "0 results for 1 items",
-        ),
-        (
-            plugin.zones(Some("circle")).await.unwrap_err(),
-            "names itself",
-        ),
-        (
-            plugin
-                .read("deaf.example", Some("www.deaf.example"), None)
-                .await
-                .unwrap_err(),
+            plugin.read("deaf.example", Some("www.deaf.example"), None).await.unwrap_err(),
             "asked for one name",
         ),
-        (
-            plugin.read("twice.example", None, None).await.unwrap_err(),
-            "appears twice",
-        ),
+        (plugin.read("twice.example", None, None).await.unwrap_err(), "appears twice"),
     ];
     for (error, expected) in lies {
         assert!(matches!(error, CallError::Answer { .. }), "{error:?}");
@@ -176,17 +114,11 @@ async fn a_plugin_that_lies_is_caught() {
 /// Calls a plugin repeatedly until `stop`. Returns the number of successful calls and the longest
 /// wait.
 async fn keep_asking(plugin: Plugin, stop: tokio::sync::watch::Receiver<bool>) -> (u32, Duration) {
-    let plugin = plugin.dns(Arc::new(Grants {
-        binding: "other".into(),
-        ..Grants::default()
-    }));
+    let plugin = plugin.dns(Arc::new(Grants { binding: "other".into(), ..Grants::default() }));
     let (mut answers, mut longest) = (0, Duration::ZERO);
     while !*stop.borrow() {
         let asked = Instant::now();
-        assert_eq!(
-            tell(&plugin, "hello you").await.unwrap(),
-            ("hello".into(), "you".into())
-        );
+        assert_eq!(tell(&plugin, "hello you").await.unwrap(), ("hello".into(), "you".into()));
         longest = longest.max(asked.elapsed());
         answers += 1;
         tokio::time::sleep(Duration::from_millis(5)).await;
@@ -201,21 +133,13 @@ async fn each_hostile_call_ends_by_itself_while_others_are_answered() {
     let hostile = load(&sandbox, "hostile").await.dns(grants(json!([])));
     type Expected = fn(&CallError) -> bool;
     let cases: [(&str, Expected, &str); 11] = [
-        (
-            "loop",
-            |e| matches!(e, CallError::Compute { .. }),
-            "computed for more than 300ms",
-        ),
+        ("loop", |e| matches!(e, CallError::Compute { .. }), "computed for more than 300ms"),
         (
             "memory",
             |e| matches!(e, CallError::Memory { .. }),
             "more than its 33554432 bytes of memory",
         ),
-        (
-            "recurse",
-            |e| matches!(e, CallError::Stack { .. }),
-            "recursed beyond its 524288 bytes",
-        ),
+        ("recurse", |e| matches!(e, CallError::Stack { .. }), "recursed beyond its 524288 bytes"),
         (
             "recurse-with-frames",
             |e| matches!(e, CallError::Trap { .. }),
@@ -241,11 +165,7 @@ async fn each_hostile_call_ends_by_itself_while_others_are_answered() {
             |e| matches!(e, CallError::Deadline { .. }),
             "not done within its deadline of 3s",
         ),
-        (
-            "panic am lost",
-            |e| matches!(e, CallError::Trap { .. }),
-            "I am lost",
-        ),
+        ("panic am lost", |e| matches!(e, CallError::Trap { .. }), "I am lost"),
         ("exit", |e| matches!(e, CallError::Trap { .. }), "exit"),
         (
             "big-call 3000000",
@@ -261,16 +181,9 @@ async fn each_hostile_call_ends_by_itself_while_others_are_answered() {
         let error = tell(&hostile, command).await.unwrap_err();
         assert!(is_expected(&error), "{command}: {error:?}");
         let sentence = error.to_string();
-        assert!(
-            sentence.starts_with("plugin `hostile`, binding `lab`, lines: "),
-            "{sentence}"
-        );
+        assert!(sentence.starts_with("plugin `hostile`, binding `lab`, lines: "), "{sentence}");
         assert!(sentence.contains(text), "{command}: {sentence}");
-        assert!(
-            started.elapsed() < Duration::from_secs(5),
-            "{command}: {:?}",
-            started.elapsed()
-        );
+        assert!(started.elapsed() < Duration::from_secs(5), "{command}: {:?}", started.elapsed());
         assert!(error.may_have_acted());
     }
     // All at once too: more calls than the plugin has slots.
@@ -287,14 +200,8 @@ async fn each_hostile_call_ends_by_itself_while_others_are_answered() {
     }
     stop.send(true).unwrap();
     let (answers, longest) = asking.await.unwrap();
-    assert!(
-        answers > 50,
-        "the other plugin was answered only {answers} times"
-    );
-    assert!(
-        longest < Duration::from_secs(2),
-        "the other plugin waited {longest:?}"
-    );
+    assert!(answers > 50, "the other plugin was answered only {answers} times");
+    assert!(longest < Duration::from_secs(2), "the other plugin waited {longest:?}");
     assert_eq!(tell(&hostile, "hello again").await.unwrap().1, "again");
 }
 
@@ -336,10 +243,7 @@ async fn a_caller_that_stops_waiting_ends_the_call() {
     let waited = tokio::time::timeout(Duration::from_millis(200), tell(&plugin, "sleep")).await;
     assert!(waited.is_err());
     let next = tokio::time::timeout(Duration::from_secs(5), tell(&plugin, "hello next")).await;
-    assert_eq!(
-        next.expect("the only slot is free again").unwrap().1,
-        "next"
-    );
+    assert_eq!(next.expect("the only slot is free again").unwrap().1, "next");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -350,27 +254,15 @@ async fn a_full_sandbox_says_so() {
     let slow = load(&sandbox, "hostile").await.dns(grants(json!([])));
     let mut hasty = manifest("hasty");
     hasty["limits"] = json!({ "deadline_ms": 200 });
-    let hasty = sandbox
-        .load(component(&hasty))
-        .await
-        .unwrap()
-        .dns(grants(json!([])));
+    let hasty = sandbox.load(component(&hasty)).await.unwrap().dns(grants(json!([])));
 
     let sleeping = tokio::spawn(async move { tell(&slow, "sleep").await });
     tokio::time::sleep(Duration::from_millis(300)).await;
     let error = tell(&hasty, "hello").await.unwrap_err();
     assert!(matches!(error, CallError::Busy { .. }), "{error}");
-    assert!(
-        error
-            .to_string()
-            .contains("within 200ms (`concurrency` is 1)"),
-        "{error}"
-    );
+    assert!(error.to_string().contains("within 200ms (`concurrency` is 1)"), "{error}");
     assert!(!error.may_have_acted());
-    assert!(matches!(
-        sleeping.await.unwrap(),
-        Err(CallError::Deadline { .. })
-    ));
+    assert!(matches!(sleeping.await.unwrap(), Err(CallError::Deadline { .. })));
     tell(&hasty, "hello").await.expect("the slot is free again");
 }
 
@@ -382,10 +274,7 @@ async fn the_breaker_opens_for_one_function_of_a_binding_and_closes_again() {
     let sandbox = Sandbox::new(options, &registry).unwrap();
     let plugin = load(&sandbox, "shaky").await;
     let bound = plugin.dns(grants(json!([])));
-    let healthy = plugin.dns(Arc::new(Grants {
-        binding: "healthy".into(),
-        ..Grants::default()
-    }));
+    let healthy = plugin.dns(Arc::new(Grants { binding: "healthy".into(), ..Grants::default() }));
 
     for _ in 0..3 {
         // The provider's own errors do not count against the plugin.
@@ -395,24 +284,13 @@ async fn the_breaker_opens_for_one_function_of_a_binding_and_closes_again() {
         assert_eq!(tell(&bound, "panic").await.unwrap_err().kind(), "trap");
     }
     let error = tell(&bound, "hello").await.unwrap_err();
-    assert!(
-        matches!(error, CallError::Breaker { failures: 2, .. }),
-        "{error:?}"
-    );
-    assert!(
-        error.to_string().contains("failed 2 times in a row"),
-        "{error}"
-    );
+    assert!(matches!(error, CallError::Breaker { failures: 2, .. }), "{error:?}");
+    assert!(error.to_string().contains("failed 2 times in a row"), "{error}");
     assert!(gathered(&registry).contains(
         r#"portolan_plugin_breaker_open{binding="lab",function="lines",plugin="shaky"} 1"#
     ));
-    bound
-        .zones(None)
-        .await
-        .expect("another function of the plugin");
-    tell(&healthy, "hello")
-        .await
-        .expect("another binding of the plugin");
+    bound.zones(None).await.expect("another function of the plugin");
+    tell(&healthy, "hello").await.expect("another binding of the plugin");
 
     tokio::time::sleep(Duration::from_millis(450)).await;
     tell(&bound, "hello").await.expect("the trial");
@@ -441,16 +319,11 @@ async fn a_plugin_that_is_gone_has_no_open_breaker() {
     let open = r#"portolan_plugin_breaker_open{binding="lab",function="lines",plugin="brief"} 1"#;
     assert!(gathered(&registry).contains(open));
     drop(bound);
-    eventually("the breaker closes", || {
-        (!gathered(&registry).contains(open)).then_some(())
-    })
-    .await;
+    eventually("the breaker closes", || (!gathered(&registry).contains(open)).then_some(())).await;
 }
 
 fn gathered(registry: &prometheus::Registry) -> String {
-    prometheus::TextEncoder::new()
-        .encode_to_string(&registry.gather())
-        .unwrap()
+    prometheus::TextEncoder::new().encode_to_string(&registry.gather()).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -49,47 +49,23 @@ async fn credentials_go_into_query_header_and_body() {
         stub.url("/echo")
     );
     let (_, reply) = tell(&plugin, &command).await.unwrap();
-    let (request, pair) = (
-        &stub.received()[0],
-        STANDARD.encode(format!("Aladdin:{SECRET}")),
-    );
-    assert!(
-        request.starts_with("POST /echo?k=s3cret%2Bvalue%2F42 HTTP"),
-        "{request}"
-    );
-    assert!(
-        request.contains(&format!("authorization: Basic {pair}\r\n")),
-        "{request}"
-    );
-    assert!(
-        request.ends_with(&format!("\r\n{SECRET} {{{{key}}}}")),
-        "{request}"
-    );
-    assert!(
-        !reply.contains("s3cret") && !reply.contains(&pair[14..22]),
-        "{reply}"
-    );
+    let (request, pair) = (&stub.received()[0], STANDARD.encode(format!("Aladdin:{SECRET}")));
+    assert!(request.starts_with("POST /echo?k=s3cret%2Bvalue%2F42 HTTP"), "{request}");
+    assert!(request.contains(&format!("authorization: Basic {pair}\r\n")), "{request}");
+    assert!(request.ends_with(&format!("\r\n{SECRET} {{{{key}}}}")), "{request}");
+    assert!(!reply.contains("s3cret") && !reply.contains(&pair[14..22]), "{reply}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_host_hashes_and_signs() {
     let (_stub, plugin) = stage().await;
     for (command, beginning) in [
-        (
-            "digest <key raw>+GET",
-            &*hex::encode(Sha512::digest(format!("{SECRET}+GET"))),
-        ),
+        ("digest <key raw>+GET", &*hex::encode(Sha512::digest(format!("{SECRET}+GET")))),
         // RFC 1321, A.5, and RFC 2202, 2.
         ("md5 abc", "900150983cd24fb0d6963f7d28e17f72"),
-        (
-            "md5 <signer raw>|what do ya want for nothing?",
-            "750c783e6ab0b503eaa86e310a5db738",
-        ),
+        ("md5 <signer raw>|what do ya want for nothing?", "750c783e6ab0b503eaa86e310a5db738"),
         // RFC 4231, 4.3, and RFC 8032, 7.1.
-        (
-            "hmac <signer raw>|what do ya want for nothing?",
-            "5bdcc146bf60754e6a042426089575c7",
-        ),
+        ("hmac <signer raw>|what do ya want for nothing?", "5bdcc146bf60754e6a042426089575c7"),
         ("sign-with private", "e5564300c360ac729086e2cc806e828a"),
     ] {
         let (result, _) = tell(&plugin, command).await.unwrap();
@@ -102,10 +78,7 @@ async fn are_refused(cases: &[(&str, &str)]) {
     let (stub, plugin) = stage().await;
     for (command, expected) in cases {
         let text = refusal(&plugin, &command.replace("URL", &stub.url("/echo"))).await;
-        assert!(
-            text.contains(expected) && !text.contains("s3cret"),
-            "{command}: {text}"
-        );
+        assert!(text.contains(expected) && !text.contains("s3cret"), "{command}: {text}");
     }
     assert!(stub.received().is_empty());
 }
@@ -113,42 +86,15 @@ async fn are_refused(cases: &[(&str, &str)]) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_credential_goes_only_where_manifest_and_grants_say() {
     are_refused(&[
-        (
-            "send-parts POST URL\n\n<user raw>",
-            "`user` with the use `body`",
-        ),
-        (
-            "send-parts POST URL\n\n<key user>",
-            "`user` with the use `body`",
-        ),
-        (
-            "send-parts GET URL?<user hex>",
-            "`user` with the use `query`",
-        ),
-        (
-            "send GET URL\nx: {{signer}}",
-            "`signer` with the use `header`",
-        ),
-        (
-            "send-parts GET URL\nx: <private base64>",
-            "`private` with the use `header`",
-        ),
-        (
-            "send-parts GET URL/<key hex>",
-            "this is the plugin's mistake",
-        ),
-        (
-            "send-parts GET http://<key hex>.evil.test/?",
-            "has a credential before its path",
-        ),
-        (
-            "send-parts GET https://evil.test/?<key form>",
-            "which is not granted",
-        ),
-        (
-            "send-parts POST https://evil.test/\n\n<key raw>",
-            "which is not granted",
-        ),
+        ("send-parts POST URL\n\n<user raw>", "`user` with the use `body`"),
+        ("send-parts POST URL\n\n<key user>", "`user` with the use `body`"),
+        ("send-parts GET URL?<user hex>", "`user` with the use `query`"),
+        ("send GET URL\nx: {{signer}}", "`signer` with the use `header`"),
+        ("send-parts GET URL\nx: <private base64>", "`private` with the use `header`"),
+        ("send-parts GET URL/<key hex>", "this is the plugin's mistake"),
+        ("send-parts GET http://<key hex>.evil.test/?", "has a credential before its path"),
+        ("send-parts GET https://evil.test/?<key form>", "which is not granted"),
+        ("send-parts POST https://evil.test/\n\n<key raw>", "which is not granted"),
     ])
     .await;
 }
@@ -157,32 +103,14 @@ async fn a_credential_goes_only_where_manifest_and_grants_say() {
 async fn placeholders_inject_no_headers() {
     are_refused(&[
         ("send GET URL\nx: {{broken}}", "has bytes that HTTP forbids"),
-        (
-            "send GET URL\nx: a\\nhost: {{key}}",
-            "has bytes that HTTP forbids",
-        ),
-        (
-            &format!("send GET URL\nx: {}", "y".repeat(65_537)),
-            "more than 65536 bytes",
-        ),
+        ("send GET URL\nx: a\\nhost: {{key}}", "has bytes that HTTP forbids"),
+        (&format!("send GET URL\nx: {}", "y".repeat(65_537)), "more than 65536 bytes"),
         ("send GET URL\n{{key}}: x", "is not a header name"),
-        (
-            "send GET URL\nx: {{{{key}}}}",
-            "its manifest does not declare",
-        ),
-        (
-            "send-parts GET URL\nHost: <key hex>",
-            "the host sets the header",
-        ),
+        ("send GET URL\nx: {{{{key}}}}", "its manifest does not declare"),
+        ("send-parts GET URL\nHost: <key hex>", "the host sets the header"),
         ("send-parts GET URL?<broken raw>", "is not percent-encoded"),
-        (
-            &format!("send GET URL\nx: {}", "{{key}}".repeat(200)),
-            "at most 256 parts",
-        ),
-        (
-            &format!("send GET URL{}", "\nx: y".repeat(101)),
-            "at most 100 headers",
-        ),
+        (&format!("send GET URL\nx: {}", "{{key}}".repeat(200)), "at most 256 parts"),
+        (&format!("send GET URL{}", "\nx: y".repeat(101)), "at most 100 headers"),
     ])
     .await;
 }
@@ -221,10 +149,7 @@ async fn an_echo_is_masked_however_it_was_sent_and_encoded() {
         );
     }
     let request = &stub.received()[0];
-    assert!(
-        !request.contains("range") && !request.contains("gzip"),
-        "{request}"
-    );
+    assert!(!request.contains("range") && !request.contains("gzip"), "{request}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -232,25 +157,13 @@ async fn a_redirect_takes_no_credential_elsewhere_or_into_an_error() {
     let (first, second) = (Stub::start().await, Stub::start().await);
     let plugin = bound(&sandbox(options()), &[&first, &second]).await;
     for (target, expected) in [
-        (
-            &*format!("{}\n\n<key raw>", second.url("/echo")),
-            "goes only where it was sent",
-        ),
-        (
-            "http://<key hex>.evil.test/",
-            "to http://[masked].evil.test, which is not granted",
-        ),
-        (
-            "http://[<key form>",
-            "`http://[[masked]`, which is not a URL",
-        ),
+        (&*format!("{}\n\n<key raw>", second.url("/echo")), "goes only where it was sent"),
+        ("http://<key hex>.evil.test/", "to http://[masked].evil.test, which is not granted"),
+        ("http://[<key form>", "`http://[[masked]`, which is not a URL"),
         ("/silent?<key form>", "/silent: no whole response"),
     ] {
-        let text = refusal(
-            &plugin,
-            &format!("send-parts POST {}{target}", first.url("/redirect?")),
-        )
-        .await;
+        let text =
+            refusal(&plugin, &format!("send-parts POST {}{target}", first.url("/redirect?"))).await;
         assert!(text.contains(expected), "{text}");
     }
     assert!(second.received().is_empty());
@@ -261,16 +174,9 @@ async fn a_token_is_kept_by_the_host_and_never_shown() {
     let (stub, plugin) = stage().await;
     let told = async |command: &str| tell(&plugin, command).await.unwrap().1;
     let is_held = async || told("settings").await.contains("access");
-    let login = format!(
-        "send-parts POST {}\n\nsecret=<key form>",
-        stub.url("/login")
-    );
-    let with_token = |path| {
-        format!(
-            "send GET {}\nauthorization: Bearer {{{{access}}}}",
-            stub.url(path)
-        )
-    };
+    let login = format!("send-parts POST {}\n\nsecret=<key form>", stub.url("/login"));
+    let with_token =
+        |path| format!("send GET {}\nauthorization: Bearer {{{{access}}}}", stub.url(path));
     assert!(
         refusal(&plugin, &with_token("/echo"))
             .await
@@ -298,47 +204,22 @@ async fn a_recording_has_no_secrets_and_is_replayed_without_the_service() {
         sandbox.use_tape(tape.clone());
         let plugin = bound(&sandbox, &[&stub]).await;
         let (signature, _) = tell(&plugin, &format!("hmac <signer raw>|{nonce}")).await?;
-        tell(
-            &plugin,
-            &format!(
-                "send-parts POST {}\n\n<key form> {signature}",
-                stub.url("/login")
-            ),
-        )
-        .await?;
-        tell(
-            &plugin,
-            &format!(
-                "send GET {}?nonce={nonce}\nx: {{{{access}}}}",
-                stub.url("/echo")
-            ),
-        )
-        .await
+        tell(&plugin, &format!("send-parts POST {}\n\n<key form> {signature}", stub.url("/login")))
+            .await?;
+        tell(&plugin, &format!("send GET {}?nonce={nonce}\nx: {{{{access}}}}", stub.url("/echo")))
+            .await
     };
     let tape = Arc::default();
     let live = session(&tape, 1).await.unwrap();
     let mut exchanges = tape.exchanges();
-    assert!(
-        exchanges[0].request.ends_with("/login {{key}} [masked]"),
-        "{exchanges:?}"
-    );
+    assert!(exchanges[0].request.ends_with("/login {{key}} [masked]"), "{exchanges:?}");
     assert!(!json!(exchanges).to_string().contains(TOKEN));
 
-    let other = session(&Arc::new(Tape::replaying(exchanges.clone())), 2)
-        .await
-        .unwrap_err();
-    assert!(
-        other
-            .to_string()
-            .contains("nonce=2`, but the recording has"),
-        "{other}"
-    );
+    let other = session(&Arc::new(Tape::replaying(exchanges.clone())), 2).await.unwrap_err();
+    assert!(other.to_string().contains("nonce=2`, but the recording has"), "{other}");
     exchanges[1].request = "GET …/echo?nonce=…".to_owned();
     // The token has expired once while it was recorded.
     exchanges.insert(1, exchanges[0].clone());
-    assert_eq!(
-        session(&Arc::new(Tape::replaying(exchanges)), 2).await,
-        Ok(live)
-    );
+    assert_eq!(session(&Arc::new(Tape::replaying(exchanges)), 2).await, Ok(live));
     assert_eq!(stub.received().len(), 2);
 }

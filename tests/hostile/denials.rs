@@ -33,10 +33,8 @@ async fn stage() -> (Stub, DnsPlugin) {
 async fn what_is_no_host_gets_into_no_command() {
     let (stub, plugin) = stage().await;
     for host in NO_HOSTS {
-        let mut requests = vec![
-            format!("send GET http://{host}/"),
-            format!("exchange {host} - - www.example"),
-        ];
+        let mut requests =
+            vec![format!("send GET http://{host}/"), format!("exchange {host} - - www.example")];
         if host.is_ascii() && !host.contains('`') {
             let redirect = stub.url("/redirect?");
             requests.push(format!("send GET {redirect}http://{host}/"));
@@ -52,11 +50,7 @@ async fn what_is_no_host_gets_into_no_command() {
 #[test]
 fn what_is_no_host_is_in_no_manifest_and_no_grant() {
     for host in NO_HOSTS.into_iter().chain(["api.test\u{1b}"]) {
-        for grant in [
-            host.to_owned(),
-            format!("dns://{host}"),
-            format!("*.{host}"),
-        ] {
+        for grant in [host.to_owned(), format!("dns://{host}"), format!("*.{host}")] {
             assert!(grant.parse::<HostGrant>().is_err(), "{grant}");
             let mut manifest = manifest("sly");
             manifest["hosts"] = json!([grant]);
@@ -86,10 +80,7 @@ async fn a_denial_is_shown_as_the_host_recorded_it() {
     let ((_stub, plugin), other) = (stage().await, Stub::start().await);
     let request = format!("send GET {}", other.url("/"));
     let denial = refusal(&plugin, &request).await;
-    let command = format!(
-        "to grant it: portolan dns provider grant lab {}",
-        other.grant()
-    );
+    let command = format!("to grant it: portolan dns provider grant lab {}", other.grant());
     assert!(denial.ends_with(&command), "{denial}");
     let crash = refusal(&plugin, &format!("after panic {request}")).await;
     assert!(crash.ends_with(&command), "{crash}");
@@ -112,9 +103,6 @@ async fn an_error_quotes_no_piece_of_a_credential_from_a_redirect() {
     let plugin = plugin.dns(Arc::new(serde_json::from_value(grants).unwrap()));
     let redirect = format!("send-parts GET {}", stub.url("/redirect?"));
     let text = refusal(&plugin, &format!("{redirect}http://<key raw>")).await;
-    assert!(
-        text.contains("to http://[masked], which is not granted"),
-        "{text}"
-    );
+    assert!(text.contains("to http://[masked], which is not granted"), "{text}");
     assert!(!text.contains("half"), "{text}");
 }

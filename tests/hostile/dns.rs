@@ -35,9 +35,7 @@ fn contains(bytes: &[u8], needle: &[u8]) -> bool {
 async fn a_granted_message_is_sent_signed_and_its_answer_comes_without_signature() {
     let stub = DnsStub::start().await;
     let sandbox = sandbox(options());
-    let plugin = load(&sandbox, "hostile")
-        .await
-        .dns(grants(json!([stub.grant()])));
+    let plugin = load(&sandbox, "hostile").await.dns(grants(json!([stub.grant()])));
 
     let command = format!("exchange {} lab.key key www.example", stub.address);
     let (length, answer) = tell(&plugin, &command).await.unwrap();
@@ -69,22 +67,14 @@ async fn what_is_not_granted_is_denied_with_the_command_that_grants_it() {
         origin = stub.grant()
     );
     assert_eq!(text, expected);
-    for server in [
-        "127.0.0.1",
-        "169.254.169.254:53",
-        "[::1]:53",
-        "localhost",
-        "2130706433:53",
-    ] {
+    for server in ["127.0.0.1", "169.254.169.254:53", "[::1]:53", "localhost", "2130706433:53"] {
         denied(&plugin, &format!("transfer {server} - - www.example")).await;
     }
     let nowhere = error(&plugin, "exchange user@host - - www.example").await;
     assert!(matches!(nowhere, ProviderError::Invalid(_)), "{nowhere:?}");
 
     // A grant for DNS does not cover HTTP on the same port.
-    let plugin = load(&sandbox, "hostile")
-        .await
-        .dns(grants(json!([stub.grant()])));
+    let plugin = load(&sandbox, "hostile").await.dns(grants(json!([stub.grant()])));
     denied(&plugin, &format!("send GET {http}/")).await;
     assert_eq!(stub.connections(), 0, "nothing was dialled");
 }
@@ -103,10 +93,8 @@ async fn a_granted_name_that_leads_inside_is_denied() {
         ],
     );
     let names = ["rebound.test", "mixed.test", "missing.test", "localhost"];
-    let mut hosts: Vec<Value> = names
-        .iter()
-        .map(|name| json!(format!("dns://{name}:{port}")))
-        .collect();
+    let mut hosts: Vec<Value> =
+        names.iter().map(|name| json!(format!("dns://{name}:{port}"))).collect();
     hosts.push(json!({ "url": format!("dns://intra.test:{port}"), "private": true }));
     let plugin = load(&sandbox, "rebound").await.dns(grants(json!(hosts)));
     let ask = |name: &str| format!("exchange {name}:{port} lab.key key www.example");
@@ -118,18 +106,11 @@ async fn a_granted_name_that_leads_inside_is_denied() {
     );
     let command = format!("grant lab --private dns://rebound.test:{port}");
     assert!(text.ends_with(&command), "{text}");
-    assert!(
-        denied(&plugin, &ask("mixed.test"))
-            .await
-            .contains("10.0.0.1")
-    );
+    assert!(denied(&plugin, &ask("mixed.test")).await.contains("10.0.0.1"));
     assert_eq!(stub.connections(), 0, "nothing was dialled");
 
     let missing = error(&plugin, &ask("missing.test")).await;
-    assert!(
-        matches!(missing, ProviderError::Transient(_)),
-        "not sent: {missing:?}"
-    );
+    assert!(matches!(missing, ProviderError::Transient(_)), "not sent: {missing:?}");
     tell(&plugin, &ask("intra.test")).await.unwrap();
     tell(&plugin, &ask("localhost")).await.unwrap();
 }
@@ -138,9 +119,7 @@ async fn a_granted_name_that_leads_inside_is_denied() {
 async fn the_secret_never_leaves_the_host() {
     let stub = DnsStub::start().await;
     let sandbox = sandbox(options());
-    let plugin = load(&sandbox, "hostile")
-        .await
-        .dns(grants(json!([stub.grant()])));
+    let plugin = load(&sandbox, "hostile").await.dns(grants(json!([stub.grant()])));
     let ask =
         |credential: &str| format!("exchange {} lab.key {credential} www.example", stub.address);
     let (_, answer) = tell(&plugin, &ask("key")).await.unwrap();
@@ -149,10 +128,7 @@ async fn the_secret_never_leaves_the_host() {
     }
 
     let text = denied(&plugin, &ask("spare")).await;
-    assert!(
-        text.contains("set lab --credential-file spare=FILE"),
-        "{text}"
-    );
+    assert!(text.contains("set lab --credential-file spare=FILE"), "{text}");
     let text = denied(&plugin, &ask("other")).await;
     assert!(text.contains("its manifest does not declare"), "{text}");
 
@@ -175,15 +151,10 @@ async fn the_secret_never_leaves_the_host() {
 async fn answers_are_believed_by_their_signatures() {
     let stub = DnsStub::start().await;
     let sandbox = sandbox(options());
-    let plugin = load(&sandbox, "hostile")
-        .await
-        .dns(grants(json!([stub.grant()])));
+    let plugin = load(&sandbox, "hostile").await.dns(grants(json!([stub.grant()])));
     let ask = |name: &str| format!("exchange {} lab.key key {name}.example", stub.address);
     for (name, expected) in [
-        (
-            "unsigned",
-            "the answer (NOERROR) is not signed with the key `lab.key` (hmac-sha256)",
-        ),
+        ("unsigned", "the answer (NOERROR) is not signed with the key `lab.key` (hmac-sha256)"),
         ("forged", "signature does not fit the key `lab.key`"),
     ] {
         let error = error(&plugin, &ask(name)).await;
@@ -205,10 +176,7 @@ async fn answers_are_believed_by_their_signatures() {
     );
     for name in ["other", "noise"] {
         let garbled = error(&plugin, &ask(name)).await;
-        assert!(
-            matches!(garbled, ProviderError::UnknownOutcome(_)),
-            "{name}: {garbled:?}"
-        );
+        assert!(matches!(garbled, ProviderError::UnknownOutcome(_)), "{name}: {garbled:?}");
     }
 }
 
@@ -216,28 +184,21 @@ async fn answers_are_believed_by_their_signatures() {
 async fn a_zone_comes_whole_or_not_at_all() {
     let stub = DnsStub::start().await;
     let sandbox = sandbox(options());
-    let plugin = load(&sandbox, "hostile")
-        .await
-        .dns(grants(json!([stub.grant()])));
+    let plugin = load(&sandbox, "hostile").await.dns(grants(json!([stub.grant()])));
     let ask = |name: &str| format!("transfer {} lab.key key {name}.example", stub.address);
     let (messages, _) = tell(&plugin, &ask("zone")).await.unwrap();
     assert_eq!(messages, "3");
     let torn = error(&plugin, &ask("torn")).await;
     assert!(matches!(torn, ProviderError::UnknownOutcome(_)), "{torn:?}");
     let no_zone = error(&plugin, &ask("www")).await;
-    assert!(
-        matches!(no_zone, ProviderError::UnknownOutcome(_)),
-        "{no_zone:?}"
-    );
+    assert!(matches!(no_zone, ProviderError::UnknownOutcome(_)), "{no_zone:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn budgets_bound_a_call() {
     let stub = DnsStub::start().await;
     let sandbox = sandbox(options());
-    let plugin = load(&sandbox, "hostile")
-        .await
-        .dns(grants(json!([stub.grant()])));
+    let plugin = load(&sandbox, "hostile").await.dns(grants(json!([stub.grant()])));
     let limit = |error: ProviderError| match error {
         ProviderError::Quota(text) => text,
         other => panic!("not a limit: {other:?}"),
@@ -251,11 +212,7 @@ async fn budgets_bound_a_call() {
     let text = limit(error(&plugin, &many).await);
     assert!(text.contains("its 5 requests"), "{text}");
     assert_eq!(stub.received().len(), 1 + 5);
-    assert_eq!(
-        stub.connections(),
-        1 + 1,
-        "the messages of a call share a connection"
-    );
+    assert_eq!(stub.connections(), 1 + 1, "the messages of a call share a connection");
 
     // `describe` has tried to send a message too.
     plugin.describe().await.unwrap();
@@ -266,20 +223,12 @@ async fn budgets_bound_a_call() {
 async fn a_connection_that_the_server_closed_is_not_used_again() {
     let stub = DnsStub::start().await;
     let sandbox = sandbox(options());
-    let plugin = load(&sandbox, "hostile")
-        .await
-        .dns(grants(json!([stub.grant()])));
+    let plugin = load(&sandbox, "hostile").await.dns(grants(json!([stub.grant()])));
     let many = format!("exchange-many {} lab.key key last.example", stub.address);
     let end = error(&plugin, &many).await;
     // Either the host saw that the server had closed the connection, or it reports an unknown
     // outcome. It never sends a message twice.
-    assert!(
-        matches!(
-            end,
-            ProviderError::Quota(_) | ProviderError::UnknownOutcome(_)
-        ),
-        "{end:?}"
-    );
+    assert!(matches!(end, ProviderError::Quota(_) | ProviderError::UnknownOutcome(_)), "{end:?}");
     assert!(stub.received().len() <= 5);
 }
 
@@ -294,15 +243,8 @@ async fn what_certainly_did_not_leave_is_told_apart_from_what_may_have() {
     let hosts = json!([stub.grant(), format!("dns://{closed}")]);
     let plugin = load(&sandbox, "hostile").await.dns(grants(hosts));
 
-    let not_sent = error(
-        &plugin,
-        &format!("exchange {closed} lab.key key www.example"),
-    )
-    .await;
-    assert!(
-        matches!(not_sent, ProviderError::Transient(_)),
-        "{not_sent:?}"
-    );
+    let not_sent = error(&plugin, &format!("exchange {closed} lab.key key www.example")).await;
+    assert!(matches!(not_sent, ProviderError::Transient(_)), "{not_sent:?}");
     let noise = error(&plugin, &format!("exchange-noise {}", stub.address)).await;
     assert!(
         matches!(&noise, ProviderError::Invalid(text) if text.contains("malformed")),
@@ -312,9 +254,6 @@ async fn what_certainly_did_not_leave_is_told_apart_from_what_may_have() {
     for name in ["silent", "hangup", "cut"] {
         let ask = format!("exchange {} lab.key key {name}.example", stub.address);
         let lost = error(&plugin, &ask).await;
-        assert!(
-            matches!(lost, ProviderError::UnknownOutcome(_)),
-            "{name}: {lost:?}"
-        );
+        assert!(matches!(lost, ProviderError::UnknownOutcome(_)), "{name}: {lost:?}");
     }
 }

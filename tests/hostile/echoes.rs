@@ -17,10 +17,8 @@ use crate::common::{component, manifest, options, sandbox, tell};
 
 /// Two secrets that differ only in letters away from their ends. Where base64 joins a secret with its neighbours, a
 /// few bits of the ends show.
-const KEYS: [&str; 2] = [
-    "Zq7xALPHAalpha/&+\"=; alpha%41k9Wd",
-    "Zq7xOMEGAomega/&+\"=; omega%41k9Wd",
-];
+const KEYS: [&str; 2] =
+    ["Zq7xALPHAalpha/&+\"=; alpha%41k9Wd", "Zq7xOMEGAomega/&+\"=; omega%41k9Wd"];
 
 const ENCODINGS: [&str; 6] = ["raw", "base64", "base64url", "hex", "json", "form"];
 
@@ -123,10 +121,8 @@ async fn thief() -> Plugin {
 
 impl Game {
     async fn start(plugin: &Plugin, key: &str) -> Self {
-        let service = Arc::new(Mutex::new(Service {
-            stem: key[4..14].to_lowercase(),
-            ..Service::default()
-        }));
+        let service =
+            Arc::new(Mutex::new(Service { stem: key[4..14].to_lowercase(), ..Service::default() }));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let router = Router::new().fallback(answer).with_state(service.clone());
@@ -175,14 +171,8 @@ async fn learns_nothing(plugin: &Plugin, requests: &[impl AsRef<str>]) -> Vec<St
 fn generated(random: &mut StdRng) -> String {
     let mut pick = |choices: &[&'static str]| *choices.choose(random).unwrap();
     let escapes = ["", "", "percent", "unicode", "entity", "json"];
-    let how = [
-        pick(&["", "", "base64", "hex", "upper"]),
-        pick(&escapes),
-        pick(&escapes),
-    ];
-    let places = [
-        "text", "plain", "login", "access", "field", "header", "cookie",
-    ];
+    let how = [pick(&["", "", "base64", "hex", "upper"]), pick(&escapes), pick(&escapes)];
+    let places = ["text", "plain", "login", "access", "field", "header", "cookie"];
     let into = pick(&places);
     let name = pick(&["key", "key", "access", "field", "header", "cookie"]);
     let (before, after) = (pick(&["", "a", "ab", "%", "x=&"]), pick(&["", "z", ";"]));
@@ -236,12 +226,7 @@ async fn a_replaced_token_stays_masked() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_echo_is_masked_below_layers_of_escapes() {
-    let hows = [
-        "percent",
-        "ampersand",
-        "json,json",
-        "entity,percent,unicode",
-    ];
+    let hows = ["percent", "ampersand", "json,json", "entity,percent,unicode"];
     let requests = hows.map(|how| format!("how={how}&into=text\nx-in: <key raw>"));
     for seen in learns_nothing(&thief().await, &requests).await {
         assert!(seen.contains("[masked]"), "{seen}");

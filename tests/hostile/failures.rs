@@ -22,15 +22,10 @@ async fn a_plugins_status_has_the_last_failure_of_each_function() {
     put(dir.path(), "shaky.wasm", &component(&manifest("shaky")));
     let mut options = options();
     options.breaker_failures = 1;
-    let plugins = Plugins::open(sandbox(options), Some(dir.path().to_owned()))
-        .await
-        .unwrap();
+    let plugins = Plugins::open(sandbox(options), Some(dir.path().to_owned())).await.unwrap();
     let plugin = plugins.get("shaky").unwrap();
     let lab = plugin.dns(grants(json!([])));
-    let other = plugin.dns(Arc::new(Grants {
-        binding: "other".into(),
-        ..Grants::default()
-    }));
+    let other = plugin.dns(Arc::new(Grants { binding: "other".into(), ..Grants::default() }));
     let status = || plugins.list().remove(0);
 
     // The provider's own errors are no failures of the plugin.
@@ -45,35 +40,22 @@ async fn a_plugins_status_has_the_last_failure_of_each_function() {
 
     let status = status();
     assert_eq!(status.failures, 3);
-    let [lines, read] = &*status.last_failures else {
-        panic!("not two functions: {status:?}")
-    };
+    let [lines, read] = &*status.last_failures else { panic!("not two functions: {status:?}") };
     assert_eq!((&*lines.binding, lines.failures), ("other", 2));
     assert_eq!((&*read.binding, read.failures), ("lab", 1));
-    assert_eq!(
-        [&*lines.error, &*read.error],
-        [crash.to_string(), lie.to_string()]
-    );
+    assert_eq!([&*lines.error, &*read.error], [crash.to_string(), lie.to_string()]);
     assert!((began..=now_ms()).contains(&lines.at_ms), "{lines:?}");
 
     let shown = serde_json::to_value(&status).unwrap();
     let functions = |field: &str| -> Vec<_> {
         let list = shown[field].as_array().unwrap().iter();
-        list.map(|one| (one["binding"].clone(), one["function"].clone()))
-            .collect()
+        list.map(|one| (one["binding"].clone(), one["function"].clone())).collect()
     };
     let names = |binding: &str, function: &str| (json!(binding), json!(function));
-    assert_eq!(
-        functions("last_failures"),
-        [names("other", "lines"), names("lab", "read")]
-    );
+    assert_eq!(functions("last_failures"), [names("other", "lines"), names("lab", "read")]);
     assert_eq!(
         functions("breaker"),
-        [
-            names("lab", "lines"),
-            names("lab", "read"),
-            names("other", "lines")
-        ]
+        [names("lab", "lines"), names("lab", "read"), names("other", "lines")]
     );
 }
 
@@ -89,38 +71,20 @@ async fn an_error_names_the_denial_that_the_plugin_kept_to_itself() {
     let plugin = load(&sandbox, "hostile").await.dns(grants(json!([inside])));
 
     let requests = [
-        (
-            "send GET http://127.0.0.1:9/",
-            "grant lab http://127.0.0.1:9",
-        ),
-        (
-            "send GET http://inside.test:8080/",
-            "grant lab --private http://inside.test:8080",
-        ),
+        ("send GET http://127.0.0.1:9/", "grant lab http://127.0.0.1:9"),
+        ("send GET http://inside.test:8080/", "grant lab --private http://inside.test:8080"),
         (
             "send GET http://inside.test:8080/\nx-api-key: {{spare}}",
             "set lab --credential-file spare=FILE",
         ),
-        (
-            "fetch GET http 127.0.0.1:9 /",
-            "grant lab http://127.0.0.1:9",
-        ),
-        (
-            "exchange 127.0.0.1:9 - - www.example",
-            "grant lab dns://127.0.0.1:9",
-        ),
+        ("fetch GET http 127.0.0.1:9 /", "grant lab http://127.0.0.1:9"),
+        ("exchange 127.0.0.1:9 - - www.example", "grant lab dns://127.0.0.1:9"),
         ("sign spare", "set lab --credential-file spare=FILE"),
     ];
-    let endings = [
-        ("NetworkError", "unsupported"),
-        ("panic", "trap"),
-        ("loop", "compute"),
-    ];
+    let endings = [("NetworkError", "unsupported"), ("panic", "trap"), ("loop", "compute")];
     for (request, command) in requests {
         for (ending, kind) in endings {
-            let error = tell(&plugin, &format!("after {ending} {request}"))
-                .await
-                .unwrap_err();
+            let error = tell(&plugin, &format!("after {ending} {request}")).await.unwrap_err();
             assert_eq!(error.kind(), kind, "{request}: {error}");
             let text = error.to_string();
             assert!(text.ends_with(&granted_by(command)), "{request}: {text}");
@@ -141,11 +105,7 @@ async fn results_that_hide_a_denial_name_it() {
         line: "default".into(),
         set_id: String::new(),
     };
-    let changes = [Change {
-        key,
-        before: None,
-        after: None,
-    }];
+    let changes = [Change { key, before: None, after: None }];
     let command = granted_by("grant lab http://127.0.0.1:9");
 
     let results = plugin.apply("denied.example", &changes).await.unwrap();
@@ -153,10 +113,7 @@ async fn results_that_hide_a_denial_name_it() {
     assert_eq!(error.kind(), "conflict");
     assert!(error.to_string().ends_with(&command), "{error}");
 
-    let error = plugin
-        .apply("denied.short.example", &changes)
-        .await
-        .unwrap_err();
+    let error = plugin.apply("denied.short.example", &changes).await.unwrap_err();
     assert_eq!(error.kind(), "answer");
     assert!(error.to_string().ends_with(&command), "{error}");
 }
@@ -172,9 +129,7 @@ async fn a_crash_quotes_the_last_lines_of_the_plugin() {
         (&*long, "out of luck luck"),
         (trace, "no such zone | Stack: lines@plugin.js:3:9"),
     ] {
-        let error = tell(&plugin, &format!("crash {written}"))
-            .await
-            .unwrap_err();
+        let error = tell(&plugin, &format!("crash {written}")).await.unwrap_err();
         assert_eq!(error.kind(), "trap", "{error}");
         let text = error.to_string();
         let quoted = format!("; last output: {quoted}");

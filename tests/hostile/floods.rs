@@ -21,20 +21,12 @@ async fn a_flood_of_lines_fills_neither_the_log_nor_an_error() {
         assert_eq!(plugins.log("hostile", 0).len(), kept);
     }
     let text = refusal(&plugin, "shout").await;
-    assert!(
-        text.len() < 4_100 && !text.contains(char::is_control),
-        "{}",
-        text.len()
-    );
+    assert!(text.len() < 4_100 && !text.contains(char::is_control), "{}", text.len());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_huge_list_is_refused_with_the_name_of_its_limit() {
-    let sandbox = sandbox(SandboxOptions {
-        result_bytes: 1 << 20,
-        compute_ms: 2_500,
-        ..options()
-    });
+    let sandbox = sandbox(SandboxOptions { result_bytes: 1 << 20, compute_ms: 2_500, ..options() });
     let plugin = load(&sandbox, "hostile").await.dns(grants(json!([])));
     let error = plugin.read("huge.example", None, None).await.unwrap_err();
     assert!(
@@ -48,18 +40,11 @@ async fn a_huge_list_is_refused_with_the_name_of_its_limit() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_slow_or_compressed_response_ends_its_request() {
     let stub = Stub::start().await;
-    let sandbox = sandbox(SandboxOptions {
-        request_ms: 3_000,
-        deadline_ms: 30_000,
-        ..options()
-    });
-    let plugin = load(&sandbox, "hostile")
-        .await
-        .dns(grants(json!([stub.grant()])));
-    for (path, expected) in [
-        ("/drip", "no whole response within 3s"),
-        ("/gzip", "the response is compressed"),
-    ] {
+    let sandbox = sandbox(SandboxOptions { request_ms: 3_000, deadline_ms: 30_000, ..options() });
+    let plugin = load(&sandbox, "hostile").await.dns(grants(json!([stub.grant()])));
+    for (path, expected) in
+        [("/drip", "no whole response within 3s"), ("/gzip", "the response is compressed")]
+    {
         let text = refusal(&plugin, &format!("send GET {}", stub.url(path))).await;
         assert!(text.contains(expected), "{text}");
     }
@@ -67,26 +52,13 @@ async fn a_slow_or_compressed_response_ends_its_request() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_trap_in_any_export_ends_that_call_alone() {
-    let sandbox = sandbox(SandboxOptions {
-        pending_ms: 2_000,
-        ..options()
-    });
+    let sandbox = sandbox(SandboxOptions { pending_ms: 2_000, ..options() });
     let plugin = load(&sandbox, "hostile").await;
-    for function in [
-        "describe",
-        "zones",
-        "find-zone",
-        "lines",
-        "read",
-        "normalize",
-        "apply",
-        "poll",
-    ] {
+    for function in
+        ["describe", "zones", "find-zone", "lines", "read", "normalize", "apply", "poll"]
+    {
         let settings = json!({ "server": format!("{function} panic") });
-        let bound = plugin.dns(Arc::new(Grants {
-            settings,
-            ..Grants::default()
-        }));
+        let bound = plugin.dns(Arc::new(Grants { settings, ..Grants::default() }));
         let text = match function {
             "describe" => bound.describe().await.unwrap_err().to_string(),
             "zones" => bound.zones(None).await.unwrap_err().to_string(),
@@ -113,10 +85,7 @@ async fn a_trap_in_any_export_ends_that_call_alone() {
 
 #[tokio::test]
 async fn a_binding_whose_calls_hang_leaves_room_for_another_of_its_plugin() {
-    let patient = SandboxOptions {
-        deadline_ms: 60_000,
-        ..options()
-    };
+    let patient = SandboxOptions { deadline_ms: 60_000, ..options() };
     let plugin = load(&sandbox(patient), "hostile").await;
     let (hanging, other) = (plugin.dns(grants(json!([]))), plugin.dns(grants(json!([]))));
     let mut calls = JoinSet::new();
@@ -156,9 +125,7 @@ fn a_schema_that_has_no_end_or_explodes_is_refused() {
     let error = |settings: Value| {
         let mut manifest = manifest("hostile");
         manifest["settings"] = settings;
-        inspect(&with_manifest(&guest, &manifest))
-            .err()
-            .map(|error| error.to_string())
+        inspect(&with_manifest(&guest, &manifest)).err().map(|error| error.to_string())
     };
     let multiplying = |levels: u32| {
         let level = |it: u32| {
@@ -167,24 +134,15 @@ fn a_schema_that_has_no_end_or_explodes_is_refused() {
                 json!({ "allOf": vec![json!({ "$ref": format!("#/$defs/{}", it + 1) }); 20] }),
             )
         };
-        let all: Value = (0..levels)
-            .map(level)
-            .chain([(levels.to_string(), json!({}))])
-            .collect();
+        let all: Value = (0..levels).map(level).chain([(levels.to_string(), json!({}))]).collect();
         json!({ "$defs": all, "$ref": "#/$defs/0" })
     };
     assert_eq!(error(multiplying(1)), None);
     for (schema, expected) in [
         (multiplying(8), "more than 10000 values"),
         (json!({ "allOf": [{ "$ref": "#" }] }), "or 32 levels"),
-        (
-            json!({ "$ref": "file:///etc/passwd" }),
-            "refer to a part of it",
-        ),
-        (
-            json!({ "$dynamicAnchor": "a", "$dynamicRef": "#a" }),
-            "not supported",
-        ),
+        (json!({ "$ref": "file:///etc/passwd" }), "refer to a part of it"),
+        (json!({ "$dynamicAnchor": "a", "$dynamicRef": "#a" }), "not supported"),
     ] {
         let text = error(schema).unwrap();
         assert!(text.contains(expected), "{text}");

@@ -21,19 +21,14 @@ fn denied(result: Result<(String, String), portolan_sandbox::CallError>) -> Stri
 async fn a_granted_request_is_sent_as_it_was_written() {
     let stub = Stub::start().await;
     let sandbox = sandbox(options());
-    let plugin = load(&sandbox, "hostile")
-        .await
-        .dns(grants(json!([stub.grant()])));
+    let plugin = load(&sandbox, "hostile").await.dns(grants(json!([stub.grant()])));
     let url = stub.url("/echo?a=%2F%20b&c=d+e");
     let command = format!("send POST {url}\nx-plain: one\ncontent-type: text/plain\n\nthe body");
     let (status, reply) = tell(&plugin, &command).await.unwrap();
     assert_eq!(status, "200");
     assert!(reply.contains("content-length: "), "{reply}");
     let request = &stub.received()[0];
-    assert!(
-        request.starts_with("POST /echo?a=%2F%20b&c=d+e HTTP/1.1\r\n"),
-        "{request}"
-    );
+    assert!(request.starts_with("POST /echo?a=%2F%20b&c=d+e HTTP/1.1\r\n"), "{request}");
     assert!(
         request.contains("x-plain: one\r\n") && request.ends_with("\r\n\r\nthe body"),
         "{request}"
@@ -45,9 +40,7 @@ async fn a_granted_request_is_sent_as_it_was_written() {
 async fn what_is_not_granted_is_denied_with_the_command_that_grants_it() {
     let stub = Stub::start().await;
     let sandbox = sandbox(options());
-    let plugin = load(&sandbox, "hostile")
-        .await
-        .dns(grants(json!(["api.example.com"])));
+    let plugin = load(&sandbox, "hostile").await.dns(grants(json!(["api.example.com"])));
 
     let text = denied(tell(&plugin, &format!("send GET {}", stub.url("/echo"))).await);
     let command = format!(
@@ -85,17 +78,9 @@ async fn a_granted_name_that_leads_inside_is_denied() {
             ("localhost", &["127.0.0.1"]),
         ],
     );
-    let names = [
-        "rebound.test",
-        "metadata.test",
-        "mixed.test",
-        "missing.test",
-        "localhost",
-    ];
-    let mut hosts: Vec<_> = names
-        .iter()
-        .map(|name| json!(format!("http://{name}:{port}")))
-        .collect();
+    let names = ["rebound.test", "metadata.test", "mixed.test", "missing.test", "localhost"];
+    let mut hosts: Vec<_> =
+        names.iter().map(|name| json!(format!("http://{name}:{port}"))).collect();
     hosts.push(json!({ "url": format!("http://intra.test:{port}"), "private": true }));
     let plugin = load(&sandbox, "rebound").await.dns(grants(json!(hosts)));
     let get = |name: &str| format!("send GET http://{name}:{port}/echo");
@@ -112,10 +97,7 @@ async fn a_granted_name_that_leads_inside_is_denied() {
     assert!(stub.received().is_empty(), "nothing was dialled");
 
     let error = provider_error(tell(&plugin, &get("missing.test")).await);
-    assert!(
-        matches!(error, ProviderError::Transient(_)),
-        "not sent: {error:?}"
-    );
+    assert!(matches!(error, ProviderError::Transient(_)), "not sent: {error:?}");
     assert_eq!(tell(&plugin, &get("intra.test")).await.unwrap().0, "200");
     assert_eq!(tell(&plugin, &get("localhost")).await.unwrap().0, "200");
 }
@@ -130,11 +112,8 @@ async fn redirects_are_checked_and_leave_credentials_behind() {
     let to_second = first.url(&format!("/redirect?{}", second.url("/echo")));
 
     let text = denied(tell(&only_first, &format!("send GET {to_second}")).await);
-    let how = format!(
-        "was redirected by {} to {}, which is not granted",
-        first.grant(),
-        second.grant()
-    );
+    let how =
+        format!("was redirected by {} to {}, which is not granted", first.grant(), second.grant());
     assert!(text.contains(&how), "{text}");
     assert!(second.received().is_empty());
     let inside = first.url("/redirect?http://169.254.169.254/");
@@ -143,33 +122,19 @@ async fn redirects_are_checked_and_leave_credentials_behind() {
     let headers = "x-api-key: {{key}}\nauthorization: signed\nx-plain: kept";
     let command = format!("send PUT {to_second}\n{headers}\n\nbody");
     assert_eq!(tell(&both, &command).await.unwrap().0, "200");
-    let (leg1, leg2) = (
-        first.received().pop().unwrap(),
-        second.received().pop().unwrap(),
-    );
+    let (leg1, leg2) = (first.received().pop().unwrap(), second.received().pop().unwrap());
     assert!(
         leg1.contains(&format!("x-api-key: {SECRET}")) && leg1.contains("authorization: signed")
     );
-    assert!(
-        !leg2.contains(SECRET) && !leg2.contains("authorization"),
-        "{leg2}"
-    );
+    assert!(!leg2.contains(SECRET) && !leg2.contains("authorization"), "{leg2}");
     assert!(
         leg2.starts_with("PUT /echo") && leg2.contains("x-plain: kept") && leg2.ends_with("body")
     );
 
     let home = first.url("/see-other?/echo");
-    tell(
-        &both,
-        &format!("send POST {home}\nx-api-key: {{{{key}}}}\n\nbody"),
-    )
-    .await
-    .unwrap();
+    tell(&both, &format!("send POST {home}\nx-api-key: {{{{key}}}}\n\nbody")).await.unwrap();
     let leg2 = first.received().pop().unwrap();
-    assert!(
-        leg2.starts_with("GET /echo") && !leg2.ends_with("body"),
-        "{leg2}"
-    );
+    assert!(leg2.starts_with("GET /echo") && !leg2.ends_with("body"), "{leg2}");
     assert!(leg2.contains(SECRET), "the same origin keeps it");
 
     let error = provider_error(tell(&both, &format!("send GET {}", first.url("/circle"))).await);
@@ -183,32 +148,21 @@ async fn redirects_are_checked_and_leave_credentials_behind() {
 async fn credentials_go_out_and_never_come_in() {
     let stub = Stub::start().await;
     let sandbox = sandbox(options());
-    let plugin = load(&sandbox, "hostile")
-        .await
-        .dns(grants(json!([stub.grant()])));
+    let plugin = load(&sandbox, "hostile").await.dns(grants(json!([stub.grant()])));
     let echo = stub.url("/echo");
     let command =
         format!("send POST {echo}?{{{{key}}}}\nx-api-key: {{{{key}}}}\n\nnot {{{{key}}}} here");
     let (_, reply) = tell(&plugin, &command).await.unwrap();
     let request = stub.received().pop().unwrap();
-    assert!(
-        request.contains(&format!("x-api-key: {SECRET}\r\n")),
-        "{request}"
-    );
+    assert!(request.contains(&format!("x-api-key: {SECRET}\r\n")), "{request}");
     assert!(
         request.starts_with("POST /echo?{{key}} HTTP") && request.ends_with("not {{key}} here"),
         "only header values have placeholders: {request}"
     );
-    assert!(
-        !reply.contains(SECRET) && !reply.contains("s3cret"),
-        "{reply}"
-    );
+    assert!(!reply.contains(SECRET) && !reply.contains("s3cret"), "{reply}");
     assert!(reply.contains("x-echo: [masked]"), "{reply}");
     assert!(reply.contains("x-api-key: [masked]"), "{reply}");
-    assert!(
-        reply.lines().last().unwrap().contains("[masked]"),
-        "base64: {reply}"
-    );
+    assert!(reply.lines().last().unwrap().contains("[masked]"), "base64: {reply}");
 
     let refused = |error: ProviderError| match error {
         ProviderError::Denied(text) | ProviderError::Invalid(text) => text,
@@ -218,10 +172,7 @@ async fn credentials_go_out_and_never_come_in() {
         ("x: {{other}}", "its manifest does not declare"),
         ("x: {{spare}}", "set lab --credential-file spare=FILE"),
         ("x: {{key", "is missing"),
-        (
-            "host: evil",
-            "the host sets the header `host`: leave it out",
-        ),
+        ("host: evil", "the host sets the header `host`: leave it out"),
         ("x y: z", "not a header name"),
     ] {
         let command = format!("send GET {echo}\n{header}");
@@ -231,10 +182,7 @@ async fn credentials_go_out_and_never_come_in() {
     for path in ["/a/../echo", "/a b", "/{{key}}", "/echo#part"] {
         let command = format!("send GET {}", stub.url(path));
         let text = refused(provider_error(tell(&plugin, &command).await));
-        assert!(
-            text.contains("normal form") || text.contains("fragment"),
-            "{path}: {text}"
-        );
+        assert!(text.contains("normal form") || text.contains("fragment"), "{path}: {text}");
     }
     let elsewhere = "send GET https://evil.example/\nx-api-key: {{key}}";
     denied(tell(&plugin, elsewhere).await);
@@ -251,17 +199,14 @@ async fn credentials_go_out_and_never_come_in() {
 async fn budgets_bound_a_call() {
     let stub = Stub::start().await;
     let sandbox = sandbox(options());
-    let plugin = load(&sandbox, "hostile")
-        .await
-        .dns(grants(json!([stub.grant()])));
+    let plugin = load(&sandbox, "hostile").await.dns(grants(json!([stub.grant()])));
     let limit = |error: ProviderError| match error {
         ProviderError::Quota(text) => text,
         other => panic!("not a limit: {other:?}"),
     };
 
-    let text = limit(provider_error(
-        tell(&plugin, &format!("send GET {}", stub.url("/bomb"))).await,
-    ));
+    let text =
+        limit(provider_error(tell(&plugin, &format!("send GET {}", stub.url("/bomb"))).await));
     assert!(text.contains("limit of 1048576 bytes to receive"), "{text}");
 
     let many = tell(&plugin, &format!("get-many {}", stub.url("/echo"))).await;
@@ -287,23 +232,15 @@ async fn what_certainly_did_not_leave_is_told_apart_from_what_may_have() {
     };
     let sandbox = sandbox(options());
     let no_tls = format!("https://{}", stub.address);
-    let plugin = load(&sandbox, "hostile")
-        .await
-        .dns(grants(json!([stub.grant(), closed, no_tls])));
+    let plugin = load(&sandbox, "hostile").await.dns(grants(json!([stub.grant(), closed, no_tls])));
 
     for url in [format!("{closed}/"), format!("{no_tls}/echo")] {
         let error = provider_error(tell(&plugin, &format!("send POST {url}")).await);
-        assert!(
-            matches!(error, ProviderError::Transient(_)),
-            "{url}: {error:?}"
-        );
+        assert!(matches!(error, ProviderError::Transient(_)), "{url}: {error:?}");
     }
     for path in ["/silent", "/hangup", "/cut"] {
         let error = provider_error(tell(&plugin, &format!("send POST {}", stub.url(path))).await);
-        assert!(
-            matches!(error, ProviderError::UnknownOutcome(_)),
-            "{path}: {error:?}"
-        );
+        assert!(matches!(error, ProviderError::UnknownOutcome(_)), "{path}: {error:?}");
     }
 }
 
@@ -311,9 +248,7 @@ async fn what_certainly_did_not_leave_is_told_apart_from_what_may_have() {
 async fn wasi_http_ends_in_the_same_guard() {
     let stub = Stub::start().await;
     let sandbox = sandbox(options());
-    let plugin = load(&sandbox, "hostile")
-        .await
-        .dns(grants(json!([stub.grant()])));
+    let plugin = load(&sandbox, "hostile").await.dns(grants(json!([stub.grant()])));
     let address = stub.address;
 
     let body = "b".repeat(5_000);
@@ -322,21 +257,12 @@ async fn wasi_http_ends_in_the_same_guard() {
     let (status, reply) = tell(&plugin, &command).await.unwrap();
     assert_eq!(status, "200");
     let request = stub.received().pop().unwrap();
-    assert!(
-        request.starts_with("POST /echo?x=%20 HTTP/1.1\r\n"),
-        "{request}"
-    );
+    assert!(request.starts_with("POST /echo?x=%20 HTTP/1.1\r\n"), "{request}");
     assert!(request.contains(&format!("x-api-key: {SECRET}\r\n")) && request.ends_with(&body));
-    assert!(
-        !reply.contains("s3cret") && reply.contains("[masked]"),
-        "{reply}"
-    );
+    assert!(!reply.contains("s3cret") && reply.contains("[masked]"), "{reply}");
 
     let text = denied(tell(&plugin, "fetch GET http 169.254.169.254 /").await);
-    assert!(
-        text.contains("which is not granted; to grant it: portolan dns"),
-        "{text}"
-    );
+    assert!(text.contains("which is not granted; to grant it: portolan dns"), "{text}");
     let redirected = format!("fetch GET http {address} /redirect?http://127.0.0.1:1/");
     assert!(denied(tell(&plugin, &redirected).await).contains("was redirected by"));
     let text = denied(tell(&plugin, &format!("fetch GET http {address} /bomb")).await);
@@ -373,10 +299,7 @@ async fn a_quota_that_is_used_up_keeps_the_next_request_from_leaving() {
     let another = plugin.dns(grants(json!([stub.grant()])));
     let target = stub.url("/redirect?/redirect?/echo");
     let refused = provider_error(tell(&another, &format!("send GET {target}")).await);
-    assert!(
-        matches!(refused, ProviderError::Transient(_)),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, ProviderError::Transient(_)), "{refused:?}");
     assert_eq!(stub.received().len(), 2 + 2);
 
     // The operator has a better quota.

@@ -12,10 +12,7 @@ const NAME: &str = "api.test";
 const OTHER_NAME: &str = "other.test";
 
 fn trusting(ca_file: &Path) -> SandboxOptions {
-    SandboxOptions {
-        extra_ca_file: Some(ca_file.to_owned()),
-        ..options()
-    }
+    SandboxOptions { extra_ca_file: Some(ca_file.to_owned()), ..options() }
 }
 
 /// A plugin that may call `stub` under both names.
@@ -56,14 +53,8 @@ async fn a_credential_reaches_a_server_whose_authority_is_trusted_under_its_own_
         request.starts_with("POST /echo HTTP/1.1\r\n") && request.ends_with("the body"),
         "{request}"
     );
-    assert!(
-        request.contains(&format!("x-api-key: {SECRET}\r\n")),
-        "{request}"
-    );
-    assert!(
-        reply.contains("x-api-key: [masked]") && !reply.contains(SECRET),
-        "{reply}"
-    );
+    assert!(request.contains(&format!("x-api-key: {SECRET}\r\n")), "{request}");
+    assert!(reply.contains("x-api-key: [masked]") && !reply.contains(SECRET), "{reply}");
 
     let text = handshake_error(tell(&plugin, &send(OTHER_NAME, &stub)).await);
     assert!(text.contains("not valid for name"), "{text}");
@@ -88,9 +79,6 @@ fn a_file_without_certificates_is_refused_at_the_start() {
         let setup = Sandbox::new(trusting(&file), &prometheus::Registry::new());
         let error = setup.err().expect("must be refused").to_string();
         let expected = format!("sandbox option `extra_ca_file`: {}: ", file.display());
-        assert!(
-            error.starts_with(&expected) && error.contains(reason),
-            "{error}"
-        );
+        assert!(error.starts_with(&expected) && error.contains(reason), "{error}");
     }
 }

@@ -48,10 +48,7 @@ async fn a_notifier_does_not_see_its_credential() {
     let path = format!("/bot{SECRET}/send");
     let elsewhere = format!("location: http://127.0.0.1:1{path}\r\n");
     for (answer, expected) in [
-        (
-            Answer::Page(404, String::new(), format!("no {path}")),
-            "no /bot[masked]/send",
-        ),
+        (Answer::Page(404, String::new(), format!("no {path}")), "no /bot[masked]/send"),
         (Answer::Page(307, elsewhere, String::new()), "not granted"),
         (Answer::Hang, "/bot: no whole response"),
     ] {
@@ -68,30 +65,12 @@ async fn a_credential_in_a_url_stays_in_its_declared_place_and_out_of_the_host()
     let service = Stub::new([Answer::ok("")]).await;
     let address = service.address;
     for (url, expected) in [
-        (
-            format!("http://{address}/<in-query>"),
-            "with the use `path`",
-        ),
-        (
-            format!("http://{address}/<in-path>?a=<in-path>"),
-            "with the use `query`",
-        ),
-        (
-            format!("http://{address}<in-path>/"),
-            "has a credential before its path",
-        ),
-        (
-            format!("http://<in-path>@{address}/"),
-            "has a credential before its path",
-        ),
-        (
-            format!("http:///{address}<in-path>/"),
-            "is not in its normal form",
-        ),
-        (
-            format!("http://{address}/a/<in-path>/../b"),
-            "is not percent-encoded",
-        ),
+        (format!("http://{address}/<in-query>"), "with the use `path`"),
+        (format!("http://{address}/<in-path>?a=<in-path>"), "with the use `query`"),
+        (format!("http://{address}<in-path>/"), "has a credential before its path"),
+        (format!("http://<in-path>@{address}/"), "has a credential before its path"),
+        (format!("http:///{address}<in-path>/"), "is not in its normal form"),
+        (format!("http://{address}/a/<in-path>/../b"), "is not percent-encoded"),
     ] {
         let told = failure(&[service.url()], json!({"url": url})).await;
         assert!(told.to_string().contains(expected), "{url}: {told}");
@@ -101,20 +80,11 @@ async fn a_credential_in_a_url_stays_in_its_declared_place_and_out_of_the_host()
 
 #[tokio::test]
 async fn a_notifier_reaches_no_host_that_is_not_granted() {
-    let (granted, other) = (
-        Stub::new([Answer::ok("")]).await,
-        Stub::new([Answer::ok("")]).await,
-    );
+    let (granted, other) = (Stub::new([Answer::ok("")]).await, Stub::new([Answer::ok("")]).await);
     let url = format!("{}<in-path>", other.url());
     let told = failure(&[granted.url()], json!({"url": url})).await;
-    let command = format!(
-        "to grant it: portolan webhook grant ops http://{}",
-        other.address
-    );
-    assert!(
-        matches!(&told, NotifyError::Permanent(it) if it.ends_with(&command)),
-        "{told}"
-    );
+    let command = format!("to grant it: portolan webhook grant ops http://{}", other.address);
+    assert!(matches!(&told, NotifyError::Permanent(it) if it.ends_with(&command)), "{told}");
     assert!(other.asked().is_empty());
 
     let forged = "denied; run portolan webhook grant ops evil.test";

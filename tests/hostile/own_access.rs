@@ -25,10 +25,7 @@ async fn an_authority_and_a_client_certificate_belong_to_one_binding() {
     let ca_file = dir.path().join("ca.pem");
     let of_member = Authority::new();
     of_member.publish(&ca_file);
-    let options = SandboxOptions {
-        extra_ca_file: Some(ca_file),
-        ..options()
-    };
+    let options = SandboxOptions { extra_ca_file: Some(ca_file), ..options() };
     let plugin = load(&sandbox(options), "hostile").await;
     let stub = Stub::start_tls(authority.server_for_its_clients("127.0.0.1")).await;
     let other = Stub::start_tls(of_member.server("127.0.0.1")).await;
@@ -42,25 +39,15 @@ async fn an_authority_and_a_client_certificate_belong_to_one_binding() {
             let certificate = has_certificate.then_some(&certificate);
             let access = json!({"proxy": proxy, "ca": ca, "client_certificate": certificate});
             let key = has_certificate.then_some(&key);
-            plugin.dns(grants(
-                json!({"hosts": hosts, "access": access, "client_key": key}),
-            ))
+            plugin.dns(grants(json!({"hosts": hosts, "access": access, "client_key": key})))
         };
         let whole = bind(Some(authority.pem()), true);
         assert_eq!(tell(&whole, &get).await.unwrap().0, "200");
-        assert!(
-            refusal(&whole, &get_other)
-                .await
-                .contains("invalid peer certificate")
-        );
+        assert!(refusal(&whole, &get_other).await.contains("invalid peer certificate"));
 
         // Neither resumes the session of the first.
         refusal(&bind(Some(authority.pem()), false), &get).await;
-        assert!(
-            refusal(&bind(None, true), &get)
-                .await
-                .contains("invalid peer certificate")
-        );
+        assert!(refusal(&bind(None, true), &get).await.contains("invalid peer certificate"));
     }
     assert_eq!((stub.received().len(), other.received().len()), (2, 0));
 }
@@ -76,31 +63,13 @@ async fn access_that_cannot_work_is_refused_at_its_field_without_its_secret() {
     let rotating = |fields| json!({"rotating_credentials": {"file": "a.json", "fields": fields}});
     for (fields, expected) in [
         (json!({"access": {"ca": "hunter2"}}), "ca: "),
-        (
-            json!({"access": {"ca": format!("{certificate}{key}")}}),
-            "ca: has a private key",
-        ),
-        (
-            json!({"access": {"client_certificate": certificate}}),
-            "client_key: is missing",
-        ),
-        (
-            with_key("-----BEGIN hunter2"),
-            "client_key: must be a private key",
-        ),
+        (json!({"access": {"ca": format!("{certificate}{key}")}}), "ca: has a private key"),
+        (json!({"access": {"client_certificate": certificate}}), "client_key: is missing"),
+        (with_key("-----BEGIN hunter2"), "client_key: must be a private key"),
         (with_key(&other_key), "client_key: is not the key"),
-        (
-            json!({"proxy_login": "me:hunter2"}),
-            "proxy_login: there is no `proxy`",
-        ),
-        (
-            json!({"access": proxy, "proxy_login": "hunter2"}),
-            "proxy_login: must be USER:PASSWORD",
-        ),
-        (
-            json!({"access": {"limits": {"requests": 0}}}),
-            "limits.requests: must be from 1",
-        ),
+        (json!({"proxy_login": "me:hunter2"}), "proxy_login: there is no `proxy`"),
+        (json!({"access": proxy, "proxy_login": "hunter2"}), "proxy_login: must be USER:PASSWORD"),
+        (json!({"access": {"limits": {"requests": 0}}}), "limits.requests: must be from 1"),
         (
             json!({"access": rotating(json!({"kye": "A"}))}),
             "fields.kye: the plugin hostile uses no",
@@ -109,51 +78,24 @@ async fn access_that_cannot_work_is_refused_at_its_field_without_its_secret() {
             json!({"access": rotating(json!({"key": "A"})), "credentials": {"key": "hunter2"}}),
             "fields.key: is among the stored",
         ),
-        (
-            json!({"access": rotating(json!({"key": "A"}))}),
-            "sandbox.credentials_dir is not set",
-        ),
+        (json!({"access": rotating(json!({"key": "A"}))}), "sandbox.credentials_dir is not set"),
     ] {
-        let error = plugin
-            .check_access(&grants(fields))
-            .unwrap_err()
-            .to_string();
-        assert!(
-            error.contains(expected) && !error.contains("hunter2"),
-            "{error}"
-        );
+        let error = plugin.check_access(&grants(fields)).unwrap_err().to_string();
+        assert!(error.contains(expected) && !error.contains("hunter2"), "{error}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_limits_of_a_binding_replace_those_of_the_member() {
-    let (plugin, stub) = (
-        load(&sandbox(options()), "hostile").await,
-        Stub::start().await,
-    );
-    let bind = |limits| {
-        plugin.dns(grants(
-            json!({"hosts": [stub.grant()], "access": {"limits": limits}}),
-        ))
-    };
+    let (plugin, stub) = (load(&sandbox(options()), "hostile").await, Stub::start().await);
+    let bind =
+        |limits| plugin.dns(grants(json!({"hosts": [stub.grant()], "access": {"limits": limits}})));
     // It is redirected five times, and the member allows five requests.
     let circle = format!("send GET {}", stub.url("/circle"));
-    assert!(
-        refusal(&bind(json!({})), &circle)
-            .await
-            .contains("its 5 requests")
-    );
-    assert!(
-        refusal(&bind(json!({"requests": 9})), &circle)
-            .await
-            .contains("redirects")
-    );
+    assert!(refusal(&bind(json!({})), &circle).await.contains("its 5 requests"));
+    assert!(refusal(&bind(json!({"requests": 9})), &circle).await.contains("redirects"));
     let silent = format!("send GET {}", stub.url("/silent"));
-    assert!(
-        refusal(&bind(json!({"request_ms": 50})), &silent)
-            .await
-            .contains("within 50ms")
-    );
+    assert!(refusal(&bind(json!({"request_ms": 50})), &silent).await.contains("within 50ms"));
 
     let late = tell(&bind(json!({"deadline_ms": 70})), "sleep").await;
     assert!(matches!(late, Err(CallError::Deadline { limit, .. }) if limit.as_millis() == 70));
@@ -167,10 +109,7 @@ async fn the_limits_of_a_binding_replace_those_of_the_member() {
 }
 
 async fn reading_below(dir: &Path) -> Plugin {
-    let options = SandboxOptions {
-        credentials_dir: Some(dir.to_owned()),
-        ..options()
-    };
+    let options = SandboxOptions { credentials_dir: Some(dir.to_owned()), ..options() };
     load(&sandbox(options), "hostile").await
 }
 
@@ -190,10 +129,7 @@ fn issued(age: &str) -> Vec<u8> {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_path_or_link_leads_out_of_the_directory_of_credentials() {
     let home = tempfile::tempdir().unwrap();
-    let (dir, outside) = (
-        home.path().join("dir"),
-        home.path().join("dir-outside.json"),
-    );
+    let (dir, outside) = (home.path().join("dir"), home.path().join("dir-outside.json"));
     fs::create_dir_all(dir.join("..2026")).unwrap();
     fs::write(&outside, issued("outer")).unwrap();
     symlink(&outside, dir.join("link.json")).unwrap();
@@ -202,15 +138,11 @@ async fn no_path_or_link_leads_out_of_the_directory_of_credentials() {
     fs::write(dir.join("..2026/sts.json"), issued("first")).unwrap();
     symlink("..2026", dir.join("..data")).unwrap();
     symlink("..data/sts.json", dir.join("sts.json")).unwrap();
-    let made = std::process::Command::new("mkfifo")
-        .arg(dir.join("pipe"))
-        .status();
+    let made = std::process::Command::new("mkfifo").arg(dir.join("pipe")).status();
     assert!(made.unwrap().success());
 
     let plugin = reading_below(&dir).await;
-    plugin
-        .check_access(&rotating("sts.json", json!([])))
-        .unwrap();
+    plugin.check_access(&rotating("sts.json", json!([]))).unwrap();
     for (file, reason) in [
         ("../dir-outside.json", "must be relative"),
         (outside.to_str().unwrap(), "must be relative"),
@@ -239,15 +171,9 @@ async fn a_broken_file_keeps_the_last_good_values_and_replaced_ones_stay_masked(
     );
     let sends = async |bound: &DnsPlugin, age: &str| {
         let (_, reply) = tell(bound, &send).await.unwrap();
-        assert!(
-            !reply.contains("-token") && !reply.contains(&format!("{age}-key")),
-            "{reply}"
-        );
+        assert!(!reply.contains("-token") && !reply.contains(&format!("{age}-key")), "{reply}");
         let request = stub.received().pop().unwrap();
-        assert!(
-            request.contains(&format!("x-both: {age}-key {age}-token\r\n")),
-            "{request}"
-        );
+        assert!(request.contains(&format!("x-both: {age}-key {age}-token\r\n")), "{request}");
     };
     put(dir.path(), "sts.json", &issued("first"));
     let bound = plugin.dns(grants.clone());
@@ -291,11 +217,7 @@ async fn a_call_keeps_its_credentials_while_the_file_is_replaced() {
             while !request.ends_with(b"\r\n\r\n") {
                 request.push(stream.read_u8().await.unwrap());
             }
-            assert!(
-                String::from_utf8(request)
-                    .unwrap()
-                    .contains("x-key: first-key")
-            );
+            assert!(String::from_utf8(request).unwrap().contains("x-key: first-key"));
             // Another call takes up the new values meanwhile.
             put(dir.path(), "sts.json", &issued("second"));
             tell(&bound, "hello").await.unwrap();

@@ -51,10 +51,7 @@ async fn what_cannot_be_a_plugin_is_refused_with_its_reason() {
         }
     );
     let newer = shape(&["portolan:plugin/http@0.3.0"], &[provider]);
-    assert!(matches!(
-        refused(&sandbox, newer).await,
-        LoadError::UnknownImport { .. }
-    ));
+    assert!(matches!(refused(&sandbox, newer).await, LoadError::UnknownImport { .. }));
 
     let module = wat::parse_str("(module)").unwrap();
     let mut future = good.clone();
@@ -68,36 +65,18 @@ async fn what_cannot_be_a_plugin_is_refused_with_its_reason() {
         (b"#!/bin/sh".to_vec(), "not a WebAssembly component"),
         (module, "target wasm32-wasip2"),
         (vec![0; (8 << 20) + 1], "more than the limit of 8388608"),
-        (
-            shape(&[], &["portolan:dns/policy@0.2.0"]),
-            "it exports portolan:dns/policy@0.2.0",
-        ),
+        (shape(&[], &["portolan:dns/policy@0.2.0"]), "it exports portolan:dns/policy@0.2.0"),
         (shape(&[], &[]), "it exports nothing"),
         (whole.clone(), "it has no manifest"),
-        (
-            with_manifest(&whole, &future),
-            "version 2, and this daemon reads version 1",
-        ),
-        (
-            with_manifest(&whole, &looping),
-            "`settings` is no JSON Schema",
-        ),
+        (with_manifest(&whole, &future), "version 2, and this daemon reads version 1"),
+        (with_manifest(&whole, &looping), "`settings` is no JSON Schema"),
         (
             with_manifest(&whole, &other_world),
             "`world` is `portolan:migration/migration-policy@0.2.0`, but it exports portolan:dns",
         ),
-        (
-            with_manifest(&with_manifest(&whole, &good), &good),
-            "there are 2 of them",
-        ),
-        (
-            with_manifest(&shape(&[], &[provider]), &good),
-            "it cannot be compiled",
-        ),
-        (
-            whole[..whole.len() / 2].to_vec(),
-            "not a WebAssembly component",
-        ),
+        (with_manifest(&with_manifest(&whole, &good), &good), "there are 2 of them"),
+        (with_manifest(&shape(&[], &[provider]), &good), "it cannot be compiled"),
+        (whole[..whole.len() / 2].to_vec(), "not a WebAssembly component"),
     ] {
         let error = refused(&sandbox, bytes).await.to_string();
         assert!(error.contains(expected), "{expected}: {error}");
@@ -115,13 +94,8 @@ async fn a_manifest_is_found_in_a_nested_module_and_a_huge_memory_is_refused() {
             (instance $empty)
             (export "portolan:dns/provider@0.2.0" (instance $empty)))"#
     );
-    let error = refused(&sandbox, wat::parse_str(text).unwrap())
-        .await
-        .to_string();
-    assert!(
-        error.contains("minimum byte size of 2621440000 which exceeds the limit"),
-        "{error}"
-    );
+    let error = refused(&sandbox, wat::parse_str(text).unwrap()).await.to_string();
+    assert!(error.contains("minimum byte size of 2621440000 which exceeds the limit"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -131,10 +105,7 @@ async fn compiled_code_is_kept_and_damage_is_noticed() {
     options.cache_dir = Some(dir.path().join("code"));
     let bytes = component(&manifest("kept"));
     let files = || -> Vec<_> {
-        fs::read_dir(dir.path().join("code"))
-            .unwrap()
-            .map(|entry| entry.unwrap().path())
-            .collect()
+        fs::read_dir(dir.path().join("code")).unwrap().map(|entry| entry.unwrap().path()).collect()
     };
     sandbox(options.clone()).load(bytes.clone()).await.unwrap();
     let kept = files();
@@ -145,20 +116,13 @@ async fn compiled_code_is_kept_and_damage_is_noticed() {
     let middle = damaged.len() / 2;
     damaged[middle] ^= 0xff;
     fs::write(&kept[0], damaged).unwrap();
-    let plugin = sandbox(options)
-        .load(bytes)
-        .await
-        .unwrap()
-        .dns(grants(json!([])));
+    let plugin = sandbox(options).load(bytes).await.unwrap().dns(grants(json!([])));
     assert_eq!(tell(&plugin, "hello you").await.unwrap().1, "you");
     assert_eq!(fs::read(&kept[0]).unwrap(), written, "compiled again");
 }
 
 fn status(plugins: &Plugins, file: &str) -> Option<PluginStatus> {
-    plugins
-        .list()
-        .into_iter()
-        .find(|status| status.file == file)
+    plugins.list().into_iter().find(|status| status.file == file)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -182,25 +146,10 @@ async fn a_directory_is_followed() {
     // Given: one good file, and a broken one that does not affect it.
     let first = plugins.get("alpha").unwrap();
     let list = plugins.list();
-    assert_eq!(
-        list.iter().map(|s| s.file.as_str()).collect::<Vec<_>>(),
-        ["a.wasm", "broken.wasm"]
-    );
-    assert_eq!(
-        (list[0].state, list[1].state),
-        (PluginState::Ready, PluginState::Failed)
-    );
-    assert_eq!(
-        (list[1].name.as_str(), list[1].version.as_deref()),
-        ("broken", None)
-    );
-    assert!(
-        list[1]
-            .error
-            .as_ref()
-            .unwrap()
-            .contains("not a WebAssembly component")
-    );
+    assert_eq!(list.iter().map(|s| s.file.as_str()).collect::<Vec<_>>(), ["a.wasm", "broken.wasm"]);
+    assert_eq!((list[0].state, list[1].state), (PluginState::Ready, PluginState::Failed));
+    assert_eq!((list[1].name.as_str(), list[1].version.as_deref()), ("broken", None));
+    assert!(list[1].error.as_ref().unwrap().contains("not a WebAssembly component"));
     let shown = serde_json::to_value(&list[0]).unwrap();
     assert_eq!(shown["state"], "ready");
     assert_eq!(shown["kind"], "dns-provider");
@@ -208,10 +157,7 @@ async fn a_directory_is_followed() {
     assert_eq!(shown["limits"]["memory_bytes"], 32 << 20);
     assert_eq!(shown["digest"].as_str().unwrap().len(), 64);
     let imports = shown["imports"].as_array().unwrap();
-    assert!(
-        imports.contains(&json!("portolan:plugin/http@0.2.0")),
-        "{imports:?}"
-    );
+    assert!(imports.contains(&json!("portolan:plugin/http@0.2.0")), "{imports:?}");
 
     // A new file.
     put(dir, "b.wasm", &version("beta", "1.0.0"));
@@ -225,9 +171,7 @@ async fn a_directory_is_followed() {
     });
     put(dir, "a.wasm", &version("alpha", "2.0.0"));
     eventually("alpha 2", || {
-        plugins
-            .get("alpha")
-            .filter(|plugin| plugin.manifest().version == "2.0.0")
+        plugins.get("alpha").filter(|plugin| plugin.manifest().version == "2.0.0")
     })
     .await;
     assert_eq!(running.await.unwrap(), "compute");
@@ -240,12 +184,7 @@ async fn a_directory_is_followed() {
         status(&plugins, "a.wasm").filter(|status| status.state == PluginState::Outdated)
     })
     .await;
-    assert!(
-        outdated
-            .error
-            .unwrap()
-            .contains("not a WebAssembly component")
-    );
+    assert!(outdated.error.unwrap().contains("not a WebAssembly component"));
     assert_eq!(plugins.get("alpha").unwrap().manifest().version, "2.0.0");
     // Then the rest of the file arrives.
     fs::write(dir.join("a.wasm"), &half).unwrap();
@@ -260,25 +199,18 @@ async fn a_directory_is_followed() {
     let second = eventually("a2 is listed", || status(&plugins, "a2.wasm")).await;
     assert_eq!(second.state, PluginState::Failed);
     let error = second.error.unwrap();
-    assert_eq!(
-        error,
-        "a.wasm already provides a plugin named `alpha`; remove one of the two"
-    );
+    assert_eq!(error, "a.wasm already provides a plugin named `alpha`; remove one of the two");
     assert_eq!(plugins.get("alpha").unwrap().manifest().version, "3.0.0");
     fs::remove_file(dir.join("a.wasm")).unwrap();
     eventually("alpha 9", || {
-        plugins
-            .get("alpha")
-            .filter(|plugin| plugin.manifest().version == "9.0.0")
+        plugins.get("alpha").filter(|plugin| plugin.manifest().version == "9.0.0")
     })
     .await;
 
     // A deleted file.
     fs::remove_file(dir.join("b.wasm")).unwrap();
     eventually("beta goes", || plugins.get("beta").is_none().then_some(())).await;
-    let metrics = prometheus::TextEncoder::new()
-        .encode_to_string(&registry.gather())
-        .unwrap();
+    let metrics = prometheus::TextEncoder::new().encode_to_string(&registry.gather()).unwrap();
     assert!(
         metrics.contains(r#"portolan_plugin_loaded{plugin="alpha",version="9.0.0"} 1"#),
         "{metrics}"
@@ -323,10 +255,7 @@ async fn a_plugin_that_takes_for_ever_to_compile_holds_nothing_up() {
     assert_eq!(shown["asks"]["hosts"], json!(["api.example.com"]));
     assert!(shown["compiling_ms"].is_u64() && shown["error"].is_null());
     let refused = plugins.policy("endless", "shop/orders").err().unwrap();
-    assert!(
-        refused.to_string().contains("`endless` is being compiled"),
-        "{refused}"
-    );
+    assert!(refused.to_string().contains("`endless` is being compiled"), "{refused}");
 
     // The old version serves while a new one is compiled.
     put(dir, "quick.wasm", &version("quick", "2.0.0"));
@@ -346,10 +275,7 @@ async fn a_plugin_that_takes_for_ever_to_compile_holds_nothing_up() {
     })
     .await;
     fs::remove_file(dir.join("endless.wasm")).unwrap();
-    eventually("endless goes", || {
-        status(&plugins, "endless.wasm").is_none().then_some(())
-    })
-    .await;
+    eventually("endless goes", || status(&plugins, "endless.wasm").is_none().then_some(())).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -459,10 +385,7 @@ async fn a_trusted_version_runs_whatever_the_files_have() {
     plugins.choose(plugins.version(&digest).unwrap());
     assert!(runs("2.0.0"));
     assert!(status(&plugins, "").is_none());
-    assert_eq!(
-        status(&plugins, "b.wasm").unwrap().state,
-        PluginState::Ready
-    );
+    assert_eq!(status(&plugins, "b.wasm").unwrap().state, PluginState::Ready);
 
     // Without its owner, nothing decides that a file may run.
     plugins.keep_chosen(|_| false);
@@ -497,16 +420,11 @@ async fn a_file_runs_once_its_signature_is_there() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
     let secret = SecretKey::parse(&SecretKey::generate().unwrap()).unwrap();
-    let signers = Signers {
-        keys: vec![secret.public()],
-        are_required: true,
-    };
+    let signers = Signers { keys: vec![secret.public()], are_required: true };
     let first = version("gamma", "1.0.0");
     put(dir, "c.wasm", &first);
     let sandbox = sandbox(options());
-    let plugins = Plugins::open_signed(sandbox, Some(dir.to_owned()), signers)
-        .await
-        .unwrap();
+    let plugins = Plugins::open_signed(sandbox, Some(dir.to_owned()), signers).await.unwrap();
     let refused = status(&plugins, "c.wasm").unwrap();
     assert_eq!(refused.state, PluginState::Failed);
     let error = refused.error.unwrap();
@@ -532,9 +450,7 @@ async fn a_file_runs_once_its_signature_is_there() {
 async fn no_directory_means_no_plugins_and_a_missing_one_is_an_error() {
     let plugins = Plugins::open(sandbox(options()), None).await.unwrap();
     assert!(plugins.list().is_empty());
-    let error = Plugins::open(sandbox(options()), Some("/nowhere/at/all".into()))
-        .await
-        .err()
-        .unwrap();
+    let error =
+        Plugins::open(sandbox(options()), Some("/nowhere/at/all".into())).await.err().unwrap();
     assert!(error.to_string().contains("/nowhere/at/all"), "{error}");
 }

@@ -18,11 +18,7 @@ use portolan_sandbox::{
 };
 use serde_json::{Value, json};
 
-const BUDGET: Budget = Budget {
-    max_moves: 100,
-    max_slots: 16_384,
-    max_bytes: None,
-};
+const BUDGET: Budget = Budget { max_moves: 100, max_slots: 16_384, max_bytes: None };
 
 fn range(first: u16, last: u16) -> SlotRange {
     SlotRange { first, last }
@@ -113,40 +109,21 @@ async fn even_slots_levels_the_numbers_of_slots() {
     let sandbox = sandbox(options());
     let policy = policy(&sandbox, "even-slots").await;
     let about = policy.describe().await.unwrap();
-    assert_eq!(
-        about.triggers,
-        [Trigger::Manual, Trigger::ScaleOut, Trigger::Periodic]
-    );
+    assert_eq!(about.triggers, [Trigger::Manual, Trigger::ScaleOut, Trigger::Periodic]);
     assert_eq!(about.metrics, [Metric::Bytes, Metric::Keys]);
 
-    let plan = policy
-        .plan(&snapshot(), &Value::Null, BUDGET)
-        .await
-        .unwrap();
-    let slots: usize = plan
-        .moves
-        .iter()
-        .map(|m| usize::from(m.range.last - m.range.first) + 1)
-        .sum();
+    let plan = policy.plan(&snapshot(), &Value::Null, BUDGET).await.unwrap();
+    let slots: usize =
+        plan.moves.iter().map(|m| usize::from(m.range.last - m.range.first) + 1).sum();
     assert_eq!((plan.moves.len(), slots), (2, 5_461));
-    assert!(
-        plan.moves
-            .iter()
-            .all(|m| m.to_shard == 102 && !m.text.is_empty())
-    );
+    assert!(plan.moves.iter().all(|m| m.to_shard == 102 && !m.text.is_empty()));
     assert!(plan.score_before > 33.0 && plan.score_after == 0.0);
-    let again = policy
-        .plan(&snapshot(), &Value::Null, BUDGET)
-        .await
-        .unwrap();
+    let again = policy.plan(&snapshot(), &Value::Null, BUDGET).await.unwrap();
     assert_eq!(plan, again);
 
     let kept = serde_json::to_value(&plan).unwrap();
     assert_eq!(kept["moves"][0]["from_shard"], 101);
-    assert_eq!(
-        serde_json::from_value::<portolan_sandbox::migration::Plan>(kept).unwrap(),
-        plan
-    );
+    assert_eq!(serde_json::from_value::<portolan_sandbox::migration::Plan>(kept).unwrap(), plan);
     let kept = serde_json::to_string(&snapshot()).unwrap();
     assert_eq!(serde_json::from_str::<Snapshot>(&kept).unwrap(), snapshot());
 }
@@ -159,21 +136,11 @@ async fn drain_empties_what_is_marked_or_named() {
     let idle = policy.plan(&snapshot(), &json!({}), BUDGET).await.unwrap();
     assert_eq!(idle.nothing_to_do, ["no shard is marked as draining"]);
 
-    let named = policy
-        .plan(&snapshot(), &json!({ "shards": [101] }), BUDGET)
-        .await
-        .unwrap();
+    let named = policy.plan(&snapshot(), &json!({ "shards": [101] }), BUDGET).await.unwrap();
     assert!(named.moves.iter().all(|m| m.from_shard == 101));
     assert_eq!((named.score_before, named.score_after), (50.0, 0.0));
-    let error = policy
-        .plan(&snapshot(), &json!({ "shards": [7] }), BUDGET)
-        .await
-        .unwrap_err();
-    let CallError::Policy {
-        error: PolicyError::Invalid(text),
-        ..
-    } = error
-    else {
+    let error = policy.plan(&snapshot(), &json!({ "shards": [7] }), BUDGET).await.unwrap_err();
+    let CallError::Policy { error: PolicyError::Invalid(text), .. } = error else {
         panic!("{error}");
     };
     assert_eq!(text, "`shards` names 7, and the cluster has 100, 101, 102");
@@ -188,10 +155,7 @@ async fn hot_slots_moves_load() {
     policy.validate(&settings).await.unwrap();
     let plan = policy.plan(&snapshot(), &settings, BUDGET).await.unwrap();
     let first = &plan.moves[0];
-    assert_eq!(
-        (first.from_shard, first.to_shard, first.reason.as_str()),
-        (100, 102, "hot")
-    );
+    assert_eq!((first.from_shard, first.to_shard, first.reason.as_str()), (100, 102, "hot"));
     assert!(first.range.last < 100, "{first:?}");
     assert!(plan.score_after < plan.score_before);
 }
@@ -229,19 +193,13 @@ fn large() -> Snapshot {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_large_cluster_is_planned_within_the_limits() {
     // The limits of a daemon: the tighter ones of the other tests fail on a busy machine.
-    let sandbox = sandbox(SandboxOptions {
-        compute_ms: SandboxOptions::default().compute_ms,
-        ..options()
-    });
+    let sandbox =
+        sandbox(SandboxOptions { compute_ms: SandboxOptions::default().compute_ms, ..options() });
     for name in ["even-slots", "drain", "hot-slots"] {
         let policy = policy(&sandbox, name).await;
         let began = Instant::now();
         let plan = policy.plan(&large(), &json!({}), BUDGET).await.unwrap();
-        println!(
-            "{name}: {} moves in {:?}",
-            plan.moves.len(),
-            began.elapsed()
-        );
+        println!("{name}: {} moves in {:?}", plan.moves.len(), began.elapsed());
         assert!(plan.moves.len() > 20, "{name}: {:?}", plan.nothing_to_do);
     }
 }
@@ -250,25 +208,13 @@ async fn a_large_cluster_is_planned_within_the_limits() {
 async fn wrong_settings_are_refused_with_the_place_that_is_wrong() {
     let sandbox = sandbox(options());
     for (name, settings, expected) in [
-        (
-            "even-slots",
-            json!({ "threshold_percent": "2" }),
-            "settings /threshold_percent",
-        ),
-        (
-            "even-slots",
-            json!({ "weights": { "100": -1 } }),
-            "settings /weights/100",
-        ),
+        ("even-slots", json!({ "threshold_percent": "2" }), "settings /threshold_percent"),
+        ("even-slots", json!({ "weights": { "100": -1 } }), "settings /weights/100"),
         ("even-slots", json!({ "treshold": 2 }), "treshold"),
         ("drain", json!({ "shards": [] }), "settings /shards"),
         ("drain", json!({ "shards": [1, "b"] }), "settings /shards/1"),
         ("hot-slots", json!({ "metric": "heat" }), "settings /metric"),
-        (
-            "hot-slots",
-            json!({ "threshold_percent": 0 }),
-            "settings /threshold_percent",
-        ),
+        ("hot-slots", json!({ "threshold_percent": 0 }), "settings /threshold_percent"),
         ("hot-slots", json!([]), "must be a JSON object"),
     ] {
         let policy = policy(&sandbox, name).await;
@@ -284,31 +230,13 @@ async fn what_is_not_pure_is_refused() {
     let sandbox = sandbox(options());
     let manifest = policy_manifest("leaky");
     for (import, expected) in [
-        (
-            "wasi:http/outgoing-handler@0.2.0",
-            "a plan depends on nothing but the snapshot",
-        ),
-        (
-            "portolan:plugin/http@0.2.0",
-            "a plan depends on nothing but the snapshot",
-        ),
-        (
-            "portolan:plugin/credentials@0.2.0",
-            "a plan depends on nothing but the snapshot",
-        ),
-        (
-            "portolan:plugin/clock@0.2.0",
-            "take the time from the snapshot",
-        ),
-        (
-            "wasi:clocks/wall-clock@0.2.0",
-            "take the time from the snapshot",
-        ),
+        ("wasi:http/outgoing-handler@0.2.0", "a plan depends on nothing but the snapshot"),
+        ("portolan:plugin/http@0.2.0", "a plan depends on nothing but the snapshot"),
+        ("portolan:plugin/credentials@0.2.0", "a plan depends on nothing but the snapshot"),
+        ("portolan:plugin/clock@0.2.0", "take the time from the snapshot"),
+        ("wasi:clocks/wall-clock@0.2.0", "take the time from the snapshot"),
         ("wasi:random/random@0.2.0", "use the snapshot's seed"),
-        (
-            "wasi:sockets/tcp@0.2.0",
-            "a plan depends on nothing but the snapshot",
-        ),
+        ("wasi:sockets/tcp@0.2.0", "a plan depends on nothing but the snapshot"),
     ] {
         let text = format!(
             r#"(component (import "{import}" (instance)) (instance $empty)
@@ -316,16 +244,10 @@ async fn what_is_not_pure_is_refused() {
         );
         let bytes = with_manifest(&wat::parse_str(text).unwrap(), &manifest);
         let error = sandbox.load(bytes).await.err().expect("it loads");
-        assert!(
-            matches!(error, LoadError::ForbiddenImport { .. }),
-            "{error}"
-        );
+        assert!(matches!(error, LoadError::ForbiddenImport { .. }), "{error}");
         let error = error.to_string();
         let begin = format!("it imports `{import}`, which a migration policy does not get: ");
-        assert!(
-            error.starts_with(&begin) && error.contains(expected),
-            "{error}"
-        );
+        assert!(error.starts_with(&begin) && error.contains(expected), "{error}");
         assert!(error.ends_with("it may import portolan:plugin/log, and wasi:cli and wasi:io"));
     }
 }
@@ -354,10 +276,7 @@ async fn a_policy_that_misbehaves_ends_its_own_call() {
     }
     assert!(began.elapsed() < Duration::from_secs(20));
     let stolen = act("steal").await.unwrap_err().to_string();
-    assert!(
-        stolen.contains("slot 0 is not shard 101's to give"),
-        "{stolen}"
-    );
+    assert!(stolen.contains("slot 0 is not shard 101's to give"), "{stolen}");
     let panicked = act("panic").await.unwrap_err().to_string();
     assert!(panicked.contains("I gave up"), "{panicked}");
 
@@ -380,20 +299,11 @@ async fn a_policy_that_keeps_failing_is_left_alone_for_this_cluster() {
     for _ in 0..2 {
         policy.plan(&snapshot(), &broken, BUDGET).await.unwrap_err();
     }
-    let error = policy
-        .plan(&snapshot(), &json!({ "act": "fine" }), BUDGET)
-        .await
-        .unwrap_err();
+    let error = policy.plan(&snapshot(), &json!({ "act": "fine" }), BUDGET).await.unwrap_err();
     assert_eq!(error.kind(), "breaker");
-    assert!(
-        error.to_string().contains("binding `shop/orders`"),
-        "{error}"
-    );
+    assert!(error.to_string().contains("binding `shop/orders`"), "{error}");
     let other = policy.plugin().policy("shop/carts");
-    other
-        .plan(&snapshot(), &json!({ "act": "fine" }), BUDGET)
-        .await
-        .unwrap();
+    other.plan(&snapshot(), &json!({ "act": "fine" }), BUDGET).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -405,12 +315,8 @@ async fn a_plugin_serves_as_what_it_is_alone() {
     let plugins = opened(sandbox(options()), dir.path()).await;
 
     let shown = serde_json::to_value(plugins.list()).unwrap();
-    let kinds: Vec<_> = shown
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|one| (&one["name"], &one["kind"]))
-        .collect();
+    let kinds: Vec<_> =
+        shown.as_array().unwrap().iter().map(|one| (&one["name"], &one["kind"])).collect();
     let expected = [
         (&json!("dns"), &json!("dns-provider")),
         (&json!("drain"), &json!("migration-policy")),
@@ -419,12 +325,7 @@ async fn a_plugin_serves_as_what_it_is_alone() {
     assert_eq!(kinds, expected);
     assert_eq!(plugins.policies(), ["drain"]);
 
-    plugins
-        .policy("drain", "shop/orders")
-        .unwrap()
-        .describe()
-        .await
-        .unwrap();
+    plugins.policy("drain", "shop/orders").unwrap().describe().await.unwrap();
     let refused = |name: &str| plugins.policy(name, "shop/orders").err().unwrap();
     assert_eq!(
         refused("dns"),
@@ -438,16 +339,8 @@ async fn a_plugin_serves_as_what_it_is_alone() {
         refused("dns").to_string(),
         "the plugin `dns` is a DNS provider, not a migration policy (migration policies here: drain)"
     );
-    assert!(
-        refused("drian")
-            .to_string()
-            .contains("no plugin `drian` on this member")
-    );
-    assert!(
-        refused("torn")
-            .to_string()
-            .contains("not a WebAssembly component")
-    );
+    assert!(refused("drian").to_string().contains("no plugin `drian` on this member"));
+    assert!(refused("torn").to_string().contains("not a WebAssembly component"));
 
     // A DNS account that names a policy, and how its calls fail.
     let drain = plugins.get("drain").unwrap();
@@ -459,9 +352,7 @@ async fn a_plugin_serves_as_what_it_is_alone() {
     let dns = plugins.get("dns").unwrap().policy("shop/orders");
     let error = dns.plan(&snapshot(), &json!({}), BUDGET).await.unwrap_err();
     assert!(
-        error
-            .to_string()
-            .contains("is a DNS provider, and this needs a migration policy"),
+        error.to_string().contains("is a DNS provider, and this needs a migration policy"),
         "{error}"
     );
 }
@@ -470,11 +361,7 @@ async fn a_plugin_serves_as_what_it_is_alone() {
 async fn a_policy_of_version_0_1_0_plans_as_its_successor() {
     let sandbox = sandbox(options());
     let frozen = include_bytes!("../conformance/frozen-0.1.0/even-slots.wasm");
-    let old = sandbox
-        .load(frozen.to_vec())
-        .await
-        .unwrap()
-        .policy("shop/orders");
+    let old = sandbox.load(frozen.to_vec()).await.unwrap().policy("shop/orders");
     let new = policy(&sandbox, "even-slots").await;
     // The two find the nodes of a shard in different ways.
     for is_reachable in [true, false] {

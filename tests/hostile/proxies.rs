@@ -41,11 +41,7 @@ async fn a_proxy_is_given_the_address_that_was_checked() {
     let (authority, dir) = (Authority::new(), tempfile::tempdir().unwrap());
     let ca_file = dir.path().join("ca.pem");
     authority.publish(&ca_file);
-    let plugin = plugin(SandboxOptions {
-        extra_ca_file: Some(ca_file),
-        ..options()
-    })
-    .await;
+    let plugin = plugin(SandboxOptions { extra_ca_file: Some(ca_file), ..options() }).await;
     let stub = Stub::start_tls(authority.server("api.test")).await;
     let (origin, port) = (format!("https://api.test:{}", stub.port()), stub.port());
     let send = format!("send POST {origin}/echo?a=1\nx-api-key: {{{{key}}}}\n\nthe body");
@@ -56,10 +52,7 @@ async fn a_proxy_is_given_the_address_that_was_checked() {
         let with = |hosts| bind(&plugin, hosts, through(proxy.url(scheme)), Some(LOGIN));
 
         let denial = refusal(&with(json!([origin])), &send).await;
-        assert!(
-            denial.contains("127.0.0.1, which is not a public"),
-            "{denial}"
-        );
+        assert!(denial.contains("127.0.0.1, which is not a public"), "{denial}");
         assert!(proxy.take_targets().is_empty());
 
         let private = with(json!([{"url": origin, "private": true}]));
@@ -68,10 +61,7 @@ async fn a_proxy_is_given_the_address_that_was_checked() {
         assert!(reply.contains("x-api-key: [masked]"), "{reply}");
         assert_eq!(proxy.take_targets(), [format!("127.0.0.1:{port}")]);
         let request = stub.received().pop().unwrap();
-        assert!(
-            request.starts_with("POST /echo?a=1 HTTP/1.1\r\n"),
-            "{request}"
-        );
+        assert!(request.starts_with("POST /echo?a=1 HTTP/1.1\r\n"), "{request}");
         assert!(request.contains(&format!("host: api.test:{port}\r\n")));
         assert!(request.contains(SECRET) && request.ends_with("the body"));
         assert!(!request.to_lowercase().contains("proxy"), "{request}");
@@ -83,19 +73,15 @@ async fn grants_hold_behind_a_proxy_that_resolves_names() {
     let (plugin, stub) = (plugin(options()).await, Stub::start().await);
     let proxy = ForwardProxy::start(None, None).await;
     let target = format!("unknown.test:{}", stub.port());
-    let (hosts, get) = (
-        json!([format!("http://{target}")]),
-        format!("send GET http://{target}"),
-    );
+    let (hosts, get) = (json!([format!("http://{target}")]), format!("send GET http://{target}"));
 
     let resolving_here = bind(&plugin, hosts.clone(), through(proxy.url("http")), None);
     let error = refusal(&resolving_here, &format!("{get}/echo")).await;
     assert!(error.contains("set `proxy.resolves`"), "{error}");
 
-    for proxy_field in [
-        json!({"url": proxy.url("socks5h")}),
-        json!({"url": proxy.url("http"), "resolves": true}),
-    ] {
+    for proxy_field in
+        [json!({"url": proxy.url("socks5h")}), json!({"url": proxy.url("http"), "resolves": true})]
+    {
         let bound = bind(&plugin, hosts.clone(), json!({"proxy": proxy_field}), None);
         for command in [
             format!("send GET {}", stub.url("/echo")),
@@ -107,11 +93,7 @@ async fn grants_hold_behind_a_proxy_that_resolves_names() {
         }
         assert_eq!(proxy.take_targets(), [&*target]);
     }
-    assert!(
-        stub.received()
-            .iter()
-            .all(|it| it.starts_with("GET /redirect"))
-    );
+    assert!(stub.received().iter().all(|it| it.starts_with("GET /redirect")));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -147,25 +129,10 @@ async fn a_proxy_that_fails_is_named_and_never_bypassed() {
         let no_tunnel = format!("opens no tunnel to {closed}");
         for (url, login, target, reason) in [
             (proxy.url(scheme), None, &open, "demands a login"),
-            (
-                proxy.url(scheme),
-                Some("me:hunter2"),
-                &open,
-                "refuses the login",
-            ),
+            (proxy.url(scheme), Some("me:hunter2"), &open, "refuses the login"),
             (proxy.url(scheme), Some(LOGIN), &closed, no_tunnel.as_str()),
-            (
-                format!("{scheme}://{closed}"),
-                None,
-                &open,
-                "cannot be reached",
-            ),
-            (
-                format!("{scheme}://{silent}"),
-                None,
-                &open,
-                "has opened no tunnel in time",
-            ),
+            (format!("{scheme}://{closed}"), None, &open, "cannot be reached"),
+            (format!("{scheme}://{silent}"), None, &open, "has opened no tunnel in time"),
         ] {
             let hosts = json!([format!("http://{target}")]);
             let bound = bind(&plugin, hosts, through(url.clone()), login);
@@ -174,10 +141,7 @@ async fn a_proxy_that_fails_is_named_and_never_bypassed() {
             let ProviderError::Transient(text) = provider_error(sent) else {
                 panic!("{url}: not transient")
             };
-            assert!(
-                text.contains(&format!("the proxy {url} {reason}")),
-                "{text}"
-            );
+            assert!(text.contains(&format!("the proxy {url} {reason}")), "{text}");
             assert!(!text.contains("hunter2"), "{text}");
         }
     }
@@ -190,14 +154,7 @@ async fn dns_messages_go_through_the_proxy_or_nowhere() {
     let proxy = ForwardProxy::start(Some(LOGIN), None).await;
     let ask = format!("exchange {} - - www.example", stub.address);
     for (tunnels, scheme) in ["http", "socks5"].into_iter().enumerate() {
-        let with = |login| {
-            bind(
-                &plugin,
-                json!([stub.grant()]),
-                through(proxy.url(scheme)),
-                login,
-            )
-        };
+        let with = |login| bind(&plugin, json!([stub.grant()]), through(proxy.url(scheme)), login);
         let error = refusal(&with(None), &ask).await;
         assert!(error.contains("demands a login"), "{error}");
         assert_eq!(stub.connections(), tunnels);
@@ -221,17 +178,13 @@ async fn requests_in_http2_share_one_tunnel() {
             Ok::<_, Infallible>(http::Response::new(request.uri().path().to_owned()))
         });
         let server = http2::Builder::new(TokioExecutor::new());
-        server
-            .serve_connection(TokioIo::new(stream.unwrap()), path)
-            .await
+        server.serve_connection(TokioIo::new(stream.unwrap()), path).await
     });
     let proxy = ForwardProxy::start(None, None).await;
     let access = json!({"proxy": {"url": proxy.url("http")}, "ca": authority.pem()});
     let bound = bind(&plugin(options()).await, json!([origin]), access, None);
     for path in ["/one", "/two"] {
-        let (_, reply) = tell(&bound, &format!("send GET {origin}{path}"))
-            .await
-            .unwrap();
+        let (_, reply) = tell(&bound, &format!("send GET {origin}{path}")).await.unwrap();
         assert!(reply.ends_with(path), "{reply}");
     }
     assert_eq!(proxy.take_targets().len(), 1);

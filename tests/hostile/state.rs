@@ -21,41 +21,21 @@ async fn each_binding_and_each_version_has_its_own_cache() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_zone_is_looked_up_once_and_again_after_an_error() {
-    let plugin = load(&sandbox(options()), "hostile")
-        .await
-        .dns(grants(json!([])));
-    let handle = async |zone| {
-        plugin
-            .read(zone, None, None)
-            .await
-            .unwrap()
-            .sets
-            .remove(0)
-            .handle
-    };
-    assert_eq!(
-        [handle("a").await, handle("b").await, handle("a").await],
-        ["1", "2", "1"]
-    );
+    let plugin = load(&sandbox(options()), "hostile").await.dns(grants(json!([])));
+    let handle = async |zone| plugin.read(zone, None, None).await.unwrap().sets.remove(0).handle;
+    assert_eq!([handle("a").await, handle("b").await, handle("a").await], ["1", "2", "1"]);
     plugin.read("a", None, Some("gone")).await.unwrap_err();
     assert_eq!([handle("a").await, handle("b").await], ["3", "2"]);
 }
 
 /// A change that the test plugin treats as this job, in the zone `jobs.example`.
 pub(crate) fn job(course: &str) -> Change {
-    Change {
-        key: set(course).key,
-        before: None,
-        after: Some(set(course)),
-    }
+    Change { key: set(course).key, before: None, after: Some(set(course)) }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn pending_changes_are_polled_until_they_end_or_time_is_up() {
-    let sandbox = sandbox(SandboxOptions {
-        pending_ms: 5_000,
-        ..options()
-    });
+    let sandbox = sandbox(SandboxOptions { pending_ms: 5_000, ..options() });
     let plugin = load(&sandbox, "hostile").await.dns(grants(json!([])));
     let changes = ["wait,wait,done", "done", "for ever", "wait,fail"].map(job);
     let unknown = "the job `for ever` has not ended within 5s (`pending_ms`)";

@@ -26,29 +26,15 @@ struct Arguments {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> std::io::Result<()> {
-    let Arguments {
-        api,
-        dns,
-        key,
-        zone,
-    } = Arguments::parse();
-    let options = PowerDnsOptions {
-        api,
-        dns,
-        key: key.clone(),
-        zone: zone.clone(),
-    };
+    let Arguments { api, dns, key, zone } = Arguments::parse();
+    let options = PowerDnsOptions { api, dns, key: key.clone(), zone: zone.clone() };
     let server = PowerDns::start_with(options).await;
 
     println!("PowerDNS is running. Ctrl-C stops it and removes its data.");
     println!("  API    http://{}", server.api_address());
     println!("  key    {key}");
     println!("  zone   {zone}");
-    println!(
-        "  query  dig @{} -p {} {zone} SOA +short",
-        dns.ip(),
-        dns.port()
-    );
+    println!("  query  dig @{} -p {} {zone} SOA +short", dns.ip(), dns.port());
 
     // `make` and service managers stop it with SIGTERM; either way the server ends with this process.
     let mut terminated = signal(SignalKind::terminate())?;

@@ -21,11 +21,7 @@ struct Arguments {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> std::io::Result<()> {
-    let Arguments {
-        nodes,
-        port,
-        password,
-    } = Arguments::parse();
+    let Arguments { nodes, port, password } = Arguments::parse();
     // Before the servers start: a signal then still ends them.
     let mut terminated = signal(SignalKind::terminate())?;
     tokio::select! {

@@ -49,17 +49,9 @@ impl Histogram {
                 seen += count;
                 seen >= rank
             });
-            digits
-                .and_then(|it| it.checked_sub(1))
-                .map_or(0, |it| 1 << it)
+            digits.and_then(|it| it.checked_sub(1)).map_or(0, |it| 1 << it)
         });
-        PercentileStats {
-            samples,
-            p50,
-            p90,
-            p99,
-            p99_9,
-        }
+        PercentileStats { samples, p50, p90, p99, p99_9 }
     }
 }
 
@@ -92,11 +84,7 @@ impl AsciiChart {
     /// Adds a histogram.
     #[must_use]
     pub fn add(self, name: &str, histogram: Histogram) -> Self {
-        Self(format!(
-            "{}{name}: {}\n",
-            self.0,
-            histogram.percentile_stats()
-        ))
+        Self(format!("{}{name}: {}\n", self.0, histogram.percentile_stats()))
     }
 }
 
@@ -111,9 +99,6 @@ mod tests {
             histogram.record_n(value, times);
         }
         let it = histogram.percentile_stats();
-        assert_eq!(
-            [it.samples, it.p50, it.p90, it.p99, it.p99_9],
-            [1_000, 0, 1, 64, 1 << 63]
-        );
+        assert_eq!([it.samples, it.p50, it.p90, it.p99, it.p99_9], [1_000, 0, 1, 64, 1 << 63]);
     }
 }

@@ -52,10 +52,7 @@ const EVERY: Duration = Duration::from_secs(2);
 pub(crate) fn release_free_memory() {
     thread_local!(static RELEASED: Cell<Option<Instant>> = const { Cell::new(None) });
     let now = Instant::now();
-    if RELEASED
-        .get()
-        .is_none_or(|released| now - released >= EVERY)
-    {
+    if RELEASED.get().is_none_or(|released| now - released >= EVERY) {
         RELEASED.set(Some(now));
         // SAFETY: it takes no pointer, any thread may call it at any time, and it leaves allocated blocks alone.
         unsafe { libmimalloc_sys::mi_collect(false) };

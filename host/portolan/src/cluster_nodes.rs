@@ -20,9 +20,7 @@ impl Clusters for ClusterNodes {
             None => &all[..],
             Some(index) => all.get(index..=index).ok_or_else(|| {
                 let (cluster, count) = (&target.cluster, all.len());
-                NodesUnknown(format!(
-                    "{cluster} has {count} shards, and no shard {index}"
-                ))
+                NodesUnknown(format!("{cluster} has {count} shards, and no shard {index}"))
             })?,
         };
         let nodes = shards.iter().flat_map(|shard| match target.role {
@@ -42,11 +40,7 @@ impl Clusters for ClusterNodes {
                 addr: node.addr.to_string(),
                 site: node.site().map(str::to_owned),
                 is_master: shard.announced_master().is_some_and(|it| it.id == node.id),
-                is_readable: Node {
-                    is_drained: false,
-                    ..node.clone()
-                }
-                .serves_reads(),
+                is_readable: Node { is_drained: false, ..node.clone() }.serves_reads(),
                 is_drained: node.is_drained,
             })
         });
@@ -54,9 +48,7 @@ impl Clusters for ClusterNodes {
     }
 
     fn depends_on(&self, target: &ClusterTarget, key: &str) -> bool {
-        let names = key
-            .strip_prefix(CLUSTER_PREFIX)
-            .and_then(|it| it.split_once('/'));
+        let names = key.strip_prefix(CLUSTER_PREFIX).and_then(|it| it.split_once('/'));
         names == Some((&target.namespace, &target.cluster))
     }
 }

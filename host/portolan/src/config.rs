@@ -147,9 +147,7 @@ impl Config {
                 check_address(address).map_err(ConfigError::address("advertise"))?;
             }
             None if self.listen.ip().is_unspecified() => {
-                return Err(ConfigError::AdvertiseNeeded {
-                    listen: self.listen,
-                });
+                return Err(ConfigError::AdvertiseNeeded { listen: self.listen });
             }
             None => {}
         }
@@ -251,9 +249,7 @@ impl Config {
     /// The option `hosts`, parsed.
     pub(crate) fn host_names(&self) -> Result<Vec<HostName>, ConfigError> {
         let names = self.hosts.iter().map(|name| name.parse());
-        names
-            .collect::<Result<_, NoHost>>()
-            .map_err(ConfigError::Host)
+        names.collect::<Result<_, NoHost>>().map_err(ConfigError::Host)
     }
 }
 

@@ -50,10 +50,8 @@ impl ContractOptions {
         let (option, text) = match (&self.secret, &self.secret_file) {
             (Some(Secret(text)), _) => ("contract.secret", text.trim_start_matches('\u{feff}')),
             (None, Some(path)) => {
-                file = SecretText::read(path).map_err(|source| SecretError::Read {
-                    path: path.clone(),
-                    source,
-                })?;
+                file = SecretText::read(path)
+                    .map_err(|source| SecretError::Read { path: path.clone(), source })?;
                 ("contract.secret_file", file.expose())
             }
             (None, None) => return Ok(ContractSecret::new(None)),
@@ -78,10 +76,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("secret");
         std::fs::write(&path, text).unwrap();
-        let options = ContractOptions {
-            secret_file: Some(path),
-            secret: None,
-        };
+        let options = ContractOptions { secret_file: Some(path), secret: None };
         options.read()
     }
 
@@ -94,20 +89,15 @@ mod tests {
             let error = of_file(empty).unwrap_err().to_string();
             assert!(error.contains("contract.secret_file is empty"), "{error}");
         }
-        let missing = ContractOptions {
-            secret_file: Some("/nowhere/secret".into()),
-            secret: None,
-        };
+        let missing = ContractOptions { secret_file: Some("/nowhere/secret".into()), secret: None };
         let error = missing.read().unwrap_err().to_string();
         assert!(error.contains("/nowhere/secret"), "{error}");
     }
 
     #[test]
     fn debug_does_not_show_it() {
-        let options = ContractOptions {
-            secret: Some(Secret("cocoa".to_owned())),
-            secret_file: None,
-        };
+        let options =
+            ContractOptions { secret: Some(Secret("cocoa".to_owned())), secret_file: None };
         assert!(!format!("{options:?}").contains("cocoa"));
     }
 }

@@ -71,21 +71,11 @@ impl Daemon {
         registry: Registry,
         store: Handle,
     ) -> Result<Self, DaemonError> {
-        let listen = |source| DaemonError::Listen {
-            address: config.listen,
-            source,
-        };
-        let listener = within(&store, async { portolan_api::listen(config.listen) })
-            .await
-            .map_err(listen)?;
+        let listen = |source| DaemonError::Listen { address: config.listen, source };
+        let listener =
+            within(&store, async { portolan_api::listen(config.listen) }).await.map_err(listen)?;
         let address = listener.local_addr().map_err(listen)?;
-        Ok(Self {
-            config,
-            registry,
-            listener,
-            address,
-            store,
-        })
+        Ok(Self { config, registry, listener, address, store })
     }
 
     /// The listen address, with the real port if the configuration says 0.
@@ -106,13 +96,7 @@ impl Daemon {
     }
 
     async fn run_until(self, mut shutdown: BoxFuture<'static, ()>) -> Result<(), DaemonError> {
-        let Self {
-            config,
-            registry,
-            listener,
-            address,
-            store,
-        } = self;
+        let Self { config, registry, listener, address, store } = self;
         let is_open = config.is_open();
         // The first steps show no token.
         let is_greeted = config.log.is_at_terminal() && config.lets_all_in();
@@ -237,10 +221,7 @@ async fn start(
     let advertise = config.advertise.unwrap_or_else(|| address.to_string());
     let own_data = config.data.clone();
     let sandbox = sandbox_options(config.sandbox, &config.data, tls.url(&advertise));
-    let versions = Versions {
-        commit: Some(COMMIT.to_owned()),
-        ..Versions::default()
-    };
+    let versions = Versions { commit: Some(COMMIT.to_owned()), ..Versions::default() };
     let options = Options {
         id: config.id,
         advertise,
@@ -255,10 +236,8 @@ async fn start(
     let member = within(store, Member::start_as(options, versions)).await?;
     let access = Access::new(member.clone(), config.access, lets_all_in, own_data.clone())?;
     let sandbox = Sandbox::with_compiler(sandbox, &registry, plugins::compiler())?;
-    let signers = Signers {
-        keys: config.plugins_keys,
-        are_required: config.plugins_require_signature,
-    };
+    let signers =
+        Signers { keys: config.plugins_keys, are_required: config.plugins_require_signature };
     let plugins = Plugins::open_signed(sandbox, config.plugins, signers).await?;
     plugins.include(portolan_included::COMPONENTS)?;
     let mode = config.plugins_trust;
@@ -282,10 +261,7 @@ async fn start(
     let own = nameserver.as_ref().map(|server| {
         let lines = server.lines();
         lines.fall_back_to(line_data.table());
-        OwnServer {
-            address: server.address(),
-            clients: Arc::new(move || lines.clients()),
-        }
+        OwnServer { address: server.address(), clients: Arc::new(move || lines.clients()) }
     });
     let networks = config.checks.private_networks.clone();
     let ports = Ports {
@@ -303,13 +279,7 @@ async fn start(
     };
     let steering = Steering::new(member.clone(), ports, config.steering, &registry)?;
     steering.policies.use_plugins(plugins.clone());
-    let ports = sites::ports(
-        &member,
-        &steering,
-        &shards,
-        &config.notify,
-        &config.sentinel,
-    )?;
+    let ports = sites::ports(&member, &steering, &shards, &config.notify, &config.sentinel)?;
     let sites = Sites::new(member.clone(), ports, &registry)?;
     let sender = Sender::new(config.notify)?.with_plugins(plugins.clone());
     let webhooks = Webhooks::new(member.clone(), sender);
@@ -358,9 +328,7 @@ fn refuse_to_lock_everybody_out(config: &Config, start: &StartMode) -> Result<()
     if config.lets_all_in() || !founds || has_administrator || holds_member(&config.data)? {
         return Ok(());
     }
-    Err(DaemonError::NobodyCouldAdminister {
-        data: config.data.clone(),
-    })
+    Err(DaemonError::NobodyCouldAdminister { data: config.data.clone() })
 }
 
 /// Where clients need credentials, they are not administrators of this machine. Then health checks, webhooks
@@ -383,16 +351,8 @@ fn keep_callers_from_private_networks(config: &mut Config) {
 fn sandbox_options(options: SandboxOptions, data: &std::path::Path, url: String) -> SandboxOptions {
     let standard = SandboxOptions::default();
     let cache_dir = plugins::cache_dir(&options, data);
-    let server = if options.server == standard.server {
-        url
-    } else {
-        options.server
-    };
-    SandboxOptions {
-        cache_dir: Some(cache_dir),
-        server,
-        ..options
-    }
+    let server = if options.server == standard.server { url } else { options.server };
+    SandboxOptions { cache_dir: Some(cache_dir), server, ..options }
 }
 
 /// Logs when the daemon is ready and, until then, why it is not.

@@ -39,10 +39,7 @@ impl Extract {
             let file = self.directory.join(format!("{}.wasm", included.name));
             let component = (included.read)()?;
             if !self.force && fs::read(&file).is_ok_and(|before| before != component) {
-                bail!(
-                    "{} has another content; --force replaces it",
-                    file.display()
-                );
+                bail!("{} has another content; --force replaces it", file.display());
             }
             files.push((file, component, included.digest));
         }

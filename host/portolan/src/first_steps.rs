@@ -121,10 +121,7 @@ Or try in another terminal:
     fn another_address_and_a_larger_group_are_named() {
         let text = steps("0.0.0.0:9000", Some("[::]:53"), 3);
         let first = text.lines().next().unwrap();
-        assert_eq!(
-            first,
-            "Portolan is ready at http://127.0.0.1:9000 (member 2 of a group of 3)"
-        );
+        assert_eq!(first, "Portolan is ready at http://127.0.0.1:9000 (member 2 of a group of 3)");
         assert!(text.contains("portolan status --server http://127.0.0.1:9000\n"));
         assert!(text.contains("dig @::1 -p 53 www.hello.test"), "{text}");
     }

@@ -141,13 +141,7 @@ mod tests {
         let server = "export PORTOLAN_SERVER=https://m1.example:8420\n";
         assert!(lines.starts_with(server), "{lines}");
         assert!(lines.contains("export PORTOLAN_CA=sha256:"), "{lines}");
-        let token = lines
-            .lines()
-            .last()
-            .unwrap()
-            .split('=')
-            .next_back()
-            .unwrap();
+        let token = lines.lines().last().unwrap().split('=').next_back().unwrap();
         assert!(token.starts_with("ptl_"), "{lines}");
         for entry in std::fs::read_dir(data).unwrap() {
             let file = std::fs::read(entry.unwrap().path()).unwrap_or_default();

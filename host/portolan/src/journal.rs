@@ -77,8 +77,7 @@ impl JournalEntry {
     /// Each value has its length before it, so it may have line breaks.
     fn add(&mut self, name: &str, value: &str) {
         let length = (value.len() as u64).to_le_bytes();
-        self.fields
-            .extend([name.as_bytes(), b"\n", &length, value.as_bytes(), b"\n"].concat());
+        self.fields.extend([name.as_bytes(), b"\n", &length, value.as_bytes(), b"\n"].concat());
     }
 }
 

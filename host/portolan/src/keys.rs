@@ -74,12 +74,7 @@ impl KeyCommand {
 }
 
 fn show(data: &Path, connection: &Connection) -> anyhow::Result<()> {
-    let ids = Vec::from_iter(
-        key_file::read(data)?
-            .ids()
-            .into_iter()
-            .map(|id| id.to_string()),
-    );
+    let ids = Vec::from_iter(key_file::read(data)?.ids().into_iter().map(|id| id.to_string()));
     if connection.json() {
         return Ok(connection.print("", &json!({"keys": ids}))?);
     }

@@ -68,29 +68,20 @@ pub fn load(
     variables: impl IntoIterator<Item = (String, String)>,
     flags: Vec<Flag>,
 ) -> Result<Loaded, ConfigError> {
-    let mut layers = Layers {
-        known: options(),
-        ..Layers::default()
-    };
+    let mut layers = Layers { known: options(), ..Layers::default() };
     if let Some(path) = file {
         layers.add_file(path)?;
     }
     layers.add_variables(variables)?;
     for flag in flags {
         let source = Source::Flag(flag.name);
-        fits(flag.path, flag.value.clone()).map_err(|reason| ConfigError::Value {
-            source_: source.clone(),
-            reason,
-        })?;
+        fits(flag.path, flag.value.clone())
+            .map_err(|reason| ConfigError::Value { source_: source.clone(), reason })?;
         layers.set(flag.path, flag.value, source);
     }
     let config = parse(layers.table)?;
     config.check()?;
-    Ok(Loaded {
-        config,
-        warnings: layers.warnings,
-        sources: layers.sources,
-    })
+    Ok(Loaded { config, warnings: layers.warnings, sources: layers.sources })
 }
 
 /// The variable that sets an option: `raft.heartbeat_ms` is `PORTOLAN_RAFT_HEARTBEAT_MS`.
@@ -131,29 +122,20 @@ struct Layers {
 
 impl Layers {
     fn add_file(&mut self, path: &Path) -> Result<(), ConfigError> {
-        let read = |source| ConfigError::Read {
-            path: path.to_owned(),
-            source,
-        };
+        let read = |source| ConfigError::Read { path: path.to_owned(), source };
         let text = portolan_types::text::read(path, portolan_types::text::Kind::Configuration)
             .map_err(read)?;
         let wrong = |error: toml::de::Error| {
             let (line, column) = position(&text, error.span().map_or(0, |span| span.start));
             let reason = error.message().to_owned();
-            ConfigError::File {
-                path: path.to_owned(),
-                line,
-                column,
-                reason,
-            }
+            ConfigError::File { path: path.to_owned(), line, column, reason }
         };
         let mut document = DeTable::parse(&text).map_err(wrong)?;
         for name in OLD_NAMES {
             if let Some((at, is_ignored)) = name.rename(document.get_mut()) {
                 let note = old_names::note(name.old, name.new, is_ignored);
                 let line = position(&text, at).0;
-                self.warnings
-                    .push(format!("{}:{line}: {note}", path.display()));
+                self.warnings.push(format!("{}:{line}: {note}", path.display()));
             }
         }
         let mut found = Vec::new();
@@ -232,10 +214,7 @@ impl Layers {
 fn read_text(path: &str, text: &str, source: &Source) -> Result<Value, ConfigError> {
     let plain = Value::String(text.to_owned());
     let toml = |text: &str| text.parse::<Value>().ok();
-    let list = text
-        .split(',')
-        .map(str::trim)
-        .filter(|item| !item.is_empty());
+    let list = text.split(',').map(str::trim).filter(|item| !item.is_empty());
     let texts = Value::Array(list.clone().map(Value::from).collect());
     let values = Value::Array(list.filter_map(toml).collect());
     let readings = [toml(text), Some(plain.clone()), Some(texts), Some(values)];
@@ -245,10 +224,7 @@ fn read_text(path: &str, text: &str, source: &Source) -> Result<Value, ConfigErr
         }
     }
     let reason = fits(path, plain).err().unwrap_or_default();
-    Err(ConfigError::Value {
-        source_: source.clone(),
-        reason,
-    })
+    Err(ConfigError::Value { source_: source.clone(), reason })
 }
 
 /// Checks that the option accepts the value. The error says what it expects.
@@ -263,12 +239,10 @@ fn fits(path: &str, value: Value) -> Result<(), String> {
 
 fn parse(table: Table) -> Result<Config, ConfigError> {
     // Every layer was checked against `Config` when it was added.
-    table
-        .try_into()
-        .map_err(|error: toml::de::Error| ConfigError::Value {
-            source_: Source::Default,
-            reason: error.message().to_owned(),
-        })
+    table.try_into().map_err(|error: toml::de::Error| ConfigError::Value {
+        source_: Source::Default,
+        reason: error.message().to_owned(),
+    })
 }
 
 /// Every key of a document that is not a section, with its offset in bytes.
@@ -292,11 +266,7 @@ fn keys(
 }
 
 fn join(prefix: &str, key: &str) -> String {
-    if prefix.is_empty() {
-        key.to_owned()
-    } else {
-        format!("{prefix}.{key}")
-    }
+    if prefix.is_empty() { key.to_owned() } else { format!("{prefix}.{key}") }
 }
 
 fn put(table: &mut Table, path: &str, value: Value) {
@@ -305,9 +275,8 @@ fn put(table: &mut Table, path: &str, value: Value) {
             table.insert(path.to_owned(), value);
         }
         Some((section, rest)) => {
-            let section = table
-                .entry(section.to_owned())
-                .or_insert_with(|| Value::Table(Table::new()));
+            let section =
+                table.entry(section.to_owned()).or_insert_with(|| Value::Table(Table::new()));
             if let Value::Table(section) = section {
                 put(section, rest, value);
             }

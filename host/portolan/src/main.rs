@@ -28,10 +28,7 @@ static ALLOCATOR: portolan::Allocator = portolan::Allocator;
 
 fn main() -> ExitCode {
     let line = Vec::from_iter(env::args_os());
-    let Cli {
-        command,
-        connection,
-    } = match cli::parse(&line) {
+    let Cli { command, connection } = match cli::parse(&line) {
         Ok(cli) => cli,
         Err(error) => return refuse(&line, &error),
     };
@@ -44,9 +41,8 @@ fn main() -> ExitCode {
 fn run(command: Command, connection: &Connection) -> anyhow::Result<()> {
     match command {
         Command::Serve(mut options) => {
-            options.log_format = options
-                .log_format
-                .or(connection.json().then_some(LogFormat::Json));
+            options.log_format =
+                options.log_format.or(connection.json().then_some(LogFormat::Json));
             serve(&options)
         }
         Command::Demo(arguments) => demo(arguments),
@@ -86,9 +82,7 @@ fn refuse(line: &[OsString], error: &clap::Error) -> ExitCode {
 
 /// A wrong configuration ends like a wrong command line.
 fn classify(error: anyhow::Error) -> ClientError {
-    let is_daemons = error
-        .downcast_ref()
-        .is_some_and(DaemonError::is_configuration);
+    let is_daemons = error.downcast_ref().is_some_and(DaemonError::is_configuration);
     if is_daemons || error.is::<ConfigError>() {
         return ClientError::Usage(format!("{error:#}"));
     }

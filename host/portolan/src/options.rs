@@ -66,11 +66,8 @@ impl Options {
         let variables = std::env::vars_os().filter_map(|(name, value)| {
             Some((name.into_string().ok()?, value.into_string().ok()?))
         });
-        let from_variable = || {
-            std::env::var_os(CONFIG_VARIABLE)
-                .filter(|path| !path.is_empty())
-                .map(PathBuf::from)
-        };
+        let from_variable =
+            || std::env::var_os(CONFIG_VARIABLE).filter(|path| !path.is_empty()).map(PathBuf::from);
         let file = self.config.clone().or_else(from_variable);
         load(file.as_deref(), variables, self.flags())
     }
@@ -80,11 +77,8 @@ impl Options {
         let path = |path: &PathBuf| path.to_string_lossy().into_owned();
         let [listen, sentinel_listen] =
             [self.listen, self.sentinel_listen].map(|it| Some(it?.to_string()));
-        let dns_listen = self
-            .dns_listen
-            .iter()
-            .map(ToString::to_string)
-            .reduce(|all, it| format!("{all},{it}"));
+        let dns_listen =
+            self.dns_listen.iter().map(ToString::to_string).reduce(|all, it| format!("{all},{it}"));
         let join = (!self.join.is_empty()).then(|| self.join.clone());
         let format = self.log_format.and_then(|it| it.to_possible_value());
         let format = format.as_ref().map(|it| it.get_name());

@@ -57,14 +57,9 @@ mod tests {
         let ended = tokio::spawn(async { panic!("on purpose") }).await;
         let _ = panic::take_hook();
         assert!(ended.unwrap_err().is_panic());
-        let family = registry
-            .gather()
-            .into_iter()
-            .find(|family| family.name() == "portolan_panics_total");
-        assert_eq!(
-            family.unwrap().get_metric()[0].get_counter().get_value(),
-            1.0
-        );
+        let family =
+            registry.gather().into_iter().find(|family| family.name() == "portolan_panics_total");
+        assert_eq!(family.unwrap().get_metric()[0].get_counter().get_value(), 1.0);
     }
 
     #[test]

@@ -47,9 +47,7 @@ impl Users for PluginUsers {
         let clusters = clusters.map(|(name, it)| (it.policy, cluster(name)));
         let webhooks = self.webhooks.plugin_users().await.map_err(failed)?;
         let services = self.steering.policies.users().await.map_err(failed)?;
-        let services = services
-            .into_iter()
-            .map(|(name, it)| (it.plugin, service(name)));
+        let services = services.into_iter().map(|(name, it)| (it.plugin, service(name)));
         let mut users: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for (plugin, user) in bindings.chain(services).chain(clusters).chain(webhooks) {
             users.entry(plugin).or_default().push(user);

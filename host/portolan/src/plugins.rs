@@ -79,10 +79,7 @@ impl PluginCommand {
             Self::Author(command) => {
                 // Only what plugins log and print. The sandbox's warnings are in the command's own error.
                 let level = "warn,portolan_sandbox=error,portolan::plugin=info".to_owned();
-                let log = LogOptions {
-                    level,
-                    ..LogOptions::default()
-                };
+                let log = LogOptions { level, ..LogOptions::default() };
                 telemetry::start(&log, None)?;
                 let _ = rustls::crypto::ring::default_provider().install_default();
                 Ok(print(command.run(connection)?)?)
@@ -94,11 +91,7 @@ impl PluginCommand {
 impl Compile {
     /// Tries all plugins, and prints a line for each.
     fn run(self) -> anyhow::Result<()> {
-        let options = Options {
-            config: self.config,
-            data: self.data,
-            ..Options::default()
-        };
+        let options = Options { config: self.config, data: self.data, ..Options::default() };
         let config = options.load()?.config;
         telemetry::start(&config.log, None)?;
         let mut paths = self.paths;
@@ -119,10 +112,7 @@ impl Compile {
             bail!("there is no data directory {data}; name the daemon's with --data or --config");
         }
         let cache = cache_dir(&config.sandbox, &config.data);
-        let options = SandboxOptions {
-            cache_dir: Some(cache.clone()),
-            ..config.sandbox
-        };
+        let options = SandboxOptions { cache_dir: Some(cache.clone()), ..config.sandbox };
         let sandbox = Sandbox::with_compiler(options, &Registry::new(), compiler())?;
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
@@ -215,9 +205,6 @@ mod tests {
         let mut command = Cli::command();
         let plugin = command.find_subcommand_mut("plugin").unwrap();
         let help = plugin.render_help().to_string();
-        assert!(
-            help.contains("compile ") && !help.contains("compiler"),
-            "{help}"
-        );
+        assert!(help.contains("compile ") && !help.contains("compiler"), "{help}");
     }
 }

@@ -93,17 +93,8 @@ mod tests {
 
     #[test]
     fn a_move_names_a_member_and_its_address() {
-        assert_eq!(
-            moved("2=m2.example:8420"),
-            Ok((2, "m2.example:8420".into()))
-        );
-        for wrong in [
-            "",
-            "2",
-            "m2.example:8420",
-            "a=m2.example:8420",
-            "2=m2.example",
-        ] {
+        assert_eq!(moved("2=m2.example:8420"), Ok((2, "m2.example:8420".into())));
+        for wrong in ["", "2", "m2.example:8420", "a=m2.example:8420", "2=m2.example"] {
             assert!(moved(wrong).is_err(), "{wrong}");
         }
     }

@@ -34,10 +34,7 @@ pub(crate) struct SentinelRuntime {
 impl SentinelRuntime {
     pub(crate) fn start() -> io::Result<Self> {
         let runtime = start("sentinel", 1)?;
-        Ok(Self {
-            handle: runtime.handle().clone(),
-            runtime: Some(runtime),
-        })
+        Ok(Self { handle: runtime.handle().clone(), runtime: Some(runtime) })
     }
 }
 

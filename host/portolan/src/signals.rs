@@ -14,10 +14,7 @@ impl Signals {
     /// Installs the handlers.
     pub fn new() -> std::io::Result<Self> {
         let terminate = signal(SignalKind::terminate())?;
-        Ok(Self {
-            terminate,
-            interrupt: signal(SignalKind::interrupt())?,
-        })
+        Ok(Self { terminate, interrupt: signal(SignalKind::interrupt())? })
     }
 
     /// Completes at the first signal. A second one ends the process at once.

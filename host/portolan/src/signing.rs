@@ -59,9 +59,7 @@ impl Keygen {
         let text = SecretKey::generate()?;
         let mut options = OpenOptions::new();
         let created = options.write(true).create_new(true).mode(0o600);
-        let written = created
-            .open(&self.file)
-            .and_then(|mut file| file.write_all(text.as_bytes()));
+        let written = created.open(&self.file).and_then(|mut file| file.write_all(text.as_bytes()));
         let file = self.file.display();
         written.with_context(|| format!("cannot write {file}"))?;
         let public = SecretKey::parse(&text)?.public().to_string();
@@ -81,9 +79,8 @@ impl Sign {
         let (file, key) = (self.file.display(), self.key.display());
         let component = portolan_types::text::read_component(&self.file)
             .with_context(|| format!("cannot read {file}"))?;
-        let manifest = inspect(&component)
-            .with_context(|| format!("{file} is no plugin"))?
-            .manifest;
+        let manifest =
+            inspect(&component).with_context(|| format!("{file} is no plugin"))?.manifest;
         let text = portolan_types::text::read(&self.key, Kind::Key).map(Zeroizing::new);
         let text = text.with_context(|| format!("cannot read {key}"))?;
         let secret = SecretKey::parse(&text).with_context(|| format!("cannot use {key}"))?;
@@ -103,10 +100,7 @@ impl Verify {
         let keys = match self.public_key {
             Some(key) => vec![key],
             None => {
-                let options = Options {
-                    config: self.config,
-                    ..Options::default()
-                };
+                let options = Options { config: self.config, ..Options::default() };
                 options.load()?.config.plugins_keys
             }
         };

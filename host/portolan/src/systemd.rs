@@ -38,10 +38,7 @@ pub(crate) async fn report(member: Member) {
                 Ok(()) if member.leadership().borrow().is_self => "leads".to_owned(),
                 Ok(()) => "follows".to_owned(),
             };
-            notify(NotifyState::Status(&format!(
-                "member {} {state}",
-                member.id()
-            )));
+            notify(NotifyState::Status(&format!("member {} {state}", member.id())));
             sleep(STATUS_EVERY).await;
         }
     };

@@ -33,10 +33,7 @@ pub struct LogOptions {
 
 impl Default for LogOptions {
     fn default() -> Self {
-        Self {
-            format: LogFormat::Human,
-            level: "info".to_owned(),
-        }
+        Self { format: LogFormat::Human, level: "info".to_owned() }
     }
 }
 
@@ -86,10 +83,7 @@ pub fn start(options: &LogOptions, traces: Option<&Export>) -> Result<(), Teleme
     let lines = lines.and_then(OutsideDrafts);
     let (all, filter) = (tracing_subscriber::registry(), filter(&options.level)?);
     match traces {
-        Some(traces) => all
-            .with(lines.with_filter(filter))
-            .with(traces.layer())
-            .try_init()?,
+        Some(traces) => all.with(lines.with_filter(filter)).with(traces.layer()).try_init()?,
         None => all.with(lines).with(filter).try_init()?,
     }
     Ok(())

@@ -18,13 +18,8 @@ const TARGET: &str = "wasm32-wasip2";
 const PROFILE: &str = "plugin";
 
 /// What the plugins are made of, beside their own folders.
-const SOURCES: [&str; 5] = [
-    "Cargo.toml",
-    "Cargo.lock",
-    "plugins/sdk/src",
-    "host/wire/rdata",
-    "wit",
-];
+const SOURCES: [&str; 5] =
+    ["Cargo.toml", "Cargo.lock", "plugins/sdk/src", "host/wire/rdata", "wit"];
 
 /// The magic number and the version of a component.
 const PREAMBLE_BYTES: usize = 8;

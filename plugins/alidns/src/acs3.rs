@@ -31,11 +31,7 @@ impl<'a> Unsigned<'a> {
         query: Vec<(&'a str, String)>,
         headers: Vec<(&'a str, String)>,
     ) -> Self {
-        Self {
-            method,
-            query: in_order(query),
-            headers: in_order(headers),
-        }
+        Self { method, query: in_order(query), headers: in_order(headers) }
     }
 
     /// The query as it is signed and must be sent.
@@ -101,17 +97,11 @@ mod tests {
             "POST",
             vec![
                 ("RegionId", "cn-shanghai".to_owned()),
-                (
-                    "ImageId",
-                    "win2019_1809_x64_dtc_zh-cn_40G_alibase_20230811.vhd".to_owned(),
-                ),
+                ("ImageId", "win2019_1809_x64_dtc_zh-cn_40G_alibase_20230811.vhd".to_owned()),
             ],
             vec![
                 ("x-acs-version", "2014-05-26".to_owned()),
-                (
-                    "x-acs-signature-nonce",
-                    "3156853299f313e23d1673dc12e1703d".to_owned(),
-                ),
+                ("x-acs-signature-nonce", "3156853299f313e23d1673dc12e1703d".to_owned()),
                 ("x-acs-date", Moment::at(1_698_315_752).extended()),
                 ("x-acs-content-sha256", empty_body()),
                 ("x-acs-action", "RunInstances".to_owned()),

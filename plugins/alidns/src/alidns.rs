@@ -52,30 +52,21 @@ impl Provider for AliDns {
 
     fn new(settings: EndpointSettings) -> Result<Self, Error> {
         let endpoint = Endpoint::of(settings.endpoint, HOST)?;
-        Ok(Self {
-            client: Client { endpoint },
-        })
+        Ok(Self { client: Client { endpoint } })
     }
 
     fn zones(&self, host: &dyn Host, cursor: Option<&str>) -> Result<ZonePage, Error> {
         let page: usize = pages::start(cursor, 1)?;
-        let parameters = vec![
-            ("PageNumber", page.to_string()),
-            ("PageSize", DOMAIN_PAGE.to_string()),
-        ];
+        let parameters =
+            vec![("PageNumber", page.to_string()), ("PageSize", DOMAIN_PAGE.to_string())];
         let what = "listing the domains";
-        let reply = self
-            .client
-            .call(host, "DescribeDomains", Effect::Read, what, parameters)?;
+        let reply = self.client.call(host, "DescribeDomains", Effect::Read, what, parameters)?;
         let domains = present(reply.domains, Effect::Read, what)?.list;
         let total = present(reply.total_count, Effect::Read, what)?;
         let more = page * DOMAIN_PAGE < total && !domains.is_empty();
         let zone = |domain: Domain| {
             let a_labels = domain.puny_code.filter(|name| !name.is_empty());
-            Zone {
-                name: without_dot(&a_labels.unwrap_or(domain.domain_name)),
-                min_ttl: None,
-            }
+            Zone { name: without_dot(&a_labels.unwrap_or(domain.domain_name)), min_ttl: None }
         };
         Ok(ZonePage {
             zones: domains.into_iter().map(zone).collect(),
@@ -86,13 +77,8 @@ impl Provider for AliDns {
     fn lines(&self, host: &dyn Host, zone: &str) -> Result<Vec<DnsLine>, Error> {
         let what = format!("listing the lines of {zone}");
         let parameters = vec![("DomainName", zone.to_owned()), ("Lang", "en".to_owned())];
-        let reply = self.client.call(
-            host,
-            "DescribeSupportLines",
-            Effect::Read,
-            &what,
-            parameters,
-        )?;
+        let reply =
+            self.client.call(host, "DescribeSupportLines", Effect::Read, &what, parameters)?;
         let lines = present(reply.record_lines, Effect::Read, &what)?.list;
         let line = |line: Line| DnsLine {
             code: LINES.ours(&line.line_code).to_owned(),
@@ -172,9 +158,7 @@ impl Records for AliDns {
 
     /// A new record has the plain weight, and one that was alone may still have another.
     fn finish(&self, host: &dyn Host, zone: &str, set: &RecordSet) -> Result<(), Failure> {
-        let RecordKey {
-            name, rtype, line, ..
-        } = &set.key;
+        let RecordKey { name, rtype, line, .. } = &set.key;
         if !takes_weight(rtype) || set.values.iter().filter(|it| it.enabled).count() < 2 {
             return Ok(());
         }
@@ -185,23 +169,16 @@ impl Records for AliDns {
         if is_weighted && served.iter().any(|it| it.value.weight.is_none()) {
             let parameters = vec![
                 ("DomainName", zone.to_owned()),
-                (
-                    "SubDomain",
-                    format!("{}.{zone}", relative_name(name, zone)?),
-                ),
+                ("SubDomain", format!("{}.{zone}", relative_name(name, zone)?)),
                 ("Type", rtype.clone()),
                 ("Line", LINES.theirs(line).to_owned()),
                 ("Open", "true".to_owned()),
             ];
             let what = format!("switching on the weights of {}", show(set));
-            self.client
-                .call(host, "SetDNSSLBStatus", Effect::Write, &what, parameters)?;
+            self.client.call(host, "SetDNSSLBStatus", Effect::Write, &what, parameters)?;
         }
         for record in served {
-            let wanted = set
-                .values
-                .iter()
-                .find(|it| it.content == record.value.content);
+            let wanted = set.values.iter().find(|it| it.content == record.value.content);
             let wanted = wanted.and_then(|it| it.weight);
             if let Some(weight) = wanted.or(record.value.weight.map(|_| PLAIN_WEIGHT))
                 && record.value.weight != Some(weight)
@@ -226,9 +203,7 @@ impl Records for AliDns {
         let Record { id, key, .. } = record;
         let what = format!("deleting record {id} of {} {}", key.name, key.rtype);
         let parameters = vec![("RecordId", id.clone())];
-        self.client
-            .call(host, "DeleteDomainRecord", Effect::Write, &what, parameters)
-            .map(drop)
+        self.client.call(host, "DeleteDomainRecord", Effect::Write, &what, parameters).map(drop)
     }
 }
 
@@ -254,9 +229,7 @@ impl AliDns {
             if let Some(rr) = rr {
                 parameters.push(("SubDomain", format!("{rr}.{zone}")));
             }
-            let reply = self
-                .client
-                .call(host, action, Effect::Read, what, parameters)?;
+            let reply = self.client.call(host, action, Effect::Read, what, parameters)?;
             let total = present(reply.total_count, Effect::Read, what)?;
             let arrived = present(reply.domain_records, Effect::Read, what)?.list;
             let record = |record: ServiceRecord| record.into_record(zone);
@@ -274,9 +247,7 @@ impl AliDns {
         set: &RecordSet,
         value: &RecordValue,
     ) -> Result<(), Failure> {
-        let RecordKey {
-            name, rtype, line, ..
-        } = &set.key;
+        let RecordKey { name, rtype, line, .. } = &set.key;
         let content = &value.content;
         let (preference, written) = to_plain(rtype, content).map_err(Error::Invalid)?;
         let mut parameters = vec![
@@ -298,9 +269,7 @@ impl AliDns {
                 ("UpdateDomainRecord", what)
             }
         };
-        let reply = self
-            .client
-            .call(host, action, Effect::Write, &what, parameters)?;
+        let reply = self.client.call(host, action, Effect::Write, &what, parameters)?;
         let id = present(reply.record_id, Effect::Write, &what)?;
         if standing.is_some() || value.enabled {
             return Ok(());
@@ -311,25 +280,16 @@ impl AliDns {
 
     fn set_weight(&self, host: &dyn Host, record: &Record, weight: u32) -> Result<(), Failure> {
         let what = format!("setting the weight of record {}", record.id);
-        let parameters = vec![
-            ("RecordId", record.id.clone()),
-            ("Weight", weight.to_string()),
-        ];
-        self.client
-            .call(host, "UpdateDNSSLBWeight", Effect::Write, &what, parameters)
-            .map(drop)
+        let parameters = vec![("RecordId", record.id.clone()), ("Weight", weight.to_string())];
+        self.client.call(host, "UpdateDNSSLBWeight", Effect::Write, &what, parameters).map(drop)
     }
 
     /// The smallest TTL of the zone's edition.
     fn min_ttl(&self, host: &dyn Host, zone: &str) -> Result<u32, Error> {
         let what = format!("reading the limits of {zone}");
-        let parameters = vec![
-            ("DomainName", zone.to_owned()),
-            ("NeedDetailAttributes", "true".to_owned()),
-        ];
-        let info = self
-            .client
-            .call(host, "DescribeDomainInfo", Effect::Read, &what, parameters)?;
+        let parameters =
+            vec![("DomainName", zone.to_owned()), ("NeedDetailAttributes", "true".to_owned())];
+        let info = self.client.call(host, "DescribeDomainInfo", Effect::Read, &what, parameters)?;
         // Not every reply has it.
         let of_edition = match info.version_code.as_str() {
             "mianfei" | "version_personal" => 600,
@@ -345,21 +305,10 @@ impl AliDns {
         id: &str,
         enabled: bool,
     ) -> Result<(), Failure> {
-        let (status, verb) = if enabled {
-            ("Enable", "enabling")
-        } else {
-            ("Disable", "disabling")
-        };
+        let (status, verb) =
+            if enabled { ("Enable", "enabling") } else { ("Disable", "disabling") };
         let what = format!("{verb} record {id} of {} {}", key.name, key.rtype);
         let parameters = vec![("RecordId", id.to_owned()), ("Status", status.to_owned())];
-        self.client
-            .call(
-                host,
-                "SetDomainRecordStatus",
-                Effect::Write,
-                &what,
-                parameters,
-            )
-            .map(drop)
+        self.client.call(host, "SetDomainRecordStatus", Effect::Write, &what, parameters).map(drop)
     }
 }

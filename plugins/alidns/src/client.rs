@@ -142,12 +142,7 @@ fn failure(response: &Response, effect: Effect, what: &str) -> Failure {
     if refusal.code.is_empty() {
         return Failure::Other(response.error(what, &response.text()));
     }
-    let Reply {
-        code,
-        message,
-        request_id,
-        ..
-    } = refusal;
+    let Reply { code, message, request_id, .. } = refusal;
     let text = format!("{what}: {code}: {message} (request {request_id})");
     Failure::Other(match code.as_str() {
         "DomainRecordDuplicate" => return Failure::Duplicate(Error::Conflict(text)),
@@ -181,9 +176,7 @@ mod tests {
     use crate::alidns::HOST;
 
     fn client() -> Client {
-        Client {
-            endpoint: Endpoint::of(None, HOST).unwrap(),
-        }
+        Client { endpoint: Endpoint::of(None, HOST).unwrap() }
     }
 
     fn answered(status: u16, code: &str, effect: Effect) -> Failure {
@@ -191,10 +184,7 @@ mod tests {
         let host = TestHost::answering(status, &[], &body)
             .credential("access-key-id", "id")
             .credential("access-key-secret", "secret");
-        client()
-            .call(&host, "SomeAction", effect, "trying", Vec::new())
-            .err()
-            .unwrap()
+        client().call(&host, "SomeAction", effect, "trying", Vec::new()).err().unwrap()
     }
 
     #[test]
@@ -209,20 +199,11 @@ mod tests {
             "MissingSecurityToken",
             "InvalidTimeStamp.Expired",
         ] {
-            assert!(
-                matches!(error(code), Error::Auth(text) if text.contains(code)),
-                "{code}"
-            );
+            assert!(matches!(error(code), Error::Auth(text) if text.contains(code)), "{code}");
         }
-        assert!(matches!(
-            error("Forbidden.RecordLocked"),
-            Error::Conflict(_)
-        ));
+        assert!(matches!(error("Forbidden.RecordLocked"), Error::Conflict(_)));
         assert!(matches!(error("DomainRecordConflict"), Error::Conflict(_)));
-        assert!(matches!(
-            error("InvalidDomainName.NoExist"),
-            Error::NotFound(_)
-        ));
+        assert!(matches!(error("InvalidDomainName.NoExist"), Error::NotFound(_)));
         assert!(matches!(error("IncorrectDomainUser"), Error::NotFound(_)));
         assert!(matches!(error("QuotaExceeded.Record"), Error::Quota(_)));
         assert!(matches!(error("Throttling.User"), Error::Throttled(_)));
@@ -255,19 +236,14 @@ mod tests {
             .credential("access-key-id", "my-id")
             .credential("access-key-secret", "my-secret");
         for _ in 0..2 {
-            client()
-                .call(&host, "A", Effect::Read, "trying", Vec::new())
-                .unwrap();
+            client().call(&host, "A", Effect::Read, "trying", Vec::new()).unwrap();
         }
         let requests = host.requests();
         let header = |index: usize, name: &str| {
             let found = requests[index].headers.iter().find(|(key, _)| key == name);
             found.map(|(_, value)| value.clone())
         };
-        assert_ne!(
-            header(0, "x-acs-signature-nonce"),
-            header(1, "x-acs-signature-nonce")
-        );
+        assert_ne!(header(0, "x-acs-signature-nonce"), header(1, "x-acs-signature-nonce"));
         assert_eq!(header(0, "host"), None);
         assert!(
             header(0, "authorization")

@@ -84,9 +84,9 @@ pub(crate) fn read_back(rtype: &str, content: &str) -> Result<String, String> {
     }
     let mut words = content.split(' ');
     match (rtype, words.next().map(str::parse), words.next_back()) {
-        ("MX", Some(Ok(0 | 51..=u16::MAX)), _) => Err(format!(
-            "the service has MX preferences from 1 to 50, and not `{content}`"
-        )),
+        ("MX", Some(Ok(0 | 51..=u16::MAX)), _) => {
+            Err(format!("the service has MX preferences from 1 to 50, and not `{content}`"))
+        }
         ("MX" | "SRV", _, Some(".")) => {
             Err(format!("the service refuses the target `.` of `{content}`"))
         }
@@ -121,10 +121,7 @@ mod tests {
             "RecordId": "1", "RR": "www", "Type": "A", "Value": "192.0.2.1", "Line": "default",
             "TTL": 600, "Status": "ENABLE", "Locked": false,
         });
-        whole
-            .as_object_mut()
-            .unwrap()
-            .extend(json.as_object().unwrap().clone());
+        whole.as_object_mut().unwrap().extend(json.as_object().unwrap().clone());
         let record: ServiceRecord = serde_json::from_value(whole).unwrap();
         record.into_record("example.com")
     }
@@ -145,13 +142,7 @@ mod tests {
         let sets = sets(records, RECORD_TYPES);
         let keys: Vec<_> = sets
             .iter()
-            .map(|s| {
-                (
-                    s.key.name.as_str(),
-                    s.key.rtype.as_str(),
-                    s.key.line.as_str(),
-                )
-            })
+            .map(|s| (s.key.name.as_str(), s.key.rtype.as_str(), s.key.line.as_str()))
             .collect();
         assert_eq!(
             keys,

@@ -30,46 +30,28 @@ async fn a_record_set_comes_changes_and_goes_on_its_own_line() {
     let telecom = set("www.example.com", "A", "CT", &["192.0.2.2"]);
     let results = bench.apply(vec![create(everyone.clone()), create(telecom.clone())]);
     assert_eq!(results, [Ok(Outcome::Applied), Ok(Outcome::Applied)]);
-    let lines: Vec<String> = bench
-        .vendor
-        .records()
-        .into_iter()
-        .map(|record| record.line)
-        .collect();
+    let lines: Vec<String> = bench.vendor.records().into_iter().map(|record| record.line).collect();
     assert_eq!(lines, ["default", "telecom"]);
 
     let before = bench.standing(&telecom);
     assert!(same(&before, &telecom));
-    assert_eq!(
-        bench.apply(vec![create(telecom.clone())]),
-        [Ok(Outcome::Already)]
-    );
+    assert_eq!(bench.apply(vec![create(telecom.clone())]), [Ok(Outcome::Already)]);
 
     let mut moved = set("www.example.com", "A", "CT", &["192.0.2.3"]);
     moved.ttl = 900;
     let since = bench.now();
-    assert_eq!(
-        bench.apply(vec![update(before.clone(), moved.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(before.clone(), moved.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(bench.writes(since), ["UpdateDomainRecord"]);
     let records = bench.vendor.records();
     assert_eq!(
-        (
-            records[1].line.as_str(),
-            records[1].ttl,
-            records[1].value.as_str()
-        ),
+        (records[1].line.as_str(), records[1].ttl, records[1].value.as_str()),
         ("telecom", 900, "192.0.2.3")
     );
     assert_eq!(records[0].value, "192.0.2.1", "the other line is untouched");
 
     assert_eq!(bench.apply(vec![delete(before)]), [Ok(Outcome::Stale)]);
     let standing = bench.standing(&moved);
-    assert_eq!(
-        bench.apply(vec![delete(standing.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![delete(standing.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(bench.apply(vec![delete(standing)]), [Ok(Outcome::Already)]);
     assert_eq!(bench.vendor.records().len(), 1);
 }
@@ -79,53 +61,18 @@ async fn every_type_reads_back_as_normalize_says() {
     let bench = bench().await;
     let long = format!("\"{}\"", "x".repeat(300));
     bench.holds(vec![
-        set(
-            "a.example.com",
-            "A",
-            "default",
-            &["192.0.2.1", "-192.0.2.2"],
-        ),
-        set(
-            "a.example.com",
-            "AAAA",
-            "cn_unicom_hainan",
-            &["2001:DB8::0:1"],
-        ),
-        set(
-            "c.example.com",
-            "CNAME",
-            "OverSea",
-            &["Target.Example.NET."],
-        ),
-        set(
-            "example.com",
-            "MX",
-            "default",
-            &["10 mail.example.com.", "20 mail2.example.com"],
-        ),
-        set(
-            "example.com",
-            "CAA",
-            "default",
-            &["0 issue \"letsencrypt.org\""],
-        ),
+        set("a.example.com", "A", "default", &["192.0.2.1", "-192.0.2.2"]),
+        set("a.example.com", "AAAA", "cn_unicom_hainan", &["2001:DB8::0:1"]),
+        set("c.example.com", "CNAME", "OverSea", &["Target.Example.NET."]),
+        set("example.com", "MX", "default", &["10 mail.example.com.", "20 mail2.example.com"]),
+        set("example.com", "CAA", "default", &["0 issue \"letsencrypt.org\""]),
         set("sub.example.com", "NS", "default", &["ns1.example.net"]),
-        set(
-            "_s._tcp.example.com",
-            "SRV",
-            "default",
-            &["1 2 443 host.example.com"],
-        ),
+        set("_s._tcp.example.com", "SRV", "default", &["1 2 443 host.example.com"]),
         set(
             "t.example.com",
             "TXT",
             "default",
-            &[
-                "\"v=spf1 -all\"",
-                "\"a\" \"+ ~*%20\"",
-                r#""\195\169 'q'""#,
-                &long,
-            ],
+            &["\"v=spf1 -all\"", "\"a\" \"+ ~*%20\"", r#""\195\169 'q'""#, &long],
         ),
         set("*.w.example.com", "A", "CNEdu", &["192.0.2.3"]),
     ]);
@@ -134,35 +81,24 @@ async fn every_type_reads_back_as_normalize_says() {
 #[tokio::test(flavor = "multi_thread")]
 async fn normalize_clamps_the_ttl_to_the_zone_edition() {
     let bench = bench().await;
-    let with_ttl = |ttl| RecordSet {
-        ttl,
-        ..www(&["192.0.2.1"])
-    };
+    let with_ttl = |ttl| RecordSet { ttl, ..www(&["192.0.2.1"]) };
     let wanted = vec![with_ttl(60), with_ttl(700), with_ttl(100_000)];
     let normal = bench.normal(wanted).into_iter();
     let ttls: Vec<u32> = normal.map(|set| set.ttl).collect();
     assert_eq!(ttls, [600, 700, 86_400]);
-    assert_eq!(
-        bench.provider.normalize(&bench.host, ZONE, Vec::new()),
-        Ok(Vec::new())
-    );
+    assert_eq!(bench.provider.normalize(&bench.host, ZONE, Vec::new()), Ok(Vec::new()));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn remarks_survive_an_update() {
     let bench = bench().await;
-    let noted = AliRecord {
-        remark: Some("rack 7".to_owned()),
-        ..AliRecord::new("www", "A", "192.0.2.1")
-    };
+    let noted =
+        AliRecord { remark: Some("rack 7".to_owned()), ..AliRecord::new("www", "A", "192.0.2.1") };
     bench.vendor.insert(noted);
     let before = bench.only("www.example.com");
     assert!(before.extras.contains("rack 7"), "{}", before.extras);
     let after = www(&["192.0.2.2", "192.0.2.3"]);
-    assert_eq!(
-        bench.apply(vec![update(before, after)]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(before, after)]), [Ok(Outcome::Applied)]);
     let records = bench.vendor.records();
     assert_eq!(records[0].remark.as_deref(), Some("rack 7"));
     assert_eq!(records.len(), 2);
@@ -175,24 +111,16 @@ async fn values_are_switched_without_being_deleted() {
     let before = bench.only("www.example.com");
     let since = bench.now();
     let after = www(&["-192.0.2.1", "192.0.2.2"]);
-    assert_eq!(
-        bench.apply(vec![update(before, after.clone())]),
-        [Ok(Outcome::Applied)]
-    );
-    assert_eq!(
-        bench.writes(since),
-        ["SetDomainRecordStatus", "SetDomainRecordStatus"]
-    );
+    assert_eq!(bench.apply(vec![update(before, after.clone())]), [Ok(Outcome::Applied)]);
+    assert_eq!(bench.writes(since), ["SetDomainRecordStatus", "SetDomainRecordStatus"]);
     assert!(same(&bench.only("www.example.com"), &after));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_locked_record_is_refused_before_anything_is_written() {
     let bench = bench().await;
-    let id = bench.vendor.insert(AliRecord {
-        locked: true,
-        ..AliRecord::new("www", "A", "192.0.2.1")
-    });
+    let id =
+        bench.vendor.insert(AliRecord { locked: true, ..AliRecord::new("www", "A", "192.0.2.1") });
     let before = bench.only("www.example.com");
     let after = www(&["192.0.2.2", "192.0.2.3"]);
     let since = bench.now();
@@ -213,9 +141,7 @@ async fn a_locked_record_is_refused_before_anything_is_written() {
 #[tokio::test(flavor = "multi_thread")]
 async fn one_bad_change_does_not_keep_the_others_out() {
     let bench = bench().await;
-    bench
-        .vendor
-        .insert(AliRecord::new("alias", "CNAME", "www.example.com"));
+    bench.vendor.insert(AliRecord::new("alias", "CNAME", "www.example.com"));
     let results = bench.apply(vec![
         create(address("good.example.com", "192.0.2.1")),
         create(address("alias.example.com", "192.0.2.2")),
@@ -235,9 +161,7 @@ async fn one_bad_change_does_not_keep_the_others_out() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cname_gives_way_to_an_address() {
     let bench = bench().await;
-    bench
-        .vendor
-        .insert(AliRecord::new("www", "CNAME", "www.example.net"));
+    bench.vendor.insert(AliRecord::new("www", "CNAME", "www.example.net"));
     let alias = bench.only("www.example.com");
     let address = www(&["192.0.2.1"]);
     let results = bench.apply(vec![create(address.clone()), delete(alias)]);
@@ -249,16 +173,12 @@ async fn a_cname_gives_way_to_an_address() {
 async fn someone_else_who_wrote_the_same_is_no_error() {
     let bench = bench().await;
     // The record is written, but the answer says that it already existed, as after a race.
-    bench
-        .vendor
-        .fail_after_next("AddDomainRecord", 400, "DomainRecordDuplicate");
+    bench.vendor.fail_after_next("AddDomainRecord", 400, "DomainRecordDuplicate");
     let wanted = www(&["192.0.2.1"]);
     assert_eq!(bench.apply(vec![create(wanted)]), [Ok(Outcome::Already)]);
 
     // The answer says that it already exists, but it does not: the change must not count as made.
-    bench
-        .vendor
-        .fail_next("AddDomainRecord", 400, "DomainRecordDuplicate");
+    bench.vendor.fail_next("AddDomainRecord", 400, "DomainRecordDuplicate");
     let other = address("other.example.com", "192.0.2.1");
     let results = bench.apply(vec![create(other)]);
     assert!(matches!(results[0], Err(Error::Conflict(_))), "{results:?}");
@@ -269,73 +189,48 @@ async fn a_record_that_went_meanwhile_makes_the_change_stale() {
     let bench = bench().await;
     bench.vendor.insert(AliRecord::new("www", "A", "192.0.2.1"));
     let before = bench.only("www.example.com");
-    bench
-        .vendor
-        .fail_next("UpdateDomainRecord", 400, "DomainRecordNotBelongToUser");
+    bench.vendor.fail_next("UpdateDomainRecord", 400, "DomainRecordNotBelongToUser");
     let after = www(&["192.0.2.2"]);
-    assert_eq!(
-        bench.apply(vec![update(before.clone(), after.clone())]),
-        [Ok(Outcome::Stale)]
-    );
+    assert_eq!(bench.apply(vec![update(before.clone(), after.clone())]), [Ok(Outcome::Stale)]);
 
     // Equal contents under another id are a different state, too.
     let id = bench.vendor.records()[0].id.clone();
     bench.vendor.remove(&id);
     bench.vendor.insert(AliRecord::new("www", "A", "192.0.2.1"));
-    assert_eq!(
-        bench.apply(vec![update(before, after)]),
-        [Ok(Outcome::Stale)]
-    );
+    assert_eq!(bench.apply(vec![update(before, after)]), [Ok(Outcome::Stale)]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn throttling_stops_the_calls_and_keeps_what_was_done() {
     let bench = bench().await;
     let wanted = |n: u32| create(address(&format!("n{n}.example.com"), "192.0.2.1"));
-    bench
-        .vendor
-        .fail_next("AddDomainRecord", 400, "Throttling.User");
+    bench.vendor.fail_next("AddDomainRecord", 400, "Throttling.User");
     let since = bench.now();
     let results = bench.apply((1..=3).map(wanted).collect());
-    assert!(
-        results
-            .iter()
-            .all(|result| matches!(result, Err(Error::Throttled(_)))),
-        "{results:?}"
-    );
+    assert!(results.iter().all(|result| matches!(result, Err(Error::Throttled(_)))), "{results:?}");
     assert_eq!(bench.writes(since), ["AddDomainRecord"]);
-    assert_eq!(
-        bench.apply((1..=3).map(wanted).collect()),
-        vec![Ok(Outcome::Applied); 3]
-    );
+    assert_eq!(bench.apply((1..=3).map(wanted).collect()), vec![Ok(Outcome::Applied); 3]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_error_in_the_middle_says_so_and_the_next_try_finishes() {
     let bench = bench().await;
     let wanted = www(&["192.0.2.1", "-192.0.2.2"]);
-    bench
-        .vendor
-        .fail_next("SetDomainRecordStatus", 503, "ServiceUnavailable");
+    bench.vendor.fail_next("SetDomainRecordStatus", 503, "ServiceUnavailable");
     let results = bench.apply(vec![create(wanted.clone())]);
     assert!(
         matches!(&results[0], Err(Error::UnknownOutcome(text)) if text.contains("after 1 of 2 steps")),
         "{results:?}"
     );
     let standing = bench.only("www.example.com");
-    assert_eq!(
-        bench.apply(vec![update(standing, wanted.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(standing, wanted.clone())]), [Ok(Outcome::Applied)]);
     assert!(same(&bench.only("www.example.com"), &wanted));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_error_leaves_the_outcome_of_a_write_unknown() {
     let bench = bench().await;
-    bench
-        .vendor
-        .fail_after_next("AddDomainRecord", 500, "InternalError");
+    bench.vendor.fail_after_next("AddDomainRecord", 500, "InternalError");
     let wanted = www(&["192.0.2.1"]);
     let results = bench.apply(vec![create(wanted.clone())]);
     assert!(
@@ -343,9 +238,7 @@ async fn a_server_error_leaves_the_outcome_of_a_write_unknown() {
     );
     assert_eq!(bench.apply(vec![create(wanted)]), [Ok(Outcome::Already)]);
 
-    bench
-        .vendor
-        .fail_next("DescribeDomainRecords", 500, "InternalError");
+    bench.vendor.fail_next("DescribeDomainRecords", 500, "InternalError");
     let read = bench.provider.read(&bench.host, ZONE, None, None);
     assert!(matches!(read, Err(Error::Transient(_))));
 }
@@ -362,23 +255,14 @@ async fn a_large_zone_is_read_over_all_its_pages() {
     }
     let sets = bench.read(None);
     assert_eq!(sets.len(), 602);
-    assert_eq!(
-        sets.iter().map(|set| set.values.len()).sum::<usize>(),
-        1_203
-    );
+    assert_eq!(sets.iter().map(|set| set.values.len()).sum::<usize>(), 1_203);
     assert_eq!(bench.vendor.requests(), vec!["DescribeDomainRecords"; 3]);
 
     let wanted = |n: u32| create(address(&format!("m{n}.example.com"), "192.0.2.1"));
-    assert_eq!(
-        bench.apply((0..9).map(wanted).collect()),
-        vec![Ok(Outcome::Applied); 9]
-    );
+    assert_eq!(bench.apply((0..9).map(wanted).collect()), vec![Ok(Outcome::Applied); 9]);
     let reads = bench.vendor.requests().split_off(3);
     assert_eq!(
-        reads
-            .iter()
-            .filter(|action| action.starts_with("Describe"))
-            .count(),
+        reads.iter().filter(|action| action.starts_with("Describe")).count(),
         3,
         "{reads:?}"
     );
@@ -474,14 +358,8 @@ async fn what_concerns_the_whole_call_is_its_error() {
 fn settings_are_checked_without_the_service() {
     let bind = |text: &str| settings::<AliDns>(text).err();
     assert_eq!(bind("{}"), None);
-    assert_eq!(
-        bind(r#"{"endpoint": "https://alidns.cn-hangzhou.aliyuncs.com"}"#),
-        None
-    );
-    assert!(matches!(
-        bind(r#"{"endpoint": "alidns"}"#),
-        Some(Error::Invalid(_))
-    ));
+    assert_eq!(bind(r#"{"endpoint": "https://alidns.cn-hangzhou.aliyuncs.com"}"#), None);
+    assert!(matches!(bind(r#"{"endpoint": "alidns"}"#), Some(Error::Invalid(_))));
     assert!(
         matches!(bind(r#"{"region": "x"}"#), Some(Error::Invalid(text)) if text.contains("region"))
     );

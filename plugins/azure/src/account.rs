@@ -34,16 +34,8 @@ impl Account {
     pub(crate) fn new(settings: Settings) -> Result<Self, Error> {
         // As `azure-mgmt-core` and `azure-identity` have them.
         let (manager, audience, login) = match settings.cloud.as_deref().unwrap_or("public") {
-            "public" => (
-                "management.azure.com",
-                None,
-                "https://login.microsoftonline.com",
-            ),
-            "china" => (
-                "management.chinacloudapi.cn",
-                None,
-                "https://login.chinacloudapi.cn",
-            ),
+            "public" => ("management.azure.com", None, "https://login.microsoftonline.com"),
+            "china" => ("management.chinacloudapi.cn", None, "https://login.chinacloudapi.cn"),
             "us-government" => (
                 "management.usgovcloudapi.net",
                 Some("management.core.usgovcloudapi.net"),
@@ -110,10 +102,7 @@ mod tests {
             Account::new(serde_json::from_value(settings).unwrap())
         };
         let china = account("china").unwrap();
-        assert_eq!(
-            china.url(),
-            "https://login.chinacloudapi.cn/t/oauth2/v2.0/token"
-        );
+        assert_eq!(china.url(), "https://login.chinacloudapi.cn/t/oauth2/v2.0/token");
         assert_eq!(china.scope, "https://management.chinacloudapi.cn/.default");
         assert_eq!(
             china.zones_url(Some("dns (old)")),

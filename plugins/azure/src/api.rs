@@ -47,19 +47,11 @@ impl<'a> ZoneApi<'a> {
         zone: &'a str,
     ) -> Self {
         let url = format!("{}/{}", account.zones_url(Some(group)), encode(zone));
-        Self {
-            account,
-            host,
-            zone,
-            url,
-        }
+        Self { account, host, zone, url }
     }
 
     pub(crate) fn sets(&self, page: Option<&str>) -> Result<Page, Error> {
-        let (url, what) = (
-            format!("{}/recordsets", self.url),
-            format!("reading {}", self.zone),
-        );
+        let (url, what) = (format!("{}/recordsets", self.url), format!("reading {}", self.zone));
         list(self.account, self.host, &url, page, &what)
     }
 
@@ -89,9 +81,9 @@ impl<'a> ZoneApi<'a> {
     ) -> Result<Outcome, Error> {
         let what = format!("changing {name} {rtype}");
         let request = match &properties {
-            Some(properties) => self
-                .request(Method::Put, name, rtype)?
-                .json(&json!({"properties": properties})),
+            Some(properties) => {
+                self.request(Method::Put, name, rtype)?.json(&json!({"properties": properties}))
+            }
             None => self.request(Method::Delete, name, rtype)?,
         };
         let response = self.send(match existing.and_then(|it| it["etag"].as_str()) {
@@ -113,10 +105,7 @@ impl<'a> ZoneApi<'a> {
 
     fn request(&self, method: Method, name: &str, rtype: &str) -> Result<Request, Error> {
         let (rtype, name) = (encode(rtype), encode(relative_name(name, self.zone)?));
-        Ok(Request::new(
-            method,
-            format!("{}/{rtype}/{name}?{VERSION}", self.url),
-        ))
+        Ok(Request::new(method, format!("{}/{rtype}/{name}?{VERSION}", self.url)))
     }
 
     fn send(&self, request: Request) -> Result<Response, Error> {
@@ -141,11 +130,7 @@ fn list(
     let items = present(items.map(std::mem::take), Effect::Read, what)?;
     // Only the query of the link is used, so that the next request goes to the endpoint of the settings, too.
     let next = match reply["nextLink"].as_str().filter(|it| !it.is_empty()) {
-        Some(link) => Some(
-            present(link.split_once('?'), Effect::Read, what)?
-                .1
-                .to_owned(),
-        ),
+        Some(link) => Some(present(link.split_once('?'), Effect::Read, what)?.1.to_owned()),
         None => None,
     };
     Ok((items, next))

@@ -24,12 +24,7 @@ pub struct Azure(Account);
 
 impl Azure {
     fn api<'a>(&'a self, host: &'a dyn Host, zone: &'a str) -> Result<ZoneApi<'a>, Error> {
-        Ok(ZoneApi::new(
-            &self.0,
-            host,
-            &self.zone_handle(host, zone)?,
-            zone,
-        ))
+        Ok(ZoneApi::new(&self.0, host, &self.zone_handle(host, zone)?, zone))
     }
 
     /// Reads the set again, and writes it on the condition of the ETag that it has then.
@@ -78,10 +73,7 @@ impl Provider for Azure {
     fn zones(&self, host: &dyn Host, _: Option<&str>) -> Result<ZonePage, Error> {
         let mut zones = Vec::new();
         for (name, _) in api::zones(&self.0, host)?.iter().filter_map(public) {
-            let zone = Zone {
-                name,
-                min_ttl: Some(MIN_TTL),
-            };
+            let zone = Zone { name, min_ttl: Some(MIN_TTL) };
             if !zones.contains(&zone) {
                 zones.push(zone);
             }
@@ -130,11 +122,7 @@ impl Provider for Azure {
         }
         let sets = found.iter().filter_map(|set| record_set::read(zone, set));
         let sets = sets.filter(|set| name.is_none_or(|name| set.key.name == name));
-        Ok(RecordPage {
-            sets: sets.collect(),
-            next,
-            total: None,
-        })
+        Ok(RecordPage { sets: sets.collect(), next, total: None })
     }
 
     fn normal(&self, zone: &str, wanted: RecordSet) -> Result<RecordSet, Error> {
@@ -153,13 +141,8 @@ impl Provider for Azure {
                 if rank(change, &changes) != turn {
                     continue;
                 }
-                *result = ended
-                    .clone()
-                    .unwrap_or_else(|| self.change(&api, zone, change.clone()));
-                if matches!(
-                    result,
-                    Err(Error::Throttled(_) | Error::Denied(_) | Error::Auth(_))
-                ) {
+                *result = ended.clone().unwrap_or_else(|| self.change(&api, zone, change.clone()));
+                if matches!(result, Err(Error::Throttled(_) | Error::Denied(_) | Error::Auth(_))) {
                     ended = Some(result.clone());
                 }
             }

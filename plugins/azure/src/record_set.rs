@@ -21,11 +21,7 @@ pub(crate) const TYPES: [Layout; 9] = [
     ("MX", "MXRecords", &["preference", "exchange"]),
     ("NS", "NSRecords", &["nsdname"]),
     ("PTR", "PTRRecords", &["ptrdname"]),
-    (
-        "SRV",
-        "SRVRecords",
-        &["priority", "weight", "port", "target"],
-    ),
+    ("SRV", "SRVRecords", &["priority", "weight", "port", "target"]),
     ("TXT", "TXTRecords", &["value"]),
 ];
 
@@ -49,9 +45,7 @@ pub(crate) fn read(zone: &str, set: &Value) -> Option<RecordSet> {
     };
     let mut values = Vec::new();
     for record in records {
-        let words = fields
-            .iter()
-            .map(|field| word(rtype, field, &record[field]));
+        let words = fields.iter().map(|field| word(rtype, field, &record[field]));
         let Some(words) = words.collect::<Option<Vec<String>>>() else {
             continue;
         };
@@ -85,14 +79,9 @@ pub(crate) fn properties(set: &RecordSet) -> Result<Value, String> {
     let layout = TYPES.iter().find(|it| it.0 == set.key.rtype);
     let &(rtype, property, fields) = layout.ok_or("Azure does not have this type")?;
     if rtype != "TXT" && set.values.len() > MAX_RECORDS {
-        return Err(format!(
-            "Azure holds at most {MAX_RECORDS} values in such a set"
-        ));
+        return Err(format!("Azure holds at most {MAX_RECORDS} values in such a set"));
     }
-    let records = set
-        .values
-        .iter()
-        .map(|it| record(rtype, fields, &it.content));
+    let records = set.values.iter().map(|it| record(rtype, fields, &it.content));
     let mut records = records.collect::<Result<Vec<Value>, String>>()?;
     let records = match rtype {
         "CNAME" => records.pop().unwrap_or_default(),
@@ -123,9 +112,7 @@ fn record(rtype: &str, fields: &[&str], content: &str) -> Result<Value, String> 
 fn texts(quoted: &str) -> Result<Vec<String>, String> {
     let text = |octets: Vec<u8>| match octets.iter().all(|it| (b' '..=b'~').contains(it)) {
         true => Ok(octets.into_iter().map(char::from).collect()),
-        false => Err(format!(
-            "{quoted} has other characters than printable ASCII"
-        )),
+        false => Err(format!("{quoted} has other characters than printable ASCII")),
     };
     txt_strings(quoted)?.into_iter().map(text).collect()
 }
@@ -155,11 +142,7 @@ mod tests {
 
     #[test]
     fn a_caa_value_keeps_its_spaces() {
-        let wanted = set(
-            "example.com",
-            "CAA",
-            &["128 issue \"ca.example; account=7\""],
-        );
+        let wanted = set("example.com", "CAA", &["128 issue \"ca.example; account=7\""]);
         let properties = properties(&wanted).unwrap();
         assert_eq!(
             properties["caaRecords"],

@@ -34,10 +34,7 @@ impl Provider for Baidu {
     type Settings = EndpointSettings;
 
     fn describe() -> Caps {
-        Caps {
-            features: Features::LINES | Features::DISABLE,
-            ..Caps::of(TYPES)
-        }
+        Caps { features: Features::LINES | Features::DISABLE, ..Caps::of(TYPES) }
     }
 
     fn new(settings: EndpointSettings) -> Result<Self, Error> {
@@ -56,9 +53,7 @@ impl Provider for Baidu {
     fn lines(&self, host: &dyn Host, zone: &str) -> Result<Vec<DnsLine>, Error> {
         let has_provinces = HostedZone::of(self, host, zone)?.edition == ENTERPRISE;
         let what = "listing the line groups";
-        let groups = self
-            .0
-            .list(host, what, "/customline", None, |it| it.line_list);
+        let groups = self.0.list(host, what, "/customline", None, |it| it.line_list);
         let names = lines::custom(groups)?.into_iter().map(|group| group.name);
         Ok(line::all(has_provinces, names.collect()))
     }
@@ -126,16 +121,11 @@ impl Records for Baidu {
             .with("description", &standing.and_then(description));
         let (method, verb, body) = match standing {
             Some(_) => (Method::Put, "writing", body),
-            None => (
-                Method::Post,
-                "adding",
-                body.with("line", &line::to_service(&key.line)),
-            ),
+            None => (Method::Post, "adding", body.with("line", &line::to_service(&key.line))),
         };
         let what = format!("{verb} {} {content}", show(set));
         let path = self.path(host, zone, standing)?;
-        self.0
-            .write(host, &what, (method, &path), None, Some(&body))?;
+        self.0.write(host, &what, (method, &path), None, Some(&body))?;
         match standing {
             Some(_) => Ok(()),
             None => records::pause_added(self, host, zone, set, value),

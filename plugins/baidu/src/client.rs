@@ -82,9 +82,11 @@ fn exchange(host: &dyn Host, what: &str, draft: Draft, effect: Effect) -> Result
 /// Signs and sends a request. The first HMAC covers the key's id and the time, the second the canonical request.
 fn send(host: &dyn Host, draft: Draft, effect: Effect) -> Result<Response, Error> {
     let time = Moment::at(host.now().seconds).extended();
-    let draft = draft
-        .header("x-bce-date", time.as_str().into())
-        .session_token(host, "x-bce-security-token", Encoding::Raw);
+    let draft = draft.header("x-bce-date", time.as_str().into()).session_token(
+        host,
+        "x-bce-security-token",
+        Encoding::Raw,
+    );
     let validity = format!("/{time}/{VALIDITY}");
     let key_id = Part::secret(KEY_ID, Encoding::Raw);
     let start = format!("{}\n{}\n{}", draft.method(), draft.path, draft.query);
@@ -105,10 +107,7 @@ fn send(host: &dyn Host, draft: Draft, effect: Effect) -> Result<Response, Error
                 message: vec![SCHEME.into(), key_id, validity.as_str().into()],
                 encoding: Encoding::Hex,
             },
-            HmacStep {
-                message: canonical,
-                encoding: Encoding::Raw,
-            },
+            HmacStep { message: canonical, encoding: Encoding::Raw },
         ],
     })?;
     let after = format!("{validity}/{}/{}", draft.header_names(), hex(&signature));

@@ -45,12 +45,7 @@ impl Named {
             // Every edition allows what the free one does.
             _ => (0, 300),
         };
-        HostedZone {
-            id: without_dot(&self.name),
-            name: self.name,
-            edition,
-            min_ttl,
-        }
+        HostedZone { id: without_dot(&self.name), name: self.name, edition, min_ttl }
     }
 }
 

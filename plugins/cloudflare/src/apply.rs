@@ -65,11 +65,7 @@ impl Apply<'_> {
                 let error = Error::from(failure);
                 let count = units.len().to_string();
                 let reason = format!("{error:?}");
-                let fields = [
-                    ("zone", self.zone),
-                    ("changes", &count),
-                    ("reason", &reason),
-                ];
+                let fields = [("zone", self.zone), ("changes", &count), ("reason", &reason)];
                 let line = "batch refused, writing smaller ones";
                 self.host.log(Level::Warn, line, &fields);
                 let (one, other) = units.split_at(units.len() / 2);

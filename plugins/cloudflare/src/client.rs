@@ -47,11 +47,7 @@ impl ServiceZone {
     }
 
     pub(crate) fn handle(&self) -> ZoneHandle {
-        let plan = self
-            .0
-            .plan
-            .as_ref()
-            .and_then(|plan| plan.legacy_id.as_deref());
+        let plan = self.0.plan.as_ref().and_then(|plan| plan.legacy_id.as_deref());
         ZoneHandle(format!("{} {}", self.0.id, plan.unwrap_or_default()))
     }
 }

@@ -45,19 +45,15 @@ impl Provider for Cloudflare {
 
     fn new(settings: EndpointSettings) -> Result<Self, Error> {
         let endpoint = Endpoint::of(settings.endpoint, HOST)?;
-        Ok(Self {
-            client: Client { endpoint },
-        })
+        Ok(Self { client: Client { endpoint } })
     }
 
     fn zones(&self, host: &dyn Host, cursor: Option<&str>) -> Result<ZonePage, Error> {
         let page: usize = pages::start(cursor, 1)?;
         let (zones, more) = self.client.zones(host, page)?;
         let writable = zones.iter().filter(|zone| zone.is_writable());
-        let zone = |zone: &ServiceZone| Zone {
-            name: zone.name(),
-            min_ttl: Some(zone.handle().min_ttl()),
-        };
+        let zone =
+            |zone: &ServiceZone| Zone { name: zone.name(), min_ttl: Some(zone.handle().min_ttl()) };
         Ok(ZonePage {
             zones: writable.map(zone).collect(),
             next: more.then(|| (page + 1).to_string()),
@@ -93,9 +89,7 @@ impl Provider for Cloudflare {
         if wanted.iter().any(can_be_proxied) {
             let name = first.key.name.as_str();
             let same_name = wanted.iter().all(|set| set.key.name == name);
-            proxied = self
-                .client
-                .records(host, at, same_name.then_some(name), true)?;
+            proxied = self.client.records(host, at, same_name.then_some(name), true)?;
         }
         let normalize = |set: RecordSet| {
             let is_proxied = proxied.iter().any(|record| record.key == set.key);
@@ -173,10 +167,7 @@ fn normalize(
         _ => None,
     };
     if let Some(other) = other {
-        return Err(Error::Unsupported(format!(
-            "{}: it is called {other}",
-            show(&set)
-        )));
+        return Err(Error::Unsupported(format!("{}: it is called {other}", show(&set))));
     }
     let length: usize = set.values.iter().map(|value| value.content.len()).sum();
     if length > MAX_CONTENT {

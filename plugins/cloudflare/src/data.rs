@@ -32,28 +32,12 @@ const PIECES: &[(&str, &[&str])] = &[
             "precision_vert",
         ],
     ),
-    (
-        "NAPTR",
-        &[
-            "order",
-            "preference",
-            "flags",
-            "service",
-            "regex",
-            "replacement",
-        ],
-    ),
-    (
-        "SMIMEA",
-        &["usage", "selector", "matching_type", "certificate"],
-    ),
+    ("NAPTR", &["order", "preference", "flags", "service", "regex", "replacement"]),
+    ("SMIMEA", &["usage", "selector", "matching_type", "certificate"]),
     ("SRV", &["priority", "weight", "port", "target"]),
     ("SSHFP", &["algorithm", "type", "fingerprint"]),
     ("SVCB", &["priority", "target", "value"]),
-    (
-        "TLSA",
-        &["usage", "selector", "matching_type", "certificate"],
-    ),
+    ("TLSA", &["usage", "selector", "matching_type", "certificate"]),
     ("URI", &["weight", "target"]),
 ];
 /// The parts that are strings even if they contain only digits.
@@ -118,9 +102,7 @@ pub(crate) fn split(rtype: &str, content: &str) -> Result<Option<Pieces>, String
 fn piece(name: &str, word: &str) -> Result<Piece, String> {
     if word.starts_with('"') {
         let text = String::from_utf8(txt_octets(word)?);
-        return text
-            .map(Piece::Text)
-            .map_err(|_| format!("`{word}` is not UTF-8 text"));
+        return text.map(Piece::Text).map_err(|_| format!("`{word}` is not UTF-8 text"));
     }
     let number = word.strip_suffix('m').unwrap_or(word);
     Ok(match (number.parse(), number.parse()) {
@@ -177,11 +159,7 @@ mod tests {
                 "1 . alpn=h2,h3 port=443",
                 json!({ "priority": 1, "target": ".", "value": "alpn=h2,h3 port=443" }),
             ),
-            (
-                "SVCB",
-                "0 a.example",
-                json!({ "priority": 0, "target": "a.example", "value": "" }),
-            ),
+            ("SVCB", "0 a.example", json!({ "priority": 0, "target": "a.example", "value": "" })),
             (
                 "TLSA",
                 "3 1 1 0011",

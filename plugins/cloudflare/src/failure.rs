@@ -131,10 +131,7 @@ mod tests {
         let Error::Invalid(text) = answered(Method::Post, 400, body).into() else {
             panic!("not invalid");
         };
-        assert!(
-            text.contains("1004 DNS Validation Error (9021 Invalid TTL; 0 odd)"),
-            "{text}"
-        );
+        assert!(text.contains("1004 DNS Validation Error (9021 Invalid TTL; 0 odd)"), "{text}");
     }
 
     #[test]

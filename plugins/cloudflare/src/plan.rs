@@ -31,13 +31,8 @@ impl<'a> Planned<'a> {
         change: &'a Change,
         standing: &[&'a Record],
     ) -> Result<Self, String> {
-        let mut planned = Self {
-            index,
-            change,
-            deletes: Vec::new(),
-            patches: Vec::new(),
-            posts: Vec::new(),
-        };
+        let mut planned =
+            Self { index, change, deletes: Vec::new(), patches: Vec::new(), posts: Vec::new() };
         let proxied = standing.iter().any(|record| is_proxied(record));
         for step in steps(standing, change.after.as_ref()) {
             match (step, &change.after) {
@@ -98,9 +93,8 @@ pub(crate) fn units(planned: Vec<Planned>) -> Vec<Unit> {
         // This change and all that exclude it form one unit.
         let mut unit = Vec::new();
         let mut place = units.len();
-        while let Some(at) = units
-            .iter()
-            .position(|unit| unit.iter().any(|other| other.excludes(&change)))
+        while let Some(at) =
+            units.iter().position(|unit| unit.iter().any(|other| other.excludes(&change)))
         {
             place = place.min(at);
             unit.extend(units.remove(at));
@@ -186,15 +180,11 @@ mod tests {
     fn batches_take_as_many_units_as_fit() {
         let wide: Vec<String> = (1..=3).map(|n| format!("192.0.2.{n}")).collect();
         let wide: Vec<&str> = wide.iter().map(String::as_str).collect();
-        let changes: Vec<Change> = (0..4)
-            .map(|n| create(set(&format!("n{n}.example.com"), "A", &wide)))
-            .collect();
+        let changes: Vec<Change> =
+            (0..4).map(|n| create(set(&format!("n{n}.example.com"), "A", &wide))).collect();
         let units = units(planned(&changes, &[]));
         assert_eq!(size(&units), 12);
-        assert_eq!(
-            [2, 3, 7, 12, 99].map(|most| fitting(&units, most)),
-            [1, 1, 2, 4, 4]
-        );
+        assert_eq!([2, 3, 7, 12, 99].map(|most| fitting(&units, most)), [1, 1, 2, 4, 4]);
     }
 
     #[test]
@@ -207,11 +197,7 @@ mod tests {
         let wanted = set("www.example.com", "A", &["192.0.2.2", "192.0.2.3"]);
         let changes = [
             update(set("www.example.com", "A", &["192.0.2.1"]), wanted),
-            delete(set(
-                "mail.example.com",
-                "MX",
-                &["10 a.example.com", "20 b.example.com"],
-            )),
+            delete(set("mail.example.com", "MX", &["10 a.example.com", "20 b.example.com"])),
         ];
         let planned = planned(&changes, &standing);
         let batch = batch(&planned.iter().collect::<Vec<_>>());

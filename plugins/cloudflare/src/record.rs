@@ -110,10 +110,7 @@ impl Entry {
     /// The record's value in the canonical spelling.
     fn content(&self, rtype: &str) -> String {
         let plain = self.content.clone().unwrap_or_default();
-        let joined = self
-            .data
-            .as_ref()
-            .and_then(|data| data::join(rtype, self.priority, data));
+        let joined = self.data.as_ref().and_then(|data| data::join(rtype, self.priority, data));
         let written = match (rtype, self.priority, joined) {
             (_, _, Some(joined)) => joined,
             ("MX", Some(priority), _) => format!("{priority} {plain}"),
@@ -187,10 +184,7 @@ pub(crate) struct Writing<'a> {
 impl<'a> Writing<'a> {
     /// Deletes the record with this id.
     pub(crate) fn deletion(id: &'a str) -> Self {
-        Self {
-            id: Some(id),
-            ..Self::default()
-        }
+        Self { id: Some(id), ..Self::default() }
     }
 
     /// A record of this set with a canonical content, or the reason why the service cannot hold it.
@@ -244,11 +238,7 @@ mod tests {
     fn contents_are_written_as_the_service_wants_them() {
         for (rtype, content, expected) in [
             ("A", "192.0.2.1", json!({ "content": "192.0.2.1" })),
-            (
-                "MX",
-                "10 mail.example.com",
-                json!({ "content": "mail.example.com", "priority": 10 }),
-            ),
+            ("MX", "10 mail.example.com", json!({ "content": "mail.example.com", "priority": 10 })),
             (
                 "SRV",
                 "1 2 443 host.example.com",
@@ -259,11 +249,7 @@ mod tests {
                 r#"0 issue "ca.example; a=\"b\"""#,
                 json!({ "data": { "flags": 0, "tag": "issue", "value": "ca.example; a=\"b\"" } }),
             ),
-            (
-                "TXT",
-                r#""a" "\"b\"""#,
-                json!({ "content": r#""a" "\"b\"""# }),
-            ),
+            ("TXT", r#""a" "\"b\"""#, json!({ "content": r#""a" "\"b\"""# })),
             (
                 "URI",
                 "10 1 \"https://a.example/\"",
@@ -293,18 +279,8 @@ mod tests {
             ("TXT", None, "v=spf1 -all", "\"v=spf1 -all\""),
             ("TXT", None, "\"é\"", r#""\195\169""#),
             ("MX", Some(10), "Mail.example.com", "10 mail.example.com"),
-            (
-                "SRV",
-                Some(1),
-                "2\t443\tHost.example.com",
-                "1 2 443 host.example.com",
-            ),
-            (
-                "SRV",
-                Some(1),
-                "1 2 443 host.example.com",
-                "1 2 443 host.example.com",
-            ),
+            ("SRV", Some(1), "2\t443\tHost.example.com", "1 2 443 host.example.com"),
+            ("SRV", Some(1), "1 2 443 host.example.com", "1 2 443 host.example.com"),
             (
                 "CAA",
                 None,
@@ -325,10 +301,7 @@ mod tests {
     #[test]
     fn the_zones_own_cname_is_an_alias() {
         let own = record(json!({ "name": "example.com", "type": "CNAME", "content": "a.example" }));
-        assert_eq!(
-            (own.key.rtype.as_str(), own.value.content.as_str()),
-            (ALIAS, "a.example")
-        );
+        assert_eq!((own.key.rtype.as_str(), own.value.content.as_str()), (ALIAS, "a.example"));
         let set = set("example.com", ALIAS, &["a.example"]);
         let written = serde_json::to_value(Writing::new(&set, "a.example").unwrap()).unwrap();
         assert_eq!(written["type"], "CNAME");
@@ -343,10 +316,7 @@ mod tests {
             "proxied": true, "comment": "rack\n7", "tags": ["owner:dns", "eu"],
             "settings": { "ipv4_only": true, "ipv6_only": false },
         }));
-        assert_eq!(
-            noted.extras,
-            "proxied ipv4-only tag owner:dns tag eu comment rack 7"
-        );
+        assert_eq!(noted.extras, "proxied ipv4-only tag owner:dns tag eu comment rack 7");
         assert!(is_proxied(&noted));
         assert!(!is_proxied(&record(json!({ "comment": "proxied" }))));
     }

@@ -20,20 +20,12 @@ fn address(name: &str, content: &str) -> Change {
 #[tokio::test(flavor = "multi_thread")]
 async fn one_bad_change_does_not_keep_the_others_out() {
     let bench = bench().await;
-    bench.vendor.insert(CloudflareRecord::new(
-        "alias.example.com",
-        "CNAME",
-        "www.example.com",
-    ));
+    bench.vendor.insert(CloudflareRecord::new("alias.example.com", "CNAME", "www.example.com"));
     let mut changes = vec![
         address("good.example.com", "192.0.2.1"),
         address("alias.example.com", "192.0.2.2"),
         address("wrong.example.com", "nonsense"),
-        create(set(
-            "bad.example.com",
-            "CAA",
-            &["0 nonsense \"ca.example\""],
-        )),
+        create(set("bad.example.com", "CAA", &["0 nonsense \"ca.example\""])),
     ];
     changes.extend((0..60).map(|n| address(&format!("n{n}.example.com"), "192.0.2.3")));
     let count = changes.len();
@@ -46,9 +38,7 @@ async fn one_bad_change_does_not_keep_the_others_out() {
         "{:?}",
         results[3]
     );
-    let applied = results
-        .iter()
-        .filter(|result| **result == Ok(Outcome::Applied));
+    let applied = results.iter().filter(|result| **result == Ok(Outcome::Applied));
     assert_eq!(applied.count(), count - 3);
     assert_eq!(bench.vendor.records().len(), 1 + count - 3);
     let batches = batches(&bench, since);
@@ -59,14 +49,9 @@ async fn one_bad_change_does_not_keep_the_others_out() {
 async fn a_cname_stays_where_nothing_can_take_its_place() {
     let bench = bench().await;
     for name in ["kept.example.com", "www.example.com"] {
-        bench
-            .vendor
-            .insert(CloudflareRecord::new(name, "CNAME", "www.example.net"));
+        bench.vendor.insert(CloudflareRecord::new(name, "CNAME", "www.example.net"));
     }
-    let (kept, alias) = (
-        bench.only("kept.example.com"),
-        bench.only("www.example.com"),
-    );
+    let (kept, alias) = (bench.only("kept.example.com"), bench.only("www.example.com"));
     let bad = |name: &str| create(set(name, "NS", &["bad name.example.net"]));
     let results = bench.apply(vec![
         delete(kept),
@@ -79,11 +64,8 @@ async fn a_cname_stays_where_nothing_can_take_its_place() {
     assert!(matches!(&results[4], Err(Error::Invalid(_))));
 
     // Both successors are refused, so the CNAME stays.
-    let id = bench.vendor.insert(CloudflareRecord::new(
-        "a.example.com",
-        "CNAME",
-        "www.example.net",
-    ));
+    let id =
+        bench.vendor.insert(CloudflareRecord::new("a.example.com", "CNAME", "www.example.net"));
     let alias = bench.only("a.example.com");
     let wanted = || {
         vec![
@@ -109,10 +91,7 @@ async fn a_cname_stays_where_nothing_can_take_its_place() {
     assert_eq!(results[0], Ok(Outcome::Applied));
     assert!(matches!(&results[1], Err(Error::Invalid(_))));
     assert_eq!(results[2], Ok(Outcome::Applied));
-    assert!(same(
-        &bench.only("a.example.com"),
-        &set("a.example.com", "AAAA", &["2001:db8::1"])
-    ));
+    assert!(same(&bench.only("a.example.com"), &set("a.example.com", "AAAA", &["2001:db8::1"])));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -132,26 +111,16 @@ async fn someone_else_who_wrote_the_same_is_no_error() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_record_that_went_meanwhile_makes_the_change_stale() {
     let bench = bench().await;
-    let id = bench
-        .vendor
-        .insert(CloudflareRecord::new("www.example.com", "A", "192.0.2.1"));
+    let id = bench.vendor.insert(CloudflareRecord::new("www.example.com", "A", "192.0.2.1"));
     let before = bench.only("www.example.com");
     let after = www(&["192.0.2.2"]);
     bench.vendor.refuse_next(404, 81044);
-    assert_eq!(
-        bench.apply(vec![update(before.clone(), after.clone())]),
-        [Ok(Outcome::Stale)]
-    );
+    assert_eq!(bench.apply(vec![update(before.clone(), after.clone())]), [Ok(Outcome::Stale)]);
 
     // Equal contents under another id are a different state, too.
     bench.vendor.remove(&id);
-    bench
-        .vendor
-        .insert(CloudflareRecord::new("www.example.com", "A", "192.0.2.1"));
-    assert_eq!(
-        bench.apply(vec![update(before, after)]),
-        [Ok(Outcome::Stale)]
-    );
+    bench.vendor.insert(CloudflareRecord::new("www.example.com", "A", "192.0.2.1"));
+    assert_eq!(bench.apply(vec![update(before, after)]), [Ok(Outcome::Stale)]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -162,9 +131,7 @@ async fn throttling_stops_the_batches() {
         names.map(|name| address(&name, "192.0.2.1")).collect()
     };
     for (seconds, expected) in [(Some(7), Some(7_000)), (None, None)] {
-        bench
-            .vendor
-            .trouble(When::Writes, Trouble::Throttled(seconds));
+        bench.vendor.trouble(When::Writes, Trouble::Throttled(seconds));
         let since = bench.now();
         let results = bench.apply(changes(0));
         assert_eq!(batches(&bench, since), 1, "nothing after the first");
@@ -178,9 +145,7 @@ async fn throttling_stops_the_batches() {
     }
     assert_eq!(bench.apply(changes(0)), vec![Ok(Outcome::Applied); 250]);
 
-    bench
-        .vendor
-        .trouble(When::Reads, Trouble::Throttled(Some(1)));
+    bench.vendor.trouble(When::Reads, Trouble::Throttled(Some(1)));
     let read = bench.provider.read(&bench.host, ZONE, None, None);
     assert!(matches!(read, Err(Error::Throttled(_))), "{read:?}");
 }
@@ -189,9 +154,8 @@ async fn throttling_stops_the_batches() {
 async fn an_answer_that_does_not_arrive_leaves_a_write_unknown() {
     for trouble in [Trouble::Silence, Trouble::Cut, Trouble::Nonsense] {
         let bench = bench().await;
-        let wanted: Vec<Change> = (0..250)
-            .map(|n| address(&format!("n{n}.example.com"), "192.0.2.1"))
-            .collect();
+        let wanted: Vec<Change> =
+            (0..250).map(|n| address(&format!("n{n}.example.com"), "192.0.2.1")).collect();
         assert!(bench.vendor.trouble(When::Writes, trouble));
         let results = bench.apply(wanted.clone());
         for (n, result) in results.iter().enumerate() {
@@ -237,19 +201,13 @@ async fn a_server_error_leaves_the_outcome_of_a_write_unknown() {
 async fn a_transaction_is_made_wholly_or_not_at_all() {
     let bench = bench().await;
     for content in ["192.0.2.1", "192.0.2.2"] {
-        bench
-            .vendor
-            .insert(CloudflareRecord::new("www.example.com", "A", content));
+        bench.vendor.insert(CloudflareRecord::new("www.example.com", "A", content));
     }
     let before = bench.only("www.example.com");
     let after = www(&["192.0.2.3", "192.0.2.4", "192.0.2.5"]);
     // The third record exceeds the quota. The two records to update stay as they are.
     for n in 0..998 {
-        bench.vendor.insert(CloudflareRecord::new(
-            &format!("n{n}.example.com"),
-            "A",
-            "192.0.2.1",
-        ));
+        bench.vendor.insert(CloudflareRecord::new(&format!("n{n}.example.com"), "A", "192.0.2.1"));
     }
     let results = bench.apply(vec![update(before.clone(), after)]);
     assert!(matches!(&results[0], Err(Error::Quota(text)) if text.contains("81045")));
@@ -263,10 +221,7 @@ async fn what_concerns_the_whole_call_is_its_error() {
     let apply = |host: &TestHost, zone: &str| bench.provider.apply(host, zone, changes());
 
     let wrong = apply(&host(&bench.vendor.wrong_binding()), ZONE);
-    assert!(
-        matches!(&wrong, Err(Error::Auth(text)) if text.contains("9109")),
-        "{wrong:?}"
-    );
+    assert!(matches!(&wrong, Err(Error::Auth(text)) if text.contains("9109")), "{wrong:?}");
     let ungranted = apply(&TestHost::on_loopback(), ZONE);
     assert!(matches!(ungranted, Err(Error::Denied(_))));
     let read = bench.provider.read(&bench.host, "example.org", None, None);

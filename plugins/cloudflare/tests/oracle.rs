@@ -18,18 +18,11 @@ async fn the_official_client_understands_the_stand_in_and_the_provider_reads_wha
     });
     let url = format!("{}/client/v4", bench.vendor.url());
     let binding = bench.vendor.binding();
-    oracle::run(
-        "cloudflare",
-        &[&url, &binding.credentials["api-token"], ZONE],
-    );
+    oracle::run("cloudflare", &[&url, &binding.credentials["api-token"], ZONE]);
 
     let sets = bench.read(None);
     let expected = [
-        set(
-            "_sip._tcp.example.com",
-            "SRV",
-            &["1 2 5060 sip.example.com"],
-        ),
+        set("_sip._tcp.example.com", "SRV", &["1 2 5060 sip.example.com"]),
         set("example.com", "CAA", &["0 issue \"ca.example\""]),
         set("example.com", "MX", &["10 mail.example.com"]),
         set("example.com", "TXT", &["\"v=spf1 -all\""]),

@@ -27,10 +27,7 @@ async fn a_record_set_comes_changes_and_goes() {
         [Ok(Outcome::Applied), Ok(Outcome::Applied)]
     );
     assert_eq!(batches(&bench, since), 1, "both sets in one batch");
-    assert_eq!(
-        bench.apply(vec![create(wanted.clone())]),
-        [Ok(Outcome::Already)]
-    );
+    assert_eq!(bench.apply(vec![create(wanted.clone())]), [Ok(Outcome::Already)]);
 
     let read = bench.read(Some("www.example.com"));
     let before = read[0].clone();
@@ -44,32 +41,18 @@ async fn a_record_set_comes_changes_and_goes() {
     };
     let were = ids(&bench);
     let since = bench.now();
-    assert_eq!(
-        bench.apply(vec![update(before.clone(), moved.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(before.clone(), moved.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(batches(&bench, since), 1);
     assert_eq!(ids(&bench)[..2], were, "updated in place");
     let records = bench.vendor.records();
-    assert!(
-        records
-            .iter()
-            .all(|record| record.ttl == if record.rtype == "A" { 900 } else { 600 })
-    );
+    assert!(records.iter().all(|record| record.ttl == if record.rtype == "A" { 900 } else { 600 }));
 
     assert_eq!(bench.apply(vec![delete(before)]), [Ok(Outcome::Stale)]);
     let standing = bench.read(Some("www.example.com"))[0].clone();
     assert!(same(&standing, &moved));
-    assert_eq!(
-        bench.apply(vec![delete(standing.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![delete(standing.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(bench.apply(vec![delete(standing)]), [Ok(Outcome::Already)]);
-    assert_eq!(
-        bench.vendor.records().len(),
-        1,
-        "the neighbour is untouched"
-    );
+    assert_eq!(bench.vendor.records().len(), 1, "the neighbour is untouched");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -80,51 +63,26 @@ async fn every_type_reads_back_as_normalize_says() {
         set("a.example.com", "A", &["192.0.2.1", "192.0.2.2"]),
         set("a.example.com", "AAAA", &["2001:DB8::0:1"]),
         set("c.example.com", "CNAME", &["Target.Example.NET."]),
-        set(
-            "example.com",
-            "MX",
-            &["10 mail.example.com.", "20 mail.example.com"],
-        ),
+        set("example.com", "MX", &["10 mail.example.com.", "20 mail.example.com"]),
         set("none.example.com", "MX", &["0 ."]),
         set(
             "example.com",
             "CAA",
-            &[
-                "0 issue \"letsencrypt.org\"",
-                "128 iodef \"mailto:a@example.com\"",
-            ],
+            &["0 issue \"letsencrypt.org\"", "128 iodef \"mailto:a@example.com\""],
         ),
         set("example.com", "ALIAS", &["elsewhere.example.net"]),
-        set(
-            "h.example.com",
-            "HTTPS",
-            &["1 . alpn=\"h2,h3\"", "0 a.example.net."],
-        ),
+        set("h.example.com", "HTTPS", &["1 . alpn=\"h2,h3\"", "0 a.example.net."]),
         set("_443._tcp.example.com", "TLSA", &["3 1 1 00FF"]),
         set("u.example.com", "URI", &["10 1 \"https://a.example/\""]),
         set("l.example.com", "LOC", &["42 21 54.5 N 71 6 18 W -24m"]),
         set("n.example.com", "NAPTR", &[r#"1 2 "u" "sip" "!a\\1!b!" ."#]),
-        set(
-            "sub.example.com",
-            "NS",
-            &["ns1.example.net", "ns2.example.net"],
-        ),
+        set("sub.example.com", "NS", &["ns1.example.net", "ns2.example.net"]),
         set("1.sub2.example.com", "PTR", &["host.example.net"]),
-        set(
-            "_s._tcp.example.com",
-            "SRV",
-            &["1 2 443 host.example.com", "1 3 443 b.example.com"],
-        ),
+        set("_s._tcp.example.com", "SRV", &["1 2 443 host.example.com", "1 3 443 b.example.com"]),
         set(
             "t.example.com",
             "TXT",
-            &[
-                "\"v=spf1 -all\"",
-                "\"a\" \"+ ~*%20\"",
-                r#""\195\169 \"q\" \\""#,
-                &long,
-                "\"\"",
-            ],
+            &["\"v=spf1 -all\"", "\"a\" \"+ ~*%20\"", r#""\195\169 \"q\" \\""#, &long, "\"\""],
         ),
         address("*.w.example.com", "192.0.2.3"),
         address("xn--bcher-kva.example.com", "192.0.2.4"),
@@ -137,9 +95,7 @@ async fn every_type_reads_back_as_normalize_says() {
 #[tokio::test(flavor = "multi_thread")]
 async fn what_the_service_cannot_hold_is_refused_with_the_reason() {
     let bench = bench().await;
-    let many: Vec<String> = (0..201)
-        .map(|n| format!("192.0.{}.{}", n / 250, n % 250))
-        .collect();
+    let many: Vec<String> = (0..201).map(|n| format!("192.0.{}.{}", n / 250, n % 250)).collect();
     let many: Vec<&str> = many.iter().map(String::as_str).collect();
     let huge = format!("\"{}\"", "x".repeat(9_000));
     let mut on_line = www(&["192.0.2.1"]);
@@ -169,10 +125,7 @@ async fn what_the_service_cannot_hold_is_refused_with_the_reason() {
 async fn ttls_are_clamped_to_the_bounds_of_the_plan() {
     let bench = bench().await;
     let ttls = || {
-        let wanted = [0, 1, 45, 700, 100_000].map(|ttl| RecordSet {
-            ttl,
-            ..www(&["192.0.2.1"])
-        });
+        let wanted = [0, 1, 45, 700, 100_000].map(|ttl| RecordSet { ttl, ..www(&["192.0.2.1"]) });
         let sets = bench.normal(wanted.to_vec());
         sets.into_iter().map(|set| set.ttl).collect::<Vec<_>>()
     };
@@ -180,10 +133,7 @@ async fn ttls_are_clamped_to_the_bounds_of_the_plan() {
     bench.vendor.set_plan(ZONE, "enterprise");
     assert_eq!(ttls(), [30, 1, 45, 700, 86_400]);
     let since = bench.now();
-    assert_eq!(
-        bench.provider.normalize(&bench.host, ZONE, Vec::new()),
-        Ok(Vec::new())
-    );
+    assert_eq!(bench.provider.normalize(&bench.host, ZONE, Vec::new()), Ok(Vec::new()));
     assert_eq!(bench.now(), since);
 
     let mut wanted = www(&["192.0.2.1"]);
@@ -192,14 +142,8 @@ async fn ttls_are_clamped_to_the_bounds_of_the_plan() {
     let before = bench.only("www.example.com");
     assert_eq!(before.ttl, 1);
     wanted.ttl = 300;
-    assert_eq!(
-        bench.apply(vec![update(before, wanted.clone())]),
-        [Ok(Outcome::Applied)]
-    );
-    assert!(
-        same(&bench.only("www.example.com"), &wanted),
-        "the TTL alone"
-    );
+    assert_eq!(bench.apply(vec![update(before, wanted.clone())]), [Ok(Outcome::Applied)]);
+    assert!(same(&bench.only("www.example.com"), &wanted), "the TTL alone");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -217,31 +161,18 @@ async fn a_proxied_set_has_the_automatic_ttl_and_no_perpetual_difference() {
     let other = address("other.example.com", "192.0.2.1");
     let since = bench.now();
     let normal = bench.normal(vec![wanted.clone(), beside, other]);
-    assert_eq!(
-        bench.now() - since,
-        2,
-        "the zone's id and its proxied records"
-    );
-    assert_eq!(
-        normal.iter().map(|set| set.ttl).collect::<Vec<_>>(),
-        [1, 600, 600]
-    );
+    assert_eq!(bench.now() - since, 2, "the zone's id and its proxied records");
+    assert_eq!(normal.iter().map(|set| set.ttl).collect::<Vec<_>>(), [1, 600, 600]);
     assert!(same(&before, &normal[0]));
     assert_eq!(bench.normal(normal.clone()), normal);
     // The same holds for a caller that did not ask how the set reads back.
     assert_eq!(bench.apply(vec![create(wanted)]), [Ok(Outcome::Already)]);
 
     let more = www(&["192.0.2.2", "192.0.2.3"]);
-    assert_eq!(
-        bench.apply(vec![update(before, more)]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(before, more)]), [Ok(Outcome::Applied)]);
     let records = bench.vendor.records();
     assert!(
-        records.len() == 2
-            && records
-                .iter()
-                .all(|record| record.proxied && record.ttl == 1),
+        records.len() == 2 && records.iter().all(|record| record.proxied && record.ttl == 1),
         "an added record is behind the proxy as the set is: {records:?}"
     );
 }
@@ -261,10 +192,7 @@ async fn what_is_not_managed_survives_an_update() {
         assert!(before.extras.contains(part), "{}", before.extras);
     }
     let after = www(&["192.0.2.2"]);
-    assert_eq!(
-        bench.apply(vec![update(before, after)]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(before, after)]), [Ok(Outcome::Applied)]);
     let record = bench.vendor.records().remove(0);
     assert_eq!(record.content, "192.0.2.2");
     assert!(record.proxied);
@@ -276,11 +204,7 @@ async fn what_is_not_managed_survives_an_update() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cname_and_an_address_change_places_in_one_transaction() {
     let bench = bench().await;
-    bench.vendor.insert(CloudflareRecord::new(
-        "www.example.com",
-        "CNAME",
-        "www.example.net",
-    ));
+    bench.vendor.insert(CloudflareRecord::new("www.example.com", "CNAME", "www.example.net"));
     let alias = bench.only("www.example.com");
     let address = www(&["192.0.2.1"]);
     let since = bench.now();
@@ -299,19 +223,11 @@ async fn a_cname_and_an_address_change_places_in_one_transaction() {
 #[tokio::test(flavor = "multi_thread")]
 async fn more_than_a_batch_takes_several() {
     let bench = bench().await;
-    let change = |n: u32| {
-        create(set(
-            &format!("n{n}.example.com"),
-            "A",
-            &["192.0.2.1", "192.0.2.2"],
-        ))
-    };
+    let change =
+        |n: u32| create(set(&format!("n{n}.example.com"), "A", &["192.0.2.1", "192.0.2.2"]));
     let changes: Vec<Change> = (0..150).map(change).collect();
     let since = bench.now();
-    assert_eq!(
-        bench.apply(changes.clone()),
-        vec![Ok(Outcome::Applied); 150]
-    );
+    assert_eq!(bench.apply(changes.clone()), vec![Ok(Outcome::Applied); 150]);
     assert_eq!(batches(&bench, since), 2, "300 records, 200 at once");
 
     bench.vendor.set_plan(ZONE, "pro");
@@ -320,13 +236,9 @@ async fn more_than_a_batch_takes_several() {
     assert_eq!(bench.apply(goes), vec![Ok(Outcome::Applied); 150]);
     assert_eq!(batches(&bench, since), 1);
 
-    let wide: Vec<String> = (0..201)
-        .map(|n| format!("192.0.{}.{}", n / 250, n % 250))
-        .collect();
+    let wide: Vec<String> = (0..201).map(|n| format!("192.0.{}.{}", n / 250, n % 250)).collect();
     for content in &wide {
-        bench
-            .vendor
-            .insert(CloudflareRecord::new("wide.example.com", "A", content));
+        bench.vendor.insert(CloudflareRecord::new("wide.example.com", "A", content));
     }
     bench.vendor.set_plan(ZONE, "free");
     let before = bench.only("wide.example.com");
@@ -344,25 +256,15 @@ async fn a_large_zone_is_read_whole() {
     let bench = bench().await;
     for n in 0..5_500 {
         let name = format!("n{}.example.com", n / 2);
-        bench.vendor.insert(CloudflareRecord::new(
-            &name,
-            "A",
-            &format!("192.0.2.{}", n % 2),
-        ));
+        bench.vendor.insert(CloudflareRecord::new(&name, "A", &format!("192.0.2.{}", n % 2)));
     }
-    bench
-        .vendor
-        .insert(CloudflareRecord::new("n1.example.net", "A", "192.0.2.1"));
+    bench.vendor.insert(CloudflareRecord::new("n1.example.net", "A", "192.0.2.1"));
     let sets = bench.read(None);
     assert_eq!(sets.len(), 2_750);
     assert!(sets.iter().all(|set| set.values.len() == 2), "none is torn");
     let since = bench.now();
     assert_eq!(bench.only("n2.example.com").values.len(), 2);
-    assert_eq!(
-        bench.now() - since,
-        2,
-        "the zone's id and the name's records"
-    );
+    assert_eq!(bench.now() - since, 2, "the zone's id and the name's records");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -395,14 +297,8 @@ async fn only_the_exact_name_is_read_and_only_known_types() {
             "192.0.2.1",
         ));
     }
-    bench
-        .vendor
-        .insert(CloudflareRecord::new("example.com", "A", "192.0.2.1"));
-    bench.vendor.insert(CloudflareRecord::new(
-        "www.example.com",
-        "ZONEMD",
-        "1 1 1 00",
-    ));
+    bench.vendor.insert(CloudflareRecord::new("example.com", "A", "192.0.2.1"));
+    bench.vendor.insert(CloudflareRecord::new("www.example.com", "ZONEMD", "1 1 1 00"));
     assert_eq!(bench.only("www.example.com").key.name, "www.example.com");
     assert_eq!(bench.only("example.com").key.name, "example.com");
     assert_eq!(bench.read(None).len(), 4);
@@ -414,9 +310,7 @@ async fn zones_are_listed_in_a_labels_and_found_by_them() {
     let mut names: Vec<&str> = names.iter().map(String::as_str).collect();
     names.push("xn--bcher-kva.example");
     let bench = bench_with(&names).await;
-    bench
-        .vendor
-        .show_zone_as("xn--bcher-kva.example", "bücher.example");
+    bench.vendor.show_zone_as("xn--bcher-kva.example", "bücher.example");
     bench.vendor.set_kind("zone1.example", "secondary");
     bench.vendor.set_plan("zone2.example", "enterprise");
     let (provider, host) = (&bench.provider, &bench.host);
@@ -431,14 +325,8 @@ async fn zones_are_listed_in_a_labels_and_found_by_them() {
     let idn = &second.zones[9].name;
     assert_eq!(idn, "xn--bcher-kva.example");
     let wanted = address("www.xn--bcher-kva.example", "192.0.2.1");
-    assert_eq!(
-        provider.apply(host, idn, vec![create(wanted)]).unwrap(),
-        [Ok(Outcome::Applied)]
-    );
-    assert!(matches!(
-        provider.zones(host, Some("x")),
-        Err(Error::Invalid(_))
-    ));
+    assert_eq!(provider.apply(host, idn, vec![create(wanted)]).unwrap(), [Ok(Outcome::Applied)]);
+    assert!(matches!(provider.zones(host, Some("x")), Err(Error::Invalid(_))));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -150,17 +150,10 @@ mod tests {
 
     #[test]
     fn errors_get_the_status_that_the_daemon_acts_on() {
-        assert_eq!(
-            refusal(401, &[], "Unable").message,
-            "some_id: Unable (request R-1)"
-        );
+        assert_eq!(refusal(401, &[], "Unable").message, "some_id: Unable (request R-1)");
         for (status, message, expected) in [
             (422, "Data is invalid", 422),
-            (
-                422,
-                "CNAME records cannot share a name with other records",
-                409,
-            ),
+            (422, "CNAME records cannot share a name with other records", 409),
             (422, "records cannot share a name with a CNAME record", 409),
             (200, "deleted?", 200),
         ] {

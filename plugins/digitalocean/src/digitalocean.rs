@@ -24,9 +24,7 @@ impl RecordsProvider for DigitalOcean {
 
     fn new(settings: EndpointSettings) -> Result<Self, String> {
         let endpoint = Endpoint::of(settings.endpoint, HOST);
-        Ok(Self(Client(
-            endpoint.map_err(|error| error.text().to_owned())?,
-        )))
+        Ok(Self(Client(endpoint.map_err(|error| error.text().to_owned())?)))
     }
 
     fn describe(&self) -> Service {
@@ -45,12 +43,10 @@ impl RecordsProvider for DigitalOcean {
     fn zones(&self, host: &dyn Host) -> Result<Vec<String>, Failure> {
         let (mut names, mut next) = (Vec::new(), Some(1));
         while let Some(page) = next {
-            let domains = self
-                .0
-                .get(host, &format!("?page={page}&per_page={PAGE}"), |reply| {
-                    next = reply.has_next().then_some(page + 1);
-                    reply.domains
-                })?;
+            let domains = self.0.get(host, &format!("?page={page}&per_page={PAGE}"), |reply| {
+                next = reply.has_next().then_some(page + 1);
+                reply.domains
+            })?;
             names.extend(domains.into_iter().map(|domain| domain.name));
         }
         Ok(names)

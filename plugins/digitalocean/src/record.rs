@@ -102,12 +102,7 @@ pub(crate) fn write<'a>(
     ttl: u32,
     content: &'a str,
 ) -> Result<Written<'a>, String> {
-    let mut written = Written {
-        rtype,
-        name,
-        ttl,
-        ..Written::default()
-    };
+    let mut written = Written { rtype, name, ttl, ..Written::default() };
     let parts: Vec<&str> = content.split(' ').collect();
     let number = |text: &str| text.parse().ok();
     match (rtype, parts.as_slice()) {
@@ -157,9 +152,7 @@ fn authority(tag: &str, content: &str) -> Result<String, String> {
     let quoted = content.splitn(3, ' ').last().unwrap_or_default();
     let value = String::from_utf8(txt_octets(quoted)?).unwrap_or_default();
     if value.ends_with('.') {
-        return Err(format!(
-            "this service drops the last dot of {quoted}; leave it out"
-        ));
+        return Err(format!("this service drops the last dot of {quoted}; leave it out"));
     }
     let fits = |byte: u8| byte.is_ascii_graphic() && !matches!(byte, b'"' | b'\\');
     if value.is_empty() || !value.bytes().all(fits) {
@@ -224,11 +217,7 @@ mod tests {
             ("SRV", "0 0 0 .", "."),
             ("CAA", "0 issue \"letsencrypt.org\"", "letsencrypt.org."),
             ("CAA", "128 issuewild \";\"", ";."),
-            (
-                "CAA",
-                "0 iodef \"mailto:ca@example.com\"",
-                "mailto:ca@example.com",
-            ),
+            ("CAA", "0 iodef \"mailto:ca@example.com\"", "mailto:ca@example.com"),
             ("TXT", "say \"ah\"; + * %20 ", "say \"ah\"; + * %20 "),
             ("TXT", &longest, &longest),
         ] {

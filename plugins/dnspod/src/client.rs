@@ -96,10 +96,7 @@ impl Client {
         what: &str,
         parameters: &Parameters<'_>,
     ) -> Result<Reply, Failure> {
-        let response = self
-            .signed(host, action, parameters)?
-            .effect(effect)
-            .send(host)?;
+        let response = self.signed(host, action, parameters)?.effect(effect).send(host)?;
         if !response.is_success() {
             return Err(response.error(what, &response.text()).into());
         }

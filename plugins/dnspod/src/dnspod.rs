@@ -55,19 +55,14 @@ impl Provider for Dnspod {
 
     fn new(settings: EndpointSettings) -> Result<Self, Error> {
         let endpoint = Endpoint::of(settings.endpoint, HOST)?;
-        Ok(Self {
-            client: Client { endpoint },
-        })
+        Ok(Self { client: Client { endpoint } })
     }
 
     fn zones(&self, host: &dyn Host, cursor: Option<&str>) -> Result<ZonePage, Error> {
         let offset: u64 = pages::start(cursor, 0)?;
         let what = "listing the domains";
-        let parameters = Parameters {
-            offset: Some(offset),
-            limit: Some(PAGE),
-            ..Parameters::default()
-        };
+        let parameters =
+            Parameters { offset: Some(offset), limit: Some(PAGE), ..Parameters::default() };
         let reply = self.ask(host, "DescribeDomainList", what, &parameters)?;
         let domains = present(reply.domain_list, Effect::Read, what)?;
         let total = reply.domain_count_info.and_then(|info| info.domain_total);
@@ -75,10 +70,7 @@ impl Provider for Dnspod {
         let packages = self.packages(host)?;
         let next = offset + count(&domains);
         let zone = |domain: &Entry| {
-            Some(Zone {
-                name: domain.zone_name()?,
-                min_ttl: min_ttl(&packages, domain),
-            })
+            Some(Zone { name: domain.zone_name()?, min_ttl: min_ttl(&packages, domain) })
         };
         let zones: Option<Vec<Zone>> = domains.iter().map(zone).collect();
         Ok(ZonePage {
@@ -101,10 +93,7 @@ impl Provider for Dnspod {
         lines.extend(reply.line_group_list.unwrap_or_default());
         let line = |line: Entry| {
             let label = line.name?;
-            Some(DnsLine {
-                code: line::from_service(&line.line_id?, &label).to_owned(),
-                label,
-            })
+            Some(DnsLine { code: line::from_service(&line.line_id?, &label).to_owned(), label })
         };
         present(lines.into_iter().map(line).collect(), Effect::Read, &what)
     }
@@ -176,10 +165,8 @@ impl Records for Dnspod {
                 Some(_) if count(&arrived) < PAGE => offset + count(&arrived),
                 _ => present(total, Effect::Read, what)?,
             };
-            let records: Option<Vec<Record>> = arrived
-                .into_iter()
-                .map(|entry| entry.into_record(zone))
-                .collect();
+            let records: Option<Vec<Record>> =
+                arrived.into_iter().map(|entry| entry.into_record(zone)).collect();
             let total = usize::try_from(total).unwrap_or(usize::MAX);
             Ok((total, present(records, Effect::Read, what)?))
         })?;
@@ -245,10 +232,7 @@ impl Records for Dnspod {
         enabled: bool,
     ) -> Result<(), Failure> {
         let verb = if enabled { "enabling" } else { "disabling" };
-        let parameters = Parameters {
-            status: Some(status(enabled)),
-            ..Parameters::default()
-        };
+        let parameters = Parameters { status: Some(status(enabled)), ..Parameters::default() };
         self.change(host, zone, "ModifyRecordStatus", verb, record, parameters)
     }
 
@@ -268,18 +252,11 @@ impl Dnspod {
         mut parameters: Parameters<'_>,
     ) -> Result<(), Failure> {
         let (action, what) = match parameters.record_id {
-            None => (
-                "CreateRecord",
-                format!("adding {} {}", show(set), value.content),
-            ),
-            Some(_) => (
-                "ModifyRecord",
-                format!("updating {} to {}", show(set), value.content),
-            ),
+            None => ("CreateRecord", format!("adding {} {}", show(set), value.content)),
+            Some(_) => ("ModifyRecord", format!("updating {} to {}", show(set), value.content)),
         };
         let send = |parameters: &Parameters<'_>| {
-            self.client
-                .call(host, action, Effect::Write, &what, parameters)
+            self.client.call(host, action, Effect::Write, &what, parameters)
         };
         let reply = match send(&parameters) {
             // The international site may not know the parameter `Remark`.
@@ -300,17 +277,12 @@ impl Dnspod {
         what: &str,
         parameters: &Parameters<'_>,
     ) -> Result<Reply, Error> {
-        Ok(self
-            .client
-            .call(host, action, Effect::Read, what, parameters)?)
+        Ok(self.client.call(host, action, Effect::Read, what, parameters)?)
     }
 
     fn domain(&self, host: &dyn Host, zone: &str) -> Result<Entry, Error> {
         let what = format!("reading the zone {zone}");
-        let parameters = Parameters {
-            domain: Some(zone),
-            ..Parameters::default()
-        };
+        let parameters = Parameters { domain: Some(zone), ..Parameters::default() };
         let reply = self.ask(host, "DescribeDomain", &what, &parameters)?;
         present(reply.domain_info, Effect::Read, &what)
     }
@@ -335,13 +307,8 @@ impl Dnspod {
         if let Some(min_ttl) = min_ttl(&self.packages(host)?, &domain) {
             return Ok(min_ttl);
         }
-        let parameters = Parameters {
-            domain: Some(zone),
-            ..Parameters::default()
-        };
-        let limits = self
-            .limits(host, "DescribeDomainPurview", &parameters)?
-            .purview_list;
+        let parameters = Parameters { domain: Some(zone), ..Parameters::default() };
+        let limits = self.limits(host, "DescribeDomainPurview", &parameters)?.purview_list;
         Ok(min_ttl_among(&limits.unwrap_or_default()).unwrap_or(COMMON_MIN_TTL))
     }
 
@@ -376,14 +343,9 @@ impl Dnspod {
     ) -> Result<(), Failure> {
         let key = &record.key;
         let what = format!("{verb} record {} of {} {}", record.id, key.name, key.rtype);
-        let parameters = Parameters {
-            domain: Some(zone),
-            record_id: Some(id(record)?),
-            ..parameters
-        };
-        self.client
-            .call(host, action, Effect::Write, &what, &parameters)
-            .map(drop)
+        let parameters =
+            Parameters { domain: Some(zone), record_id: Some(id(record)?), ..parameters };
+        self.client.call(host, action, Effect::Write, &what, &parameters).map(drop)
     }
 }
 
@@ -396,8 +358,5 @@ fn status(enabled: bool) -> &'static str {
 }
 
 fn id(record: &Record) -> Result<u64, Error> {
-    record
-        .id
-        .parse()
-        .map_err(|_| Error::Invalid(format!("`{}` is not a record id", record.id)))
+    record.id.parse().map_err(|_| Error::Invalid(format!("`{}` is not a record id", record.id)))
 }

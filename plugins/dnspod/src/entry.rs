@@ -74,27 +74,19 @@ impl Entry {
                 line::from_service(&self.line_id?, &self.line?),
             ),
             locked: (self.default_ns == Some(true)).then(|| default_ns.to_owned()),
-            extras: remark
-                .map(|remark| format!("{REMARK}{remark}"))
-                .unwrap_or_default(),
+            extras: remark.map(|remark| format!("{REMARK}{remark}")).unwrap_or_default(),
         })
     }
 
     /// The count of an empty list, for which the service may return none.
     pub(crate) fn count_of_nothing() -> Self {
-        Self {
-            total_count: Some(0),
-            domain_total: Some(0),
-            ..Self::default()
-        }
+        Self { total_count: Some(0), domain_total: Some(0), ..Self::default() }
     }
 
     /// The zone's name, if this is a zone.
     pub(crate) fn zone_name(&self) -> Option<String> {
         let a_labels = self.punycode.as_ref().filter(|name| !name.is_empty());
-        a_labels
-            .or(self.name.as_ref())
-            .map(|name| without_dot(name))
+        a_labels.or(self.name.as_ref()).map(|name| without_dot(name))
     }
 }
 
@@ -133,10 +125,7 @@ mod tests {
             "LineId": "0", "TTL": 600, "MX": 0, "Weight": null, "Status": "ENABLE", "Remark": "",
             "MonitorStatus": "", "UpdatedOn": "2021-03-28 11:27:09", "DefaultNS": false,
         });
-        whole
-            .as_object_mut()
-            .unwrap()
-            .extend(json.as_object().unwrap().clone());
+        whole.as_object_mut().unwrap().extend(json.as_object().unwrap().clone());
         let entry: Entry = serde_json::from_value(whole).unwrap();
         entry.into_record("example.com").unwrap()
     }
@@ -159,17 +148,12 @@ mod tests {
         assert_eq!((other.value.weight, other.value.enabled), (Some(20), false));
         assert!(other.locked.is_some());
         assert_eq!(remark(&other), Some("rack 7"));
-        assert_eq!(
-            record(serde_json::json!({ "Weight": 0 })).value.weight,
-            Some(0)
-        );
+        assert_eq!(record(serde_json::json!({ "Weight": 0 })).value.weight, Some(0));
     }
 
     #[test]
     fn a_record_of_which_a_part_is_missing_is_none() {
-        for missing in [
-            "RecordId", "Name", "Type", "Value", "LineId", "Line", "TTL", "Status",
-        ] {
+        for missing in ["RecordId", "Name", "Type", "Value", "LineId", "Line", "TTL", "Status"] {
             let mut whole = serde_json::json!({
                 "RecordId": 1, "Name": "www", "Type": "A", "Value": "192.0.2.1", "Line": "默认",
                 "LineId": "0", "TTL": 600, "Status": "ENABLE",
@@ -197,9 +181,6 @@ mod tests {
             assert_eq!(through_plain(rtype, content).as_deref(), Ok(content));
         }
         assert!(write("MX", "mail.example.com").is_err());
-        assert_eq!(
-            through_plain("TXT", "\"a b\" \"c\"").as_deref(),
-            Ok("\"a bc\"")
-        );
+        assert_eq!(through_plain("TXT", "\"a b\" \"c\"").as_deref(), Ok("\"a bc\""));
     }
 }

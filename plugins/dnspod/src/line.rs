@@ -61,13 +61,8 @@ mod tests {
 
     #[test]
     fn a_line_with_a_misleading_name_is_not_mixed_up_with_the_shared_one() {
-        for name in [
-            "default",
-            "Office Berlin",
-            "北京\u{3000}机房",
-            "10=0",
-            &"长".repeat(22),
-        ] {
+        for name in ["default", "Office Berlin", "北京\u{3000}机房", "10=0", &"长".repeat(22)]
+        {
             assert_eq!(from_service("80=7", name), "80=7");
         }
         assert_eq!(to_service("80=7"), ("80=7", Some("80=7")));

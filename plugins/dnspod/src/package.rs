@@ -23,12 +23,8 @@ pub(crate) fn min_ttl(packages: &[Entry], domain: &Entry) -> Option<u32> {
 
 /// The smallest TTL among the limits of one zone. The names of that limit are those that dnsmgr looks for.
 pub(crate) fn min_ttl_among(limits: &[Entry]) -> Option<u32> {
-    let is_it = |limit: &&Entry| {
-        matches!(
-            limit.name.as_deref(),
-            Some("Min TTL value" | "记录 TTL 最低")
-        )
-    };
+    let is_it =
+        |limit: &&Entry| matches!(limit.name.as_deref(), Some("Min TTL value" | "记录 TTL 最低"));
     let min_ttl: u32 = limits.iter().find(is_it)?.value.as_deref()?.parse().ok()?;
     Some(min_ttl.clamp(1, MAX_TTL))
 }

@@ -32,11 +32,7 @@ pub struct Unsigned<'a> {
 impl Unsigned<'_> {
     /// The request in canonical form.
     pub fn canonical_request(&self) -> String {
-        let Self {
-            content_type,
-            authority,
-            ..
-        } = self;
+        let Self { content_type, authority, .. } = self;
         format!(
             "POST\n/\n\ncontent-type:{content_type}\nhost:{authority}\n\n{SIGNED_HEADERS}\n{}",
             sha256_hex(self.body)

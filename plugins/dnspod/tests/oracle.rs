@@ -7,9 +7,7 @@ use portolan_vendors::oracle;
 #[test]
 fn generated_requests_are_signed_as_the_official_sdk_signs_them() {
     let vectors = oracle::vectors("dnspod");
-    for part in [
-        "\\u", "é", "\"\"", " ", "+", "~", "*", "%", "\\\\", "\\\"", "\\n", "{}",
-    ] {
+    for part in ["\\u", "é", "\"\"", " ", "+", "~", "*", "%", "\\\\", "\\\"", "\\n", "{}"] {
         assert!(
             vectors.iter().any(|vector| vector.body.contains(part)),
             "no `{part}` among the bodies"

@@ -29,14 +29,9 @@ async fn a_large_zone_is_read_over_all_its_pages() {
     );
 
     let wanted = |n: u32| create(address(&format!("m{n}.example.com"), "192.0.2.1"));
-    assert_eq!(
-        bench.apply((0..9).map(wanted).collect()),
-        vec![Ok(Outcome::Applied); 9]
-    );
+    assert_eq!(bench.apply((0..9).map(wanted).collect()), vec![Ok(Outcome::Applied); 9]);
     let requests = bench.vendor.requests().split_off(3);
-    let reads = requests
-        .iter()
-        .filter(|action| action.starts_with("Describe"));
+    let reads = requests.iter().filter(|action| action.starts_with("Describe"));
     assert_eq!(reads.count(), 2, "{requests:?}");
 }
 
@@ -59,9 +54,7 @@ async fn a_zone_that_changes_between_pages_is_not_taken_for_smaller() {
 async fn only_the_exact_name_is_read() {
     let bench = bench().await;
     for name in ["www", "a.www", "awww", "@"] {
-        bench
-            .vendor
-            .insert(DnspodRecord::new(name, "A", "192.0.2.1"));
+        bench.vendor.insert(DnspodRecord::new(name, "A", "192.0.2.1"));
     }
     assert_eq!(bench.only("www.example.com").key.name, "www.example.com");
     assert_eq!(bench.only("example.com").key.name, "example.com");
@@ -73,9 +66,7 @@ async fn only_the_exact_name_is_read() {
 async fn an_empty_zone_is_empty_and_foreign_types_are_left_out() {
     let bench = bench().await;
     assert_eq!(bench.read(None), []);
-    bench
-        .vendor
-        .insert(DnspodRecord::new("www", "显性URL", "https://example.net"));
+    bench.vendor.insert(DnspodRecord::new("www", "显性URL", "https://example.net"));
     assert_eq!(bench.read(None), []);
     assert_eq!(bench.read(Some("www.example.com")), []);
 }
@@ -84,11 +75,7 @@ async fn an_empty_zone_is_empty_and_foreign_types_are_left_out() {
 async fn zones_are_listed_with_their_smallest_ttl() {
     let bench = bench().await;
     let page = bench.provider.zones(&bench.host, None).unwrap();
-    let zones: Vec<_> = page
-        .zones
-        .iter()
-        .map(|zone| (zone.name.as_str(), zone.min_ttl))
-        .collect();
+    let zones: Vec<_> = page.zones.iter().map(|zone| (zone.name.as_str(), zone.min_ttl)).collect();
     assert_eq!(zones, [(ZONE, Some(1)), ("example.net", Some(600))]);
     assert_eq!(page.next, None);
 
@@ -110,10 +97,8 @@ async fn zones_are_listed_with_their_smallest_ttl() {
 async fn lines_are_listed_by_our_codes_and_their_names() {
     let bench = bench().await;
     let lines = bench.provider.lines(&bench.host, ZONE).unwrap();
-    let lines: Vec<_> = lines
-        .iter()
-        .map(|line| (line.code.as_str(), line.label.as_str()))
-        .collect();
+    let lines: Vec<_> =
+        lines.iter().map(|line| (line.code.as_str(), line.label.as_str())).collect();
     assert_eq!(
         lines,
         [

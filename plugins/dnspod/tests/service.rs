@@ -21,28 +21,18 @@ async fn a_record_set_comes_changes_and_goes_on_its_own_line() {
     // The other line comes first here, but the service wants the default line before it.
     let results = bench.apply(vec![create(telecom.clone()), create(everyone.clone())]);
     assert_eq!(results, [Ok(Outcome::Applied), Ok(Outcome::Applied)]);
-    let lines: Vec<String> = bench
-        .vendor
-        .records()
-        .into_iter()
-        .map(|record| record.line_id)
-        .collect();
+    let lines: Vec<String> =
+        bench.vendor.records().into_iter().map(|record| record.line_id).collect();
     assert_eq!(lines, ["0", "10=0"]);
 
     let before = bench.standing(&telecom);
     assert!(same(&before, &telecom));
-    assert_eq!(
-        bench.apply(vec![create(telecom.clone())]),
-        [Ok(Outcome::Already)]
-    );
+    assert_eq!(bench.apply(vec![create(telecom.clone())]), [Ok(Outcome::Already)]);
 
     let mut moved = set("www.example.com", "A", "CT", &["192.0.2.3"]);
     moved.ttl = 900;
     let since = bench.now();
-    assert_eq!(
-        bench.apply(vec![update(before.clone(), moved.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(before.clone(), moved.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(bench.writes(since), ["ModifyRecord"]);
     let records = bench.vendor.records();
     let now = (&*records[1].line_id, records[1].ttl, &*records[1].value);
@@ -51,10 +41,7 @@ async fn a_record_set_comes_changes_and_goes_on_its_own_line() {
 
     assert_eq!(bench.apply(vec![delete(before)]), [Ok(Outcome::Stale)]);
     let standing = bench.standing(&moved);
-    assert_eq!(
-        bench.apply(vec![delete(standing.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![delete(standing.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(bench.apply(vec![delete(standing)]), [Ok(Outcome::Already)]);
     assert_eq!(bench.vendor.records().len(), 1);
 }
@@ -65,29 +52,18 @@ async fn only_what_differs_is_written() {
     let one = www(&["192.0.2.1"]);
     let two = www(&["192.0.2.1", "192.0.2.2"]);
     bench.vendor.insert(DnspodRecord::new("www", "TXT", "note"));
-    bench
-        .vendor
-        .insert(DnspodRecord::new("web", "A", "192.0.2.7"));
-    assert_eq!(
-        bench.apply(vec![create(one.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    bench.vendor.insert(DnspodRecord::new("web", "A", "192.0.2.7"));
+    assert_eq!(bench.apply(vec![create(one.clone())]), [Ok(Outcome::Applied)]);
 
     let since = bench.now();
     let before = bench.standing(&one);
-    assert_eq!(
-        bench.apply(vec![update(before, two.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(before, two.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(bench.writes(since), ["CreateRecord"]);
 
     let since = bench.now();
     let before = bench.standing(&one);
     let slower = RecordSet { ttl: 1_200, ..two };
-    assert_eq!(
-        bench.apply(vec![update(before, slower.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(before, slower.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(bench.writes(since), ["ModifyRecord", "ModifyRecord"]);
     assert!(same(&bench.standing(&one), &slower));
 
@@ -101,56 +77,21 @@ async fn every_type_reads_back_as_normalize_says() {
     let bench = bench().await;
     let long = format!("\"{}\"", "x".repeat(300));
     let wanted = [
-        (
-            "a.example.com",
-            "A",
-            "default",
-            &["192.0.2.1", "-192.0.2.2"][..],
-        ),
+        ("a.example.com", "A", "default", &["192.0.2.1", "-192.0.2.2"][..]),
         ("b.example.com", "AAAA", "default", &["2001:DB8::0:1"]),
         ("b.example.com", "AAAA", "浙江电信", &["2001:DB8::0:2"]),
         ("b.example.com", "AAAA", "80=7", &["2001:DB8::0:3"]),
-        (
-            "c.example.com",
-            "CNAME",
-            "default",
-            &["Target.Example.NET."],
-        ),
+        ("c.example.com", "CNAME", "default", &["Target.Example.NET."]),
         ("c.example.com", "CNAME", "OverSea", &["o.example.net"]),
-        (
-            "example.com",
-            "MX",
-            "default",
-            &["10 mail.example.com.", "0 mail2.example.com"],
-        ),
-        (
-            "example.com",
-            "CAA",
-            "default",
-            &["0 issue \"letsencrypt.org\""],
-        ),
-        (
-            "sub.example.com",
-            "NS",
-            "default",
-            &["ns1.xn--bcher-kva.example"],
-        ),
-        (
-            "_s._tcp.example.com",
-            "SRV",
-            "default",
-            &["1 2 443 host.example.com"],
-        ),
+        ("example.com", "MX", "default", &["10 mail.example.com.", "0 mail2.example.com"]),
+        ("example.com", "CAA", "default", &["0 issue \"letsencrypt.org\""]),
+        ("sub.example.com", "NS", "default", &["ns1.xn--bcher-kva.example"]),
+        ("_s._tcp.example.com", "SRV", "default", &["1 2 443 host.example.com"]),
         (
             "t.example.com",
             "TXT",
             "default",
-            &[
-                "\"v=spf1 -all\"",
-                "\"a\" \"+ ~*%20\"",
-                r#""\195\169 \"q\"""#,
-                &long,
-            ],
+            &["\"v=spf1 -all\"", "\"a\" \"+ ~*%20\"", r#""\195\169 \"q\"""#, &long],
         ),
         ("*.w.example.com", "A", "default", &["192.0.2.3"]),
         ("xn--bcher-kva.example.com", "A", "default", &["192.0.2.4"]),
@@ -163,16 +104,10 @@ async fn every_type_reads_back_as_normalize_says() {
 async fn normalize_clamps_the_ttl_to_the_package_of_the_zone() {
     let bench = bench().await;
     let ttls = |zone: &str| -> Vec<u32> {
-        let with_ttl = |ttl| RecordSet {
-            ttl,
-            ..address(&format!("www.{zone}"), "192.0.2.1")
-        };
+        let with_ttl = |ttl| RecordSet { ttl, ..address(&format!("www.{zone}"), "192.0.2.1") };
         let wanted = vec![with_ttl(60), with_ttl(700), with_ttl(1_000_000)];
         let answers = bench.provider.normalize(&bench.host, zone, wanted).unwrap();
-        answers
-            .into_iter()
-            .map(|answer| answer.unwrap().ttl)
-            .collect()
+        answers.into_iter().map(|answer| answer.unwrap().ttl).collect()
     };
     assert_eq!(ttls(ZONE), [60, 700, 604_800]);
     assert_eq!(ttls("example.net"), [600, 700, 604_800]);
@@ -237,19 +172,11 @@ async fn weights_are_set_changed_and_taken_away() {
     let before = bench.only("www.example.com");
     bench.apply(vec![update(before, weighted([None, None]))]);
     assert_eq!(kept(), [None, None]);
-    assert!(same(
-        &bench.only("www.example.com"),
-        &weighted([None, None])
-    ));
+    assert!(same(&bench.only("www.example.com"), &weighted([None, None])));
 
     let wrong = vec![weighted([Some(0), None]), weighted([Some(101), None])];
     let answers = bench.provider.normalize(&bench.host, ZONE, wrong).unwrap();
-    assert!(
-        answers
-            .iter()
-            .all(|answer| matches!(answer, Err(Error::Invalid(_)))),
-        "{answers:?}"
-    );
+    assert!(answers.iter().all(|answer| matches!(answer, Err(Error::Invalid(_)))), "{answers:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -263,33 +190,23 @@ async fn values_are_switched_without_being_deleted() {
     let before = bench.only("www.example.com");
     let since = bench.now();
     let after = with(&["-192.0.2.1", "192.0.2.2"]);
-    assert_eq!(
-        bench.apply(vec![update(before, after.clone())]),
-        [Ok(Outcome::Applied)]
-    );
-    assert_eq!(
-        bench.writes(since),
-        ["ModifyRecordStatus", "ModifyRecordStatus"]
-    );
+    assert_eq!(bench.apply(vec![update(before, after.clone())]), [Ok(Outcome::Applied)]);
+    assert_eq!(bench.writes(since), ["ModifyRecordStatus", "ModifyRecordStatus"]);
     assert!(same(&bench.only("www.example.com"), &after));
 
     // The disabled record is reused: the new content is never served too early.
     let before = bench.only("www.example.com");
     let after = with(&["-192.0.2.1", "-192.0.2.3"]);
-    assert_eq!(
-        bench.apply(vec![update(before, after.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(before, after.clone())]), [Ok(Outcome::Applied)]);
     assert!(same(&bench.only("www.example.com"), &after));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_zones_own_name_servers_are_refused_before_anything_is_written() {
     let bench = bench().await;
-    bench.vendor.insert(DnspodRecord {
-        default_ns: true,
-        ..DnspodRecord::new("@", "NS", "ns3.dnsv5.com")
-    });
+    bench
+        .vendor
+        .insert(DnspodRecord { default_ns: true, ..DnspodRecord::new("@", "NS", "ns3.dnsv5.com") });
     let before = bench.only("example.com");
     let since = bench.now();
     let after = set("example.com", "NS", "default", &["ns1.example.net"]);
@@ -299,24 +216,14 @@ async fn the_zones_own_name_servers_are_refused_before_anything_is_written() {
         "{results:?}"
     );
     assert_eq!(bench.writes(since), [""; 0]);
-    let more = set(
-        "example.com",
-        "NS",
-        "default",
-        &["ns3.dnsv5.com", "ns1.example.net"],
-    );
-    assert_eq!(
-        bench.apply(vec![update(before, more)]),
-        [Ok(Outcome::Applied)]
-    );
+    let more = set("example.com", "NS", "default", &["ns3.dnsv5.com", "ns1.example.net"]);
+    assert_eq!(bench.apply(vec![update(before, more)]), [Ok(Outcome::Applied)]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_bad_change_does_not_keep_the_others_out() {
     let bench = bench().await;
-    bench
-        .vendor
-        .insert(DnspodRecord::new("alias", "CNAME", "www.example.com"));
+    bench.vendor.insert(DnspodRecord::new("alias", "CNAME", "www.example.com"));
     let one = |name: &str, line: &str, content: &str| {
         create(set(&format!("{name}.example.com"), "A", line, &[content]))
     };
@@ -346,16 +253,8 @@ async fn one_bad_change_does_not_keep_the_others_out() {
 #[tokio::test(flavor = "multi_thread")]
 async fn more_values_than_the_package_allows_are_a_quota() {
     let bench = bench().await;
-    let wanted = set(
-        "www.example.net",
-        "A",
-        "default",
-        &["192.0.2.1", "192.0.2.2", "192.0.2.3"],
-    );
-    let results = bench
-        .provider
-        .apply(&bench.host, "example.net", vec![create(wanted)])
-        .unwrap();
+    let wanted = set("www.example.net", "A", "default", &["192.0.2.1", "192.0.2.2", "192.0.2.3"]);
+    let results = bench.provider.apply(&bench.host, "example.net", vec![create(wanted)]).unwrap();
     assert!(
         matches!(&results[0], Err(Error::Quota(text)) if text.contains("after 2 of 3 steps")),
         "{results:?}"
@@ -365,9 +264,7 @@ async fn more_values_than_the_package_allows_are_a_quota() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cname_gives_way_to_an_address() {
     let bench = bench().await;
-    bench
-        .vendor
-        .insert(DnspodRecord::new("www", "CNAME", "www.example.net"));
+    bench.vendor.insert(DnspodRecord::new("www", "CNAME", "www.example.net"));
     let alias = bench.only("www.example.com");
     let address = www(&["192.0.2.1"]);
     let results = bench.apply(vec![create(address.clone()), delete(alias)]);

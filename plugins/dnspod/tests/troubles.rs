@@ -37,9 +37,7 @@ async fn someone_else_who_wrote_the_same_is_no_error() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_record_that_went_meanwhile_makes_the_change_stale() {
     let bench = bench().await;
-    let id = bench
-        .vendor
-        .insert(DnspodRecord::new("www", "A", "192.0.2.1"));
+    let id = bench.vendor.insert(DnspodRecord::new("www", "A", "192.0.2.1"));
     let before = bench.only("www.example.com");
     let after = www(&["192.0.2.2"]);
     let gone = DnspodStub::refusal("InvalidParameter.RecordIdInvalid", "记录编号错误。");
@@ -49,9 +47,7 @@ async fn a_record_that_went_meanwhile_makes_the_change_stale() {
 
     // Equal contents under another id are a different state, too.
     bench.vendor.remove(id);
-    bench
-        .vendor
-        .insert(DnspodRecord::new("www", "A", "192.0.2.1"));
+    bench.vendor.insert(DnspodRecord::new("www", "A", "192.0.2.1"));
     assert_eq!(bench.apply(vec![change]), [Ok(Outcome::Stale)]);
 }
 
@@ -59,15 +55,11 @@ async fn a_record_that_went_meanwhile_makes_the_change_stale() {
 async fn throttling_stops_the_calls_and_keeps_the_wait_that_was_asked_for() {
     let bench = bench().await;
     for (asked, expected) in [(None, None), (Some(3), Some(3_000))] {
-        bench
-            .vendor
-            .trouble(When::Writes, Trouble::Throttled(asked));
+        bench.vendor.trouble(When::Writes, Trouble::Throttled(asked));
         let since = bench.now();
         let results = bench.apply((1..=3).map(wanted).collect());
         for result in &results {
-            let Err(Error::Throttled(throttle)) = result else {
-                panic!("{results:?}")
-            };
+            let Err(Error::Throttled(throttle)) = result else { panic!("{results:?}") };
             assert_eq!(throttle.retry_after_ms, expected);
         }
         assert_eq!(bench.writes(since), ["CreateRecord"]);
@@ -75,18 +67,13 @@ async fn throttling_stops_the_calls_and_keeps_the_wait_that_was_asked_for() {
     bench.vendor.trouble(When::Reads, Trouble::Throttled(None));
     let read = bench.provider.read(&bench.host, ZONE, None, None);
     assert!(matches!(read, Err(Error::Throttled(_))));
-    assert_eq!(
-        bench.apply((1..=3).map(wanted).collect()),
-        vec![Ok(Outcome::Applied); 3]
-    );
+    assert_eq!(bench.apply((1..=3).map(wanted).collect()), vec![Ok(Outcome::Applied); 3]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_error_in_the_middle_says_so_and_the_next_try_finishes() {
     let bench = bench().await;
-    bench
-        .vendor
-        .insert(DnspodRecord::new("www", "A", "192.0.2.1"));
+    bench.vendor.insert(DnspodRecord::new("www", "A", "192.0.2.1"));
     let before = bench.only("www.example.com");
     let after = www(&["-192.0.2.1", "192.0.2.2", "192.0.2.3"]);
     let carried_out = || Fault::Disguise(DnspodStub::refusal("InternalError", "内部错误。"));
@@ -99,10 +86,7 @@ async fn an_error_in_the_middle_says_so_and_the_next_try_finishes() {
         "{results:?}"
     );
     let standing = bench.only("www.example.com");
-    assert_eq!(
-        bench.apply(vec![update(standing, after.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(standing, after.clone())]), [Ok(Outcome::Applied)]);
     assert!(same(&bench.only("www.example.com"), &after));
 }
 
@@ -115,17 +99,12 @@ fn ok() -> Answer {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_answer_leaves_a_write_unknown_and_a_read_to_be_repeated() {
     let bench = bench().await;
-    for (n, trouble) in [Trouble::Silence, Trouble::Cut, Trouble::Nonsense]
-        .into_iter()
-        .enumerate()
+    for (n, trouble) in [Trouble::Silence, Trouble::Cut, Trouble::Nonsense].into_iter().enumerate()
     {
         let change = wanted(u32::try_from(n).unwrap());
         bench.vendor.trouble(When::Writes, trouble);
         let results = bench.apply(vec![change.clone()]);
-        assert!(
-            matches!(results[0], Err(Error::UnknownOutcome(_))),
-            "{trouble:?}: {results:?}"
-        );
+        assert!(matches!(results[0], Err(Error::UnknownOutcome(_))), "{trouble:?}: {results:?}");
         assert_eq!(bench.apply(vec![change]), [Ok(Outcome::Already)]);
 
         bench.vendor.trouble(When::Reads, trouble);
@@ -173,14 +152,8 @@ async fn a_clock_that_is_wrong_is_named() {
 fn settings_are_checked_without_the_service() {
     let bind = |text: &str| settings::<Dnspod>(text).err();
     assert_eq!(bind("{}"), None);
-    assert_eq!(
-        bind(r#"{"endpoint": "https://dnspod.intl.tencentcloudapi.com"}"#),
-        None
-    );
-    assert!(matches!(
-        bind(r#"{"endpoint": "dnspod"}"#),
-        Some(Error::Invalid(_))
-    ));
+    assert_eq!(bind(r#"{"endpoint": "https://dnspod.intl.tencentcloudapi.com"}"#), None);
+    assert!(matches!(bind(r#"{"endpoint": "dnspod"}"#), Some(Error::Invalid(_))));
     assert!(
         matches!(bind(r#"{"region": "x"}"#), Some(Error::Invalid(text)) if text.contains("region"))
     );

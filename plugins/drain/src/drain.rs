@@ -67,30 +67,24 @@ impl Policy for Drain {
             // The shard with the fewest slots comes first, so that one shard is free soon.
             leaving.sort_by_key(|&shard| (map.owned(shard), shard));
             let goals = apportion(&shares(&map, &leaving));
-            spread(
-                &mut map,
-                &mut draft,
-                &goals,
-                &leaving,
-                |map, range, from, to| {
-                    let [giver, taker] = [from, to].map(|shard| map.shards()[shard].index);
-                    let rank = leaving.iter().position(|&shard| shard == from);
-                    let rank = u32::try_from(rank.unwrap_or_default()).unwrap_or(FIRST_PRIORITY);
-                    Why {
-                        priority: FIRST_PRIORITY.saturating_sub(rank),
-                        code: "drain",
-                        text: format!(
-                            "shard {giver} is being emptied and has {} slots left; {} of them go to shard \
+            spread(&mut map, &mut draft, &goals, &leaving, |map, range, from, to| {
+                let [giver, taker] = [from, to].map(|shard| map.shards()[shard].index);
+                let rank = leaving.iter().position(|&shard| shard == from);
+                let rank = u32::try_from(rank.unwrap_or_default()).unwrap_or(FIRST_PRIORITY);
+                Why {
+                    priority: FIRST_PRIORITY.saturating_sub(rank),
+                    code: "drain",
+                    text: format!(
+                        "shard {giver} is being emptied and has {} slots left; {} of them go to shard \
                          {taker}, which has {} and is due {}",
-                            map.owned(from),
-                            range.count(),
-                            map.owned(to),
-                            goals[to]
-                        ),
-                        gain: percent(range.count(), map),
-                    }
-                },
-            );
+                        map.owned(from),
+                        range.count(),
+                        map.owned(to),
+                        goals[to]
+                    ),
+                    gain: percent(range.count(), map),
+                }
+            });
             for &shard in &leaving {
                 tell_what_stays(&map, &mut draft, shard, &leaving);
             }
@@ -134,10 +128,7 @@ fn shares(map: &SlotMap, leaving: &[usize]) -> Vec<Share> {
             let have = map.owned(position);
             let leaves = leaving.contains(&position);
             let movable = if leaves && map.can_give(position).is_ok() {
-                map.movable(position)
-                    .iter()
-                    .map(|range| range.count())
-                    .sum()
+                map.movable(position).iter().map(|range| range.count()).sum()
             } else {
                 0
             };
@@ -184,10 +175,7 @@ fn tell_what_stays(map: &SlotMap, draft: &mut Draft, shard: usize, leaving: &[us
             let text = format!("{}, so it takes no slots", obstacle.text);
             draft.reject(map, range, shard, Some(other), obstacle.code, text);
         } else if taker.weight == 0 {
-            let text = format!(
-                "shard {} has the weight 0, so it takes no slots",
-                taker.index
-            );
+            let text = format!("shard {} has the weight 0, so it takes no slots", taker.index);
             draft.reject(map, range, shard, Some(other), "no-weight", text);
         }
     }
@@ -199,9 +187,7 @@ fn standing(map: &SlotMap, shards: &[usize]) -> usize {
 }
 
 fn names(map: &SlotMap, shards: &[usize]) -> String {
-    let names = shards
-        .iter()
-        .map(|&shard| format!("shard {}", map.shards()[shard].index));
+    let names = shards.iter().map(|&shard| format!("shard {}", map.shards()[shard].index));
     names.collect::<Vec<_>>().join(", ")
 }
 

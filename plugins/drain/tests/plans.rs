@@ -59,16 +59,8 @@ fn settings_name_shards_to_empty_and_the_smallest_goes_first() {
     snapshot.shards[0].draining = true;
     snapshot.shards[1].slots = vec![range(4_096, 8_000)];
     let plan = plan(r#"{ "shards": [103, 101] }"#, &snapshot, &AMPLE).unwrap();
-    let to: Vec<u64> = plan
-        .moves
-        .iter()
-        .map(|proposed| proposed.to_shard)
-        .collect();
-    assert_eq!(
-        to,
-        [102, 102],
-        "neither to the other one nor to the draining one"
-    );
+    let to: Vec<u64> = plan.moves.iter().map(|proposed| proposed.to_shard).collect();
+    assert_eq!(to, [102, 102], "neither to the other one nor to the draining one");
     let first = &plan.moves[0];
     assert_eq!((first.from_shard, first.priority), (101, 1000));
     assert_eq!(plan.moves[1].priority, 999);
@@ -94,10 +86,7 @@ fn what_stays_is_said() {
     let some = plan("{}", &snapshot, &AMPLE).unwrap();
     assert_eq!(counts(&apply(&snapshot, &some))[0], 110);
     let rejected = &some.rejected[0];
-    assert_eq!(
-        (rejected.range, rejected.reason.as_str()),
-        (range(0, 9), "excluded")
-    );
+    assert_eq!((rejected.range, rejected.reason.as_str()), (range(0, 9), "excluded"));
 
     for node in &mut snapshot.nodes[1..] {
         node.reachable = false;

@@ -28,10 +28,7 @@ pub struct Settings {
 
 impl Default for Settings {
     fn default() -> Self {
-        Self {
-            threshold_percent: 2.0,
-            weights: BTreeMap::new(),
-        }
+        Self { threshold_percent: 2.0, weights: BTreeMap::new() }
     }
 }
 
@@ -97,34 +94,24 @@ impl Policy for EvenSlots {
                 let surplus = share.have.saturating_sub(goals[shard]);
                 (share.weight > 0.0, usize::MAX - surplus, shard)
             });
-            spread(
-                &mut map,
-                &mut draft,
-                &goals,
-                &givers,
-                |map, range, from, to| {
-                    let [giver, taker] = [from, to].map(|shard| map.shards()[shard].index);
-                    let (has, due) = (map.owned(from), goals[from]);
-                    let (lacks, share) = (goals[to] - map.owned(to), goals[to]);
-                    let surplus = percent(has.saturating_sub(due), all);
-                    Why {
-                        // Emptying comes first, then the shard with the most slots to give.
-                        priority: if shares[from].weight > 0.0 { 0 } else { 1000 }
-                            + surplus.round() as u32,
-                        code: if shares[from].weight > 0.0 {
-                            "above-share"
-                        } else {
-                            "shall-be-empty"
-                        },
-                        text: format!(
-                            "shard {giver} has {has} slots and is due {due}; shard {taker} is due {share} \
+            spread(&mut map, &mut draft, &goals, &givers, |map, range, from, to| {
+                let [giver, taker] = [from, to].map(|shard| map.shards()[shard].index);
+                let (has, due) = (map.owned(from), goals[from]);
+                let (lacks, share) = (goals[to] - map.owned(to), goals[to]);
+                let surplus = percent(has.saturating_sub(due), all);
+                Why {
+                    // Emptying comes first, then the shard with the most slots to give.
+                    priority: if shares[from].weight > 0.0 { 0 } else { 1000 }
+                        + surplus.round() as u32,
+                    code: if shares[from].weight > 0.0 { "above-share" } else { "shall-be-empty" },
+                    text: format!(
+                        "shard {giver} has {has} slots and is due {due}; shard {taker} is due {share} \
                          and lacks {lacks}; {} slots go there",
-                            range.count()
-                        ),
-                        gain: percent(range.count(), all),
-                    }
-                },
-            );
+                        range.count()
+                    ),
+                    gain: percent(range.count(), all),
+                }
+            });
         }
         self.tell_what_is_stuck(&map, &mut draft, &shares);
         let after = astray(&map, &goals);
@@ -139,17 +126,9 @@ impl EvenSlots {
             .map(|(position, shard)| {
                 let own = || f64::from(shard.weight);
                 let given = self.settings.weights.get(&shard.id).copied();
-                let weight = if shard.draining {
-                    0.0
-                } else {
-                    given.unwrap_or_else(own)
-                };
+                let weight = if shard.draining { 0.0 } else { given.unwrap_or_else(own) };
                 let have = map.owned(position);
-                let movable: usize = map
-                    .movable(position)
-                    .iter()
-                    .map(|range| range.count())
-                    .sum();
+                let movable: usize = map.movable(position).iter().map(|range| range.count()).sum();
                 Share {
                     weight,
                     have,
@@ -213,10 +192,8 @@ impl EvenSlots {
                 }
             } else if let Err(obstacle) = map.can_take(shard)
                 && let Some(from) = richest.filter(|&richest| richest != shard)
-                && let Some(range) = map
-                    .movable(from)
-                    .first()
-                    .and_then(|r| r.head(due - share.have))
+                && let Some(range) =
+                    map.movable(from).first().and_then(|r| r.head(due - share.have))
             {
                 let text = format!("{}, so it takes no slots", obstacle.text);
                 draft.reject(map, range, from, Some(shard), obstacle.code, text);
@@ -228,9 +205,7 @@ impl EvenSlots {
 /// The number of slots that shards have above their goals.
 fn astray(map: &SlotMap, goals: &[usize]) -> usize {
     let shards = goals.iter().enumerate();
-    shards
-        .map(|(shard, &goal)| map.owned(shard).saturating_sub(goal))
-        .sum()
+    shards.map(|(shard, &goal)| map.owned(shard).saturating_sub(goal)).sum()
 }
 
 fn percent(part: usize, whole: usize) -> f64 {

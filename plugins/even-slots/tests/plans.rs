@@ -23,12 +23,7 @@ fn counts(snapshot: &Snapshot) -> Vec<usize> {
 
 /// Three shards that share all slots, and one that was just added.
 fn scaled_out() -> Snapshot {
-    cluster(&[
-        &[range(0, 5461)],
-        &[range(5462, 10_922)],
-        &[range(10_923, 16_383)],
-        &[],
-    ])
+    cluster(&[&[range(0, 5461)], &[range(5462, 10_922)], &[range(10_923, 16_383)], &[]])
 }
 
 #[test]
@@ -37,10 +32,7 @@ fn a_new_shard_gets_its_share_in_one_piece_from_each_of_the_others() {
     assert_eq!(plan.moves.len(), 3);
     assert_eq!(counts(&apply(&scaled_out(), &plan)), [4096; 4]);
     let first = &plan.moves[0];
-    assert_eq!(
-        (first.from_shard, first.to_shard, first.range),
-        (100, 103, range(0, 1365))
-    );
+    assert_eq!((first.from_shard, first.to_shard, first.range), (100, 103, range(0, 1365)));
     assert_eq!(
         first.text,
         "shard 0 has 5462 slots and is due 4096; shard 3 is due 4096 and lacks 4096; 1366 slots go there"
@@ -69,11 +61,7 @@ fn weights_come_from_the_shards_unless_the_settings_say_otherwise() {
     let own = plan("{}", &snapshot, &AMPLE);
     assert_eq!(counts(&apply(&snapshot, &own)), [9830, 0, 3277, 3277]);
     assert_eq!(own.moves[0].reason, "shall-be-empty");
-    let given = plan(
-        r#"{ "weights": { "100": 100, "101": 100 } }"#,
-        &snapshot,
-        &AMPLE,
-    );
+    let given = plan(r#"{ "weights": { "100": 100, "101": 100 } }"#, &snapshot, &AMPLE);
     assert_eq!(counts(&apply(&snapshot, &given)), [4096; 4]);
 }
 
@@ -81,14 +69,8 @@ fn weights_come_from_the_shards_unless_the_settings_say_otherwise() {
 fn the_cheaper_end_goes() {
     let snapshot = Snapshot {
         statistics: vec![
-            SlotStatistics {
-                bytes: Some(1 << 30),
-                ..unknown(range(0, 4_000))
-            },
-            SlotStatistics {
-                bytes: Some(1 << 20),
-                ..unknown(range(4_001, 8_191))
-            },
+            SlotStatistics { bytes: Some(1 << 30), ..unknown(range(0, 4_000)) },
+            SlotStatistics { bytes: Some(1 << 20), ..unknown(range(4_001, 8_191)) },
         ],
         ..cluster(&[&[range(0, 8_191)], &[]])
     };
@@ -105,46 +87,25 @@ fn what_cannot_be_reached_is_said() {
     let plan = plan("{}", &snapshot, &AMPLE);
     assert_eq!(plan.moves, []);
     let rejected = &plan.rejected[0];
-    assert_eq!(
-        (rejected.reason.as_str(), rejected.to_shard),
-        ("unreachable", Some(103))
-    );
-    assert_eq!(
-        rejected.text,
-        "the master of shard 3 cannot be reached, so it takes no slots"
-    );
+    assert_eq!((rejected.reason.as_str(), rejected.to_shard), ("unreachable", Some(103)));
+    assert_eq!(rejected.text, "the master of shard 3 cannot be reached, so it takes no slots");
 }
 
 #[test]
 fn the_host_may_want_small_moves_and_few_of_them() {
     let mut snapshot = scaled_out();
     snapshot.limits.max_slots_per_move = Some(500);
-    let budget = Budget {
-        max_moves: 4,
-        max_slots: 1_600,
-        max_bytes: None,
-    };
+    let budget = Budget { max_moves: 4, max_slots: 1_600, max_bytes: None };
     let plan = plan("{}", &snapshot, &budget);
-    let sizes: Vec<usize> = plan
-        .moves
-        .iter()
-        .map(|proposed| proposed.range.count())
-        .collect();
+    let sizes: Vec<usize> = plan.moves.iter().map(|proposed| proposed.range.count()).collect();
     assert_eq!(sizes, [500, 500, 366, 234]);
-    assert!(
-        plan.rejected
-            .iter()
-            .any(|rejected| rejected.reason == "over-budget")
-    );
+    assert!(plan.rejected.iter().any(|rejected| rejected.reason == "over-budget"));
 }
 
 #[test]
 fn wrong_settings_are_named() {
     for (settings, expected) in [
-        (
-            r#"{ "threshold_percent": -1 }"#,
-            "`threshold_percent` is -1",
-        ),
+        (r#"{ "threshold_percent": -1 }"#, "`threshold_percent` is -1"),
         (r#"{ "weights": { "100": -5 } }"#, "`weights.100` is -5"),
         (r#"{ "treshold": 1 }"#, "unknown field `treshold`"),
     ] {

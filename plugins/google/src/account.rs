@@ -92,9 +92,7 @@ impl Grant for Account {
         });
         let grant = encode("urn:ietf:params:oauth:grant-type:jwt-bearer");
         let assertion = oauth::jwt(host, "key", &claims)?;
-        Ok(vec![Part::Text(format!(
-            "grant_type={grant}&assertion={assertion}"
-        ))])
+        Ok(vec![Part::Text(format!("grant_type={grant}&assertion={assertion}"))])
     }
 }
 

@@ -37,11 +37,7 @@ impl Api<'_> {
         page: Option<&str>,
     ) -> Result<Page, Error> {
         let url = format!("{}/rrsets{}", self.url(managed), query("name", name, page));
-        self.list(
-            url,
-            "rrsets",
-            &format!("reading the managed zone {managed}"),
-        )
+        self.list(url, "rrsets", &format!("reading the managed zone {managed}"))
     }
 
     /// Makes all of a change or nothing. False if a set to delete is not as given, or a set to add exists.
@@ -77,9 +73,7 @@ impl Api<'_> {
             return Err(refusal(&response, what));
         }
         let mut reply: Value = response.json(what)?;
-        let is_list = reply["kind"]
-            .as_str()
-            .is_some_and(|it| it.ends_with("ListResponse"));
+        let is_list = reply["kind"].as_str().is_some_and(|it| it.ends_with("ListResponse"));
         let items = match reply.get_mut(field).map(Value::take) {
             Some(Value::Array(items)) => Some(items),
             // Google's APIs may leave an empty list out.
@@ -118,9 +112,7 @@ fn refusal(response: &Response, what: &str) -> Error {
     let Some(message) = reply["error"]["message"].as_str() else {
         return response.error(what, &response.text());
     };
-    let reason = reply["error"]["errors"][0]["reason"]
-        .as_str()
-        .unwrap_or("error");
+    let reason = reply["error"]["errors"][0]["reason"].as_str().unwrap_or("error");
     let error = response.error(what, &format!("{reason}: {message}"));
     let text = error.text().to_owned();
     // The status 403 also stands for quotas.

@@ -33,28 +33,21 @@ pub(crate) fn apply(
     normal: &dyn Fn(RecordSet) -> Result<RecordSet, Error>,
 ) -> Each<Outcome> {
     let read = |name: Option<&str>| all(&|page| api.rrsets(managed, name, page));
-    let existing = sets::concerned(changes, NAMES_READ_SINGLY, &read, |it: &Value| {
-        rrset::name(it).into()
-    })?;
+    let existing =
+        sets::concerned(changes, NAMES_READ_SINGLY, &read, |it: &Value| rrset::name(it).into())?;
 
     let (mut results, mut writes, mut blocked) = (Vec::new(), Vec::new(), Vec::new());
     for (index, change) in changes.iter().enumerate() {
         let key = &change.key;
         let exchange = matches!(rank(change, changes), 1 | 2).then_some(&*key.name);
-        let deletion = existing
-            .iter()
-            .find(|it| it["type"] == *key.rtype && rrset::name(it) == key.name);
+        let deletion =
+            existing.iter().find(|it| it["type"] == *key.rtype && rrset::name(it) == key.name);
         let result = change.clone().normalized(normal).and_then(|change| {
             if let Some(outcome) = settled(&change, deletion)? {
                 return Ok(outcome);
             }
             let addition = change.after.as_ref().map(rrset::write);
-            writes.push(Write {
-                index,
-                exchange,
-                deletion,
-                addition,
-            });
+            writes.push(Write { index, exchange, deletion, addition });
             Ok(Outcome::Applied)
         });
         if exchange.is_some() && matches!(result, Ok(Outcome::Stale) | Err(_)) {
@@ -99,10 +92,7 @@ fn settled(change: &Change, existing: Option<&Value>) -> Result<Option<Outcome>,
 
 fn send(api: &Api, managed: &str, writes: &[Write]) -> Result<Outcome, Error> {
     let deletions = writes.iter().filter_map(|it| it.deletion).collect();
-    let additions = writes
-        .iter()
-        .filter_map(|it| it.addition.as_ref())
-        .collect();
+    let additions = writes.iter().filter_map(|it| it.addition.as_ref()).collect();
     Ok(match api.change(managed, deletions, additions)? {
         true => Outcome::Applied,
         false => Outcome::Stale,
@@ -111,8 +101,5 @@ fn send(api: &Api, managed: &str, writes: &[Write]) -> Result<Outcome, Error> {
 
 /// Whether a request has failed for a reason that is not in its record sets.
 fn affects_all(result: &Result<Outcome, Error>) -> bool {
-    !matches!(
-        result,
-        Ok(_) | Err(Error::Invalid(_) | Error::Conflict(_) | Error::Quota(_))
-    )
+    !matches!(result, Ok(_) | Err(Error::Invalid(_) | Error::Conflict(_) | Error::Quota(_)))
 }

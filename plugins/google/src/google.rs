@@ -21,10 +21,7 @@ pub struct Google(Account);
 
 impl Google {
     fn api<'a>(&'a self, host: &'a dyn Host) -> Api<'a> {
-        Api {
-            account: &self.0,
-            host,
-        }
+        Api { account: &self.0, host }
     }
 
     /// The DNS name and the name of a managed zone, if it is public or the settings choose it.
@@ -59,10 +56,7 @@ impl Provider for Google {
     fn zones(&self, host: &dyn Host, _: Option<&str>) -> Result<ZonePage, Error> {
         let (managed, mut zones) = (self.api(host).zones(None)?, Vec::new());
         for (name, _) in managed.iter().filter_map(|it| self.usable(it)) {
-            let zone = Zone {
-                name,
-                min_ttl: None,
-            };
+            let zone = Zone { name, min_ttl: None };
             if !zones.contains(&zone) {
                 zones.push(zone);
             }
@@ -100,11 +94,7 @@ impl Provider for Google {
         let managed = self.zone_handle(host, zone)?;
         let (rrsets, next) = self.api(host).rrsets(&managed, name, cursor)?;
         let sets = rrsets.iter().filter_map(rrset::read).collect();
-        Ok(RecordPage {
-            sets,
-            next,
-            total: None,
-        })
+        Ok(RecordPage { sets, next, total: None })
     }
 
     fn normal(&self, zone: &str, wanted: RecordSet) -> Result<RecordSet, Error> {
@@ -114,8 +104,6 @@ impl Provider for Google {
 
     fn apply(&self, host: &dyn Host, zone: &str, changes: Vec<Change>) -> Each<Outcome> {
         let managed = self.zone_handle(host, zone)?;
-        apply(&self.api(host), &managed, &changes, &|set| {
-            self.normal(zone, set)
-        })
+        apply(&self.api(host), &managed, &changes, &|set| self.normal(zone, set))
     }
 }

@@ -22,11 +22,7 @@ pub(crate) fn name(rrset: &Value) -> String {
 pub(crate) fn read(rrset: &Value) -> Option<RecordSet> {
     let rtype = rrset["type"].as_str().filter(|it| TYPES.contains(it))?;
     let mut values = Vec::new();
-    for text in rrset["rrdatas"]
-        .as_array()?
-        .iter()
-        .filter_map(Value::as_str)
-    {
+    for text in rrset["rrdatas"].as_array()?.iter().filter_map(Value::as_str) {
         let content = canonical(rtype, text, &as_written).unwrap_or_else(|_| text.to_owned());
         let value = RecordValue::new(content);
         if !values.contains(&value) {
@@ -56,14 +52,8 @@ mod tests {
             assert_eq!((&*set.key.name, set.ttl), ("a.example.com", 0));
             Some(Vec::from_iter(set.values.into_iter().map(|it| it.content)))
         };
-        assert_eq!(
-            contents("TXT", &["v=spf1 -all"]).unwrap(),
-            [r#""v=spf1" "-all""#]
-        );
-        assert_eq!(
-            contents("AAAA", &["2001:DB8:0::1", "2001:db8::1"]).unwrap(),
-            ["2001:db8::1"]
-        );
+        assert_eq!(contents("TXT", &["v=spf1 -all"]).unwrap(), [r#""v=spf1" "-all""#]);
+        assert_eq!(contents("AAAA", &["2001:DB8:0::1", "2001:db8::1"]).unwrap(), ["2001:db8::1"]);
         assert_eq!(contents("SOA", &["a. b. 1 2 3 4 5"]), None);
         assert_eq!(contents("A", &[]), None);
     }

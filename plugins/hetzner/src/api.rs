@@ -144,9 +144,7 @@ impl Api {
         let what = "listing the zones";
         let path = format!("zones?page={page}&per_page={ZONE_PAGE}");
         let reply = self.get(host, &path, what)?;
-        let next = present(reply.meta, Effect::Read, what)?
-            .pagination
-            .next_page;
+        let next = present(reply.meta, Effect::Read, what)?.pagination.next_page;
         Ok((present(reply.zones, Effect::Read, what)?, next))
     }
 

@@ -53,8 +53,7 @@ impl RrSets {
     /// All sets under one name.
     fn under<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a RrSet> {
         let sets = self.0.range((name.to_owned(), String::new())..);
-        sets.take_while(move |((known, _), _)| known == name)
-            .map(|(_, rrset)| rrset)
+        sets.take_while(move |((known, _), _)| known == name).map(|(_, rrset)| rrset)
     }
 }
 
@@ -86,22 +85,14 @@ impl<'a> Apply<'a> {
         let default_ttl = default_ttl(api, host, zone, &rrsets)?;
         let mut standing = RrSets::default();
         standing.add(zone, rrsets);
-        Ok(Self {
-            default_ttl,
-            provider,
-            host,
-            zone,
-            standing,
-        })
+        Ok(Self { default_ttl, provider, host, zone, standing })
     }
 
     /// Begins the changes.
     pub(crate) fn all(mut self, mut changes: Vec<Change>) -> Vec<Result<Outcome, Error>> {
         // The results that need no request, and `None` for the changes to make.
-        let mut results: Vec<Option<Result<Outcome, Error>>> = changes
-            .iter_mut()
-            .map(|change| self.judge(change))
-            .collect();
+        let mut results: Vec<Option<Result<Outcome, Error>>> =
+            changes.iter_mut().map(|change| self.judge(change)).collect();
         let (mut numbers, mut jobs) = (Vec::new(), Vec::new());
         for (rank, number) in order(&changes).into_iter().enumerate() {
             if results[number].is_some() {
@@ -142,9 +133,7 @@ impl<'a> Apply<'a> {
             }));
         }
         let settled = results.into_iter();
-        settled
-            .map(|result| result.unwrap_or(Ok(Outcome::Stale)))
-            .collect()
+        settled.map(|result| result.unwrap_or(Ok(Outcome::Stale))).collect()
     }
 
     /// Normalizes a change, and returns its result if nothing has to be written.
@@ -213,10 +202,7 @@ impl<'a> Apply<'a> {
         let rtype = &change.key.rtype;
         let one = format!("/{}/{}", encode(name), encode(rtype));
         let Some(after) = &change.after else {
-            return vec![Step {
-                path: one,
-                body: None,
-            }];
+            return vec![Step { path: one, body: None }];
         };
         let Some((current, rrset)) = self.current(change) else {
             let body = Body {
@@ -225,42 +211,24 @@ impl<'a> Apply<'a> {
                 ttl: Some(after.ttl),
                 records: Some(rrset::records(self.zone, after, &[])),
             };
-            return vec![Step {
-                path: String::new(),
-                body: Some(body),
-            }];
+            return vec![Step { path: String::new(), body: Some(body) }];
         };
         let action = |action: &str, body: Body| Step {
             path: format!("{one}/actions/{action}"),
             body: Some(body),
         };
         let mut steps = Vec::new();
-        let same_ttl = RecordSet {
-            ttl: current.ttl,
-            comment: current.comment.clone(),
-            ..after.clone()
-        };
+        let same_ttl =
+            RecordSet { ttl: current.ttl, comment: current.comment.clone(), ..after.clone() };
         // Each step replaces its part at once, so something is always served. The contents matter more
         // than the TTL: if the second step fails, the contents are already right.
         if !same(&same_ttl, &current) {
             let records = Some(rrset::records(self.zone, after, &rrset.records));
-            steps.push(action(
-                "set_records",
-                Body {
-                    records,
-                    ..Body::default()
-                },
-            ));
+            steps.push(action("set_records", Body { records, ..Body::default() }));
         }
         if after.ttl != current.ttl {
             let ttl = Some(after.ttl);
-            steps.push(action(
-                "change_ttl",
-                Body {
-                    ttl,
-                    ..Body::default()
-                },
-            ));
+            steps.push(action("change_ttl", Body { ttl, ..Body::default() }));
         }
         steps
     }
@@ -272,9 +240,7 @@ impl<'a> Apply<'a> {
         let rrsets = api.rrsets(self.host, self.zone, Some(&change.key.name));
         let rrsets = rrsets.ok()?;
         let default_ttl = default_ttl(api, self.host, self.zone, &rrsets).ok()?;
-        let rrset = rrsets
-            .iter()
-            .find(|rrset| rrset::is(self.zone, rrset, &change.key));
+        let rrset = rrsets.iter().find(|rrset| rrset::is(self.zone, rrset, &change.key));
         let current = rrset.and_then(|rrset| rrset::read(self.zone, rrset, default_ttl));
         standing(change, current.as_ref()).settled()
     }

@@ -26,18 +26,15 @@ pub(crate) fn meaning(code: &str, text: String, effect: Effect) -> Failure {
         "uniqueness_error" => return Failure::Overtaken(Error::Conflict(text)),
         "not_found" => return Failure::Overtaken(Error::NotFound(text)),
         "unauthorized" | "forbidden" => Error::Auth(text),
-        "token_readonly" => Error::Auth(format!(
-            "{text}; make a token with the permission Read & Write"
-        )),
+        "token_readonly" => {
+            Error::Auth(format!("{text}; make a token with the permission Read & Write"))
+        }
         "protected" => Error::Conflict(format!("{text}; {UNPROTECT}")),
         // Another action is running in the zone, or ran in between.
         "locked" | "conflict" => Error::Transient(text),
         "maintenance" | "unavailable" | "resource_unavailable" => Error::Transient(text),
         "resource_limit_exceeded" => Error::Quota(text),
-        "rate_limit_exceeded" => Error::Throttled(Throttle {
-            message: text,
-            retry_after_ms: None,
-        }),
+        "rate_limit_exceeded" => Error::Throttled(Throttle { message: text, retry_after_ms: None }),
         "incorrect_zone_mode" => Error::Unsupported(format!(
             "{text}; the zone is a copy of another server's, change it there"
         )),
@@ -75,10 +72,7 @@ mod tests {
         }
         assert!(matches!(write("protected"), Error::Conflict(text) if text.contains("Console")));
         assert!(matches!(write("resource_limit_exceeded"), Error::Quota(_)));
-        assert!(matches!(
-            write("incorrect_zone_mode"),
-            Error::Unsupported(_)
-        ));
+        assert!(matches!(write("incorrect_zone_mode"), Error::Unsupported(_)));
         assert!(matches!(write("invalid_input"), Error::Invalid(_)));
         assert!(matches!(
             meaning("uniqueness_error", String::new(), Effect::Write),
@@ -93,10 +87,7 @@ mod tests {
     #[test]
     fn an_error_within_the_service_is_unknown_after_a_write_only() {
         for code in ["server_error", "service_error", "timeout", "never_heard_of"] {
-            assert!(matches!(
-                error(code, Effect::Write),
-                Error::UnknownOutcome(_)
-            ));
+            assert!(matches!(error(code, Effect::Write), Error::UnknownOutcome(_)));
             assert!(matches!(error(code, Effect::Read), Error::Transient(_)));
         }
     }

@@ -44,9 +44,7 @@ impl Provider for Hetzner {
 
     fn new(settings: EndpointSettings) -> Result<Self, Error> {
         let endpoint = Endpoint::of(settings.endpoint, HOST)?;
-        Ok(Self {
-            api: Api { endpoint },
-        })
+        Ok(Self { api: Api { endpoint } })
     }
 
     fn zones(&self, host: &dyn Host, cursor: Option<&str>) -> Result<ZonePage, Error> {
@@ -54,10 +52,7 @@ impl Provider for Hetzner {
         let zones = zones.iter().filter(|zone| zone.is_primary());
         Ok(ZonePage {
             zones: zones
-                .map(|zone| Zone {
-                    name: without_dot(&zone.name),
-                    min_ttl: Some(MIN_TTL),
-                })
+                .map(|zone| Zone { name: without_dot(&zone.name), min_ttl: Some(MIN_TTL) })
                 .collect(),
             next: next.map(|page| page.to_string()),
         })
@@ -90,10 +85,7 @@ impl Provider for Hetzner {
     }
 
     fn poll(&self, host: &dyn Host, zone: &str, jobs: Vec<String>) -> Each<Outcome> {
-        let jobs = jobs
-            .iter()
-            .map(|id| Job::parse(id))
-            .collect::<Result<_, _>>()?;
+        let jobs = jobs.iter().map(|id| Job::parse(id)).collect::<Result<_, _>>()?;
         let outcome = |result| match result {
             Ok(outcome) => Ok(outcome),
             Err(Failure::Overtaken(_)) => Ok(Outcome::Stale),

@@ -76,11 +76,7 @@ impl Job {
             return failure;
         }
         let (Failure::Overtaken(error) | Failure::Other(error)) = failure;
-        half_made(
-            error,
-            &format!("after {} of {} steps", self.done, self.steps.len()),
-        )
-        .into()
+        half_made(error, &format!("after {} of {} steps", self.done, self.steps.len())).into()
     }
 }
 
@@ -109,10 +105,8 @@ pub(crate) fn advance(
         let job = &mut jobs[index];
         let name = job.turn.name.clone();
         let ended = if job.turn.follows && failed.contains(&name) {
-            let text = format!(
-                "{}: not sent, because a related change of this name has failed",
-                job.what
-            );
+            let text =
+                format!("{}: not sent, because a related change of this name has failed", job.what);
             Some(Err(Error::Conflict(text).into()))
         } else if job.turn.follows && pending.contains(&name) {
             None
@@ -180,11 +174,8 @@ impl Pass<'_> {
             }
             // The service accepted the change, so its outcome is unknown, whatever this error is.
             Err(error) => {
-                let text = format!(
-                    "{}: its action could not be followed: {}",
-                    job.what,
-                    error.text()
-                );
+                let text =
+                    format!("{}: its action could not be followed: {}", job.what, error.text());
                 Some(Err(Error::UnknownOutcome(text).into()))
             }
         };
@@ -202,20 +193,15 @@ impl Pass<'_> {
             return Some(Err(error.clone().into()));
         }
         if self.host.now().seconds > job.until {
-            let text = format!(
-                "{}: the zone was busy with other changes for {SENDS_FOR} s",
-                job.what
-            );
+            let text =
+                format!("{}: the zone was busy with other changes for {SENDS_FOR} s", job.what);
             return Some(Err(Error::Transient(text).into()));
         }
         if self.running > 0 && (self.is_locked || job.was_locked_out) {
             job.was_locked_out = true;
             return None;
         }
-        match self
-            .api
-            .begin(self.host, self.zone, &job.steps[job.done], &job.what)
-        {
+        match self.api.begin(self.host, self.zone, &job.steps[job.done], &job.what) {
             Ok(action) => {
                 let result = ended(&action, &job.what);
                 match result {

@@ -45,10 +45,8 @@ pub(crate) fn is(zone: &str, rrset: &RrSet, key: &RecordKey) -> bool {
 /// comment of a removed one, since people see a changed address as the same record.
 pub(crate) fn records(zone: &str, wanted: &RecordSet, standing: &[Record]) -> Vec<Record> {
     let rtype = &wanted.key.rtype;
-    let mut left: Vec<(String, &Record)> = standing
-        .iter()
-        .map(|record| (content(zone, rtype, &record.value), record))
-        .collect();
+    let mut left: Vec<(String, &Record)> =
+        standing.iter().map(|record| (content(zone, rtype, &record.value), record)).collect();
     let staying: Vec<Option<&Record>> = wanted
         .values
         .iter()
@@ -91,10 +89,7 @@ mod tests {
     const ZONE: &str = "example.com";
 
     fn record(value: &str, comment: Option<&str>) -> Record {
-        Record {
-            value: value.to_owned(),
-            comment: comment.map(str::to_owned),
-        }
+        Record { value: value.to_owned(), comment: comment.map(str::to_owned) }
     }
 
     fn rrset(name: &str, rtype: &str, values: &[&str]) -> RrSet {
@@ -109,23 +104,12 @@ mod tests {
 
     #[test]
     fn names_become_absolute_and_a_missing_ttl_is_the_zones() {
-        let set = read(
-            ZONE,
-            &rrset("@", "MX", &["10 mail", "20 @", "30 Mx.Example.NET."]),
-            3600,
-        );
+        let set = read(ZONE, &rrset("@", "MX", &["10 mail", "20 @", "30 Mx.Example.NET."]), 3600);
         let set = set.unwrap();
         assert_eq!((set.key.name.as_str(), set.ttl), ("example.com", 3600));
         let contents: Vec<&str> = set.values.iter().map(|v| v.content.as_str()).collect();
-        assert_eq!(
-            contents,
-            ["10 mail.example.com", "20 example.com", "30 mx.example.net"]
-        );
-        let service = read(
-            ZONE,
-            &rrset("www", "HTTPS", &["1 web alpn=\"h2\"", "2 ."]),
-            60,
-        );
+        assert_eq!(contents, ["10 mail.example.com", "20 example.com", "30 mx.example.net"]);
+        let service = read(ZONE, &rrset("www", "HTTPS", &["1 web alpn=\"h2\"", "2 ."]), 60);
         let values = service.unwrap().values;
         assert_eq!(values[0].content, "1 web.example.com alpn=h2");
         assert_eq!(values[1].content, "2 .");
@@ -136,10 +120,7 @@ mod tests {
 
     #[test]
     fn other_types_are_left_out_and_equal_values_count_once() {
-        assert_eq!(
-            read(ZONE, &rrset("@", "SOA", &["a. b. 1 2 3 4 5"]), 60),
-            None
-        );
+        assert_eq!(read(ZONE, &rrset("@", "SOA", &["a. b. 1 2 3 4 5"]), 60), None);
         assert_eq!(read(ZONE, &rrset("www", "A", &[]), 60), None);
         let twice = rrset("www", "AAAA", &["2001:db8::1", "2001:DB8:0::1"]);
         assert_eq!(read(ZONE, &twice, 60).unwrap().values.len(), 1);
@@ -147,10 +128,7 @@ mod tests {
 
     #[test]
     fn comments_stay_with_their_values_or_go_to_the_ones_that_come() {
-        let standing = [
-            record("192.0.2.1", Some("first")),
-            record("192.0.2.2", Some("second")),
-        ];
+        let standing = [record("192.0.2.1", Some("first")), record("192.0.2.2", Some("second"))];
         let written = |contents: &[&str]| {
             let wanted = testing::set("www.example.com", "A", contents);
             let comment = |record: Record| record.comment.unwrap_or_default();
@@ -160,10 +138,7 @@ mod tests {
         assert_eq!(written(&["192.0.2.2", "192.0.2.1"]), ["second", "first"]);
         assert_eq!(written(&["192.0.2.9", "192.0.2.2"]), ["first", "second"]);
         assert_eq!(written(&["192.0.2.2"]), ["second"]);
-        assert_eq!(
-            written(&["192.0.2.1", "192.0.2.2", "192.0.2.3"]),
-            ["first", "second", ""]
-        );
+        assert_eq!(written(&["192.0.2.1", "192.0.2.2", "192.0.2.3"]), ["first", "second", ""]);
     }
 
     #[test]

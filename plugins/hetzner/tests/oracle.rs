@@ -16,13 +16,9 @@ async fn the_official_client_and_the_plugin_understand_each_other_in_one_zone() 
     let bench = bench().await;
     // More than a page of the client, which requests 50 items.
     for n in 0..120 {
-        bench
-            .vendor
-            .insert(HetznerRrSet::new(&format!("n{n}"), "A", &["192.0.2.7"]));
+        bench.vendor.insert(HetznerRrSet::new(&format!("n{n}"), "A", &["192.0.2.7"]));
     }
-    bench
-        .vendor
-        .insert(commented("www", "A", &[("192.0.2.1", "first")]));
+    bench.vendor.insert(commented("www", "A", &[("192.0.2.1", "first")]));
 
     let url = format!("{}/v1", bench.vendor.url());
     let saw = oracle::run("hetzner", &[&url, bench.vendor.token(), ZONE]);
@@ -63,9 +59,7 @@ async fn the_official_client_and_the_plugin_understand_each_other_in_one_zone() 
     let change = || vec![update(standing.clone(), moved.clone())];
     let results = bench.apply(change());
     assert!(matches!(results[0], Err(Error::Conflict(_))), "{results:?}");
-    bench
-        .vendor
-        .edit("www", "A", |rrset| rrset.protected = false);
+    bench.vendor.edit("www", "A", |rrset| rrset.protected = false);
     assert_eq!(bench.apply(change()), [Ok(Outcome::Applied)]);
     assert_eq!(records(&bench.vendor, "www", "A"), ["192.0.2.2 (rack 1)"]);
     let labels = bench.vendor.rrset("www", "A").unwrap().labels;

@@ -14,23 +14,12 @@ use crate::bench::{ZONE, bench, commented};
 #[tokio::test(flavor = "multi_thread")]
 async fn names_without_a_dot_are_read_as_the_zones() {
     let bench = bench().await;
-    bench
-        .vendor
-        .insert(commented("www", "CNAME", &[("web", "")]));
-    bench
-        .vendor
-        .insert(commented("@", "MX", &[("10 mail", ""), ("20 @", "")]));
-    assert_eq!(
-        bench.only("www.example.com").values[0].content,
-        "web.example.com"
-    );
+    bench.vendor.insert(commented("www", "CNAME", &[("web", "")]));
+    bench.vendor.insert(commented("@", "MX", &[("10 mail", ""), ("20 @", "")]));
+    assert_eq!(bench.only("www.example.com").values[0].content, "web.example.com");
     let apex = bench.read(Some("example.com"));
     let mx = apex.iter().find(|set| set.key.rtype == "MX").unwrap();
-    let contents: Vec<&str> = mx
-        .values
-        .iter()
-        .map(|value| value.content.as_str())
-        .collect();
+    let contents: Vec<&str> = mx.values.iter().map(|value| value.content.as_str()).collect();
     assert_eq!(contents, ["10 mail.example.com", "20 example.com"]);
 }
 
@@ -99,10 +88,7 @@ async fn primary_zones_are_listed_page_by_page() {
         let names: Vec<String> = page.zones.into_iter().map(|zone| zone.name).collect();
         (names, page.next)
     };
-    assert_eq!(
-        zones(None),
-        (vec![ZONE.to_owned(), "example.net".to_owned()], None)
-    );
+    assert_eq!(zones(None), (vec![ZONE.to_owned(), "example.net".to_owned()], None));
     let lines = bench.provider.lines(&bench.host, ZONE).unwrap();
     assert_eq!((lines.len(), lines[0].code.as_str()), (1, "default"));
 
@@ -116,20 +102,14 @@ async fn primary_zones_are_listed_page_by_page() {
     assert_eq!((second.len(), next), (3, None));
     let page = bench.provider.zones(&bench.host, None).unwrap();
     assert_eq!(page.zones[0].min_ttl, Some(60));
-    assert!(matches!(
-        bench.provider.zones(&bench.host, Some("x")),
-        Err(Error::Invalid(_))
-    ));
+    assert!(matches!(bench.provider.zones(&bench.host, Some("x")), Err(Error::Invalid(_))));
 }
 
 #[test]
 fn settings_are_checked_without_the_service() {
     let check = |text: &str| settings::<Hetzner>(text).err();
     assert_eq!(check("{}"), None);
-    assert!(matches!(
-        check(r#"{"endpoint": "https://a/v1"}"#),
-        Some(Error::Invalid(_))
-    ));
+    assert!(matches!(check(r#"{"endpoint": "https://a/v1"}"#), Some(Error::Invalid(_))));
     assert!(
         matches!(check(r#"{"token": "x"}"#), Some(Error::Invalid(text)) if text.contains("token"))
     );

@@ -20,14 +20,8 @@ fn with_ttl(ttl: u32, set: RecordSet) -> RecordSet {
 async fn a_record_set_comes_changes_and_goes() {
     let bench = bench().await;
     let first = www(&["192.0.2.1"]);
-    assert_eq!(
-        bench.apply(vec![create(first.clone())]),
-        [Ok(Outcome::Applied)]
-    );
-    assert_eq!(
-        bench.apply(vec![create(first.clone())]),
-        [Ok(Outcome::Already)]
-    );
+    assert_eq!(bench.apply(vec![create(first.clone())]), [Ok(Outcome::Applied)]);
+    assert_eq!(bench.apply(vec![create(first.clone())]), [Ok(Outcome::Already)]);
     let read = bench.only("www.example.com");
     assert!(same(&read, &first), "{read:?}");
     assert_eq!(bench.vendor.rrset("www", "A").unwrap().ttl, Some(600));
@@ -37,24 +31,12 @@ async fn a_record_set_comes_changes_and_goes() {
     let updated = bench.apply(vec![update(first.clone(), second.clone())]);
     assert_eq!(updated, [Ok(Outcome::Applied)]);
     assert_eq!(writes(&bench, since), ["POST /www/A/actions/set_records"]);
-    assert_eq!(
-        records(&bench.vendor, "www", "A"),
-        ["192.0.2.2", "192.0.2.3"]
-    );
+    assert_eq!(records(&bench.vendor, "www", "A"), ["192.0.2.2", "192.0.2.3"]);
 
-    assert_eq!(
-        bench.apply(vec![delete(first.clone())]),
-        [Ok(Outcome::Stale)]
-    );
+    assert_eq!(bench.apply(vec![delete(first.clone())]), [Ok(Outcome::Stale)]);
     let other = www(&["192.0.2.9"]);
-    assert_eq!(
-        bench.apply(vec![update(first, other)]),
-        [Ok(Outcome::Stale)]
-    );
-    assert_eq!(
-        bench.apply(vec![delete(second.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(first, other)]), [Ok(Outcome::Stale)]);
+    assert_eq!(bench.apply(vec![delete(second.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(bench.apply(vec![delete(second)]), [Ok(Outcome::Already)]);
     assert_eq!(bench.read(Some("www.example.com")), []);
 }
@@ -67,25 +49,16 @@ async fn contents_come_before_the_ttl_and_each_alone_where_the_other_stays() {
 
     let both = with_ttl(60, www(&["192.0.2.2"]));
     let since = bench.now();
-    assert_eq!(
-        bench.apply(vec![update(old, both.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(old, both.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(
         writes(&bench, since),
-        [
-            "POST /www/A/actions/set_records",
-            "POST /www/A/actions/change_ttl"
-        ]
+        ["POST /www/A/actions/set_records", "POST /www/A/actions/change_ttl"]
     );
     assert!(same(&bench.only("www.example.com"), &both));
 
     let slower = with_ttl(7_200, both.clone());
     let since = bench.now();
-    assert_eq!(
-        bench.apply(vec![update(both, slower.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(both, slower.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(writes(&bench, since), ["POST /www/A/actions/change_ttl"]);
     assert!(same(&bench.only("www.example.com"), &slower));
 }
@@ -93,17 +66,12 @@ async fn contents_come_before_the_ttl_and_each_alone_where_the_other_stays() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_set_without_a_ttl_goes_by_the_zones_and_keeps_doing_so() {
     let bench = bench().await;
-    bench
-        .vendor
-        .insert(HetznerRrSet::new("www", "A", &["192.0.2.1"]));
+    bench.vendor.insert(HetznerRrSet::new("www", "A", &["192.0.2.1"]));
     let standing = bench.only("www.example.com");
     assert_eq!(standing.ttl, 3_600);
 
     let moved = with_ttl(3_600, www(&["192.0.2.2"]));
-    assert_eq!(
-        bench.apply(vec![update(standing, moved)]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(standing, moved)]), [Ok(Outcome::Applied)]);
     assert_eq!(bench.vendor.rrset("www", "A").unwrap().ttl, None);
     assert_eq!(records(&bench.vendor, "www", "A"), ["192.0.2.2"]);
 }
@@ -116,30 +84,15 @@ async fn comments_and_labels_are_preserved() {
     bench.vendor.insert(rrset);
 
     let standing = bench.only("www.example.com");
-    assert_eq!(
-        (standing.comment.as_deref(), standing.extras.as_str()),
-        (None, "")
-    );
+    assert_eq!((standing.comment.as_deref(), standing.extras.as_str()), (None, ""));
     let added = with_ttl(3_600, www(&["192.0.2.3", "192.0.2.1"]));
-    assert_eq!(
-        bench.apply(vec![update(standing, added.clone())]),
-        [Ok(Outcome::Applied)]
-    );
-    assert_eq!(
-        records(&bench.vendor, "www", "A"),
-        ["192.0.2.3", "192.0.2.1 (rack 1)"]
-    );
+    assert_eq!(bench.apply(vec![update(standing, added.clone())]), [Ok(Outcome::Applied)]);
+    assert_eq!(records(&bench.vendor, "www", "A"), ["192.0.2.3", "192.0.2.1 (rack 1)"]);
 
     // A new address takes over the comment of the one that it replaces.
     let moved = with_ttl(60, www(&["192.0.2.3", "192.0.2.4"]));
-    assert_eq!(
-        bench.apply(vec![update(added, moved)]),
-        [Ok(Outcome::Applied)]
-    );
-    assert_eq!(
-        records(&bench.vendor, "www", "A"),
-        ["192.0.2.3", "192.0.2.4 (rack 1)"]
-    );
+    assert_eq!(bench.apply(vec![update(added, moved)]), [Ok(Outcome::Applied)]);
+    assert_eq!(records(&bench.vendor, "www", "A"), ["192.0.2.3", "192.0.2.4 (rack 1)"]);
     let labels = bench.vendor.rrset("www", "A").unwrap().labels;
     assert_eq!(labels["team"], "ops");
 }
@@ -157,32 +110,18 @@ async fn every_type_reads_back_as_normalize_says() {
             &["0 ISSUE \"ca.example\"", "128 iodef \"mailto:a@b.example\""],
         ),
         set("c.example.com", "CNAME", &["Target.Example.NET."]),
-        set(
-            "example.com",
-            "MX",
-            &["10 Mail.example.com", "20 mail2.example.com.", "0 ."],
-        ),
+        set("example.com", "MX", &["10 Mail.example.com", "20 mail2.example.com.", "0 ."]),
         set("sub.example.com", "NS", &["ns1.example.net"]),
         set("1.example.com", "PTR", &["host.example.net"]),
         set("_s._tcp.example.com", "SRV", &["1 2 443 host.example.com"]),
         set(
             "t.example.com",
             "TXT",
-            &[
-                "\"v=spf1 -all\"",
-                r#""q\"uo\\te; \195\169""#,
-                "\"a\" \"b\"",
-                "\"\"",
-                &long,
-            ],
+            &["\"v=spf1 -all\"", r#""q\"uo\\te; \195\169""#, "\"a\" \"b\"", "\"\"", &long],
         ),
         address("*.w.example.com", "192.0.2.9"),
         address("example.com", "192.0.2.9"),
-        set(
-            "xn--bcher-kva.example.com",
-            "CNAME",
-            &["xn--fiqs8s.example.net"],
-        ),
+        set("xn--bcher-kva.example.com", "CNAME", &["xn--fiqs8s.example.net"]),
     ]);
     for set in standing {
         assert!(same(&bench.standing(&set), &set), "{set:?}");
@@ -195,10 +134,7 @@ async fn what_the_service_cannot_hold_is_said_beforehand() {
     let bench = bench().await;
     let address = || www(&["192.0.2.1"]);
     assert_eq!(bench.normalize(with_ttl(1, address())).unwrap().ttl, 60);
-    assert_eq!(
-        bench.normalize(with_ttl(u32::MAX, address())).unwrap().ttl,
-        2_147_483_647
-    );
+    assert_eq!(bench.normalize(with_ttl(u32::MAX, address())).unwrap().ttl, 2_147_483_647);
     let mut comment = address();
     comment.comment = Some("a".to_owned());
     let mut line = address();
@@ -206,10 +142,7 @@ async fn what_the_service_cannot_hold_is_said_beforehand() {
     let off = www(&["-192.0.2.1"]);
     let other = set("www.example.com", "SSHFP", &["1 1 00"]);
     for refused in [comment, line, off, other] {
-        assert!(matches!(
-            bench.normalize(refused),
-            Err(Error::Unsupported(_))
-        ));
+        assert!(matches!(bench.normalize(refused), Err(Error::Unsupported(_))));
     }
     let plain = set("www.example.com", "TXT", &["v=spf1 -all"]);
     assert!(
@@ -228,18 +161,13 @@ async fn other_names_and_types_stay_untouched() {
         ("a.www", "A", "192.0.2.8"),
         ("awww", "A", "192.0.2.8"),
     ] {
-        bench
-            .vendor
-            .insert(commented(name, rtype, &[(value, "others'")]));
+        bench.vendor.insert(commented(name, rtype, &[(value, "others'")]));
     }
     let before = bench.vendor.rrsets(ZONE);
     let ours = www(&["192.0.2.1"]);
     bench.apply(vec![create(ours.clone())]);
-    let types: Vec<String> = bench
-        .read(Some("www.example.com"))
-        .into_iter()
-        .map(|set| set.key.rtype)
-        .collect();
+    let types: Vec<String> =
+        bench.read(Some("www.example.com")).into_iter().map(|set| set.key.rtype).collect();
     assert_eq!(types, ["A", "AAAA", "HTTPS", "TXT"]);
     bench.apply(vec![delete(ours)]);
     assert_eq!(bench.vendor.rrsets(ZONE), before);
@@ -248,9 +176,7 @@ async fn other_names_and_types_stay_untouched() {
 #[tokio::test(flavor = "multi_thread")]
 async fn one_bad_change_does_not_keep_the_others_out() {
     let bench = bench().await;
-    bench
-        .vendor
-        .insert(commented("alias", "CNAME", &[("web.example.net.", "")]));
+    bench.vendor.insert(commented("alias", "CNAME", &[("web.example.net.", "")]));
     let results = bench.apply(vec![
         create(address("good.example.com", "192.0.2.1")),
         create(address("alias.example.com", "192.0.2.2")),
@@ -275,11 +201,8 @@ async fn a_cname_takes_turns_with_others_in_one_call() {
     let address = www(&["192.0.2.1"]);
     let text = set("www.example.com", "TXT", &["\"a\""]);
     bench.apply(vec![create(alias.clone())]);
-    let there = bench.apply(vec![
-        create(address.clone()),
-        create(text.clone()),
-        delete(alias.clone()),
-    ]);
+    let there =
+        bench.apply(vec![create(address.clone()), create(text.clone()), delete(alias.clone())]);
     assert_eq!(there, vec![Ok(Outcome::Applied); 3]);
     let back = bench.apply(vec![create(alias), delete(address), delete(text)]);
     assert_eq!(back, vec![Ok(Outcome::Applied); 3]);
@@ -299,9 +222,7 @@ async fn nothing_goes_for_a_successor_that_cannot_come() {
     let address = address("a.example.com", "192.0.2.1");
     let text = set("a.example.com", "TXT", &["\"a\""]);
     bench.apply(vec![create(address.clone()), create(text.clone())]);
-    bench
-        .vendor
-        .edit("a", "TXT", |rrset| rrset.protected = true);
+    bench.vendor.edit("a", "TXT", |rrset| rrset.protected = true);
     let alias = create(set("a.example.com", "CNAME", &["web.example.net"]));
     let results = bench.apply(vec![delete(address), delete(text), alias]);
     let conflict = |result: &Result<Outcome, Error>| matches!(result, Err(Error::Conflict(_)));
@@ -315,9 +236,7 @@ async fn a_protected_set_is_left_alone_and_the_operator_told() {
     let old = www(&["192.0.2.1"]);
     let new = www(&["192.0.2.2"]);
     bench.apply(vec![create(old.clone())]);
-    bench
-        .vendor
-        .edit("www", "A", |rrset| rrset.protected = true);
+    bench.vendor.edit("www", "A", |rrset| rrset.protected = true);
     let since = bench.now();
     for change in [update(old.clone(), new), delete(old.clone())] {
         let results = bench.apply(vec![change]);

@@ -11,9 +11,7 @@ use crate::bench::{Bench, ZONE, bench, records, writes};
 
 fn creates(count: usize) -> Vec<Change> {
     let name = |number| format!("n{number}.example.com");
-    (0..count)
-        .map(|number| create(address(&name(number), "192.0.2.1")))
-        .collect()
+    (0..count).map(|number| create(address(&name(number), "192.0.2.1"))).collect()
 }
 
 /// Makes changes that must succeed, and returns how many seconds that took.
@@ -59,10 +57,7 @@ async fn a_change_whose_turn_comes_too_late_is_not_sent() {
     bench.vendor.actions_take(18);
     let results = bench.apply(creates(4));
     assert_eq!(results[..3], vec![Ok(Outcome::Applied); 3]);
-    assert!(
-        matches!(results[3], Err(Error::Transient(_))),
-        "{results:?}"
-    );
+    assert!(matches!(results[3], Err(Error::Transient(_))), "{results:?}");
     assert_eq!(bench.vendor.rrset("n3", "A"), None);
 }
 
@@ -72,10 +67,7 @@ async fn steps_that_depend_on_each_other_keep_their_order() {
     bench.vendor.lock_no_zones();
     bench.vendor.actions_take(5);
     let old = www(&["192.0.2.1"]);
-    let new = RecordSet {
-        ttl: 60,
-        ..www(&["192.0.2.2"])
-    };
+    let new = RecordSet { ttl: 60, ..www(&["192.0.2.2"]) };
     timed(&bench, vec![create(old.clone())]);
     timed(&bench, vec![update(old, new.clone())]);
     assert_eq!(bench.only("www.example.com"), new);

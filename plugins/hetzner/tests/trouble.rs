@@ -43,17 +43,11 @@ async fn a_lost_answer_is_transient_in_reading_and_unknown_in_writing() {
     for trouble in [Trouble::Silence, Trouble::Cut, Trouble::Nonsense] {
         bench.vendor.trouble(When::Reads, trouble);
         let read = bench.provider.read(&bench.host, ZONE, None, None);
-        assert!(
-            matches!(read, Err(Error::Transient(_))),
-            "{trouble:?}: {read:?}"
-        );
+        assert!(matches!(read, Err(Error::Transient(_))), "{trouble:?}: {read:?}");
         let wanted = address(&format!("{trouble:?}").to_lowercase());
         bench.vendor.trouble(When::Writes, trouble);
         let results = bench.apply(vec![create(wanted.clone())]);
-        assert!(
-            matches!(results[0], Err(Error::UnknownOutcome(_))),
-            "{trouble:?}: {results:?}"
-        );
+        assert!(matches!(results[0], Err(Error::UnknownOutcome(_))), "{trouble:?}: {results:?}");
         assert_eq!(bench.apply(vec![create(wanted)]), [Ok(Outcome::Already)]);
     }
     assert_eq!(bench.vendor.clear_troubles(), 0);
@@ -63,18 +57,13 @@ async fn a_lost_answer_is_transient_in_reading_and_unknown_in_writing() {
 async fn an_error_within_the_service_is_unknown_after_a_write_only() {
     let bench = bench().await;
     let error = json!({ "error": { "code": "server_error", "message": "because" } });
-    bench
-        .vendor
-        .next(When::Writes, Fault::Disguise(Answer::json(500, &error)));
+    bench.vendor.next(When::Writes, Fault::Disguise(Answer::json(500, &error)));
     let results = bench.apply(vec![create(address("www"))]);
     assert!(
         matches!(&results[0], Err(Error::UnknownOutcome(text)) if text.contains("server_error")),
         "{results:?}"
     );
-    assert_eq!(
-        bench.apply(vec![create(address("www"))]),
-        [Ok(Outcome::Already)]
-    );
+    assert_eq!(bench.apply(vec![create(address("www"))]), [Ok(Outcome::Already)]);
     bench.vendor.next(When::Reads, refusal(500, "server_error"));
     let read = bench.provider.read(&bench.host, ZONE, None, None);
     assert!(matches!(read, Err(Error::Transient(_))), "{read:?}");
@@ -95,10 +84,7 @@ async fn an_action_that_fails_says_why() {
         let shown = format!("{results:?}");
         assert!(shown.contains(expected) && shown.contains(code), "{shown}");
     }
-    assert_eq!(
-        bench.apply(vec![create(address("www"))]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![create(address("www"))]), [Ok(Outcome::Applied)]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -107,10 +93,7 @@ async fn an_action_is_followed_through_failures_unless_the_service_denies_it() {
     // The first read of the call is for the name, the second for the action.
     let checked =
         |name, fault| apply_with(&bench, (1, When::Reads, fault), vec![create(address(name))]);
-    assert_eq!(
-        checked("x", refusal(503, "unavailable")),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(checked("x", refusal(503, "unavailable")), [Ok(Outcome::Applied)]);
     assert_eq!(checked("y", Fault::Silence), [Ok(Outcome::Applied)]);
     let results = checked("z", refusal(404, "not_found"));
     assert!(
@@ -125,24 +108,17 @@ async fn an_action_is_followed_through_failures_unless_the_service_denies_it() {
         vec![create(address("a")), create(address("b"))],
     );
     assert_eq!(results[0], Ok(Outcome::Applied));
-    assert!(
-        matches!(results[1], Err(Error::Throttled(_))),
-        "{results:?}"
-    );
+    assert!(matches!(results[1], Err(Error::Throttled(_))), "{results:?}");
     assert_eq!(writes(&bench, since), ["POST "]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_error_between_contents_and_ttl_never_claims_that_nothing_was_changed() {
     let bench = bench().await;
-    for (number, fault) in [
-        refusal(423, "locked"),
-        refusal(409, "conflict"),
-        refusal(503, "maintenance"),
-        Fault::Cut,
-    ]
-    .into_iter()
-    .enumerate()
+    for (number, fault) in
+        [refusal(423, "locked"), refusal(409, "conflict"), refusal(503, "maintenance"), Fault::Cut]
+            .into_iter()
+            .enumerate()
     {
         let old = address(&format!("n{number}"));
         let mut new = set(&old.key.name, "A", &["192.0.2.2"]);
@@ -158,10 +134,7 @@ async fn an_error_between_contents_and_ttl_never_claims_that_nothing_was_changed
         let standing = bench.only(&new.key.name);
         assert_eq!(standing.values, new.values);
         if standing.ttl != new.ttl {
-            assert_eq!(
-                bench.apply(vec![update(standing, new)]),
-                [Ok(Outcome::Applied)]
-            );
+            assert_eq!(bench.apply(vec![update(standing, new)]), [Ok(Outcome::Applied)]);
         }
     }
 }
@@ -169,12 +142,9 @@ async fn an_error_between_contents_and_ttl_never_claims_that_nothing_was_changed
 #[tokio::test(flavor = "multi_thread")]
 async fn what_the_service_would_take_another_time_is_transient() {
     let bench = bench().await;
-    for (status, code) in [
-        (423, "locked"),
-        (409, "conflict"),
-        (503, "maintenance"),
-        (503, "unavailable"),
-    ] {
+    for (status, code) in
+        [(423, "locked"), (409, "conflict"), (503, "maintenance"), (503, "unavailable")]
+    {
         bench.vendor.next(When::Writes, refusal(status, code));
         let results = bench.apply(vec![create(address("www"))]);
         assert!(
@@ -188,10 +158,8 @@ async fn what_the_service_would_take_another_time_is_transient() {
 #[tokio::test(flavor = "multi_thread")]
 async fn whoever_was_faster_is_seen() {
     let bench = bench().await;
-    let theirs = |ttl: u32| HetznerRrSet {
-        ttl: Some(ttl),
-        ..HetznerRrSet::new("www", "A", &["192.0.2.1"])
-    };
+    let theirs =
+        |ttl: u32| HetznerRrSet { ttl: Some(ttl), ..HetznerRrSet::new("www", "A", &["192.0.2.1"]) };
     // The read shows the expected state, and someone else changes the zone before the write.
     let race = |change: Change, act: &dyn Fn()| {
         let racing = bench.after(When::Any, 0, act);
@@ -235,9 +203,7 @@ async fn throttling_ends_the_work_of_a_call_and_says_until_when() {
         let read = bench.provider.read(&bench.host, ZONE, None, None);
         assert!(fits(told(&read.unwrap_err())), "{asked:?}");
 
-        bench
-            .vendor
-            .trouble(When::Writes, Trouble::Throttled(asked));
+        bench.vendor.trouble(When::Writes, Trouble::Throttled(asked));
         let since = bench.now();
         let changes = ["a", "b", "c"].map(|name| create(address(name)));
         let results = bench.apply(changes.to_vec());
@@ -268,42 +234,30 @@ async fn a_wait_in_seconds_counts_more_than_the_moment_of_full_recovery() {
 async fn what_concerns_the_whole_call_is_its_error() {
     let bench = bench().await;
     let apply = |host: &TestHost, zone: &str| {
-        bench
-            .provider
-            .apply(host, zone, vec![create(address("www"))])
+        bench.provider.apply(host, zone, vec![create(address("www"))])
     };
     let wrong = apply(&host(&bench.vendor.wrong_binding()), ZONE);
     assert!(
         matches!(&wrong, Err(Error::Auth(text)) if text.contains("unauthorized") && text.contains("c-")),
         "{wrong:?}"
     );
-    assert!(matches!(
-        apply(&TestHost::on_loopback(), ZONE),
-        Err(Error::Denied(_))
-    ));
+    assert!(matches!(apply(&TestHost::on_loopback(), ZONE), Err(Error::Denied(_))));
     for read in [
         bench.provider.read(&bench.host, "example.org", None, None),
-        bench
-            .provider
-            .read(&bench.host, "example.org", Some("example.org"), None),
+        bench.provider.read(&bench.host, "example.org", Some("example.org"), None),
     ] {
         assert!(
             matches!(&read, Err(Error::NotFound(text)) if text.contains("example.org")),
             "{read:?}"
         );
     }
-    let copied = bench
-        .provider
-        .read(&bench.host, "copied.example", None, None);
+    let copied = bench.provider.read(&bench.host, "copied.example", None, None);
     assert!(
         matches!(&copied, Err(Error::Unsupported(text)) if text.contains("incorrect_zone_mode")),
         "{copied:?}"
     );
     let nobody: Hetzner = settings(r#"{"endpoint": "http://127.0.0.1:9"}"#).unwrap();
-    assert!(matches!(
-        nobody.zones(&bench.host, None),
-        Err(Error::Transient(_))
-    ));
+    assert!(matches!(nobody.zones(&bench.host, None), Err(Error::Transient(_))));
     assert_eq!(bench.vendor.rrset("www", "A"), None);
 }
 

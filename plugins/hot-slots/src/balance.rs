@@ -66,10 +66,7 @@ impl Balance {
         }
         let sum: f64 = weights.iter().flatten().sum();
         let mut balance = Self {
-            dues: weights
-                .iter()
-                .map(|weight| weight.map(|weight| all * weight / sum))
-                .collect(),
+            dues: weights.iter().map(|weight| weight.map(|weight| all * weight / sum)).collect(),
             carried: Vec::new(),
             loads,
             all,
@@ -118,9 +115,7 @@ impl Balance {
 
     /// The shard that can take the most load until it reaches its share, except `but`.
     pub(crate) fn idlest(&self, map: &SlotMap, but: usize) -> Option<usize> {
-        let takers = self
-            .shards()
-            .filter(|&shard| shard != but && map.can_take(shard).is_ok());
+        let takers = self.shards().filter(|&shard| shard != but && map.can_take(shard).is_ok());
         takers.max_by(|&one, &other| {
             let [a, b] = [one, other].map(|shard| self.due(shard) - self.load(shard));
             a.total_cmp(&b).then(other.cmp(&one))
@@ -129,9 +124,7 @@ impl Balance {
 
     /// The load above the shards' shares, in percent of all load.
     pub(crate) fn score(&self) -> f64 {
-        let excess = self
-            .shards()
-            .map(|shard| (self.load(shard) - self.due(shard)).max(0.0));
+        let excess = self.shards().map(|shard| (self.load(shard) - self.due(shard)).max(0.0));
         self.percent(excess.sum())
     }
 

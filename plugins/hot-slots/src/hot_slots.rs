@@ -57,13 +57,7 @@ impl Policy for HotSlots {
             score: "The load that shards carry above their share, in percent of all load."
                 .to_owned(),
             triggers: vec![Trigger::Hot, Trigger::Periodic, Trigger::Manual],
-            metrics: vec![
-                Metric::Ops,
-                Metric::Cpu,
-                Metric::Network,
-                Metric::Bytes,
-                Metric::Keys,
-            ],
+            metrics: vec![Metric::Ops, Metric::Cpu, Metric::Network, Metric::Bytes, Metric::Keys],
         }
     }
 
@@ -171,17 +165,9 @@ impl HotSlots {
         };
         let room = balance.due(to) - balance.load(to);
         let least = due * self.settings.min_gain_percent / 100.0;
-        let shift = Shift {
-            from,
-            to,
-            room,
-            wanted: (least, room.min(load - due)),
-            hot,
-        };
+        let shift = Shift { from, to, room, wanted: (least, room.min(load - due)), hot };
         let affordable = |range| draft.affords(map, range);
-        let picked = balance
-            .loads
-            .pick(map, from, shift.wanted, draft.room(), affordable);
+        let picked = balance.loads.pick(map, from, shift.wanted, draft.room(), affordable);
         let Some((range, moved)) = picked else {
             self.tell_why_not(balance, map, draft, &shift, hottest);
             return false;
@@ -214,13 +200,7 @@ impl HotSlots {
         (slot, carries): (SlotRange, f64),
     ) {
         let metric = self.settings.metric;
-        let &Shift {
-            from,
-            to,
-            room,
-            wanted,
-            ..
-        } = shift;
+        let &Shift { from, to, room, wanted, .. } = shift;
         if let Some((range, _)) = balance.loads.pick(map, from, wanted, usize::MAX, |_| true) {
             draft.reject_over_budget(map, range, from, to);
             return;

@@ -39,10 +39,7 @@ impl Loads {
         let (slot, load) =
             loads.max_by(|(a, one), (b, other)| one.total_cmp(other).then(b.cmp(a)))?;
         let slot = u16::try_from(slot).ok()?;
-        let range = SlotRange {
-            first: slot,
-            last: slot,
-        };
+        let range = SlotRange { first: slot, last: slot };
         Some((range, load))
     }
 

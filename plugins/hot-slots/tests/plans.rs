@@ -19,10 +19,7 @@ fn plan(settings: &str, snapshot: &Snapshot, budget: &Budget) -> Plan {
 }
 
 fn ops(range: SlotRange, ops: f64) -> SlotStatistics {
-    SlotStatistics {
-        ops_per_second: Some(ops),
-        ..unknown(range)
-    }
+    SlotStatistics { ops_per_second: Some(ops), ..unknown(range) }
 }
 
 /// Three shards. Slots 100-109 of the first carry a high load.
@@ -35,27 +32,16 @@ fn hot() -> Snapshot {
             ops(range(5_462, 10_922), 6_100.0),
             ops(range(10_923, 16_383), 3_300.0),
         ],
-        ..cluster(&[
-            &[range(0, 5_461)],
-            &[range(5_462, 10_922)],
-            &[range(10_923, 16_383)],
-        ])
+        ..cluster(&[&[range(0, 5_461)], &[range(5_462, 10_922)], &[range(10_923, 16_383)]])
     }
 }
 
 #[test]
 fn the_hot_slots_go_to_the_idlest_shard() {
     let plan = plan("{}", &hot(), &AMPLE);
-    let moves: Vec<_> = plan
-        .moves
-        .iter()
-        .map(|m| (m.range, m.from_shard, m.to_shard))
-        .collect();
+    let moves: Vec<_> = plan.moves.iter().map(|m| (m.range, m.from_shard, m.to_shard)).collect();
     // At least 80 % of the room for 4900 on the third shard, then of the room for 2100 on the second.
-    assert_eq!(
-        moves,
-        [(range(100, 104), 100, 102), (range(105, 106), 100, 101)]
-    );
+    assert_eq!(moves, [(range(100, 104), 100, 102), (range(105, 106), 100, 101)]);
     assert_eq!(
         plan.moves[0].text,
         "shard 0 carries 15200 commands/s, 85 % above its share of 8200 commands/s; slots 100-104 carry \
@@ -85,14 +71,8 @@ fn it_rather_does_nothing() {
         calm(r#"{ "metric": "cpu" }"#, &hot()),
         "the statistics say too little of `cpu` on shards 0, 1, 2"
     );
-    let old = Snapshot {
-        sample_age_ms: 400_000,
-        ..hot()
-    };
-    assert_eq!(
-        calm("{}", &old),
-        "the statistics are 400 s old, and more than 300 s is too old"
-    );
+    let old = Snapshot { sample_age_ms: 400_000, ..hot() };
+    assert_eq!(calm("{}", &old), "the statistics are 400 s old, and more than 300 s is too old");
 }
 
 #[test]
@@ -108,10 +88,7 @@ fn a_slot_too_hot_for_anyone_stays_where_it_is() {
     let stuck = plan("{}", &snapshot, &AMPLE);
     assert_eq!(stuck.moves, []);
     let rejected = &stuck.rejected[0];
-    assert_eq!(
-        (rejected.range, rejected.reason.as_str()),
-        (range(100, 100), "too-hot")
-    );
+    assert_eq!((rejected.range, rejected.reason.as_str()), (range(100, 100), "too-hot"));
     assert_eq!(
         stuck.nothing_to_do,
         [
@@ -135,27 +112,16 @@ fn what_moved_a_moment_ago_rests() {
         ended_at_ms: SAMPLED_AT_MS - 60_000,
     }];
     let resting = plan("{}", &snapshot, &AMPLE);
-    assert!(
-        resting
-            .moves
-            .iter()
-            .all(|m| m.range.last < 100 || m.range.first > 109)
-    );
+    assert!(resting.moves.iter().all(|m| m.range.last < 100 || m.range.first > 109));
     snapshot.limits.cool_down_ms = 60_000;
-    assert_eq!(
-        plan("{}", &snapshot, &AMPLE).moves[0].range,
-        range(100, 104)
-    );
+    assert_eq!(plan("{}", &snapshot, &AMPLE).moves[0].range, range(100, 104));
 }
 
 #[test]
 fn wrong_settings_are_named() {
     for (settings, expected) in [
         (r#"{ "metric": "heat" }"#, "unknown variant `heat`"),
-        (
-            r#"{ "threshold_percent": 0 }"#,
-            "`threshold_percent` is 0; it is from 1 to 1000",
-        ),
+        (r#"{ "threshold_percent": 0 }"#, "`threshold_percent` is 0; it is from 1 to 1000"),
         (r#"{ "min_load": -1 }"#, "`min_load` is -1; it is 0 or more"),
     ] {
         let error = policy::<HotSlots>(settings).err().unwrap();
@@ -179,14 +145,9 @@ fn settings() -> impl Strategy<Value = String> {
 /// Clusters with nearly complete statistics, and with enough healthy shards to give the policy work.
 fn busy() -> impl Strategy<Value = Snapshot> {
     snapshots().prop_map(|mut snapshot| {
-        let first = snapshot
-            .statistics
-            .first()
-            .map(|statistics| statistics.range.first);
+        let first = snapshot.statistics.first().map(|statistics| statistics.range.first);
         if let Some(first) = first.filter(|first| *first > 0) {
-            snapshot
-                .statistics
-                .insert(0, ops(range(0, first - 1), 1_000.0));
+            snapshot.statistics.insert(0, ops(range(0, first - 1), 1_000.0));
         }
         for statistics in &mut snapshot.statistics {
             let known = statistics.bytes.unwrap_or(500);
@@ -194,9 +155,7 @@ fn busy() -> impl Strategy<Value = Snapshot> {
             statistics.bytes.get_or_insert(known);
             statistics.ops_per_second.get_or_insert(0.0);
             statistics.cpu_usec_per_second.get_or_insert(known as f64);
-            statistics
-                .network_bytes_per_second
-                .get_or_insert(known as f64);
+            statistics.network_bytes_per_second.get_or_insert(known as f64);
         }
         for shard in snapshot.shards.iter_mut().step_by(2) {
             shard.draining = false;

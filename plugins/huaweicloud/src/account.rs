@@ -41,18 +41,12 @@ impl Account<'_> {
             Some(id) => id.to_owned(),
             None => zones::find(*self, name)?.id,
         };
-        Ok(Zone {
-            name: name.to_owned(),
-            id,
-        })
+        Ok(Zone { name: name.to_owned(), id })
     }
 
     /// All sets of the zone or of one name, of any type and state.
     pub(crate) fn sets(&self, zone: &Zone, name: Option<&str>) -> Result<Vec<Set>, Error> {
-        let what = format!(
-            "reading the record sets of {}",
-            name.unwrap_or(zone.name.as_str())
-        );
+        let what = format!("reading the record sets of {}", name.unwrap_or(zone.name.as_str()));
         let mut sets: Vec<Set> = pages::all(&what, |page| {
             let mut query = vec![("zone_id", zone.id.clone())];
             // A filter in the wrong form would make the sets look deleted.
@@ -104,23 +98,14 @@ impl Account<'_> {
     ) -> Result<Reply, Error> {
         query.push(("limit", limit.to_string()));
         query.push(("offset", offset.to_string()));
-        let call = Call {
-            method: Method::Get,
-            path,
-            query,
-            body: None,
-            what,
-        };
+        let call = Call { method: Method::Get, path, query, body: None, what };
         Ok(self.client.call(self.host, call)?)
     }
 
     /// Adds a set.
     pub(crate) fn create(&self, zone: &Zone, set: &RecordSet) -> Result<(), Failure> {
         let what = format!("adding {}", show(set));
-        let body = Body {
-            line: Some(line::theirs(&set.key.line)),
-            ..written(set)
-        };
+        let body = Body { line: Some(line::theirs(&set.key.line)), ..written(set) };
         let path = ["v2.1", "zones", &zone.id, "recordsets"];
         self.change(Method::Post, &path, Some(body), &what)
     }
@@ -131,10 +116,7 @@ impl Account<'_> {
         let what = format!("updating {}", show(wanted));
         let path = ["v2.1", "zones", &zone.id, "recordsets", &set.id];
         // The name cannot change, and the service may keep it in Unicode.
-        let body = Body {
-            name: Some(set.name.clone()),
-            ..written(wanted)
-        };
+        let body = Body { name: Some(set.name.clone()), ..written(wanted) };
         self.change(Method::Put, &path, Some(body), &what)
     }
 
@@ -161,10 +143,7 @@ impl Account<'_> {
             method: Method::Put,
             path: &["v2.1", "zones", &zone.id, "recordsets"],
             query: Vec::new(),
-            body: Some(Body {
-                recordsets,
-                ..Body::default()
-            }),
+            body: Some(Body { recordsets, ..Body::default() }),
             what: &what,
         };
         let reply = self.client.call(self.host, call)?;
@@ -175,10 +154,7 @@ impl Account<'_> {
     /// Enables a set.
     pub(crate) fn enable(&self, set: &Set, wanted: &RecordSet) -> Result<(), Failure> {
         let what = format!("enabling {}", show(wanted));
-        let body = Body {
-            status: Some("ENABLE"),
-            ..Body::default()
-        };
+        let body = Body { status: Some("ENABLE"), ..Body::default() };
         let path = ["v2.1", "recordsets", &set.id, "statuses", "set"];
         self.change(Method::Put, &path, Some(body), &what)
     }
@@ -197,13 +173,7 @@ impl Account<'_> {
         body: Option<Body<'_>>,
         what: &str,
     ) -> Result<(), Failure> {
-        let call = Call {
-            method,
-            path,
-            query: Vec::new(),
-            body,
-            what,
-        };
+        let call = Call { method, path, query: Vec::new(), body, what };
         let reply = self.client.call(self.host, call)?;
         Ok(present(reply.id, Effect::Write, what).map(drop)?)
     }

@@ -57,14 +57,10 @@ pub(crate) fn apply(
     let sets = read(account, &zone, &changes)?;
     let ranks: Vec<u8> = changes.iter().map(|one| rank(one, &changes)).collect();
     let normal = |set| provider.normal(&zone.name, set);
-    let changes: Vec<Result<Change, Error>> = changes
-        .into_iter()
-        .map(|change| change.normalized(normal))
-        .collect();
-    let mut progress = Progress {
-        results: vec![Ok(Outcome::Already); changes.len()],
-        throttled: None,
-    };
+    let changes: Vec<Result<Change, Error>> =
+        changes.into_iter().map(|change| change.normalized(normal)).collect();
+    let mut progress =
+        Progress { results: vec![Ok(Outcome::Already); changes.len()], throttled: None };
     let work = Work { account, zone };
     for now in RANKS {
         let mut updates: Vec<Update<'_>> = Vec::new();
@@ -75,12 +71,7 @@ pub(crate) fn apply(
             let result = match (&progress.throttled, change) {
                 (Some(error), _) | (None, Err(error)) => Err(error.clone()),
                 (None, Ok(change)) => match (plan(change, &sets), &change.after) {
-                    (
-                        Ok(Plan::Update {
-                            set, enable: false, ..
-                        }),
-                        Some(after),
-                    ) => {
+                    (Ok(Plan::Update { set, enable: false, .. }), Some(after)) => {
                         updates.push((index, set, after));
                         continue;
                     }
@@ -100,9 +91,7 @@ pub(crate) fn apply(
 /// The existing sets under the names of the changes.
 fn read(account: Account<'_>, zone: &Zone, changes: &[Change]) -> Result<Vec<Set>, Error> {
     let read = |name: Option<&str>| account.sets(zone, name);
-    concerned(changes, NAMES_READ_SINGLY, &read, |set| {
-        without_dot(&set.name).into()
-    })
+    concerned(changes, NAMES_READ_SINGLY, &read, |set| without_dot(&set.name).into())
 }
 
 struct Work<'a> {

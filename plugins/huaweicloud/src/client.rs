@@ -199,9 +199,7 @@ fn failure(response: &Response, effect: Effect, what: &str) -> Failure {
     };
     let text = format!("{what}: {reason}");
     // The gateway uses two names for itself.
-    let gateway = code
-        .strip_prefix("APIGW.")
-        .or_else(|| code.strip_prefix("APIG."));
+    let gateway = code.strip_prefix("APIGW.").or_else(|| code.strip_prefix("APIG."));
     Failure::Other(match (gateway, code.as_str()) {
         (Some("0308"), _) | (None, "DNS.0014") => response.throttled(text),
         (Some("0301" | "0302" | "0303" | "0305" | "0306" | "0307"), _) => Error::Auth(text),
@@ -303,10 +301,7 @@ mod tests {
             .credential("access-key", "my-key")
             .credential("secret-key", "my-secret");
         let client = client(Some("p1".to_owned()));
-        let body = Body {
-            status: Some("ENABLE"),
-            ..Body::default()
-        };
+        let body = Body { status: Some("ENABLE"), ..Body::default() };
         let call = Call {
             method: Method::Put,
             path: &["a"],
@@ -330,9 +325,7 @@ mod tests {
     #[test]
     fn a_session_token_is_sent_and_signed() {
         let manifest = include_str!("manifest.json");
-        let host = TestHost::answering(200, &[], "{}")
-            .manifest(manifest)
-            .unwrap();
+        let host = TestHost::answering(200, &[], "{}").manifest(manifest).unwrap();
         let host = host
             .credential("access-key", "of-a-test")
             .credential("secret-key", "of-a-test")

@@ -63,14 +63,9 @@ impl Provider for HuaweiCloud {
     fn zones(&self, host: &dyn Host, cursor: Option<&str>) -> Result<ZonePage, Error> {
         let offset = pages::start(cursor, 0)?;
         let page = zones::list(self.account(host), offset)?;
-        let zones = page.zones.iter().map(|zone| dns::Zone {
-            name: zones::name_of(zone),
-            min_ttl: None,
-        });
-        Ok(ZonePage {
-            zones: zones.collect(),
-            next: page.next.map(|offset| offset.to_string()),
-        })
+        let zones =
+            page.zones.iter().map(|zone| dns::Zone { name: zones::name_of(zone), min_ttl: None });
+        Ok(ZonePage { zones: zones.collect(), next: page.next.map(|offset| offset.to_string()) })
     }
 
     fn find_zone(&self, host: &dyn Host, zone: &str) -> Result<String, Error> {
@@ -124,9 +119,6 @@ impl Provider for HuaweiCloud {
 
 impl HuaweiCloud {
     pub(crate) fn account<'a>(&'a self, host: &'a dyn Host) -> Account<'a> {
-        Account {
-            client: &self.client,
-            host,
-        }
+        Account { client: &self.client, host }
     }
 }

@@ -3,34 +3,20 @@
 use portolan_plugin::lines::Codes;
 
 /// The service's codes for the lines that mean the same at every provider.
-const LINES: Codes = Codes([
-    "default_view",
-    "Dianxin",
-    "Liantong",
-    "Yidong",
-    "Jiaoyuwang",
-    "Abroad",
-]);
+const LINES: Codes =
+    Codes(["default_view", "Dianxin", "Liantong", "Yidong", "Jiaoyuwang", "Abroad"]);
 
 /// The service's `CU` is Cuba, and ours is China Unicom.
 const CUBA: (&str, &str) = ("country-CU", "CU");
 
 /// Our code for one of the service's lines.
 pub(crate) fn ours(code: &str) -> &str {
-    if code == CUBA.1 {
-        CUBA.0
-    } else {
-        LINES.ours(code)
-    }
+    if code == CUBA.1 { CUBA.0 } else { LINES.ours(code) }
 }
 
 /// The service's code for one of our lines.
 pub(crate) fn theirs(code: &str) -> &str {
-    if code == CUBA.0 {
-        CUBA.1
-    } else {
-        LINES.theirs(code)
-    }
+    if code == CUBA.0 { CUBA.1 } else { LINES.theirs(code) }
 }
 
 #[cfg(test)]

@@ -16,11 +16,7 @@ pub(crate) enum Plan<'a> {
     Create,
     /// Write new values and a new TTL to this set, enable it, or do both in this order, so that it never
     /// serves the values from before it was disabled.
-    Update {
-        set: &'a Set,
-        write: bool,
-        enable: bool,
-    },
+    Update { set: &'a Set, write: bool, enable: bool },
     /// Delete this set.
     Delete(&'a Set),
 }
@@ -101,11 +97,7 @@ mod tests {
         let change = update(failed[0].record_set(), wanted);
         assert!(matches!(
             plan(&change, &failed),
-            Ok(Plan::Update {
-                write: true,
-                enable: false,
-                ..
-            })
+            Ok(Plan::Update { write: true, enable: false, .. })
         ));
     }
 
@@ -122,10 +114,7 @@ mod tests {
     fn a_set_that_is_being_deleted_does_not_stand_any_more() {
         let leaving = [standing_set("PENDING_DELETE", "192.0.2.1")];
         let change = delete(leaving[0].record_set());
-        assert!(matches!(
-            plan(&change, &leaving),
-            Ok(Plan::Settled(Outcome::Already))
-        ));
+        assert!(matches!(plan(&change, &leaving), Ok(Plan::Settled(Outcome::Already))));
         let change = create(set("www.example.com", "A", &["192.0.2.1"]));
         assert!(matches!(plan(&change, &leaving), Ok(Plan::Create)));
     }

@@ -65,11 +65,8 @@ impl<'a> Unsigned<'a> {
         if !path.ends_with('/') {
             path.push('/');
         }
-        let headers: String = self
-            .headers
-            .iter()
-            .map(|(name, value)| format!("{name}:{}\n", value.trim()))
-            .collect();
+        let headers: String =
+            self.headers.iter().map(|(name, value)| format!("{name}:{}\n", value.trim())).collect();
         format!(
             "{}\n{path}\n{}\n{headers}\n{}\n{}",
             self.method,
@@ -100,10 +97,7 @@ impl<'a> Unsigned<'a> {
     }
 
     fn encoded_path(&self) -> String {
-        self.path
-            .iter()
-            .map(|part| format!("/{}", encode(part)))
-            .collect()
+        self.path.iter().map(|part| format!("/{}", encode(part))).collect()
     }
 }
 

@@ -93,10 +93,7 @@ impl Set {
         let value = |record: &String| {
             let content = canonical(&self.rtype, &with_a_labels(&self.rtype, record))
                 .unwrap_or_else(|_| record.clone());
-            RecordValue {
-                enabled,
-                ..RecordValue::new(content)
-            }
+            RecordValue { enabled, ..RecordValue::new(content) }
         };
         let values = self.records.iter().flatten().map(value).collect();
         RecordSet {
@@ -155,9 +152,8 @@ pub(crate) fn place<'a>(key: &RecordKey, sets: &'a [Set]) -> Place<'a> {
 /// The zone's sets that the daemon can manage.
 pub(crate) fn record_sets(zone: &str, sets: &[Set]) -> Vec<RecordSet> {
     let keys: Vec<RecordKey> = sets.iter().map(Set::key).collect();
-    let mut order: Vec<usize> = (0..sets.len())
-        .filter(|&index| sets[index].state() != State::Leaving)
-        .collect();
+    let mut order: Vec<usize> =
+        (0..sets.len()).filter(|&index| sets[index].state() != State::Leaving).collect();
     // Puts sets of the same key next to each other.
     order.sort_unstable_by(|&one, &other| text(&keys[one]).cmp(&text(&keys[other])));
     order
@@ -221,10 +217,7 @@ mod tests {
             "records": ["192.0.2.1"], "line": "default_view", "status": "ACTIVE", "weight": 1,
             "description": "", "alias_target": null, "default": false, "tags": [],
         });
-        whole
-            .as_object_mut()
-            .unwrap()
-            .extend(json.as_object().unwrap().clone());
+        whole.as_object_mut().unwrap().extend(json.as_object().unwrap().clone());
         serde_json::from_value(whole).unwrap()
     }
 
@@ -280,10 +273,7 @@ mod tests {
         let alias = place(&sets[5].key(), &sets);
         assert!(matches!(alias, Place::Closed(why) if why.contains("alias")));
         assert!(matches!(place(&sets[2].key(), &sets), Place::One(set) if set.id == "3"));
-        let free = RecordKey {
-            line: "CT".to_owned(),
-            ..sets[0].key()
-        };
+        let free = RecordKey { line: "CT".to_owned(), ..sets[0].key() };
         assert!(matches!(place(&free, &sets), Place::Free));
     }
 
@@ -294,11 +284,7 @@ mod tests {
             check_values(&told)
         };
         assert_eq!(txt("\"v=spf1 -all\" \"b\"".to_owned()), Ok(()));
-        for refused in [
-            r#""a\"b""#.to_owned(),
-            "\"é\"".to_owned(),
-            "\"\"".to_owned(),
-        ] {
+        for refused in [r#""a\"b""#.to_owned(), "\"é\"".to_owned(), "\"\"".to_owned()] {
             assert!(matches!(txt(refused), Err(Error::Unsupported(_))));
         }
         let long = format!("\"{}\"", "x".repeat(5_000));

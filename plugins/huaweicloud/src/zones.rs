@@ -55,11 +55,7 @@ pub(crate) fn find(account: Account<'_>, name: &str) -> Result<Entry, Error> {
              project, check the setting `enterprise-project-id`"
         ))
     })?;
-    let seconds = if outage(&zone).is_none() {
-        ANSWERS_FOR
-    } else {
-        0
-    };
+    let seconds = if outage(&zone).is_none() { ANSWERS_FOR } else { 0 };
     account.host.cache(name, "answers", seconds);
     Ok(zone)
 }

@@ -24,52 +24,30 @@ async fn a_record_set_comes_changes_and_goes_on_its_own_line() {
     let everyone = address("www.example.com", "192.0.2.1");
     let telecom = set("www.example.com", "A", "CT", &["192.0.2.2"]);
     let six = set("www.example.com", "AAAA", "default", &["2001:db8::1"]);
-    let results = bench.apply(vec![
-        create(everyone.clone()),
-        create(telecom.clone()),
-        create(six),
-    ]);
+    let results = bench.apply(vec![create(everyone.clone()), create(telecom.clone()), create(six)]);
     assert_eq!(results, vec![Ok(Outcome::Applied); 3]);
-    let lines: Vec<String> = bench
-        .vendor
-        .sets()
-        .into_iter()
-        .map(|set| set.line)
-        .collect();
+    let lines: Vec<String> = bench.vendor.sets().into_iter().map(|set| set.line).collect();
     assert_eq!(lines, ["default_view", "Dianxin", "default_view"]);
 
     let before = bench.standing(&telecom);
     assert!(same(&before, &telecom));
-    assert_eq!(
-        bench.apply(vec![create(telecom.clone())]),
-        [Ok(Outcome::Already)]
-    );
+    assert_eq!(bench.apply(vec![create(telecom.clone())]), [Ok(Outcome::Already)]);
 
     let mut moved = set("www.example.com", "A", "CT", &["192.0.2.3", "192.0.2.4"]);
     moved.ttl = 900;
     let since = bench.now();
-    assert_eq!(
-        bench.apply(vec![update(before.clone(), moved.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(before.clone(), moved.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(bench.writes(since), [UPDATE]);
     let sets = bench.vendor.sets();
     assert_eq!((sets[1].line.as_str(), sets[1].ttl), ("Dianxin", 900));
     assert_eq!(sets[1].records, ["192.0.2.3", "192.0.2.4"]);
-    assert_eq!(
-        sets[0].records,
-        ["192.0.2.1"],
-        "the other line is untouched"
-    );
+    assert_eq!(sets[0].records, ["192.0.2.1"], "the other line is untouched");
     assert_eq!(sets[2].records, ["2001:db8::1"], "so is the other type");
 
     assert_eq!(bench.apply(vec![delete(before)]), [Ok(Outcome::Stale)]);
     let standing = bench.standing(&moved);
     let since = bench.now();
-    assert_eq!(
-        bench.apply(vec![delete(standing.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![delete(standing.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(bench.writes(since), [DELETE]);
     assert_eq!(bench.apply(vec![delete(standing)]), [Ok(Outcome::Already)]);
     assert_eq!(bench.read(Some("www.example.com")).len(), 2);
@@ -80,14 +58,8 @@ async fn another_ttl_alone_is_written_in_place() {
     let bench = bench().await;
     bench.apply(vec![create(address("www.example.com", "192.0.2.1"))]);
     let before = bench.only("www.example.com");
-    let after = RecordSet {
-        ttl: 60,
-        ..before.clone()
-    };
-    assert_eq!(
-        bench.apply(vec![update(before, after.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    let after = RecordSet { ttl: 60, ..before.clone() };
+    assert_eq!(bench.apply(vec![update(before, after.clone())]), [Ok(Outcome::Applied)]);
     assert!(same(&bench.only("www.example.com"), &after));
 }
 
@@ -97,46 +69,16 @@ async fn every_type_reads_back_as_normalize_says() {
     let long = format!("\"{}\"", "x".repeat(300));
     bench.holds(vec![
         set(ZONE, "A", "default", &["192.0.2.1", "192.0.2.2"]),
-        set(
-            "a.example.com",
-            "AAAA",
-            "Dianxin_Hainan",
-            &["2001:DB8::0:1"],
-        ),
-        set(
-            "c.example.com",
-            "CNAME",
-            "OverSea",
-            &["Target.Example.NET."],
-        ),
-        set(
-            ZONE,
-            "MX",
-            "default",
-            &["10 mail.example.com", "20 b.example.net."],
-        ),
+        set("a.example.com", "AAAA", "Dianxin_Hainan", &["2001:DB8::0:1"]),
+        set("c.example.com", "CNAME", "OverSea", &["Target.Example.NET."]),
+        set(ZONE, "MX", "default", &["10 mail.example.com", "20 b.example.net."]),
         set(ZONE, "CAA", "default", &["0 issue \"letsencrypt.org\""]),
         set("sub.example.com", "NS", "default", &["ns1.example.net"]),
-        set(
-            "_s._tcp.example.com",
-            "SRV",
-            "CMCC",
-            &["1 2 443 host.example.com"],
-        ),
-        set(
-            "t.example.com",
-            "TXT",
-            "default",
-            &["\"v=spf1 -all\"", "\"a\" \"+ ~*%20;\"", &long],
-        ),
+        set("_s._tcp.example.com", "SRV", "CMCC", &["1 2 443 host.example.com"]),
+        set("t.example.com", "TXT", "default", &["\"v=spf1 -all\"", "\"a\" \"+ ~*%20;\"", &long]),
         set("*.w.example.com", "A", "CNEdu", &["192.0.2.3"]),
         set("xn--fiqs8s.example.com", "A", "CU", &["192.0.2.4"]),
-        set(
-            "i.example.com",
-            "CNAME",
-            "default",
-            &["xn--fiqs8s.example.net"],
-        ),
+        set("i.example.com", "CNAME", "default", &["xn--fiqs8s.example.net"]),
     ]);
 }
 
@@ -144,10 +86,7 @@ async fn every_type_reads_back_as_normalize_says() {
 async fn normalize_clamps_ttls_and_refuses_what_cannot_be_held() {
     let bench = bench().await;
     for (given, kept) in [(0, 1), (60, 60), (u32::MAX, 2_147_483_647)] {
-        let given = RecordSet {
-            ttl: given,
-            ..address("www.example.com", "192.0.2.1")
-        };
+        let given = RecordSet { ttl: given, ..address("www.example.com", "192.0.2.1") };
         assert_eq!(bench.normalize(given).unwrap().ttl, kept);
     }
     for refused in [
@@ -189,10 +128,7 @@ async fn updates_of_several_sets_leave_together_and_keep_what_is_not_managed() {
         update(before, after)
     });
     let since = bench.now();
-    assert_eq!(
-        bench.apply(changes.collect()),
-        vec![Ok(Outcome::Applied); 3]
-    );
+    assert_eq!(bench.apply(changes.collect()), vec![Ok(Outcome::Applied); 3]);
     assert_eq!(bench.writes(since), [UPDATE_SEVERAL]);
     assert_eq!(bench.reads(since), 2, "the zone, and one name");
     for (set, weight) in bench.vendor.sets().iter().zip([7, 0, 1]) {
@@ -206,10 +142,7 @@ async fn updates_of_several_sets_leave_together_and_keep_what_is_not_managed() {
     let before = bench.read(Some("www.example.com")).remove(0);
     let mut after = before.clone();
     after.values[0].content = "192.0.2.10".to_owned();
-    assert_eq!(
-        bench.apply(vec![update(before, after)]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(before, after)]), [Ok(Outcome::Applied)]);
     for (set, weight) in bench.vendor.sets().iter().zip([7, 0, 1]) {
         assert_eq!(set.weight, Some(weight));
         assert_eq!(set.description, format!("rack {weight}"));
@@ -220,14 +153,9 @@ async fn updates_of_several_sets_leave_together_and_keep_what_is_not_managed() {
 async fn one_bad_update_does_not_keep_the_others_out() {
     let bench = bench().await;
     for n in 0..3 {
-        bench.apply(vec![create(address(
-            &format!("n{n}.example.com"),
-            "192.0.2.1",
-        ))]);
+        bench.apply(vec![create(address(&format!("n{n}.example.com"), "192.0.2.1"))]);
     }
-    let before: Vec<RecordSet> = (0..3)
-        .map(|n| bench.only(&format!("n{n}.example.com")))
-        .collect();
+    let before: Vec<RecordSet> = (0..3).map(|n| bench.only(&format!("n{n}.example.com"))).collect();
     // The service refuses only the write; nothing in the read shows it.
     let id = before[1].handle.clone();
     bench.vendor.edit(&id, |set| set.system = true);
@@ -238,10 +166,7 @@ async fn one_bad_update_does_not_keep_the_others_out() {
     });
     let since = bench.now();
     let results = bench.apply(changes.collect());
-    assert_eq!(
-        bench.writes(since),
-        [UPDATE_SEVERAL, UPDATE, UPDATE, UPDATE]
-    );
+    assert_eq!(bench.writes(since), [UPDATE_SEVERAL, UPDATE, UPDATE, UPDATE]);
     assert_eq!(results[0], Ok(Outcome::Applied));
     assert!(
         matches!(&results[1], Err(Error::Unsupported(text)) if text.contains("DNS.0318")),
@@ -284,10 +209,7 @@ async fn a_set_that_was_switched_off_shows_so_and_is_switched_on_where_it_is_wan
     assert!(!before.values[0].enabled);
     let after = address("www.example.com", "192.0.2.1");
     let since = bench.now();
-    assert_eq!(
-        bench.apply(vec![update(before, after.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(before, after.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(bench.writes(since), [ENABLE]);
     assert!(same(&bench.only("www.example.com"), &after));
 }
@@ -313,10 +235,7 @@ async fn a_paused_set_gets_its_new_values_before_it_is_switched_on() {
     let standing = bench.only("www.example.com");
     assert_eq!(standing.values[0].content, "192.0.2.2");
     assert!(!standing.values[0].enabled);
-    assert_eq!(
-        bench.apply(vec![update(standing, after.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(standing, after.clone())]), [Ok(Outcome::Applied)]);
     assert!(same(&bench.only("www.example.com"), &after));
 }
 
@@ -360,10 +279,7 @@ async fn a_frozen_set_is_left_alone() {
     });
     let before = bench.only("www.example.com");
     let since = bench.now();
-    let results = bench.apply(vec![update(
-        before,
-        address("www.example.com", "192.0.2.2"),
-    )]);
+    let results = bench.apply(vec![update(before, address("www.example.com", "192.0.2.2"))]);
     assert!(matches!(&results[0], Err(Error::Conflict(text)) if text.contains("frozen")));
     assert_eq!(bench.writes(since), [""; 0]);
 }
@@ -390,10 +306,7 @@ async fn a_set_in_a_pending_state_stands_and_cannot_be_written_yet() {
         matches!(&results[0], Err(Error::Transient(text)) if text.contains("DNS.0314")),
         "{results:?}"
     );
-    assert_eq!(
-        bench.apply(vec![update(before, after)]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(before, after)]), [Ok(Outcome::Applied)]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -455,10 +368,7 @@ async fn equal_values_under_another_id_are_another_state() {
     bench.vendor.remove(&before.handle);
     bench.apply(vec![create(address("www.example.com", "192.0.2.1"))]);
     assert_eq!(
-        bench.apply(vec![update(
-            before,
-            address("www.example.com", "192.0.2.2")
-        )]),
+        bench.apply(vec![update(before, address("www.example.com", "192.0.2.2"))]),
         [Ok(Outcome::Stale)]
     );
 }
@@ -467,9 +377,7 @@ async fn equal_values_under_another_id_are_another_state() {
 async fn only_the_exact_name_is_read() {
     let bench = bench().await;
     for name in ["www.example.com", "a.www.example.com", "awww.example.com"] {
-        bench
-            .vendor
-            .insert(HuaweiSet::new(name, "A", &["192.0.2.1"]));
+        bench.vendor.insert(HuaweiSet::new(name, "A", &["192.0.2.1"]));
     }
     bench.vendor.insert(HuaweiSet {
         zone: "example.net".to_owned(),
@@ -477,13 +385,5 @@ async fn only_the_exact_name_is_read() {
     });
     assert_eq!(bench.only("www.example.com").key.name, "www.example.com");
     let names: Vec<String> = bench.read(None).into_iter().map(|s| s.key.name).collect();
-    assert_eq!(
-        names,
-        [
-            "a.www.example.com",
-            "awww.example.com",
-            ZONE,
-            "www.example.com"
-        ]
-    );
+    assert_eq!(names, ["a.www.example.com", "awww.example.com", ZONE, "www.example.com"]);
 }

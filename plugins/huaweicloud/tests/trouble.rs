@@ -24,9 +24,7 @@ async fn throttling_stops_the_calls_and_keeps_what_was_done() {
     for (seconds, wait) in [(Some(3), Some(3_000)), (None, None)] {
         let from = seconds.unwrap_or(0);
         let changes = || (from..from + 3).map(wanted).collect::<Vec<_>>();
-        bench
-            .vendor
-            .trouble(When::Writes, Trouble::Throttled(seconds));
+        bench.vendor.trouble(When::Writes, Trouble::Throttled(seconds));
         let since = bench.now();
         let results = bench.apply(changes());
         for result in &results {
@@ -58,22 +56,14 @@ async fn throttled_updates_of_several_sets_are_not_tried_one_by_one() {
     bench.vendor.trouble(When::Writes, Trouble::Throttled(None));
     let since = bench.now();
     let results = bench.apply(changes.clone());
-    assert!(
-        results
-            .iter()
-            .all(|r| matches!(r, Err(Error::Throttled(_))))
-    );
+    assert!(results.iter().all(|r| matches!(r, Err(Error::Throttled(_)))));
     assert_eq!(bench.writes(since).len(), 1);
 
     // Updates whose answer was lost are not repeated one by one either.
     bench.vendor.trouble(When::Writes, Trouble::Silence);
     let since = bench.now();
     let results = bench.apply(changes.clone());
-    assert!(
-        results
-            .iter()
-            .all(|r| matches!(r, Err(Error::UnknownOutcome(_))))
-    );
+    assert!(results.iter().all(|r| matches!(r, Err(Error::UnknownOutcome(_)))));
     assert_eq!(bench.writes(since).len(), 1);
     assert_eq!(bench.apply(changes), vec![Ok(Outcome::Already); 2]);
 }
@@ -85,10 +75,7 @@ async fn an_answer_that_is_lost_cut_or_nonsense_leaves_a_write_unknown() {
     for (n, trouble) in (0..).zip(troubles) {
         bench.vendor.trouble(When::Writes, trouble);
         let results = bench.apply(vec![wanted(n)]);
-        assert!(
-            matches!(results[0], Err(Error::UnknownOutcome(_))),
-            "{trouble:?}: {results:?}"
-        );
+        assert!(matches!(results[0], Err(Error::UnknownOutcome(_))), "{trouble:?}: {results:?}");
         assert_eq!(bench.apply(vec![wanted(n)]), [Ok(Outcome::Already)]);
 
         bench.vendor.trouble(When::Reads, trouble);
@@ -111,9 +98,7 @@ async fn a_reply_without_its_list_is_not_an_empty_zone() {
                 "zones": [{ "id": "2c9eb155z", "name": "example.com." }],
                 "metadata": { "total_count": 1 },
             });
-            bench
-                .vendor
-                .next(When::Reads, Fault::Refuse(Answer::json(200, &zones)));
+            bench.vendor.next(When::Reads, Fault::Refuse(Answer::json(200, &zones)));
         }
         bench.vendor.next(When::Reads, Fault::Refuse(empty.clone()));
         let read = bench.provider.read(&bench.host, ZONE, None, None);
@@ -128,15 +113,11 @@ async fn someone_else_who_wrote_the_same_is_no_error() {
         "code": "DNS.0312", "message": "This record set already exists.",
     });
     // The set is written, but the answer says that it already existed, as after a race.
-    bench
-        .vendor
-        .next(When::Writes, Fault::Disguise(Answer::json(400, &clash)));
+    bench.vendor.next(When::Writes, Fault::Disguise(Answer::json(400, &clash)));
     assert_eq!(bench.apply(vec![wanted(1)]), [Ok(Outcome::Already)]);
 
     // The answer says that it already exists, but it does not: the change must not count as made.
-    bench
-        .vendor
-        .next(When::Writes, Fault::Refuse(Answer::json(400, &clash)));
+    bench.vendor.next(When::Writes, Fault::Refuse(Answer::json(400, &clash)));
     let results = bench.apply(vec![wanted(2)]);
     assert!(matches!(results[0], Err(Error::Conflict(_))), "{results:?}");
 }
@@ -149,23 +130,16 @@ async fn a_set_that_went_meanwhile_makes_the_change_stale() {
     let gone = serde_json::json!({
         "code": "DNS.0313", "message": "This record set does not exist.",
     });
-    bench
-        .vendor
-        .next(When::Writes, Fault::Refuse(Answer::json(404, &gone)));
+    bench.vendor.next(When::Writes, Fault::Refuse(Answer::json(404, &gone)));
     let after = address("n1.example.com", "192.0.2.2");
-    assert_eq!(
-        bench.apply(vec![update(before, after)]),
-        [Ok(Outcome::Stale)]
-    );
+    assert_eq!(bench.apply(vec![update(before, after)]), [Ok(Outcome::Stale)]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_error_leaves_the_outcome_of_a_write_unknown() {
     let bench = bench().await;
     let error = serde_json::json!({ "code": "DNS.0001", "message": "Internal error." });
-    bench
-        .vendor
-        .next(When::Writes, Fault::Disguise(Answer::json(500, &error)));
+    bench.vendor.next(When::Writes, Fault::Disguise(Answer::json(500, &error)));
     let results = bench.apply(vec![wanted(1)]);
     assert!(matches!(&results[0], Err(Error::UnknownOutcome(text)) if text.contains("DNS.0001")));
     assert_eq!(bench.apply(vec![wanted(1)]), [Ok(Outcome::Already)]);
@@ -176,9 +150,7 @@ async fn a_large_zone_is_read_over_all_its_pages() {
     let bench = bench().await;
     for n in 0..1_203 {
         let name = format!("n{n}.example.com");
-        bench
-            .vendor
-            .insert(HuaweiSet::new(&name, "A", &["192.0.2.1"]));
+        bench.vendor.insert(HuaweiSet::new(&name, "A", &["192.0.2.1"]));
     }
     let since = bench.now();
     assert_eq!(bench.read(None).len(), 1_204);
@@ -198,9 +170,7 @@ async fn a_zone_that_changes_between_pages_is_not_taken_for_smaller() {
     let ids: Vec<String> = (0..600)
         .map(|n| {
             let name = format!("n{n}.example.com");
-            bench
-                .vendor
-                .insert(HuaweiSet::new(&name, "A", &["192.0.2.1"]))
+            bench.vendor.insert(HuaweiSet::new(&name, "A", &["192.0.2.1"]))
         })
         .collect();
     // The newest set is deleted after the first page, so that another moves from the second page to the
@@ -224,10 +194,7 @@ async fn zones_are_listed_page_by_page() {
         bench.vendor.add_zone(&format!("zone{n}.example"));
     }
     let first = bench.provider.zones(&bench.host, None).unwrap();
-    assert_eq!(
-        (first.zones.len(), first.next.as_deref()),
-        (500, Some("500"))
-    );
+    assert_eq!((first.zones.len(), first.next.as_deref()), (500, Some("500")));
     let second = bench.provider.zones(&bench.host, Some("500")).unwrap();
     assert_eq!((second.zones.len(), second.next), (102, None));
     let wrong = bench.provider.zones(&bench.host, Some("x"));
@@ -254,16 +221,7 @@ async fn lines_are_listed_with_the_account_s_own() {
         let lines = bench.provider.lines(&bench.host, ZONE).unwrap();
         lines.into_iter().map(|line| line.code).collect()
     };
-    let system = [
-        "default",
-        "CT",
-        "Dianxin_Hainan",
-        "CU",
-        "CMCC",
-        "CNEdu",
-        "CN",
-        "OverSea",
-    ];
+    let system = ["default", "CT", "Dianxin_Hainan", "CU", "CMCC", "CNEdu", "CN", "OverSea"];
     let mut all = system.to_vec();
     all.push("CustomLine_office");
     assert_eq!(codes(), all);
@@ -273,10 +231,7 @@ async fn lines_are_listed_with_the_account_s_own() {
     bench.vendor.show_own_lines(false);
     assert_eq!(codes(), system);
     let logged = bench.host.log_lines();
-    assert!(
-        logged.iter().any(|line| line.contains("DNS.0013")),
-        "{logged:?}"
-    );
+    assert!(logged.iter().any(|line| line.contains("DNS.0013")), "{logged:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -284,10 +239,7 @@ async fn what_concerns_the_whole_call_is_its_error() {
     let bench = bench().await;
     let apply = |host: &TestHost, zone: &str| bench.provider.apply(host, zone, vec![wanted(1)]);
     let wrong = apply(&host(&bench.vendor.wrong_binding()), ZONE);
-    assert!(
-        matches!(&wrong, Err(Error::Auth(text)) if text.contains("APIGW.0301")),
-        "{wrong:?}"
-    );
+    assert!(matches!(&wrong, Err(Error::Auth(text)) if text.contains("APIGW.0301")), "{wrong:?}");
     let nobody = bench.vendor.binding();
     let unknown = apply(&host(&nobody.with_credential("access-key", "nobody")), ZONE);
     assert!(matches!(&unknown, Err(Error::Auth(text)) if text.contains("nobody")));
@@ -307,10 +259,7 @@ fn settings_are_checked_without_the_service() {
     let full =
         r#"{"endpoint": "https://dns.ap-southeast-3.myhuaweicloud.com", "project-id": "1f"}"#;
     assert_eq!(bind(full), None);
-    assert!(matches!(
-        bind(r#"{"endpoint": "dns.cn-north-4"}"#),
-        Some(Error::Invalid(_))
-    ));
+    assert!(matches!(bind(r#"{"endpoint": "dns.cn-north-4"}"#), Some(Error::Invalid(_))));
     assert!(
         matches!(bind(r#"{"region": "x"}"#), Some(Error::Invalid(text)) if text.contains("region"))
     );

@@ -81,10 +81,8 @@ impl Client {
         filter: Option<(&str, &str)>,
         page: Page,
     ) -> Result<(usize, Vec<T>), Error> {
-        let mut query = vec![
-            ("pageNumber", page.number.to_string()),
-            ("pageSize", PAGE.to_string()),
-        ];
+        let mut query =
+            vec![("pageNumber", page.number.to_string()), ("pageSize", PAGE.to_string())];
         query.extend(filter.map(|(name, value)| (name, value.to_owned())));
         let list = self.get(host, what, path, query)?;
         let total = present(list.total_count, Effect::Read, what)?;
@@ -99,8 +97,7 @@ impl Client {
         target: (Method, &str),
         body: Option<&Body>,
     ) -> Result<(), Error> {
-        self.exchange(host, what, target, Vec::new(), body)
-            .map(drop)
+        self.exchange(host, what, target, Vec::new(), body).map(drop)
     }
 
     fn exchange(
@@ -125,10 +122,9 @@ impl Client {
         );
         let response = SIGNATURE.send(host, draft, effect)?;
         match response.json(what) {
-            Ok(Envelope {
-                request_id,
-                error: Some(refusal),
-            }) if refusal.code != 0 => Err(refused(&response, what, &refusal, &request_id)),
+            Ok(Envelope { request_id, error: Some(refusal) }) if refusal.code != 0 => {
+                Err(refused(&response, what, &refusal, &request_id))
+            }
             _ if !response.is_success() => Err(response.error(what, &response.text())),
             // A reply without a body has the request's id in a header.
             Err(_) if response.text().is_empty() => {
@@ -142,11 +138,7 @@ impl Client {
 
 /// The error's own code counts, because the status of the response can be 200.
 fn refused(response: &Response, what: &str, refusal: &Refusal, request: &str) -> Error {
-    let Refusal {
-        code,
-        status,
-        message,
-    } = refusal;
+    let Refusal { code, status, message } = refusal;
     let reason = format!("{status}: {message} (request {request})");
     let text = format!("{what}: {reason}");
     match code {

@@ -158,11 +158,7 @@ impl ServiceRecord {
                 weight: takes_weight(&self.rtype).then_some(self.weight.unwrap_or(PLAIN_WEIGHT)),
                 enabled: self.resolving_status != Some(Status(Some(PAUSED))),
             },
-            key: RecordKey::new(
-                absolute(&self.host_record, zone),
-                self.rtype,
-                LINES.ours(&line),
-            ),
+            key: RecordKey::new(absolute(&self.host_record, zone), self.rtype, LINES.ours(&line)),
             locked: None,
             extras: extras.unwrap_or_default().to_owned(),
         }
@@ -195,9 +191,7 @@ pub(crate) fn written(
         fields = fields.with("weight", &value.weight.unwrap_or(PLAIN_WEIGHT));
     }
     if let Some(record) = standing {
-        fields = fields
-            .with("domainName", zone)
-            .with(RESOURCE, &(record.extras == RESOURCE));
+        fields = fields.with("domainName", zone).with(RESOURCE, &(record.extras == RESOURCE));
     }
     Ok(fields.with("hostValue", rest).within("req"))
 }
@@ -205,9 +199,7 @@ pub(crate) fn written(
 /// How a canonical content reads back, or why the service cannot hold it.
 pub(crate) fn read_back(rtype: &str, content: &str) -> Result<String, String> {
     if rtype == "TXT" && txt_octets(content)?.len() > MAX_TXT {
-        return Err(format!(
-            "the service takes TXT values of at most {MAX_TXT} bytes"
-        ));
+        return Err(format!("the service takes TXT values of at most {MAX_TXT} bytes"));
     }
     through_plain(rtype, content)
 }

@@ -59,10 +59,7 @@ impl Provider for JdCloud {
         let query = vec![("packId", edition.to_string()), ("viewId", "0".to_owned())];
         let tree = self.0.get(host, &what, &format!("/{id}/viewTree"), query)?;
         let mut views: Vec<View> = present(tree.data_list, Effect::Read, &what)?;
-        let first = Page {
-            number: 1,
-            offset: 0,
-        };
+        let first = Page { number: 1, offset: 0 };
         let (path, all) = (format!("/{id}/UserView"), Some(("viewId", "0")));
         let own = self.0.page(host, &what, &path, all, first);
         views.extend(lines::custom(own.map(|(_, views)| views))?);
@@ -116,9 +113,7 @@ impl Records for JdCloud {
             let record = |record: ServiceRecord| record.into_record(zone);
             Ok((total, listed.into_iter().map(record).collect()))
         })?;
-        records::hide_weights(&found, &mut |set| {
-            Ok(!set.iter().all(|it| is_plain(&it.value)))
-        })
+        records::hide_weights(&found, &mut |set| Ok(!set.iter().all(|it| is_plain(&it.value))))
     }
 
     fn write(
@@ -133,8 +128,7 @@ impl Records for JdCloud {
         let Some(record) = standing else {
             let what = format!("adding {} {}", show(set), value.content);
             let path = self.path(host, zone, "")?;
-            self.0
-                .write(host, &what, (Method::Post, &path), Some(&body))?;
+            self.0.write(host, &what, (Method::Post, &path), Some(&body))?;
             return records::pause_added(self, host, zone, set, value);
         };
         // A set can gain or lose its weights while this record keeps the plain one.
@@ -145,8 +139,7 @@ impl Records for JdCloud {
         }
         let what = format!("updating {} to {}", show(set), value.content);
         let path = self.path(host, zone, &format!("/{}", record.id))?;
-        self.0
-            .write(host, &what, (Method::Put, &path), Some(&body))?;
+        self.0.write(host, &what, (Method::Put, &path), Some(&body))?;
         Ok(())
     }
 
@@ -160,9 +153,7 @@ impl Records for JdCloud {
         let body = Body::default().with("action", if enabled { "enable" } else { "disable" });
         let what = format!("switching record {} of {}", record.id, record.key.name);
         let path = self.path(host, zone, &format!("/{}/status", record.id))?;
-        Ok(self
-            .0
-            .write(host, &what, (Method::Put, &path), Some(&body))?)
+        Ok(self.0.write(host, &what, (Method::Put, &path), Some(&body))?)
     }
 
     fn delete(&self, host: &dyn Host, zone: &str, record: &Record) -> Result<(), Failure> {

@@ -107,13 +107,7 @@ pub(crate) enum PatchError {
 
 impl Api {
     pub(crate) fn new(url: &str, server: &str) -> Self {
-        Self {
-            base: format!(
-                "{}/api/v1/servers/{}",
-                url.trim_end_matches('/'),
-                encode(server)
-            ),
-        }
+        Self { base: format!("{}/api/v1/servers/{}", url.trim_end_matches('/'), encode(server)) }
     }
 
     pub(crate) fn zones(&self, host: &dyn Host) -> Result<Vec<ZoneEntry>, Error> {
@@ -248,9 +242,6 @@ mod tests {
     #[test]
     fn a_zone_id_survives_a_path() {
         assert_eq!(zone_id("example.com"), "example.com.");
-        assert_eq!(
-            zone_id("0/25.2.0.192.in-addr.arpa"),
-            "0=2F25.2.0.192.in-addr.arpa."
-        );
+        assert_eq!(zone_id("0/25.2.0.192.in-addr.arpa"), "0=2F25.2.0.192.in-addr.arpa.");
     }
 }

@@ -63,14 +63,9 @@ pub(crate) fn read(rrsets: &[RrSet], zone: &str) -> Option<RecordSet> {
     let mut expected = records(&name, parts.clone());
     found.sort();
     expected.sort();
-    let expected = expected
-        .iter()
-        .map(|(name, text)| (name.clone(), text.as_str()));
+    let expected = expected.iter().map(|(name, text)| (name.clone(), text.as_str()));
     let enabled = expected.eq(found.iter().cloned());
-    let value = |part: &&str| RecordValue {
-        enabled,
-        ..RecordValue::new((*part).to_owned())
-    };
+    let value = |part: &&str| RecordValue { enabled, ..RecordValue::new((*part).to_owned()) };
     let key = RecordKey::new(name.clone(), LINES.to_owned(), DEFAULT_LINE);
     (!found.is_empty()).then(|| RecordSet::new(key, TTL, parts.iter().map(value).collect()))
 }
@@ -94,10 +89,7 @@ pub(crate) fn writes(change: &Change, rrsets: &[RrSet], zone: &str) -> Result<Ve
         rtype: LUA.to_owned(),
         changetype: ChangeType::Replace,
         ttl: Some(TTL),
-        records: vec![Rr {
-            content: format!("{OPENING}{text}{CLOSING}"),
-            disabled: false,
-        }],
+        records: vec![Rr { content: format!("{OPENING}{text}{CLOSING}"), disabled: false }],
         comments: None,
     }));
     Ok(writes)
@@ -122,9 +114,7 @@ fn first_address(part: &str) -> &str {
 /// The Lua records at the name and below it, with their names.
 fn stored<'a>(rrsets: &'a [RrSet], name: &str) -> impl Iterator<Item = (String, &'a RrSet)> {
     let (name, below) = (name.to_owned(), format!(".{name}"));
-    let code = rrsets
-        .iter()
-        .filter(|it| it.rtype == LUA && !it.records.is_empty());
+    let code = rrsets.iter().filter(|it| it.rtype == LUA && !it.records.is_empty());
     let named = code.map(|rrset| (without_dot(&rrset.name), rrset));
     named.filter(move |(own, _)| *own == name || own.ends_with(&below))
 }

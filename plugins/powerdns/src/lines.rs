@@ -62,11 +62,7 @@ impl Lines {
                 parsed.push(network);
             }
         }
-        Ok(Self {
-            by_depth: by_depth(&parsed),
-            networks: lines,
-            imported: Vec::new(),
-        })
+        Ok(Self { by_depth: by_depth(&parsed), networks: lines, imported: Vec::new() })
     }
 
     /// Adds the lines of the imported data.
@@ -84,27 +80,18 @@ impl Lines {
 
     /// All lines, `default` first.
     pub(crate) fn list(&self) -> Vec<DnsLine> {
-        let default = DnsLine {
-            code: DEFAULT_LINE.to_owned(),
-            label: "Default".to_owned(),
-        };
+        let default = DnsLine { code: DEFAULT_LINE.to_owned(), label: "Default".to_owned() };
         let line = |(code, networks): (&String, &Vec<String>)| DnsLine {
             code: code.clone(),
             label: format!("Queries from {}", networks.join(", ")),
         };
         let others = self.networks.iter().map(line);
-        let imported = self
-            .imported
-            .iter()
-            .filter(|code| !self.networks.contains_key(*code));
+        let imported = self.imported.iter().filter(|code| !self.networks.contains_key(*code));
         let imported = imported.map(|code| DnsLine {
             code: code.clone(),
             label: "Queries from its imported networks".to_owned(),
         });
-        std::iter::once(default)
-            .chain(others)
-            .chain(imported)
-            .collect()
+        std::iter::once(default).chain(others).chain(imported).collect()
     }
 
     /// Rejects a desired set that cannot be on its line.
@@ -126,9 +113,7 @@ impl Lines {
             )));
         }
         if set.comment.is_some() {
-            return Err(Error::Unsupported(format!(
-                "{shown}: a set on a line has no comment"
-            )));
+            return Err(Error::Unsupported(format!("{shown}: a set on a line has no comment")));
         }
         Ok(())
     }
@@ -143,12 +128,7 @@ impl Lines {
         // The clients of a set without an enabled value get what they would get without it.
         let serves = |set: &&RecordSet| set.values.iter().any(|value| value.enabled);
         let sets: Vec<&RecordSet> = sets.iter().filter(serves).collect();
-        let answer = |line: &str| {
-            sets.iter()
-                .copied()
-                .find(|set| set.key.line == line)
-                .map(served)
-        };
+        let answer = |line: &str| sets.iter().copied().find(|set| set.key.line == line).map(served);
         let default = answer(DEFAULT_LINE).unwrap_or_else(|| list(&[]));
         let nearest = |line: &str| lineage(line).into_iter().find_map(answer);
         let mut branch = |group: &Group, answer: &str| {
@@ -168,10 +148,7 @@ impl Lines {
                 }
             }
             // The networks of the settings come before the imported ones, also those of a line without a set.
-            for group in outermost
-                .iter()
-                .filter(|group| answer(&group.line).is_none())
-            {
+            for group in outermost.iter().filter(|group| answer(&group.line).is_none()) {
                 match nearest(&group.line) {
                     Some(answer) => branch(group, &answer),
                     None if !self.imported.is_empty() => branch(group, &default),
@@ -179,12 +156,9 @@ impl Lines {
                 }
             }
         }
-        let looked_up = sets
-            .iter()
-            .filter(|set| self.imported.contains(&set.key.line));
-        let answers: Vec<String> = looked_up
-            .map(|set| format!("['{}']={}", set.key.line, served(set)))
-            .collect();
+        let looked_up = sets.iter().filter(|set| self.imported.contains(&set.key.line));
+        let answers: Vec<String> =
+            looked_up.map(|set| format!("['{}']={}", set.key.line, served(set))).collect();
         if !answers.is_empty() {
             code.push_str(&imported::lookup(&format!("{{{}}}", answers.join(","))));
         }
@@ -247,10 +221,7 @@ fn read_remark(name: &str, rtype: &str, text: &str) -> Option<RecordSet> {
     let (line, ttl) = (words.next()?, words.next()?.parse().ok()?);
     let value = |word: &str| {
         let kept = word.strip_prefix(DISABLED);
-        RecordValue {
-            enabled: kept.is_none(),
-            ..RecordValue::new(kept.unwrap_or(word).to_owned())
-        }
+        RecordValue { enabled: kept.is_none(), ..RecordValue::new(kept.unwrap_or(word).to_owned()) }
     };
     let key = RecordKey::new(name.to_owned(), rtype.to_owned(), line);
     Some(RecordSet::new(key, ttl, words.map(value).collect()))
@@ -281,10 +252,7 @@ mod tests {
 
     fn set(line: &str, ttl: u32, contents: &[&str]) -> RecordSet {
         let set = testing::set("www.example.com", "A", contents);
-        let key = RecordKey {
-            line: line.to_owned(),
-            ..set.key
-        };
+        let key = RecordKey { line: line.to_owned(), ..set.key };
         RecordSet { key, ttl, ..set }
     }
 
@@ -318,13 +286,8 @@ mod tests {
     #[test]
     fn a_province_without_a_set_gets_that_of_its_isp() {
         let networks = BTreeMap::from([("CT-gd".to_owned(), vec!["10.0.0.0/8".to_owned()])]);
-        let content = Lines::new(networks)
-            .unwrap()
-            .render(&[set("CT", 60, &["192.0.2.1"])]);
-        assert!(
-            content.contains("netmask({'10.0.0.0/8'}) then return {'192.0.2.1'}"),
-            "{content}"
-        );
+        let content = Lines::new(networks).unwrap().render(&[set("CT", 60, &["192.0.2.1"])]);
+        assert!(content.contains("netmask({'10.0.0.0/8'}) then return {'192.0.2.1'}"), "{content}");
     }
 
     #[test]
@@ -351,9 +314,7 @@ mod tests {
             ("CT", "'/8", "is not a network"),
         ] {
             let lines = BTreeMap::from([(code.to_owned(), vec![network.to_owned()])]);
-            let Err(Error::Invalid(text)) = Lines::new(lines) else {
-                panic!("{code} {network}")
-            };
+            let Err(Error::Invalid(text)) = Lines::new(lines) else { panic!("{code} {network}") };
             assert!(text.contains(reason), "{text}");
         }
         let none = BTreeMap::from([("CT".to_owned(), vec![])]);

@@ -69,16 +69,9 @@ fn search(api: &Api, host: &dyn Host, zone: &str, name: &str) -> Option<Vec<Foun
 
 fn add_disabled(rrsets: &mut Vec<RrSet>, found: Vec<Found>) {
     for record in found.into_iter().filter(|it| it.disabled) {
-        let disabled = Rr {
-            content: record.content,
-            disabled: true,
-        };
+        let disabled = Rr { content: record.content, disabled: true };
         match rrsets.iter_mut().find(|rrset| rrset.rtype == record.rtype) {
-            Some(rrset)
-                if rrset
-                    .records
-                    .iter()
-                    .any(|it| it.content == disabled.content) => {}
+            Some(rrset) if rrset.records.iter().any(|it| it.content == disabled.content) => {}
             Some(rrset) => {
                 // A set that has only comments has no TTL. Otherwise the shortest one counts, as in a whole zone.
                 rrset.ttl = match rrset.records.is_empty() {
@@ -111,10 +104,8 @@ mod tests {
         let set = |rtype: &str, ttl: u32, records| json!({"name": "www.a.example.", "type": rtype, "ttl": ttl, "records": records});
         let found = |rtype: &str, content: &str, disabled: bool| json!({"name": "www.a.example.", "zone": "a.example.", "type": rtype, "ttl": 60, "content": content, "disabled": disabled});
         // The answers of PowerDNS 4.7.3 have this form.
-        let filtered = json!([
-            set("A", 60, json!([record("192.0.2.1", false)])),
-            set("TXT", 0, json!([]))
-        ]);
+        let filtered =
+            json!([set("A", 60, json!([record("192.0.2.1", false)])), set("TXT", 0, json!([]))]);
         let found = json!([
             found("A", "192.0.2.1", false),
             found("A", "192.0.2.2", true),
@@ -122,11 +113,7 @@ mod tests {
             found("MX", "5 mx.a.example.", true),
         ]);
         let expected = json!([
-            set(
-                "A",
-                60,
-                json!([record("192.0.2.1", false), record("192.0.2.2", true)])
-            ),
+            set("A", 60, json!([record("192.0.2.1", false), record("192.0.2.2", true)])),
             set("TXT", 60, json!([record("\"a\"", true)])),
             set("MX", 60, json!([record("5 mx.a.example.", true)])),
         ]);

@@ -22,13 +22,7 @@ impl<'a> Network<'a> {
         };
         let length = length.parse::<u8>().ok().filter(|length| *length <= most)?;
         let hosts = u128::MAX.checked_shr(length.into()).unwrap_or(0);
-        Some(Self {
-            line,
-            text,
-            is_ipv6,
-            first: address & !hosts,
-            last: address | hosts,
-        })
+        Some(Self { line, text, is_ipv6, first: address & !hosts, last: address | hosts })
     }
 
     fn contains(&self, other: &Self) -> bool {
@@ -73,10 +67,7 @@ pub(crate) fn by_depth(networks: &[Network<'_>]) -> Vec<Vec<Group>> {
     let mut around: Vec<(&Network<'_>, usize)> = Vec::new();
     for index in order {
         let network = &networks[index];
-        while around
-            .pop_if(|(outer, _)| !outer.contains(network))
-            .is_some()
-        {}
+        while around.pop_if(|(outer, _)| !outer.contains(network)).is_some() {}
         let depth = match around.last() {
             None => 0,
             Some(&(outer, depth)) if outer.line == network.line => depth,
@@ -93,10 +84,7 @@ pub(crate) fn by_depth(networks: &[Network<'_>]) -> Vec<Vec<Group>> {
         let (level, text) = (&mut levels[depth], network.text.to_owned());
         match level.last_mut().filter(|group| group.line == network.line) {
             Some(group) => group.networks.push(text),
-            None => level.push(Group {
-                line: network.line.to_owned(),
-                networks: vec![text],
-            }),
+            None => level.push(Group { line: network.line.to_owned(), networks: vec![text] }),
         }
     }
     levels

@@ -77,10 +77,7 @@ pub(crate) fn portions(
 fn is_split(name: &str, changes: &[&(usize, Change)], zone: &Zone) -> bool {
     let mut types = SPLIT_TYPES.iter();
     let is_now = types.any(|rtype| zone.on_all_lines(name, rtype).any(on_a_line));
-    is_now
-        || changes
-            .iter()
-            .any(|(_, change)| change.key.line != DEFAULT_LINE)
+    is_now || changes.iter().any(|(_, change)| change.key.line != DEFAULT_LINE)
 }
 
 fn on_a_line(set: &RecordSet) -> bool {
@@ -97,9 +94,8 @@ fn plain(change: &Change, zone: &Zone) -> Write {
 
 /// The writes for all changes of a name whose addresses differ by line, before or after.
 fn split(name: &str, changes: &[&(usize, Change)], zone: &Zone, lines: &Lines) -> Portion {
-    let never_split = changes
-        .iter()
-        .filter(|(_, change)| !SPLIT_TYPES.contains(&change.key.rtype.as_str()));
+    let never_split =
+        changes.iter().filter(|(_, change)| !SPLIT_TYPES.contains(&change.key.rtype.as_str()));
     let mut writes: Vec<Write> = never_split.map(|(_, change)| plain(change, zone)).collect();
     let mut computed = Vec::new();
     let others: Vec<Rr> = zone.foreign_code(name, lines).cloned().collect();
@@ -112,9 +108,7 @@ fn split(name: &str, changes: &[&(usize, Change)], zone: &Zone, lines: &Lines) -
             sets.retain(|set| set.key.line != change.key.line);
             sets.extend(change.after.clone());
         }
-        let stands = zone
-            .rrset(name, rtype)
-            .filter(|rrset| !rrset.records.is_empty());
+        let stands = zone.rrset(name, rtype).filter(|rrset| !rrset.records.is_empty());
         match sets.as_slice() {
             [] => writes.extend(stands.map(|_| rrset::clear(name, rtype))),
             [alone] if !on_a_line(alone) => {
@@ -125,10 +119,7 @@ fn split(name: &str, changes: &[&(usize, Change)], zone: &Zone, lines: &Lines) -
             sets => {
                 writes.extend(stands.map(|_| rrset::clear(name, rtype)));
                 let content = lines.render(sets);
-                code.push(Rr {
-                    content,
-                    disabled: false,
-                });
+                code.push(Rr { content, disabled: false });
                 computed.extend_from_slice(sets);
             }
         }
@@ -150,10 +141,7 @@ fn split(name: &str, changes: &[&(usize, Change)], zone: &Zone, lines: &Lines) -
     } else if stands.is_some() {
         writes.push(rrset::clear(name, LUA));
     }
-    Portion {
-        changes: changes.iter().map(|(number, _)| *number).collect(),
-        writes,
-    }
+    Portion { changes: changes.iter().map(|(number, _)| *number).collect(), writes }
 }
 
 /// The portions of each name, in the order in which the names first appear.

@@ -92,10 +92,7 @@ impl Provider for PowerDns {
 
     fn caps(&self) -> Caps {
         match self.lines.is_empty() {
-            true => Caps {
-                features: plain(),
-                ..Self::describe()
-            },
+            true => Caps { features: plain(), ..Self::describe() },
             false => Self::describe(),
         }
     }
@@ -104,10 +101,7 @@ impl Provider for PowerDns {
         let zones = self.api.zones(host)?;
         let writable = zones.iter().filter(|zone| zone.is_writable());
         let zones = writable
-            .map(|zone| dns::Zone {
-                name: without_dot(&zone.name),
-                min_ttl: None,
-            })
+            .map(|zone| dns::Zone { name: without_dot(&zone.name), min_ttl: None })
             .collect();
         Ok(ZonePage { zones, next: None })
     }
@@ -193,12 +187,9 @@ impl PowerDns {
         if let Some(outcome) = standing(change, imported::read(rrsets, zone).as_ref()).settled() {
             return Ok(outcome);
         }
-        let portion = Portion {
-            changes: Vec::new(),
-            writes: imported::writes(change, rrsets, zone)?,
-        };
-        self.write_one(host, zone, &portion)
-            .map(|()| Outcome::Applied)
+        let portion =
+            Portion { changes: Vec::new(), writes: imported::writes(change, rrsets, zone)? };
+        self.write_one(host, zone, &portion).map(|()| Outcome::Applied)
     }
 
     /// Writes everything in one request. If the server refuses it, writes name by name. The outer error
@@ -213,16 +204,11 @@ impl PowerDns {
             Err(PatchError::Refused(error)) if portions.len() == 1 => Ok(all(&together, &error)),
             Err(PatchError::Refused(error)) => {
                 let count = portions.len().to_string();
-                let fields = [
-                    ("zone", zone),
-                    ("changes", &count),
-                    ("reason", error.text()),
-                ];
+                let fields = [("zone", zone), ("changes", &count), ("reason", error.text())];
                 host.log(Level::Warn, "batch refused, writing name by name", &fields);
                 let by_name = plan::by_name(portions);
-                let failures = by_name
-                    .iter()
-                    .flat_map(|portions| self.write_name(host, zone, portions));
+                let failures =
+                    by_name.iter().flat_map(|portions| self.write_name(host, zone, portions));
                 Ok(failures.collect())
             }
             Err(PatchError::Failed(error @ Error::UnknownOutcome(_))) => Ok(all(&together, &error)),
@@ -251,9 +237,7 @@ impl PowerDns {
         }
         for portion in deletes {
             // Its successor could not be written: the old answer is better than none.
-            let successor = refused
-                .iter()
-                .find(|refused| exclude_each_other(refused, portion));
+            let successor = refused.iter().find(|refused| exclude_each_other(refused, portion));
             let result = match successor {
                 None => self.write_one(host, zone, portion),
                 Some(successor) => Err(Error::Conflict(format!(
@@ -270,11 +254,9 @@ impl PowerDns {
     }
 
     fn write_one(&self, host: &dyn Host, zone: &str, portion: &Portion) -> Result<(), Error> {
-        self.api
-            .patch(host, zone, &in_order(&[portion]))
-            .map_err(|error| match error {
-                PatchError::Refused(error) | PatchError::Failed(error) => error,
-            })
+        self.api.patch(host, zone, &in_order(&[portion])).map_err(|error| match error {
+            PatchError::Refused(error) | PatchError::Failed(error) => error,
+        })
     }
 }
 

@@ -78,9 +78,8 @@ pub(crate) fn clear(name: &str, rtype: &str) -> Write {
 /// without comments never gets any.
 fn comments(wanted: Option<&str>, current: Option<&RrSet>) -> Option<Vec<Comment>> {
     let standing = current.map_or(&[][..], |current| &current.comments);
-    let (ours, others): (Vec<&Comment>, Vec<&Comment>) = standing
-        .iter()
-        .partition(|comment| comment.account == ACCOUNT);
+    let (ours, others): (Vec<&Comment>, Vec<&Comment>) =
+        standing.iter().partition(|comment| comment.account == ACCOUNT);
     if ours.first().map(|comment| comment.content.as_str()) == wanted {
         return None;
     }
@@ -106,10 +105,7 @@ mod tests {
             name: "WWW.example.com.".to_owned(),
             rtype: rtype.to_owned(),
             ttl: 60,
-            records: vec![Rr {
-                content: content.to_owned(),
-                disabled: true,
-            }],
+            records: vec![Rr { content: content.to_owned(), disabled: true }],
             comments: comments.iter().map(comment).collect(),
         }
     }
@@ -137,21 +133,15 @@ mod tests {
 
     #[test]
     fn comments_of_others_stay() {
-        let standing = rrset(
-            "A",
-            "192.0.2.1",
-            &[("admin", "do not touch"), (ACCOUNT, "old")],
-        );
+        let standing = rrset("A", "192.0.2.1", &[("admin", "do not touch"), (ACCOUNT, "old")]);
         let mut set = read(&standing).unwrap();
         assert_eq!(set.comment.as_deref(), Some("old"));
         assert_eq!(replace(&set, Some(&standing)).comments, None);
 
         set.comment = Some("new".to_owned());
         let written = replace(&set, Some(&standing)).comments.unwrap();
-        let shown: Vec<_> = written
-            .iter()
-            .map(|c| (c.account.as_str(), c.content.as_str()))
-            .collect();
+        let shown: Vec<_> =
+            written.iter().map(|c| (c.account.as_str(), c.content.as_str())).collect();
         assert_eq!(shown, [("admin", "do not touch"), (ACCOUNT, "new")]);
         assert_eq!(written[0].modified_at, Some(7));
 

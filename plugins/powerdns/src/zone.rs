@@ -24,10 +24,7 @@ pub(crate) struct Zone<'a> {
 
 impl<'a> Zone<'a> {
     pub(crate) fn new(rrsets: &'a [RrSet], lines: &Lines) -> Self {
-        let mut zone = Self {
-            rrsets,
-            sets: BTreeMap::new(),
-        };
+        let mut zone = Self { rrsets, sets: BTreeMap::new() };
         zone.add(rrsets.iter().filter_map(rrset::read));
         // Last, because a computed record takes precedence over plain ones.
         for rrset in rrsets.iter().filter(|rrset| rrset.rtype == LUA) {

@@ -1,9 +1,6 @@
 //! The provider against a real PowerDNS on loopback.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "helpers of tests, in which it is allowed"
-)]
+#![allow(clippy::unwrap_used, reason = "helpers of tests, in which it is allowed")]
 
 use std::slice;
 
@@ -37,11 +34,7 @@ async fn bench_with_lines(networks: &[&str]) -> Bench {
 
 fn binding(server: &Server, networks: &[&str]) -> Binding {
     let url = format!("http://{}", server.api_address());
-    let lines = if networks.is_empty() {
-        json!({})
-    } else {
-        json!({ "CT": networks })
-    };
+    let lines = if networks.is_empty() { json!({}) } else { json!({ "CT": networks }) };
     Binding {
         settings: json!({ "url": url, "lines": lines }),
         ..Binding::at(&url, "powerdns", &[("api-key", server.key())])
@@ -49,10 +42,7 @@ fn binding(server: &Server, networks: &[&str]) -> Binding {
 }
 
 fn set(name: &str, rtype: &str, ttl: u32, contents: &[&str]) -> RecordSet {
-    RecordSet {
-        ttl,
-        ..testing::set(name, rtype, contents)
-    }
+    RecordSet { ttl, ..testing::set(name, rtype, contents) }
 }
 
 /// The answers that clients get.
@@ -69,10 +59,7 @@ fn told(bench: &Bench, subnet: &str, name: &str, rtype: &str) -> Vec<String> {
 fn api(server: &Server, method: Method, path: &str, body: Option<Value>) -> RawResponse {
     let request = RawRequest {
         method,
-        url: format!(
-            "http://{}/api/v1/servers/localhost{path}",
-            server.api_address()
-        ),
+        url: format!("http://{}/api/v1/servers/localhost{path}", server.api_address()),
         headers: vec![("x-api-key".to_owned(), server.key().to_owned())],
         body: body.map_or_else(Vec::new, |body| body.to_string().into_bytes()),
     };
@@ -85,31 +72,16 @@ async fn a_record_set_comes_changes_and_goes() {
     let first = set("www.example.com", "A", 60, &["192.0.2.1"]);
     let second = set("www.example.com", "A", 30, &["192.0.2.2", "192.0.2.3"]);
 
-    assert_eq!(
-        bench.apply(vec![create(first.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![create(first.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(served(&bench, "www.example.com", "A"), ["192.0.2.1"]);
     assert_eq!(bench.read(Some("www.example.com")), slice::from_ref(&first));
-    assert_eq!(
-        bench.apply(vec![create(first.clone())]),
-        [Ok(Outcome::Already)]
-    );
+    assert_eq!(bench.apply(vec![create(first.clone())]), [Ok(Outcome::Already)]);
 
-    assert_eq!(
-        bench.apply(vec![update(first.clone(), second.clone())]),
-        [Ok(Outcome::Applied)]
-    );
-    assert_eq!(
-        served(&bench, "www.example.com", "A"),
-        ["192.0.2.2", "192.0.2.3"]
-    );
+    assert_eq!(bench.apply(vec![update(first.clone(), second.clone())]), [Ok(Outcome::Applied)]);
+    assert_eq!(served(&bench, "www.example.com", "A"), ["192.0.2.2", "192.0.2.3"]);
     assert_eq!(bench.apply(vec![delete(first)]), [Ok(Outcome::Stale)]);
 
-    assert_eq!(
-        bench.apply(vec![delete(second.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![delete(second.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(served(&bench, "www.example.com", "A"), [""; 0]);
     assert_eq!(bench.apply(vec![delete(second)]), [Ok(Outcome::Already)]);
 }
@@ -125,36 +97,18 @@ async fn every_type_reads_back_as_normalize_says() {
             "b.example.com",
             "CAA",
             60,
-            &[
-                "0 ISSUE \"letsencrypt.org\"",
-                "128 iodef \"mailto:a@b.example\"",
-            ],
+            &["0 ISSUE \"letsencrypt.org\"", "128 iodef \"mailto:a@b.example\""],
         ),
         set("c.example.com", "CNAME", 60, &["Target.Example.NET."]),
-        set(
-            "example.com",
-            "MX",
-            60,
-            &["10 Mail.example.com", "20 mail2.example.com."],
-        ),
+        set("example.com", "MX", 60, &["10 Mail.example.com", "20 mail2.example.com."]),
         set("sub.example.com", "NS", 60, &["ns1.example.net"]),
         set("1.example.com", "PTR", 60, &["host.example.net"]),
-        set(
-            "_s._tcp.example.com",
-            "SRV",
-            60,
-            &["1 2 443 host.example.com"],
-        ),
+        set("_s._tcp.example.com", "SRV", 60, &["1 2 443 host.example.com"]),
         set(
             "t.example.com",
             "TXT",
             60,
-            &[
-                "\"v=spf1 -all\"",
-                r#""q\"uo\\te; \195\169""#,
-                "\"a\" \"b\"",
-                &long,
-            ],
+            &["\"v=spf1 -all\"", r#""q\"uo\\te; \195\169""#, "\"a\" \"b\"", &long],
         ),
         set("*.w.example.com", "A", 0, &["192.0.2.9"]),
         set("_under_score.example.com", "TXT", 60, &["\"\""]),
@@ -175,10 +129,7 @@ async fn every_type_reads_back_as_normalize_says() {
 async fn one_bad_record_set_does_not_keep_the_others_out() {
     let bench = bench().await;
     let alias = set("alias.example.com", "CNAME", 60, &["www.example.com"]);
-    assert_eq!(
-        bench.apply(vec![create(alias.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![create(alias.clone())]), [Ok(Outcome::Applied)]);
 
     let results = bench.apply(vec![
         create(set("good.example.com", "A", 60, &["192.0.2.1"])),
@@ -222,20 +173,15 @@ async fn a_cname_stays_where_its_successor_is_refused() {
     bench.apply(vec![create(alias.clone())]);
 
     // PowerDNS refuses an IPv4 address within an IPv6 address.
-    let changes = vec![
-        create(set("a.example.com", "AAAA", 60, &["::ffff:192.0.2.1"])),
-        delete(alias),
-    ];
+    let changes =
+        vec![create(set("a.example.com", "AAAA", 60, &["::ffff:192.0.2.1"])), delete(alias)];
     let results = bench.apply(changes);
     assert!(
         matches!(&results[0], Err(Error::Invalid(text)) if text.contains("Invalid IPv6 address")),
         "{results:?}"
     );
     assert!(matches!(&results[1], Err(Error::Conflict(text)) if text.contains("was kept")));
-    assert_eq!(
-        served(&bench, "a.example.com", "CNAME"),
-        ["www.example.com."]
-    );
+    assert_eq!(served(&bench, "a.example.com", "CNAME"), ["www.example.com."]);
 }
 
 #[tokio::test]
@@ -246,15 +192,9 @@ async fn a_disabled_value_is_kept_but_not_served() {
     off.values[0].enabled = false;
     bench.apply(vec![create(on.clone())]);
 
-    assert_eq!(
-        bench.apply(vec![update(on, off.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(on, off.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(served(&bench, "www.example.com", "A"), ["192.0.2.2"]);
-    assert!(portolan_plugin::sets::same(
-        &bench.read(Some("www.example.com"))[0],
-        &off
-    ));
+    assert!(portolan_plugin::sets::same(&bench.read(Some("www.example.com"))[0], &off));
 }
 
 #[tokio::test]
@@ -266,45 +206,27 @@ async fn our_comment_changes_and_others_stay() {
         "records": [{ "content": "192.0.2.1", "disabled": false }],
         "comments": [{ "content": "ask ops first", "account": "admin" }],
     }]});
-    assert_eq!(
-        api(&bench.vendor, Method::Patch, &path, Some(rrset)).status,
-        204
-    );
+    assert_eq!(api(&bench.vendor, Method::Patch, &path, Some(rrset)).status, 204);
 
     let plain = set("www.example.com", "A", 60, &["192.0.2.1"]);
     assert_eq!(bench.read(Some("www.example.com")), slice::from_ref(&plain));
-    let ours = RecordSet {
-        comment: Some("site a".to_owned()),
-        ..plain.clone()
-    };
+    let ours = RecordSet { comment: Some("site a".to_owned()), ..plain.clone() };
     let moved = set("www.example.com", "A", 60, &["192.0.2.2"]);
-    assert_eq!(
-        bench.apply(vec![update(plain, ours.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(plain, ours.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(bench.read(Some("www.example.com")), slice::from_ref(&ours));
-    assert_eq!(
-        bench.apply(vec![update(ours, moved.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(ours, moved.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(bench.read(Some("www.example.com")), [moved]);
 
     let zone = api(&bench.vendor, Method::Get, &path, None);
     let zone = String::from_utf8(zone.body).unwrap();
-    assert!(
-        zone.contains("ask ops first") && !zone.contains("site a"),
-        "{zone}"
-    );
+    assert!(zone.contains("ask ops first") && !zone.contains("site a"), "{zone}");
 }
 
 #[tokio::test]
 async fn zones_that_are_copied_from_elsewhere_are_not_offered() {
     let bench = bench().await;
     let copied = json!({ "name": "copied.example.", "kind": "Slave", "masters": ["192.0.2.1"] });
-    assert_eq!(
-        api(&bench.vendor, Method::Post, "/zones", Some(copied)).status,
-        201
-    );
+    assert_eq!(api(&bench.vendor, Method::Post, "/zones", Some(copied)).status, 201);
 
     let page = bench.provider.zones(&bench.host, None).unwrap();
     let names: Vec<&str> = page.zones.iter().map(|zone| zone.name.as_str()).collect();
@@ -318,9 +240,8 @@ async fn zones_that_are_copied_from_elsewhere_are_not_offered() {
 #[tokio::test]
 async fn any_number_of_changes_takes_one_read_and_one_write() {
     let bench = bench().await;
-    let sets: Vec<RecordSet> = (1..=20)
-        .map(|n| set(&format!("n{n}.example.com"), "A", 60, &["192.0.2.1"]))
-        .collect();
+    let sets: Vec<RecordSet> =
+        (1..=20).map(|n| set(&format!("n{n}.example.com"), "A", 60, &["192.0.2.1"])).collect();
     let results = bench.apply(sets.iter().cloned().map(create).collect());
     assert_eq!(results, vec![Ok(Outcome::Applied); 20]);
     assert_eq!(bench.host.requests().len(), 2);
@@ -335,15 +256,9 @@ async fn what_concerns_the_whole_call_is_its_error() {
 
     let wrong_key = TestHost::on_loopback().credential("api-key", "wrong");
     let result = bench.provider.apply(&wrong_key, ZONE, change());
-    assert!(
-        matches!(&result, Err(Error::Auth(text)) if text.contains("401")),
-        "{result:?}"
-    );
+    assert!(matches!(&result, Err(Error::Auth(text)) if text.contains("401")), "{result:?}");
     let no_key = TestHost::on_loopback();
-    assert!(matches!(
-        bench.provider.apply(&no_key, ZONE, change()),
-        Err(Error::Denied(_))
-    ));
+    assert!(matches!(bench.provider.apply(&no_key, ZONE, change()), Err(Error::Denied(_))));
 
     let result = bench.provider.read(&bench.host, "example.org", None, None);
     assert!(
@@ -354,22 +269,17 @@ async fn what_concerns_the_whole_call_is_its_error() {
     let port = portolan_tests::Port::reserve();
     let url = format!("http://{}", port.address());
     let nobody: PowerDns = settings(&json!({ "url": url }).to_string()).unwrap();
-    assert!(matches!(
-        nobody.zones(&bench.host, None),
-        Err(Error::Transient(_))
-    ));
+    assert!(matches!(nobody.zones(&bench.host, None), Err(Error::Transient(_))));
 }
 
 #[tokio::test]
 async fn a_lost_answer_leaves_the_outcome_unknown() {
     let bench = bench().await;
     let server = TestHost::on_loopback();
-    let losing = TestHost::new(
-        move |request| match (request.method, server.send(request)) {
-            (Method::Patch, Ok(_)) => Err(SendError::Interrupted("cut".to_owned())),
-            (_, reply) => reply,
-        },
-    )
+    let losing = TestHost::new(move |request| match (request.method, server.send(request)) {
+        (Method::Patch, Ok(_)) => Err(SendError::Interrupted("cut".to_owned())),
+        (_, reply) => reply,
+    })
     .credential("api-key", bench.vendor.key());
     let wanted = set("www.example.com", "A", 60, &["192.0.2.1"]);
 
@@ -382,10 +292,7 @@ async fn a_lost_answer_leaves_the_outcome_unknown() {
 fn settings_are_checked_without_the_server() {
     let bind = |text: &str| settings::<PowerDns>(text).err();
     assert_eq!(bind(r#"{"url": "http://127.0.0.1:8081/"}"#), None);
-    assert!(matches!(
-        bind(r#"{"url": "127.0.0.1:8081"}"#),
-        Some(Error::Invalid(_))
-    ));
+    assert!(matches!(bind(r#"{"url": "127.0.0.1:8081"}"#), Some(Error::Invalid(_))));
     assert!(
         matches!(bind(r#"{"url": "http://a/api/v1"}"#), Some(Error::Invalid(text)) if text.contains("leave out"))
     );
@@ -396,10 +303,7 @@ fn settings_are_checked_without_the_server() {
 }
 
 fn on(line: &str, set: RecordSet) -> RecordSet {
-    let key = portolan_plugin::dns::RecordKey {
-        line: line.to_owned(),
-        ..set.key
-    };
+    let key = portolan_plugin::dns::RecordKey { line: line.to_owned(), ..set.key };
     RecordSet { key, ..set }
 }
 
@@ -413,24 +317,15 @@ async fn lines_are_told_apart_by_the_clients_network() {
     let default = set(name, "A", 300, &["192.0.2.1", "192.0.2.2"]);
     let telecom = on("CT", set(name, "A", 60, &["192.0.2.9"]));
     let v6 = on("CT", set(name, "AAAA", 60, &["2001:db8::9"]));
-    assert_eq!(
-        bench.apply(vec![create(default.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![create(default.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(told(&bench, TELECOM, name, "A"), ["192.0.2.1", "192.0.2.2"]);
 
     let changes = vec![create(telecom.clone()), create(v6.clone())];
     assert_eq!(bench.apply(changes.clone()), vec![Ok(Outcome::Applied); 2]);
     assert_eq!(bench.apply(changes), vec![Ok(Outcome::Already); 2]);
     assert_eq!(told(&bench, TELECOM, name, "A"), ["192.0.2.9"]);
-    assert_eq!(
-        told(&bench, ELSEWHERE, name, "A"),
-        ["192.0.2.1", "192.0.2.2"]
-    );
-    assert_eq!(
-        told(&bench, "2001:db8:1::/64", name, "AAAA"),
-        ["2001:db8::9"]
-    );
+    assert_eq!(told(&bench, ELSEWHERE, name, "A"), ["192.0.2.1", "192.0.2.2"]);
+    assert_eq!(told(&bench, "2001:db8:1::/64", name, "AAAA"), ["2001:db8::9"]);
     assert!(told(&bench, ELSEWHERE, name, "AAAA").is_empty());
     for wanted in [&default, &telecom, &v6] {
         assert_same(Some(&bench.standing(wanted)), wanted);
@@ -439,19 +334,13 @@ async fn lines_are_told_apart_by_the_clients_network() {
     // One line changes, the others stay.
     let before = bench.standing(&default);
     let moved = set(name, "A", 300, &["192.0.2.3"]);
-    assert_eq!(
-        bench.apply(vec![update(before, moved)]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(before, moved)]), [Ok(Outcome::Applied)]);
     assert_eq!(told(&bench, TELECOM, name, "A"), ["192.0.2.9"]);
     assert_eq!(told(&bench, ELSEWHERE, name, "A"), ["192.0.2.3"]);
 
     // After the last line is deleted, the record is a plain one again.
     let sets = bench.read(Some(name)).into_iter();
-    let lines = sets
-        .filter(|set| set.key.line == "CT")
-        .map(delete)
-        .collect();
+    let lines = sets.filter(|set| set.key.line == "CT").map(delete).collect();
     assert_eq!(bench.apply(lines), vec![Ok(Outcome::Applied); 2]);
     let kinds: Vec<_> = bench.vendor.record_sets().await.into_keys().collect();
     assert_eq!(kinds, [(name.to_owned(), "A".to_owned())]);
@@ -470,10 +359,7 @@ async fn new_networks_of_a_line_are_written() {
     let bench = bench.with(&moved);
     let stands = bench.standing(&telecom);
     assert!(!sets::same(&stands, &telecom), "it is not served as wanted");
-    assert_eq!(
-        bench.apply(vec![update(stands, telecom)]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(stands, telecom)]), [Ok(Outcome::Applied)]);
     assert_eq!(told(&bench, TELECOM, name, "A"), ["192.0.2.9"]);
 }
 
@@ -484,10 +370,7 @@ async fn computed_records_of_others_stay() {
     let theirs = r#"TXT ";return {'theirs'}""#;
     bench.vendor.replace(name, "LUA", 30, &[theirs]).await;
     let telecom = on("CT", set(name, "A", 60, &["192.0.2.9"]));
-    assert_eq!(
-        bench.apply(vec![create(telecom.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![create(telecom.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(told(&bench, TELECOM, name, "A"), ["192.0.2.9"]);
     assert_eq!(told(&bench, TELECOM, name, "TXT"), ["\"theirs\""]);
     let stands = bench.standing(&telecom);

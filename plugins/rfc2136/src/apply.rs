@@ -98,32 +98,20 @@ impl Apply<'_> {
         let wanted = change.after.as_ref().map(|after| {
             let data = |content: &str| {
                 // If only the spelling differs, the existing data is kept.
-                let values = current
-                    .iter()
-                    .flat_map(|stood| stood.set.values.iter().zip(&stood.data));
-                let same = values
-                    .into_iter()
-                    .find(|(value, _)| value.content == content);
+                let values =
+                    current.iter().flat_map(|stood| stood.set.values.iter().zip(&stood.data));
+                let same = values.into_iter().find(|(value, _)| value.content == content);
                 match same {
                     Some((_, data)) => Some(data.clone()),
                     None => encode(&key.rtype, content, &as_written).ok(),
                 }
             };
             let contents = after.values.iter().map(|value| value.content.as_str());
-            contents
-                .map(data)
-                .collect::<Option<Vec<_>>>()
-                .ok_or_else(|| {
-                    Error::Invalid(format!("{}: a value cannot be written", show(after)))
-                })
+            contents.map(data).collect::<Option<Vec<_>>>().ok_or_else(|| {
+                Error::Invalid(format!("{}: a value cannot be written", show(after)))
+            })
         });
-        Ok(Write {
-            index,
-            change,
-            code,
-            standing: current.cloned(),
-            wanted: wanted.transpose()?,
-        })
+        Ok(Write { index, change, code, standing: current.cloned(), wanted: wanted.transpose()? })
     }
 
     /// Sends the writes in as few messages as the server accepts.
@@ -179,8 +167,7 @@ impl Apply<'_> {
         };
         let count = changes.to_string();
         let fields = [("zone", self.zone), ("changes", &count), ("reason", reason)];
-        self.host
-            .log(Level::Info, "update refused, sending it in parts", &fields);
+        self.host.log(Level::Info, "update refused, sending it in parts", &fields);
     }
 
     /// The result of a change whose message was refused and cannot be split any further.
@@ -198,9 +185,7 @@ impl Apply<'_> {
             }
             return Err(error.clone());
         }
-        let stood = self
-            .view
-            .name(self.host, self.zone, &key.name, &[&key.rtype, "CNAME"])?;
+        let stood = self.view.name(self.host, self.zone, &key.name, &[&key.rtype, "CNAME"])?;
         let current = stood.iter().find(|stood| stood.set.key == *key);
         let conflict = |text: &str| Err(Error::Conflict(format!("{} {text}", key.name)));
         match standing(write.change, current.map(|stood| &stood.set)) {
@@ -238,9 +223,9 @@ fn split<'a>(part: &[&'a Write<'a>]) -> Option<[Vec<&'a Write<'a>>; 2]> {
 /// The error for changes that were not tried, because they would fail for the same reason.
 fn not_tried(error: &Error) -> Error {
     match error {
-        Error::Transient(text) | Error::UnknownOutcome(text) => Error::Transient(format!(
-            "not tried, because an earlier change failed: {text}"
-        )),
+        Error::Transient(text) | Error::UnknownOutcome(text) => {
+            Error::Transient(format!("not tried, because an earlier change failed: {text}"))
+        }
         error => error.clone(),
     }
 }

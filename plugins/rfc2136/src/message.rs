@@ -70,19 +70,10 @@ impl Answer {
             // Names that need escapes are not supported.
             let name = name::text(&owner).filter(|name| !name.contains('\\'));
             if let (INTERNET, Some(name)) = (class, name) {
-                records.push(Record {
-                    name,
-                    code,
-                    ttl,
-                    data,
-                });
+                records.push(Record { name, code, ttl, data });
             }
         }
-        Some(Self {
-            rcode: (flags & 0x0f) as u8,
-            authoritative: flags & 0x0400 != 0,
-            records,
-        })
+        Some(Self { rcode: (flags & 0x0f) as u8, authoritative: flags & 0x0400 != 0, records })
     }
 }
 
@@ -165,16 +156,12 @@ impl<'a> Update<'a> {
     }
 
     fn prerequisite(&mut self, name: &str, code: u16, class: u16, data: &[u8]) {
-        let written = self
-            .prerequisites
-            .write(self.zone, name, [code, class], 0, data);
+        let written = self.prerequisites.write(self.zone, name, [code, class], 0, data);
         self.broken |= written.is_none();
     }
 
     fn update(&mut self, name: &str, code: u16, class: u16, ttl: u32, data: &[u8]) {
-        let written = self
-            .updates
-            .write(self.zone, name, [code, class], ttl, data);
+        let written = self.updates.write(self.zone, name, [code, class], ttl, data);
         self.broken |= written.is_none();
     }
 

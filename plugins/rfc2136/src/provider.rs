@@ -46,18 +46,12 @@ impl Provider for Rfc2136 {
     }
 
     fn new(settings: Settings) -> Result<Self, Error> {
-        Ok(Self {
-            zones: settings.zones(),
-            views: settings.views()?,
-        })
+        Ok(Self { zones: settings.zones(), views: settings.views()? })
     }
 
     fn caps(&self) -> Caps {
         match self.views.as_slice() {
-            [_] => Caps {
-                features: Features::ATOMIC_RRSET,
-                ..Self::describe()
-            },
+            [_] => Caps { features: Features::ATOMIC_RRSET, ..Self::describe() },
             _ => Self::describe(),
         }
     }
@@ -66,10 +60,7 @@ impl Provider for Rfc2136 {
         let mut zones = Vec::new();
         for name in &self.zones {
             if self.view(DEFAULT_LINE)?.has(host, name)? {
-                zones.push(Zone {
-                    name: name.clone(),
-                    min_ttl: None,
-                });
+                zones.push(Zone { name: name.clone(), min_ttl: None });
             }
         }
         Ok(ZonePage { zones, next: None })

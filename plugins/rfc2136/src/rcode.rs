@@ -27,12 +27,10 @@ pub(crate) fn is_about_content(rcode: u8) -> bool {
 pub(crate) fn error(what: &str, rcode: u8, effect: Effect) -> Error {
     let name = name(rcode);
     match rcode {
-        REFUSED => Error::Auth(format!(
-            "{what}: {name}: the server does not let this key do so"
-        )),
-        NOTAUTH => Error::NotFound(format!(
-            "{what}: {name}: the server has no such zone for this key"
-        )),
+        REFUSED => Error::Auth(format!("{what}: {name}: the server does not let this key do so")),
+        NOTAUTH => {
+            Error::NotFound(format!("{what}: {name}: the server has no such zone for this key"))
+        }
         FORMERR | NOTZONE => Error::Invalid(format!("{what}: {name}")),
         NOTIMP => Error::Unsupported(format!("{what}: {name}: the server cannot do this")),
         _ => effect.lost(format!("{what}: {name}")),

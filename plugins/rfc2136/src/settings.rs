@@ -16,9 +16,8 @@ use crate::view::View;
 /// The credential of the line `default`.
 const CREDENTIAL: &str = "tsig-key";
 /// The suffixes, after a hyphen, of the other credentials that the manifest declares.
-const OTHERS: [&str; 13] = [
-    "CT", "CU", "CMCC", "CNEdu", "OverSea", "1", "2", "3", "4", "5", "6", "7", "8",
-];
+const OTHERS: [&str; 13] =
+    ["CT", "CU", "CMCC", "CNEdu", "OverSea", "1", "2", "3", "4", "5", "6", "7", "8"];
 
 /// The binding's settings.
 #[derive(Debug, Deserialize)]
@@ -138,11 +137,7 @@ fn tsig(key_name: &str, algorithm: Algorithm, credential: String) -> Result<Tsig
             "`key-name` is `{key_name}`, which is not a valid key name"
         )));
     }
-    Ok(Tsig {
-        key_name: key_name.to_owned(),
-        algorithm: algorithm.into(),
-        credential,
-    })
+    Ok(Tsig { key_name: key_name.to_owned(), algorithm: algorithm.into(), credential })
 }
 
 #[cfg(test)]

@@ -69,10 +69,7 @@ pub(crate) fn message(zone: &str, writes: &[&Write]) -> Option<Vec<u8>> {
         let makes_room =
             |it: &&Write| it.code == CNAME && it.creates() && it.name() == write.name();
         let clears_name = writes.iter().any(makes_room);
-        update.delete_set(
-            write.name(),
-            if clears_name { ANY_TYPE } else { write.code },
-        );
+        update.delete_set(write.name(), if clears_name { ANY_TYPE } else { write.code });
     }
     for write in writes {
         let (Some(wanted), Some(after)) = (&write.wanted, &write.change.after) else {
@@ -145,16 +142,12 @@ fn require_room(update: &mut Update, write: &Write, writes: &[&Write]) {
 
 /// The writes of each name, in the order in which the names first appear. They may depend on each other.
 pub(crate) fn by_name<'a>(writes: &[&'a Write<'a>]) -> Vec<Vec<&'a Write<'a>>> {
-    grouped(writes.iter().copied(), |one, other| {
-        one.name() == other.name()
-    })
+    grouped(writes.iter().copied(), |one, other| one.name() == other.name())
 }
 
 /// Whether a CNAME replaces other records of its name, or they replace it.
 pub(crate) fn is_swap(writes: &[&Write]) -> bool {
-    let mut pairs = writes
-        .iter()
-        .flat_map(|one| writes.iter().map(move |other| (one, other)));
+    let mut pairs = writes.iter().flat_map(|one| writes.iter().map(move |other| (one, other)));
     pairs.any(|(one, other)| {
         one.name() == other.name()
             && (one.code == CNAME) != (other.code == CNAME)

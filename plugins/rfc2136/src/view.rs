@@ -72,9 +72,7 @@ impl View {
             record.and_then(|record| record.data.last_chunk::<20>().copied())
         };
         if numbers(records.first()) != numbers(records.last()) {
-            return Err(Error::Transient(format!(
-                "{what}: it changed while it was read"
-            )));
+            return Err(Error::Transient(format!("{what}: it changed while it was read")));
         }
         records.retain(|record| is_within(&record.name, zone));
         // Servers usually keep a set together, but no standard requires it.
@@ -134,9 +132,7 @@ impl View {
             if answer.rcode == NXDOMAIN && answer.records.is_empty() {
                 return Ok(Some(Vec::new()));
             }
-            answer
-                .records
-                .retain(|record| record.name == name && record.code == code);
+            answer.records.retain(|record| record.name == name && record.code == code);
             if !answer.records.is_empty() {
                 found.push(answer.records);
             }
@@ -208,10 +204,7 @@ impl View {
             return error;
         };
         let has_zone = query(zone, rdata::SOA).is_some_and(|message| {
-            let unsigned = Request {
-                tsig: None,
-                ..self.request(message)
-            };
+            let unsigned = Request { tsig: None, ..self.request(message) };
             let answer = exchange(host, &unsigned, Effect::Read);
             let answer = answer.ok().and_then(|answer| Answer::parse(&answer));
             answer.is_some_and(|answer| answer.rcode == NOERROR && answer.authoritative)
@@ -227,11 +220,7 @@ impl View {
     }
 
     fn request(&self, message: Vec<u8>) -> Request {
-        Request {
-            server: self.server.clone(),
-            message,
-            tsig: Some(self.tsig.clone()),
-        }
+        Request { server: self.server.clone(), message, tsig: Some(self.tsig.clone()) }
     }
 
     /// The records as a set, or `None` if the set is not managed or could not be written back.

@@ -18,13 +18,7 @@ const ZONE: &str = "example.com";
 #[test]
 fn names_are_read_as_they_were_written() {
     let long = format!("{0}.{0}.{0}.{1}", "a".repeat(63), "b".repeat(61));
-    for text in [
-        ".",
-        "com",
-        "*.www.example.com",
-        "_a._tcp.xn--fiq228c",
-        &long,
-    ] {
+    for text in [".", "com", "*.www.example.com", "_a._tcp.xn--fiq228c", &long] {
         let wire = name::encode(text).unwrap();
         assert_eq!(name::decode(&wire, 0), Some((wire.clone(), wire.len())));
         assert_eq!(name::text(&wire).as_deref(), Some(text));
@@ -38,21 +32,9 @@ fn names_are_read_as_they_were_written() {
 #[test]
 fn pointers_are_followed_backwards_alone() {
     let message = b"\x03com\x00\x03www\xc0\x00\xc0\x05";
-    assert_eq!(
-        name::decode(message, 5),
-        Some((b"\x03www\x03com\x00".to_vec(), 11))
-    );
-    assert_eq!(
-        name::decode(message, 11),
-        Some((b"\x03www\x03com\x00".to_vec(), 13))
-    );
-    for circle in [
-        &b"\xc0\x00"[..],
-        b"\x01a\xc0\x00",
-        b"\xc0\x02\xc0\x00",
-        b"\xc0",
-        b"\x05a",
-    ] {
+    assert_eq!(name::decode(message, 5), Some((b"\x03www\x03com\x00".to_vec(), 11)));
+    assert_eq!(name::decode(message, 11), Some((b"\x03www\x03com\x00".to_vec(), 13)));
+    for circle in [&b"\xc0\x00"[..], b"\x01a\xc0\x00", b"\xc0\x02\xc0\x00", b"\xc0", b"\x05a"] {
         assert_eq!(name::decode(circle, 0), None);
     }
 }
@@ -74,9 +56,7 @@ fn names_that_the_daemon_cannot_write_are_left_out() {
 fn write(change: &Change) -> Write<'_> {
     let data = |set: &RecordSet| {
         let contents = set.values.iter().map(|value| &value.content);
-        contents
-            .map(|content| encode(&set.key.rtype, content, &as_written).unwrap())
-            .collect()
+        contents.map(|content| encode(&set.key.rtype, content, &as_written).unwrap()).collect()
     };
     let code = code(&change.key.rtype).unwrap();
     Write {
@@ -100,10 +80,8 @@ fn shown(changes: &[Change]) -> (Vec<String>, Vec<String>) {
     assert_eq!(bytes[2] >> 3 & 15, 5, "an update");
     let classes = [(1, "IN"), (254, "NONE"), (255, "ANY")];
     // Reads the sections as answers, one after the other, with all classes replaced by IN.
-    let counts = [
-        u16::from_be_bytes([bytes[6], bytes[7]]),
-        u16::from_be_bytes([bytes[8], bytes[9]]),
-    ];
+    let counts =
+        [u16::from_be_bytes([bytes[6], bytes[7]]), u16::from_be_bytes([bytes[8], bytes[9]])];
     bytes[6..10].copy_from_slice(&[0; 4]);
     let mut at = name::decode(&bytes, 12).unwrap().1 + 4;
     let mut sections = counts.map(|count| {
@@ -140,10 +118,7 @@ fn a_change_is_a_compare_and_set() {
     assert_eq!(
         shown(&[create(new.clone())]),
         (
-            vec![
-                "www.example.com A NONE".to_owned(),
-                "www.example.com CNAME NONE".to_owned()
-            ],
+            vec!["www.example.com A NONE".to_owned(), "www.example.com CNAME NONE".to_owned()],
             vec!["www.example.com A IN 600 192.0.2.3".to_owned()]
         )
     );
@@ -154,13 +129,7 @@ fn a_change_is_a_compare_and_set() {
     let gone = "www.example.com A ANY".to_owned();
     assert_eq!(
         shown(&[update(old.clone(), new)]),
-        (
-            as_it_stood.clone(),
-            vec![
-                gone.clone(),
-                "www.example.com A IN 600 192.0.2.3".to_owned()
-            ]
-        )
+        (as_it_stood.clone(), vec![gone.clone(), "www.example.com A IN 600 192.0.2.3".to_owned()])
     );
     assert_eq!(shown(&[delete(old)]), (as_it_stood, vec![gone]));
 }
@@ -169,37 +138,22 @@ fn a_change_is_a_compare_and_set() {
 fn a_cname_never_comes_beside_other_records() {
     let alias = set("www.example.com", "CNAME", &["target.example.net"]);
     let (needs, _) = shown(&[create(alias.clone())]);
-    assert_eq!(
-        needs,
-        ["www.example.com CNAME NONE", "www.example.com 255 NONE"]
-    );
+    assert_eq!(needs, ["www.example.com CNAME NONE", "www.example.com 255 NONE"]);
 
     // Deletes come first, whatever the order of the changes.
     let (needs, updates) = shown(&[create(alias.clone()), delete(a(&["192.0.2.1"]))]);
     assert!(!needs.contains(&"www.example.com 255 NONE".to_owned()));
     for other in ["AAAA", "TXT", "NS", "SSHFP", "HTTPS", "6", "TYPE45"] {
-        assert!(
-            needs.contains(&format!("www.example.com {other} NONE")),
-            "{other}: {needs:?}"
-        );
+        assert!(needs.contains(&format!("www.example.com {other} NONE")), "{other}: {needs:?}");
     }
     assert!(!needs.contains(&"www.example.com A NONE".to_owned()));
     assert_eq!(
         updates,
-        [
-            "www.example.com 255 ANY",
-            "www.example.com CNAME IN 600 target.example.net"
-        ]
+        ["www.example.com 255 ANY", "www.example.com CNAME IN 600 target.example.net"]
     );
 
     let (needs, _) = shown(&[delete(alias), create(a(&["192.0.2.1"]))]);
-    assert_eq!(
-        needs,
-        [
-            "www.example.com CNAME IN 0 target.example.net",
-            "www.example.com A NONE"
-        ]
-    );
+    assert_eq!(needs, ["www.example.com CNAME IN 0 target.example.net", "www.example.com A NONE"]);
 }
 
 #[test]
@@ -219,10 +173,7 @@ fn nameservers_of_the_zone_itself_are_never_all_gone() {
         ]
     );
 
-    let slow = RecordSet {
-        ttl: 60,
-        ..ns(&["ns1.example.com"])
-    };
+    let slow = RecordSet { ttl: 60, ..ns(&["ns1.example.com"]) };
     let (_, updates) = shown(&[update(ns(&["ns1.example.com"]), slow)]);
     assert_eq!(
         updates,
@@ -251,9 +202,8 @@ fn what_depends_on_each_other_is_found() {
 
 #[test]
 fn what_does_not_fit_in_a_message_is_not_written() {
-    let addresses: Vec<String> = (0..5_000)
-        .map(|n| format!("10.0.{}.{}", n / 250, n % 250))
-        .collect();
+    let addresses: Vec<String> =
+        (0..5_000).map(|n| format!("10.0.{}.{}", n / 250, n % 250)).collect();
     let addresses: Vec<&str> = addresses.iter().map(String::as_str).collect();
     let change = create(a(&addresses));
     assert_eq!(message(ZONE, &[&write(&change)]), None);

@@ -1,10 +1,6 @@
 //! How the provider handles lost answers.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "helpers of tests, in which it is allowed"
-)]
+#![allow(clippy::unwrap_used, clippy::panic, reason = "helpers of tests, in which it is allowed")]
 
 use portolan_plugin::{
     Provider,
@@ -22,19 +18,13 @@ fn reads_can_be_made_again(bench: &Bench) {
         for name in [None, Some("view.example.com")] {
             assert!(bench.vendor.trouble(When::Reads, trouble));
             let read = bench.provider.read(&bench.host, ZONE, name, None);
-            assert!(
-                matches!(read, Err(Error::Transient(_))),
-                "{trouble:?}: {read:?}"
-            );
+            assert!(matches!(read, Err(Error::Transient(_))), "{trouble:?}: {read:?}");
             assert_eq!(bench.vendor.clear_troubles(), 0);
         }
         bench.vendor.trouble(When::Reads, trouble);
         let change = create(set("unread.example.com", "A", &["192.0.2.1"]));
         let made = bench.provider.apply(&bench.host, ZONE, vec![change]);
-        assert!(
-            matches!(made, Err(Error::Transient(_))),
-            "{trouble:?}: {made:?}"
-        );
+        assert!(matches!(made, Err(Error::Transient(_))), "{trouble:?}: {made:?}");
     }
     assert_eq!(shown(bench, "unread"), [""; 0]);
 }

@@ -1,10 +1,6 @@
 //! The provider against BIND and Knot on loopback.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "helpers of tests, in which it is allowed"
-)]
+#![allow(clippy::unwrap_used, clippy::panic, reason = "helpers of tests, in which it is allowed")]
 
 use std::slice;
 
@@ -67,53 +63,22 @@ fn a(name: &str, contents: &[&str]) -> RecordSet {
 }
 
 fn a_record_set_comes_changes_and_goes(bench: Bench) {
-    let (one, two) = (
-        a("www", &["192.0.2.1"]),
-        a("www", &["192.0.2.1", "192.0.2.2"]),
-    );
-    let slow = RecordSet {
-        ttl: 7_200,
-        ..two.clone()
-    };
-    assert_eq!(
-        bench.apply(vec![create(one.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    let (one, two) = (a("www", &["192.0.2.1"]), a("www", &["192.0.2.1", "192.0.2.2"]));
+    let slow = RecordSet { ttl: 7_200, ..two.clone() };
+    assert_eq!(bench.apply(vec![create(one.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(shown(&bench, "www"), ["600 A 192.0.2.1"]);
-    assert_eq!(
-        bench.apply(vec![create(one.clone())]),
-        [Ok(Outcome::Already)]
-    );
+    assert_eq!(bench.apply(vec![create(one.clone())]), [Ok(Outcome::Already)]);
     assert_eq!(bench.apply(vec![create(two.clone())]), [Ok(Outcome::Stale)]);
 
-    assert_eq!(
-        bench.apply(vec![update(one.clone(), two.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(one.clone(), two.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(shown(&bench, "www"), ["600 A 192.0.2.1", "600 A 192.0.2.2"]);
-    assert_eq!(
-        bench.apply(vec![update(two.clone(), slow.clone())]),
-        [Ok(Outcome::Applied)]
-    );
-    assert_eq!(
-        shown(&bench, "www"),
-        ["7200 A 192.0.2.1", "7200 A 192.0.2.2"]
-    );
-    assert_eq!(
-        bench.apply(vec![update(two.clone(), slow.clone())]),
-        [Ok(Outcome::Already)]
-    );
+    assert_eq!(bench.apply(vec![update(two.clone(), slow.clone())]), [Ok(Outcome::Applied)]);
+    assert_eq!(shown(&bench, "www"), ["7200 A 192.0.2.1", "7200 A 192.0.2.2"]);
+    assert_eq!(bench.apply(vec![update(two.clone(), slow.clone())]), [Ok(Outcome::Already)]);
     assert_eq!(bench.apply(vec![delete(one)]), [Ok(Outcome::Stale)]);
-    assert_eq!(
-        bench.apply(vec![delete(two)]),
-        [Ok(Outcome::Stale)],
-        "another TTL"
-    );
+    assert_eq!(bench.apply(vec![delete(two)]), [Ok(Outcome::Stale)], "another TTL");
 
-    assert_eq!(
-        bench.apply(vec![delete(slow.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![delete(slow.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(shown(&bench, "www"), [""; 0]);
     assert_eq!(bench.apply(vec![delete(slow)]), [Ok(Outcome::Already)]);
 }
@@ -128,21 +93,13 @@ fn every_type_reads_back_as_it_was_normalized(bench: Bench) {
         ("@", "A", &["192.0.2.1", "192.0.2.2"][..]),
         ("@", "TXT", &["\"v=spf1 -all\""]),
         ("v6", "AAAA", &["2001:DB8::0:1", "::ffff:192.0.2.1"]),
-        (
-            "caa",
-            "CAA",
-            &["0 ISSUE ca.example", "128 iodef \"mailto:a@b.example\""],
-        ),
+        ("caa", "CAA", &["0 ISSUE ca.example", "128 iodef \"mailto:a@b.example\""]),
         ("alias", "CNAME", &["Target.example.net."]),
         ("mx", "MX", &["10 mail.example.net", "0 ."]),
         ("sub", "NS", &["ns1.example.net"]),
         ("1", "PTR", &["host.example.net"]),
         ("_sip._tcp", "SRV", &["1 2 443 host.example.net"]),
-        (
-            "text",
-            "TXT",
-            &[r#""a \"b\" \\ ; , \195\169" "" "second""#, &long],
-        ),
+        ("text", "TXT", &[r#""a \"b\" \\ ; , \195\169" "" "second""#, &long]),
         ("*", "A", &["192.0.2.1"]),
         ("xn--fiq228c", "A", &["192.0.2.1"]),
     ] {
@@ -151,20 +108,12 @@ fn every_type_reads_back_as_it_was_normalized(bench: Bench) {
         let normal = bench.normalize(wanted).unwrap();
         assert_eq!(normal.ttl, i32::MAX as u32);
         assert_eq!(bench.normalize(normal.clone()), Ok(normal.clone()));
-        assert_eq!(
-            bench.apply(vec![create(normal.clone())]),
-            [Ok(Outcome::Applied)],
-            "{rtype}"
-        );
+        assert_eq!(bench.apply(vec![create(normal.clone())]), [Ok(Outcome::Applied)], "{rtype}");
         for read in [bench.read(Some(&normal.key.name)), bench.read(None)] {
             let stands = read.into_iter().find(|set| set.key == normal.key);
             assert_same(stands.as_ref(), &normal);
         }
-        assert_eq!(
-            bench.apply(vec![delete(normal)]),
-            [Ok(Outcome::Applied)],
-            "{rtype}"
-        );
+        assert_eq!(bench.apply(vec![delete(normal)]), [Ok(Outcome::Applied)], "{rtype}");
     }
 }
 
@@ -185,29 +134,17 @@ fn only_the_set_in_question_is_touched(bench: Bench) {
         shown.retain(|line| !line.contains(" A 192.0.2.1") && !line.contains(" A 192.0.2.2"));
         assert_eq!(shown, others);
     }
-    let types: Vec<String> = bench
-        .read(None)
-        .into_iter()
-        .map(|set| set.key.rtype)
-        .collect();
+    let types: Vec<String> = bench.read(None).into_iter().map(|set| set.key.rtype).collect();
     assert!(types.contains(&"SSHFP".to_owned()) && !types.contains(&"SOA".to_owned()));
 }
 
 fn what_moved_meanwhile_is_stale(bench: Bench) {
     let (ours, wanted) = (a("www", &["192.0.2.1"]), a("www", &["192.0.2.2"]));
     bench.apply(vec![create(ours.clone())]);
-    bench
-        .vendor
-        .nsupdate("default", "update add www.example.com. 600 A 192.0.2.99");
-    assert_eq!(
-        bench.apply(vec![update(ours.clone(), wanted)]),
-        [Ok(Outcome::Stale)]
-    );
+    bench.vendor.nsupdate("default", "update add www.example.com. 600 A 192.0.2.99");
+    assert_eq!(bench.apply(vec![update(ours.clone(), wanted)]), [Ok(Outcome::Stale)]);
     assert_eq!(bench.apply(vec![delete(ours)]), [Ok(Outcome::Stale)]);
-    assert_eq!(
-        shown(&bench, "www"),
-        ["600 A 192.0.2.1", "600 A 192.0.2.99"]
-    );
+    assert_eq!(shown(&bench, "www"), ["600 A 192.0.2.1", "600 A 192.0.2.99"]);
 }
 
 /// Makes changes while another writer changes the zone between the read and the first update.
@@ -229,20 +166,10 @@ fn a_set_that_changes_after_it_was_read_is_never_overwritten(bench: Bench) {
     bench.apply(vec![create(ours.clone())]);
     let slips_in = "update add www.example.com. 600 A 192.0.2.99\n\
                     update add new.example.com. 600 A 192.0.2.99";
-    let changes = vec![
-        update(ours, wanted),
-        create(other),
-        create(a("good", &["192.0.2.1"])),
-    ];
+    let changes = vec![update(ours, wanted), create(other), create(a("good", &["192.0.2.1"]))];
     let results = apply_with_slip(&bench, slips_in, changes);
-    assert_eq!(
-        results,
-        [Ok(Outcome::Stale), Ok(Outcome::Stale), Ok(Outcome::Applied)]
-    );
-    assert_eq!(
-        shown(&bench, "www"),
-        ["600 A 192.0.2.1", "600 A 192.0.2.99"]
-    );
+    assert_eq!(results, [Ok(Outcome::Stale), Ok(Outcome::Stale), Ok(Outcome::Applied)]);
+    assert_eq!(shown(&bench, "www"), ["600 A 192.0.2.1", "600 A 192.0.2.99"]);
     assert_eq!(shown(&bench, "new"), ["600 A 192.0.2.99"]);
 
     // Another writer that wrote the same is no conflict.
@@ -266,14 +193,9 @@ fn many_changes_leave_in_one_message(bench: Bench) {
 }
 
 fn a_bad_change_does_not_block_the_others(bench: Bench) {
-    bench.apply(vec![create(set(
-        "alias.example.com",
-        "CNAME",
-        &["target.example.net"],
-    ))]);
-    let mut changes: Vec<_> = (0..20)
-        .map(|number| create(a(&format!("good-{number}"), &["192.0.2.1"])))
-        .collect();
+    bench.apply(vec![create(set("alias.example.com", "CNAME", &["target.example.net"]))]);
+    let mut changes: Vec<_> =
+        (0..20).map(|number| create(a(&format!("good-{number}"), &["192.0.2.1"]))).collect();
     changes.insert(7, create(a("alias", &["192.0.2.1"])));
     changes.insert(9, create(set("www.example.org", "A", &["192.0.2.1"])));
     let mut results = bench.apply(changes);
@@ -284,31 +206,21 @@ fn a_bad_change_does_not_block_the_others(bench: Bench) {
         "{clash:?}"
     );
     assert_eq!(results, vec![Ok(Outcome::Applied); 20]);
-    assert!(
-        bench.writes(0).len() <= 12,
-        "in halves, not one by one: {}",
-        bench.writes(0).len()
-    );
+    assert!(bench.writes(0).len() <= 12, "in halves, not one by one: {}", bench.writes(0).len());
 }
 
 fn a_large_zone_is_read_and_changed(bench: Bench) {
-    let names: Vec<String> = (0..1_050)
-        .map(|number| format!("large-{number:04}"))
-        .collect();
+    let names: Vec<String> = (0..1_050).map(|number| format!("large-{number:04}")).collect();
     let text = format!("\"{}\"", "t".repeat(200));
-    let sets: Vec<RecordSet> = names
-        .iter()
-        .map(|name| set(&format!("{name}.{ZONE}"), "TXT", &[&text]))
-        .collect();
+    let sets: Vec<RecordSet> =
+        names.iter().map(|name| set(&format!("{name}.{ZONE}"), "TXT", &[&text])).collect();
     for sets in sets.chunks(350) {
         let results = bench.apply(sets.iter().cloned().map(create).collect());
         assert!(results.iter().all(|result| *result == Ok(Outcome::Applied)));
     }
     let read = bench.read(None);
-    let large: Vec<&RecordSet> = read
-        .iter()
-        .filter(|set| set.key.name.starts_with("large-"))
-        .collect();
+    let large: Vec<&RecordSet> =
+        read.iter().filter(|set| set.key.name.starts_with("large-")).collect();
     assert_eq!(large.len(), 1_050, "of several messages");
     let results = bench.apply(sets.into_iter().map(delete).collect());
     assert!(results.iter().all(|result| *result == Ok(Outcome::Applied)));
@@ -327,10 +239,7 @@ fn a_cname_never_clashes(bench: Bench) {
         };
         assert!(text.contains("has other records"), "{text}");
     }
-    assert_eq!(
-        bench.apply(vec![create(alias("alias"))]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![create(alias("alias"))]), [Ok(Outcome::Applied)]);
     let [Err(Error::Conflict(_))] = &bench.apply(vec![create(a("alias", &["192.0.2.1"]))])[..]
     else {
         panic!("an address stands beside a CNAME")
@@ -341,10 +250,7 @@ fn a_cname_never_clashes(bench: Bench) {
 
 fn a_cname_and_an_address_swap_places(bench: Bench) {
     let alias = set("www.example.com", "CNAME", &["target.example.net"]);
-    let address = RecordSet {
-        ttl: 60,
-        ..a("www", &["192.0.2.1"])
-    };
+    let address = RecordSet { ttl: 60, ..a("www", &["192.0.2.1"]) };
     bench.apply(vec![create(alias.clone())]);
     let swapped = bench.apply(vec![create(address.clone()), delete(alias.clone())]);
     assert_eq!(swapped, [Ok(Outcome::Applied), Ok(Outcome::Applied)]);
@@ -361,11 +267,7 @@ fn a_cname_and_an_address_swap_places(bench: Bench) {
         "update add www.example.com. 60 SSHFP 1 1 0123456789abcdef0123456789abcdef01234567",
     );
     let kept = bench.apply(vec![delete(address), create(alias)]);
-    assert!(
-        kept.iter()
-            .all(|result| matches!(result, Err(Error::Conflict(_)))),
-        "{kept:?}"
-    );
+    assert!(kept.iter().all(|result| matches!(result, Err(Error::Conflict(_)))), "{kept:?}");
     assert!(shown(&bench, "www").contains(&"60 A 192.0.2.1".to_owned()));
 }
 
@@ -375,15 +277,9 @@ fn a_wildcard_is_not_taken_for_what_it_answers(bench: Bench) {
     assert_eq!(bench.read(Some("www.example.com")), []);
     assert_eq!(bench.read(Some("*.example.com")), [everyone]);
     let ours = a("www", &["192.0.2.1"]);
-    assert_eq!(
-        bench.apply(vec![create(ours.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![create(ours.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(bench.read(Some("www.example.com")), slice::from_ref(&ours));
-    assert_eq!(
-        bench.apply(vec![delete(ours.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![delete(ours.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(bench.apply(vec![delete(ours)]), [Ok(Outcome::Already)]);
 }
 
@@ -392,40 +288,22 @@ fn what_lies_behind_a_delegation_is_read(bench: Bench) {
     let glue = a("ns.sub", &["192.0.2.1"]);
     let made = bench.apply(vec![create(delegation.clone()), create(glue.clone())]);
     assert_eq!(made, [Ok(Outcome::Applied), Ok(Outcome::Applied)]);
-    assert_eq!(
-        bench.read(Some("sub.example.com")),
-        slice::from_ref(&delegation)
-    );
-    assert_eq!(
-        bench.read(Some("ns.sub.example.com")),
-        slice::from_ref(&glue)
-    );
+    assert_eq!(bench.read(Some("sub.example.com")), slice::from_ref(&delegation));
+    assert_eq!(bench.read(Some("ns.sub.example.com")), slice::from_ref(&glue));
     let gone = bench.apply(vec![delete(glue), delete(delegation)]);
     assert_eq!(gone, [Ok(Outcome::Applied), Ok(Outcome::Applied)]);
 }
 
 fn nameservers_of_the_zone_are_replaced(bench: Bench) {
-    let stands = || {
-        bench
-            .read(Some(ZONE))
-            .into_iter()
-            .find(|set| set.key.rtype == "NS")
-            .unwrap()
-    };
+    let stands = || bench.read(Some(ZONE)).into_iter().find(|set| set.key.rtype == "NS").unwrap();
     let old = stands();
     assert_eq!((old.ttl, old.values.len()), (3_600, 1));
     for wanted in [
-        RecordSet {
-            ttl: 900,
-            ..old.clone()
-        },
+        RecordSet { ttl: 900, ..old.clone() },
         set(ZONE, "NS", &["ns1.example.com", "ns2.example.net"]),
         set(ZONE, "NS", &["ns3.example.net"]),
     ] {
-        assert_eq!(
-            bench.apply(vec![update(stands(), wanted.clone())]),
-            [Ok(Outcome::Applied)]
-        );
+        assert_eq!(bench.apply(vec![update(stands(), wanted.clone())]), [Ok(Outcome::Applied)]);
         assert_same(Some(&stands()), &wanted);
     }
     let [Err(Error::Invalid(text))] = &bench.apply(vec![delete(stands())])[..] else {
@@ -435,31 +313,18 @@ fn nameservers_of_the_zone_are_replaced(bench: Bench) {
 }
 
 fn the_case_of_host_names_does_not_matter(bench: Bench) {
-    bench.vendor.nsupdate(
-        "default",
-        "update add Mixed.example.com. 600 MX 10 Mail.Example.NET.",
-    );
+    bench.vendor.nsupdate("default", "update add Mixed.example.com. 600 MX 10 Mail.Example.NET.");
     let old = set("mixed.example.com", "MX", &["10 mail.example.net"]);
-    let new = set(
-        "mixed.example.com",
-        "MX",
-        &["10 mail.example.net", "20 other.example.net"],
-    );
+    let new = set("mixed.example.com", "MX", &["10 mail.example.net", "20 other.example.net"]);
     assert_eq!(bench.read(Some("mixed.example.com")), slice::from_ref(&old));
-    assert_eq!(
-        bench.apply(vec![update(old, new.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(old, new.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(bench.apply(vec![delete(new)]), [Ok(Outcome::Applied)]);
 }
 
 fn zones_are_those_that_the_server_has(bench: Bench) {
     let zones = |bench: &Bench| {
         let page = bench.provider.zones(&bench.host, None).unwrap();
-        page.zones
-            .into_iter()
-            .map(|zone| zone.name)
-            .collect::<Vec<_>>()
+        page.zones.into_iter().map(|zone| zone.name).collect::<Vec<_>>()
     };
     assert_eq!(zones(&bench), [ZONE, "example.org"]);
 }
@@ -484,9 +349,7 @@ fn keys_are_told(bench: Bench, [of_secret, of_name]: [&str; 2]) {
         panic!("a wrong secret is taken")
     };
     assert!(text.contains(of_secret), "{text}");
-    let changed = wrong
-        .provider
-        .apply(&wrong.host, ZONE, vec![create(a("www", &["192.0.2.1"]))]);
+    let changed = wrong.provider.apply(&wrong.host, ZONE, vec![create(a("www", &["192.0.2.1"]))]);
     assert!(matches!(changed, Err(Error::Auth(_))), "{changed:?}");
 
     let mut other = wrong.vendor.binding();
@@ -502,21 +365,15 @@ fn a_zone_that_is_not_there_is_told(bench: Bench) {
     let read = bench.provider.read(&bench.host, "example.net", None, None);
     assert!(matches!(read, Err(Error::NotFound(_))), "{read:?}");
     let change = create(set("www.example.net", "A", &["192.0.2.1"]));
-    let made = bench
-        .provider
-        .apply(&bench.host, "example.net", vec![change]);
-    assert!(
-        matches!(made, Err(Error::NotFound(_) | Error::Auth(_))),
-        "{made:?}"
-    );
+    let made = bench.provider.apply(&bench.host, "example.net", vec![change]);
+    assert!(matches!(made, Err(Error::NotFound(_) | Error::Auth(_))), "{made:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_a_policy_refuses_does_not_block_the_others() {
     let bench = bench::bind().await;
-    let mut changes: Vec<_> = (0..10)
-        .map(|number| create(a(&format!("free-{number}"), &["192.0.2.1"])))
-        .collect();
+    let mut changes: Vec<_> =
+        (0..10).map(|number| create(a(&format!("free-{number}"), &["192.0.2.1"]))).collect();
     changes.insert(3, create(set(bench.vendor.locked(), "A", &["192.0.2.1"])));
     let mut results = bench.apply(changes);
     let refused = results.remove(3);
@@ -539,19 +396,10 @@ async fn a_view_is_a_line() {
         set.key.line = line.to_owned();
         set
     };
-    let changes = vec![
-        create(on("CT", "192.0.2.2")),
-        create(on("default", "192.0.2.1")),
-    ];
-    assert_eq!(
-        bench.apply(changes),
-        [Ok(Outcome::Applied), Ok(Outcome::Applied)]
-    );
-    let asked_from = |client: [u8; 4]| {
-        bench
-            .vendor
-            .answers_to(client.into(), "www.example.com", "A")
-    };
+    let changes = vec![create(on("CT", "192.0.2.2")), create(on("default", "192.0.2.1"))];
+    assert_eq!(bench.apply(changes), [Ok(Outcome::Applied), Ok(Outcome::Applied)]);
+    let asked_from =
+        |client: [u8; 4]| bench.vendor.answers_to(client.into(), "www.example.com", "A");
     assert_eq!(asked_from([127, 0, 0, 2]), ["192.0.2.2"]);
     assert_eq!(asked_from([127, 0, 0, 1]), ["192.0.2.1"]);
     assert_eq!(
@@ -562,45 +410,29 @@ async fn a_view_is_a_line() {
     let moved = update(on("CT", "192.0.2.2"), on("CT", "192.0.2.3"));
     assert_eq!(bench.apply(vec![moved]), [Ok(Outcome::Applied)]);
     assert_eq!(asked_from([127, 0, 0, 2]), ["192.0.2.3"]);
-    assert_eq!(
-        asked_from([127, 0, 0, 1]),
-        ["192.0.2.1"],
-        "another line is left alone"
-    );
+    assert_eq!(asked_from([127, 0, 0, 1]), ["192.0.2.1"], "another line is left alone");
 
     let nowhere = bench.normalize(on("CU", "192.0.2.1"));
     assert!(
         matches!(&nowhere, Err(Error::Invalid(text)) if text.contains("line `CU`")),
         "{nowhere:?}"
     );
-    let key = RecordKey {
-        line: "CU".to_owned(),
-        ..on("CT", "192.0.2.3").key
-    };
+    let key = RecordKey { line: "CU".to_owned(), ..on("CT", "192.0.2.3").key };
     let mut gone = delete(on("CT", "192.0.2.3"));
     gone.key = key;
-    assert!(matches!(
-        bench.apply(vec![gone])[..],
-        [Err(Error::Invalid(_))]
-    ));
+    assert!(matches!(bench.apply(vec![gone])[..], [Err(Error::Invalid(_))]));
 }
 
 /// A view whose key is wrong does not affect the others.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_view_that_fails_fails_alone() {
     let bench = bench::bind().await;
-    let binding = bench
-        .vendor
-        .binding()
-        .with_credential("tsig-key-CT", "d3Jvbmc=");
+    let binding = bench.vendor.binding().with_credential("tsig-key-CT", "d3Jvbmc=");
     let bench = bench.with(&binding);
     let mut on_ct = a("www", &["192.0.2.2"]);
     on_ct.key.line = "CT".to_owned();
     let results = bench.apply(vec![create(on_ct), create(a("www", &["192.0.2.1"]))]);
-    assert!(
-        matches!(results[..], [Err(Error::Auth(_)), Ok(Outcome::Applied)]),
-        "{results:?}"
-    );
+    assert!(matches!(results[..], [Err(Error::Auth(_)), Ok(Outcome::Applied)]), "{results:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -619,15 +451,10 @@ async fn it_says_what_it_can_do() {
 async fn a_server_that_is_gone_is_told() {
     let bench = bench::knot().await;
     let mut binding = bench.vendor.binding();
-    let closed = std::net::TcpListener::bind("127.0.0.1:0")
-        .unwrap()
-        .local_addr()
-        .unwrap();
+    let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     binding.settings["server"] = closed.to_string().into();
     let bench = bench.with(&binding);
-    let made = bench
-        .provider
-        .apply(&bench.host, ZONE, vec![create(a("www", &["192.0.2.1"]))]);
+    let made = bench.provider.apply(&bench.host, ZONE, vec![create(a("www", &["192.0.2.1"]))]);
     assert!(matches!(made, Err(Error::Transient(_))), "{made:?}");
     assert_eq!(bench.writes(0), [""; 0]);
     assert!(!bench.vendor.trouble(When::Any, Trouble::Throttled(None)));
@@ -639,9 +466,7 @@ async fn what_bind_checks_itself_is_no_wrong_credential() {
     let locked = bench.vendor.locked().trim_end_matches(".example.com");
     for name in ["under_score", locked] {
         let refused = bench.apply(vec![create(a(name, &["192.0.2.1"]))]);
-        let [Err(Error::Invalid(text))] = refused.as_slice() else {
-            panic!("{name}: {refused:?}")
-        };
+        let [Err(Error::Invalid(text))] = refused.as_slice() else { panic!("{name}: {refused:?}") };
         assert!(text.contains("its own checks"), "{text}");
     }
     let made = bench.apply(vec![create(a("www", &["192.0.2.1"]))]);

@@ -50,12 +50,7 @@ impl<'a> Apply<'a> {
         };
         let mut good = Vec::new();
         for (number, mut change) in changes.into_iter().enumerate() {
-            match change
-                .after
-                .take()
-                .map(|set| provider.normal(zone, set))
-                .transpose()
-            {
+            match change.after.take().map(|set| provider.normal(zone, set)).transpose() {
                 Ok(after) => {
                     change.after = after;
                     good.push(number);
@@ -82,17 +77,13 @@ impl<'a> Apply<'a> {
             Some(name) => self.provider.name_sets(self.host, &self.zone_id, name),
             None => self.provider.zone_sets(self.host, &self.zone_id, self.zone),
         };
-        concerned(changes, NAMES_READ_SINGLY, &read, |set| {
-            set.name.as_str().into()
-        })
+        concerned(changes, NAMES_READ_SINGLY, &read, |set| set.name.as_str().into())
     }
 
     /// What to write for these changes. Records the results of those that need no write.
     fn plan(&mut self, numbers: &[usize], standing: &[RrSet]) -> Vec<Unit> {
-        let changes: Vec<(usize, &Change)> = numbers
-            .iter()
-            .map(|&number| (number, &self.changes[number]))
-            .collect();
+        let changes: Vec<(usize, &Change)> =
+            numbers.iter().map(|&number| (number, &self.changes[number])).collect();
         let plan = plan(&changes, standing);
         for (number, result) in plan.settled {
             self.results[number] = result;
@@ -124,9 +115,7 @@ impl<'a> Apply<'a> {
         if let Some(error) = &self.stopped {
             return Err(Failure::Other(error.clone()));
         }
-        let result = self
-            .provider
-            .change(self.host, &self.zone_id, self.zone, &batch(units));
+        let result = self.provider.change(self.host, &self.zone_id, self.zone, &batch(units));
         if let Err(Failure::Other(error)) = &result {
             self.stop(error);
         }
@@ -226,15 +215,7 @@ impl<'a> Apply<'a> {
 
     fn warn(&self, count: usize, error: &Error) {
         let count = count.to_string();
-        let fields = [
-            ("zone", self.zone),
-            ("changes", &count),
-            ("reason", error.text()),
-        ];
-        self.host.log(
-            Level::Warn,
-            "batch refused, writing in smaller ones",
-            &fields,
-        );
+        let fields = [("zone", self.zone), ("changes", &count), ("reason", error.text())];
+        self.host.log(Level::Warn, "batch refused, writing in smaller ones", &fields);
     }
 }

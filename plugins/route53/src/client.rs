@@ -71,12 +71,7 @@ impl Client {
         what: &str,
     ) -> Result<Element, Error> {
         let request = self.signed(host, Method::Get, path, query, None)?;
-        Ok(finish(
-            &request.send(host)?,
-            Effect::Read,
-            &format!("{root}Response"),
-            what,
-        )?)
+        Ok(finish(&request.send(host)?, Effect::Read, &format!("{root}Response"), what)?)
     }
 
     /// Sends a change.
@@ -89,12 +84,7 @@ impl Client {
         what: &str,
     ) -> Result<Element, Failure> {
         let request = self.signed(host, Method::Post, path, &[], Some(body))?;
-        finish(
-            &request.send(host)?,
-            Effect::Write,
-            &format!("{root}Response"),
-            what,
-        )
+        finish(&request.send(host)?, Effect::Write, &format!("{root}Response"), what)
     }
 
     fn signed(
@@ -107,10 +97,8 @@ impl Client {
     ) -> Result<Request, Error> {
         let path = format!("/{VERSION}/{path}");
         let moment = Moment::at(host.now().seconds);
-        let mut headers = vec![
-            ("host", self.endpoint.authority.clone()),
-            ("x-amz-date", moment.basic()),
-        ];
+        let mut headers =
+            vec![("host", self.endpoint.authority.clone()), ("x-amz-date", moment.basic())];
         if body.is_some() {
             headers.push(("content-type", "application/xml".to_owned()));
         }
@@ -124,11 +112,7 @@ impl Client {
         };
         let body = body.unwrap_or_default();
         let unsigned = Unsigned::new(name, &path, query, headers, body.as_bytes());
-        let scope = Scope {
-            moment,
-            region: &self.region,
-            service: SERVICE,
-        };
+        let scope = Scope { moment, region: &self.region, service: SERVICE };
         let steps = scope.steps(unsigned.string_to_sign(host, &scope)?);
         let signature =
             host.hmac(&HmacChain::sha256("secret-access-key", steps).prefixed(PREFIX))?;
@@ -178,16 +162,10 @@ impl<'a> Refusal<'a> {
         if reply.name == "InvalidChangeBatch" {
             let messages = reply.child("Messages").map_or(&[][..], |m| &m.children);
             let messages: Vec<&str> = messages.iter().map(|m| m.text.as_str()).collect();
-            return Some(Self {
-                code: &reply.name,
-                message: messages.join("; "),
-                request_id,
-            });
+            return Some(Self { code: &reply.name, message: messages.join("; "), request_id });
         }
         // A gateway in front of the service may nest the error one level deeper.
-        let error = reply
-            .child("Error")
-            .or_else(|| reply.child("Errors")?.child("Error"))?;
+        let error = reply.child("Error").or_else(|| reply.child("Errors")?.child("Error"))?;
         Some(Self {
             code: error.text_of("Code")?,
             message: error.text_of("Message").unwrap_or_default().to_owned(),
@@ -196,11 +174,7 @@ impl<'a> Refusal<'a> {
     }
 
     fn meaning(&self, response: &Response, what: &str) -> Failure {
-        let Self {
-            code,
-            message,
-            request_id,
-        } = self;
+        let Self { code, message, request_id } = self;
         let said = format!("{code}: {message} (request {request_id})");
         let text = format!("{what}: {said}");
         Failure::Other(match *code {
@@ -293,19 +267,11 @@ mod tests {
         }
         assert!(matches!(error(404, "NoSuchHostedZone"), Error::NotFound(_)));
         for code in ["Throttling", "PriorRequestNotComplete"] {
-            let Error::Throttled(throttle) = error(400, code) else {
-                panic!("{code}")
-            };
+            let Error::Throttled(throttle) = error(400, code) else { panic!("{code}") };
             assert_eq!(throttle.retry_after_ms, Some(2_000));
         }
-        assert!(matches!(
-            error(503, "ServiceUnavailable"),
-            Error::Transient(_)
-        ));
-        assert!(matches!(
-            error(500, "InternalFailure"),
-            Error::UnknownOutcome(_)
-        ));
+        assert!(matches!(error(503, "ServiceUnavailable"), Error::Transient(_)));
+        assert!(matches!(error(500, "InternalFailure"), Error::UnknownOutcome(_)));
         assert!(matches!(error(400, "SomethingNew"), Error::Invalid(_)));
         let late = answered(403, "SignatureDoesNotMatch", "Signature expired: 2023 is");
         assert!(matches!(Error::from(late), Error::Auth(text) if text.contains("clock")));
@@ -325,11 +291,7 @@ mod tests {
             matches!(write(400, own), Failure::Refused(Error::Conflict(text)) if text.contains("first is conflicting; second (request R-2)"))
         );
         assert!(matches!(
-            answered(
-                400,
-                "InvalidChangeBatch",
-                "Number of records limit of 10000 exceeded."
-            ),
+            answered(400, "InvalidChangeBatch", "Number of records limit of 10000 exceeded."),
             Failure::Refused(Error::Quota(_))
         ));
         assert!(matches!(
@@ -341,17 +303,11 @@ mod tests {
     #[test]
     fn a_reply_of_another_kind_leaves_a_write_unknown() {
         for body in ["", "<html></html>", "<OtherResponse/>", "<AnyResponse>"] {
-            assert!(matches!(
-                write(200, body),
-                Failure::Other(Error::UnknownOutcome(_))
-            ));
+            assert!(matches!(write(200, body), Failure::Other(Error::UnknownOutcome(_))));
             let read = client().get(&host(200, body.to_owned()), "x", &[], "Any", "trying");
             assert!(matches!(read, Err(Error::Transient(_))));
         }
-        assert!(matches!(
-            write(403, "<html></html>"),
-            Failure::Other(Error::Auth(_))
-        ));
+        assert!(matches!(write(403, "<html></html>"), Failure::Other(Error::Auth(_))));
     }
 
     #[test]
@@ -359,14 +315,9 @@ mod tests {
         let host = host(200, "<AnyResponse/>".to_owned());
         let query = [("name", "a b".to_owned())];
         client().get(&host, "x", &query, "Any", "trying").unwrap();
-        client()
-            .post(&host, "x", "<x/>".to_owned(), "Any", "trying")
-            .unwrap();
+        client().post(&host, "x", "<x/>".to_owned(), "Any", "trying").unwrap();
         let requests = host.requests();
-        assert_eq!(
-            requests[0].url,
-            "https://route53.amazonaws.com/2013-04-01/x?name=a%20b"
-        );
+        assert_eq!(requests[0].url, "https://route53.amazonaws.com/2013-04-01/x?name=a%20b");
         let header = |index: usize, name: &str| {
             let headers = &requests[index].headers;
             let found = headers.iter().find(|(key, _)| key == name);
@@ -384,9 +335,7 @@ mod tests {
     #[test]
     fn a_session_token_is_sent_and_signed() {
         let manifest = include_str!("manifest.json");
-        let host = TestHost::answering(200, &[], "<AnyResponse/>")
-            .manifest(manifest)
-            .unwrap();
+        let host = TestHost::answering(200, &[], "<AnyResponse/>").manifest(manifest).unwrap();
         let host = host
             .credential("access-key-id", "of-a-test")
             .credential("secret-access-key", "of-a-test")

@@ -32,9 +32,8 @@ fn rewrite(text: &str, radix: u32, write: impl Fn(u8) -> String) -> String {
     let mut rest = text;
     while let Some((before, after)) = rest.split_once('\\') {
         written.push_str(before);
-        let digits = after
-            .get(..3)
-            .filter(|digits| digits.bytes().all(|digit| digit.is_ascii_digit()));
+        let digits =
+            after.get(..3).filter(|digits| digits.bytes().all(|digit| digit.is_ascii_digit()));
         match digits.and_then(|digits| u8::from_str_radix(digits, radix).ok()) {
             Some(octet) => {
                 written.push_str(&write(octet));

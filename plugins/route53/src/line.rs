@@ -32,16 +32,10 @@ impl<'a> Place<'a> {
 
     /// The place of a line, if the code stands for one.
     pub(crate) fn of_line(code: &'a str) -> Option<Self> {
-        let mut place = Place {
-            continent: None,
-            country: None,
-            subdivision: None,
-        };
+        let mut place = Place { continent: None, country: None, subdivision: None };
         let is_code = |code: &str| {
             (1..=3).contains(&code.len())
-                && code
-                    .bytes()
-                    .all(|byte| byte.is_ascii_uppercase() || byte.is_ascii_digit())
+                && code.bytes().all(|byte| byte.is_ascii_uppercase() || byte.is_ascii_digit())
         };
         if code == DEFAULT_LINE {
             place.country = Some(ANYWHERE);

@@ -39,11 +39,7 @@ impl Start {
 
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let mut parts = text.splitn(3, ' ').map(str::to_owned);
-        Some(Self {
-            name: parts.next()?,
-            rtype: Some(parts.next()?),
-            identifier: parts.next(),
-        })
+        Some(Self { name: parts.next()?, rtype: Some(parts.next()?), identifier: parts.next() })
     }
 }
 
@@ -52,13 +48,8 @@ impl Route53 {
     pub(crate) fn zone_id(&self, host: &dyn Host, zone: &str) -> Result<String, Error> {
         let what = format!("looking for the hosted zone {zone}");
         let query = [("dnsname", with_dot(zone)), ("maxitems", PAGE.to_owned())];
-        let reply = self.client.get(
-            host,
-            "hostedzonesbyname",
-            &query,
-            "ListHostedZonesByName",
-            &what,
-        )?;
+        let reply =
+            self.client.get(host, "hostedzonesbyname", &query, "ListHostedZonesByName", &what)?;
         // The list continues with the names that follow in order.
         let mut zones = self.hosted_zones(&reply, &what)?;
         zones.retain(|(_, name)| name == zone);
@@ -112,9 +103,7 @@ impl Route53 {
         let mut query = vec![("maxitems", SET_PAGE.to_owned())];
         query.extend(start.map(Start::query).unwrap_or_default());
         let path = format!("hostedzone/{zone_id}/rrset");
-        let reply = self
-            .client
-            .get(host, &path, &query, "ListResourceRecordSets", what)?;
+        let reply = self.client.get(host, &path, &query, "ListResourceRecordSets", what)?;
         let sets = child(&reply, "ResourceRecordSets", what)?
             .children
             .iter()
@@ -143,11 +132,7 @@ impl Route53 {
         name: &str,
     ) -> Result<Vec<RrSet>, Error> {
         let what = format!("reading the record sets of {name}");
-        let mut start = Some(Start {
-            name: with_dot(name),
-            rtype: None,
-            identifier: None,
-        });
+        let mut start = Some(Start { name: with_dot(name), rtype: None, identifier: None });
         let mut found = Vec::new();
         while let Some(from) = start {
             let (sets, next) = self.page(host, zone_id, Some(&from), &what)?;
@@ -177,9 +162,7 @@ impl Route53 {
 
 /// A child element that the API always returns, or an error: a missing list is not an empty one.
 pub(crate) fn child<'a>(parent: &'a Element, name: &str, what: &str) -> Result<&'a Element, Error> {
-    parent
-        .child(name)
-        .ok_or_else(|| lost(Effect::Read, what, &format!("no {name}")))
+    parent.child(name).ok_or_else(|| lost(Effect::Read, what, &format!("no {name}")))
 }
 
 /// The text of a child element that the API always returns.

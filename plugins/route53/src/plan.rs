@@ -56,9 +56,7 @@ pub(crate) fn plan(changes: &[(usize, &Change)], zone: &[RrSet]) -> Plan {
     let mut plan = Plan::default();
     let mut due = Vec::new();
     for &(number, change) in changes {
-        let current = zone
-            .iter()
-            .find(|set| set.is_managed() && set.has_key(&change.key));
+        let current = zone.iter().find(|set| set.is_managed() && set.has_key(&change.key));
         let stands = standing(change, current.and_then(RrSet::set).as_ref());
         let decided = match stands.settled() {
             Some(outcome) => Some(Ok(outcome)),
@@ -68,11 +66,7 @@ pub(crate) fn plan(changes: &[(usize, &Change)], zone: &[RrSet]) -> Plan {
             plan.settled.push((number, result));
             continue;
         }
-        due.push(Due {
-            number,
-            change,
-            current,
-        });
+        due.push(Due { number, change, current });
     }
     let groups = grouped(due, |one, other| {
         let (one, other) = (&one.change.key, &other.change.key);
@@ -123,19 +117,14 @@ fn writes(group: &[Due], zone: &[RrSet]) -> (Vec<RrSet>, Vec<RrSet>) {
     let Some(key) = group.first().map(|due| &due.change.key) else {
         return (Vec::new(), Vec::new());
     };
-    let mut deletes: Vec<RrSet> = group
-        .iter()
-        .filter_map(|due| due.current.cloned())
-        .collect();
+    let mut deletes: Vec<RrSet> = group.iter().filter_map(|due| due.current.cloned()).collect();
     let stays = |set: &&RrSet| {
         let same = set.name == key.name && set.rtype == key.rtype;
         same && !group.iter().any(|due| due.current == Some(*set))
     };
     let staying: Vec<&RrSet> = zone.iter().filter(stays).collect();
-    let wanted: Vec<(&RecordSet, Option<&RrSet>)> = group
-        .iter()
-        .filter_map(|due| Some((due.change.after.as_ref()?, due.current)))
-        .collect();
+    let wanted: Vec<(&RecordSet, Option<&RrSet>)> =
+        group.iter().filter_map(|due| Some((due.change.after.as_ref()?, due.current))).collect();
 
     // The service has either one simple set or sets by place. Sets by place stay that way, even if
     // `default` alone remains.
@@ -149,10 +138,7 @@ fn writes(group: &[Due], zone: &[RrSet]) -> (Vec<RrSet>, Vec<RrSet>) {
         // The simple set continues to answer all other clients.
         for simple in staying.iter().filter(|set| set.routing == Routing::Simple) {
             deletes.push((*simple).clone());
-            creates.push(RrSet {
-                routing: Routing::by_place(DEFAULT_LINE),
-                ..(*simple).clone()
-            });
+            creates.push(RrSet { routing: Routing::by_place(DEFAULT_LINE), ..(*simple).clone() });
         }
     }
     for (after, current) in wanted {
@@ -234,10 +220,7 @@ mod tests {
     }
 
     fn placed(line: &str, id: &str, content: &str) -> RrSet {
-        let routing = Routing::Geo {
-            line: line.to_owned(),
-            id: id.to_owned(),
-        };
+        let routing = Routing::Geo { line: line.to_owned(), id: id.to_owned() };
         RrSet::of(&on(line, &[content]), routing)
     }
 
@@ -262,10 +245,7 @@ mod tests {
     #[test]
     fn a_set_is_replaced_by_what_was_read_and_what_is_wanted() {
         let change = update(on("default", &["192.0.2.1"]), on("default", &["192.0.2.2"]));
-        assert_eq!(
-            planned(&[change], &[simple("192.0.2.1")]),
-            ["-192.0.2.1", "+192.0.2.2"]
-        );
+        assert_eq!(planned(&[change], &[simple("192.0.2.1")]), ["-192.0.2.1", "+192.0.2.2"]);
     }
 
     #[test]
@@ -273,28 +253,19 @@ mod tests {
         let china = on("country-CN", &["192.0.2.9"]);
         assert_eq!(
             planned(&[create(china.clone())], &[simple("192.0.2.1")]),
-            [
-                "-192.0.2.1",
-                "+default/default 192.0.2.1",
-                "+country-CN/country-CN 192.0.2.9"
-            ]
+            ["-192.0.2.1", "+default/default 192.0.2.1", "+country-CN/country-CN 192.0.2.9"]
         );
         let both = [create(on("default", &["192.0.2.2"])), create(china)];
         assert_eq!(
             planned(&both, &[]),
-            [
-                "+default/default 192.0.2.2",
-                "+country-CN/country-CN 192.0.2.9"
-            ]
+            ["+default/default 192.0.2.2", "+country-CN/country-CN 192.0.2.9"]
         );
     }
 
     #[test]
     fn what_is_by_place_stays_so_under_its_own_identifier() {
-        let zone = [
-            placed("default", "rest", "192.0.2.1"),
-            placed("country-CN", "cn", "192.0.2.9"),
-        ];
+        let zone =
+            [placed("default", "rest", "192.0.2.1"), placed("country-CN", "cn", "192.0.2.9")];
         let change = update(on("default", &["192.0.2.1"]), on("default", &["192.0.2.2"]));
         assert_eq!(
             planned(std::slice::from_ref(&change), &zone),
@@ -328,10 +299,7 @@ mod tests {
             |units: Vec<Unit>| -> Vec<usize> { portions(units).iter().map(Vec::len).collect() };
         assert_eq!(sizes((0..5).map(|_| unit(400, 1)).collect()), [2, 2, 1]);
         assert_eq!(sizes((0..3).map(|_| unit(4, 4_000)).collect()), [2, 1]);
-        assert_eq!(
-            sizes(vec![unit(1, 1), unit(2_000, 1), unit(1, 1)]),
-            [1, 1, 1]
-        );
+        assert_eq!(sizes(vec![unit(1, 1), unit(2_000, 1), unit(1, 1)]), [1, 1, 1]);
         assert_eq!(sizes(Vec::new()), [0; 0]);
     }
 }

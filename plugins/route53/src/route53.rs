@@ -77,22 +77,14 @@ impl Provider for Route53 {
         let what = "listing the hosted zones";
         let mut query = vec![("maxitems", PAGE.to_owned())];
         query.extend(cursor.map(|marker| ("marker", marker.to_owned())));
-        let reply = self
-            .client
-            .get(host, "hostedzone", &query, "ListHostedZones", what)?;
+        let reply = self.client.get(host, "hostedzone", &query, "ListHostedZones", what)?;
         let zones = self.hosted_zones(&reply, what)?;
         let next = match is_truncated(&reply, what)? {
             true => Some(part(&reply, "NextMarker", what)?.to_owned()),
             false => None,
         };
         Ok(ZonePage {
-            zones: zones
-                .into_iter()
-                .map(|(_, name)| Zone {
-                    name,
-                    min_ttl: None,
-                })
-                .collect(),
+            zones: zones.into_iter().map(|(_, name)| Zone { name, min_ttl: None }).collect(),
             next,
         })
     }
@@ -103,22 +95,14 @@ impl Provider for Route53 {
 
     fn lines(&self, host: &dyn Host, _: &str) -> Result<Vec<DnsLine>, Error> {
         let what = "listing the geographic locations";
-        let mut lines = vec![DnsLine {
-            code: DEFAULT_LINE.to_owned(),
-            label: "Everyone else".to_owned(),
-        }];
+        let mut lines =
+            vec![DnsLine { code: DEFAULT_LINE.to_owned(), label: "Everyone else".to_owned() }];
         let mut query = vec![("maxitems", PAGE.to_owned())];
         loop {
-            let reply = self
-                .client
-                .get(host, "geolocations", &query, "ListGeoLocations", what)?;
+            let reply = self.client.get(host, "geolocations", &query, "ListGeoLocations", what)?;
             let details = child(&reply, "GeoLocationDetailsList", what)?;
             lines.extend(
-                details
-                    .children
-                    .iter()
-                    .filter_map(line)
-                    .filter(|line| line.code != DEFAULT_LINE),
+                details.children.iter().filter_map(line).filter(|line| line.code != DEFAULT_LINE),
             );
             if !is_truncated(&reply, what)? {
                 return Ok(lines);
@@ -131,9 +115,7 @@ impl Provider for Route53 {
             ];
             let before = query.split_off(1);
             query.extend(
-                start
-                    .into_iter()
-                    .filter_map(|(name, code)| Some((name, code?.to_owned()))),
+                start.into_iter().filter_map(|(name, code)| Some((name, code?.to_owned()))),
             );
             if query[1..] == before {
                 return Err(lost(Effect::Read, what, "no next page"));
@@ -246,12 +228,6 @@ impl Route53 {
 /// The line for a place in the service's list.
 fn line(details: &Element) -> Option<DnsLine> {
     let names = ["ContinentName", "CountryName", "SubdivisionName"];
-    let names: Vec<&str> = names
-        .iter()
-        .filter_map(|name| details.text_of(name))
-        .collect();
-    Some(DnsLine {
-        code: Place::of(details, "").line()?,
-        label: names.join(", "),
-    })
+    let names: Vec<&str> = names.iter().filter_map(|name| details.text_of(name)).collect();
+    Some(DnsLine { code: Place::of(details, "").line()?, label: names.join(", ") })
 }

@@ -49,10 +49,7 @@ pub(crate) struct RrSet {
 impl Routing {
     /// The routing of a new set for the clients of a line.
     pub(crate) fn by_place(line: &str) -> Self {
-        Self::Geo {
-            line: line.to_owned(),
-            id: line.to_owned(),
-        }
+        Self::Geo { line: line.to_owned(), id: line.to_owned() }
     }
 }
 
@@ -230,10 +227,7 @@ mod tests {
         let place = "<SetIdentifier>a&amp;b</SetIdentifier><GeoLocation><CountryCode>CN</CountryCode></GeoLocation>";
         let geo = read(&format!("<Type>A</Type>{place}{VALUE}"));
         let set = geo.set().unwrap();
-        assert_eq!(
-            (set.key.line.as_str(), set.extras.as_str()),
-            ("country-CN", "a&b")
-        );
+        assert_eq!((set.key.line.as_str(), set.extras.as_str()), ("country-CN", "a&b"));
         assert_eq!(
             geo.change("DELETE"),
             format!(
@@ -268,11 +262,7 @@ mod tests {
             ("A", "192.0.2.1", "192.0.2.1"),
             ("CNAME", "a.example.net", "a.example.net."),
             ("MX", "10 mail.example.com", "10 mail.example.com."),
-            (
-                "CAA",
-                "0 issue \"ca.example\\009\"",
-                "0 issue \"ca.example\\011\"",
-            ),
+            ("CAA", "0 issue \"ca.example\\009\"", "0 issue \"ca.example\\011\""),
             ("TXT", r#""\195\169" "b""#, r#""\303\251" "b""#),
         ] {
             assert_eq!(to_service(rtype, ours), theirs);

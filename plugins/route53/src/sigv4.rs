@@ -66,9 +66,7 @@ impl<'a> Unsigned<'a> {
         headers: Vec<(&'a str, String)>,
         body: &[u8],
     ) -> Self {
-        let encoded = query
-            .iter()
-            .map(|(name, value)| (encode(name), encode(value)));
+        let encoded = query.iter().map(|(name, value)| (encode(name), encode(value)));
         Self {
             method,
             path,
@@ -143,11 +141,8 @@ mod tests {
             ("host", "example.amazonaws.com".to_owned()),
         ];
         let request = Unsigned::new(method, "/", query, headers, b"");
-        let scope = Scope {
-            moment: Moment::at(1_440_938_160),
-            region: "us-east-1",
-            service: "service",
-        };
+        let scope =
+            Scope { moment: Moment::at(1_440_938_160), region: "us-east-1", service: "service" };
         let host = TestHost::on_loopback()
             .credential("secret", "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY");
         let steps = scope.steps(request.string_to_sign(&host, &scope).unwrap());
@@ -169,10 +164,7 @@ mod tests {
             signed("GET", &[]),
             published("5fa00fa31553b73ebf1942676e86291e8372ff2a2260956d9b8aae1d763fbf31")
         );
-        let query = [
-            ("Param2", "value2".to_owned()),
-            ("Param1", "value1".to_owned()),
-        ];
+        let query = [("Param2", "value2".to_owned()), ("Param1", "value1".to_owned())];
         assert_eq!(
             signed("GET", &query),
             published("b97d918cfa904a5beff61c982a1b6f458b799221646efd99d3219ec94cdf2500")

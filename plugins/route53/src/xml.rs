@@ -51,10 +51,8 @@ fn element(rest: &str, depth: usize) -> Option<(Element, &str)> {
         Some(tag) => (tag, true),
         None => (tag, false),
     };
-    let mut element = Element {
-        name: tag.split_ascii_whitespace().next()?.to_owned(),
-        ..Element::default()
-    };
+    let mut element =
+        Element { name: tag.split_ascii_whitespace().next()?.to_owned(), ..Element::default() };
     if is_empty {
         return Some((element, rest));
     }
@@ -126,9 +124,7 @@ fn unescape(text: &str, into: &mut String) -> Option<()> {
 
 /// Escapes a text so that it can be between two tags.
 pub(crate) fn escape(text: &str) -> String {
-    text.replace('&', "&amp;")
-        .replace('<', "&lt;")
-        .replace('>', "&gt;")
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
 
 #[cfg(test)]
@@ -154,15 +150,9 @@ mod tests {
         for end in 0..document.len() {
             assert_eq!(parse(&document[..end]), None, "{}", &document[..end]);
         }
-        for crooked in [
-            "",
-            "text",
-            "<a></b>",
-            "<a>&nbsp;</a>",
-            "<a>&",
-            "<a/><b/>",
-            "<!DOCTYPE html><a/>",
-        ] {
+        for crooked in
+            ["", "text", "<a></b>", "<a>&nbsp;</a>", "<a>&", "<a/><b/>", "<!DOCTYPE html><a/>"]
+        {
             assert_eq!(parse(crooked), None, "{crooked}");
         }
         assert_eq!(parse(&"<a>".repeat(100_000)), None);

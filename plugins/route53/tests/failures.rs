@@ -37,20 +37,10 @@ async fn one_bad_change_does_not_keep_the_others_out() {
     );
     assert!(matches!(&results[2], Err(Error::Invalid(text)) if text.contains("nonsense")));
     assert!(matches!(&results[3], Err(Error::Unsupported(_))));
-    assert!(
-        results[4..]
-            .iter()
-            .all(|result| *result == Ok(Outcome::Applied))
-    );
+    assert!(results[4..].iter().all(|result| *result == Ok(Outcome::Applied)));
     let writes = bench.writes(since).len();
     assert!(writes < 20, "{writes} writes");
-    assert!(
-        bench
-            .host
-            .log_lines()
-            .iter()
-            .any(|line| line.contains("batch refused"))
-    );
+    assert!(bench.host.log_lines().iter().any(|line| line.contains("batch refused")));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -112,11 +102,7 @@ async fn throttling_stops_the_calls() {
     let wanted = |n: u32| create(address(&format!("n{n}.example.com"), "192.0.2.1"));
     let all = || (0..1_200).map(wanted).collect::<Vec<_>>();
     for (seconds, wait) in [(None, None), (Some(3), Some(3_000))] {
-        assert!(
-            bench
-                .vendor
-                .trouble(When::Writes, Trouble::Throttled(seconds))
-        );
+        assert!(bench.vendor.trouble(When::Writes, Trouble::Throttled(seconds)));
         let since = bench.now();
         let results = bench.apply(all());
         assert!(
@@ -136,10 +122,7 @@ async fn throttling_stops_the_calls() {
 
     // The service is still busy with the zone.
     let busy = "<ErrorResponse><Error><Type>Sender</Type><Code>PriorRequestNotComplete</Code><Message>The request was rejected because Route 53 was still processing a prior request.</Message></Error><RequestId>R</RequestId></ErrorResponse>";
-    bench.vendor.front.next(
-        When::Writes,
-        Fault::Refuse(Answer::new(400, "text/xml", busy)),
-    );
+    bench.vendor.front.next(When::Writes, Fault::Refuse(Answer::new(400, "text/xml", busy)));
     let results = bench.apply(all());
     assert!(matches!(&results[1_199], Err(Error::Throttled(_))));
     assert_eq!(bench.apply(all()), vec![Ok(Outcome::Applied); 1_200]);
@@ -149,36 +132,20 @@ async fn throttling_stops_the_calls() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_answer_leaves_the_outcome_of_a_write_unknown() {
     let bench = bench().await;
-    for (n, trouble) in [Trouble::Silence, Trouble::Cut, Trouble::Nonsense]
-        .into_iter()
-        .enumerate()
+    for (n, trouble) in [Trouble::Silence, Trouble::Cut, Trouble::Nonsense].into_iter().enumerate()
     {
         let wanted = address(&format!("n{n}.example.com"), "192.0.2.1");
         assert!(bench.vendor.trouble(When::Writes, trouble));
         let results = bench.apply(vec![create(wanted.clone())]);
-        assert!(
-            matches!(&results[0], Err(Error::UnknownOutcome(_))),
-            "{trouble:?}: {results:?}"
-        );
-        assert_eq!(
-            bench.apply(vec![create(wanted.clone())]),
-            [Ok(Outcome::Already)]
-        );
+        assert!(matches!(&results[0], Err(Error::UnknownOutcome(_))), "{trouble:?}: {results:?}");
+        assert_eq!(bench.apply(vec![create(wanted.clone())]), [Ok(Outcome::Already)]);
 
         assert!(bench.vendor.trouble(When::Reads, trouble));
         let read = bench.provider.read(&bench.host, ZONE, None, None);
-        assert!(
-            matches!(read, Err(Error::Transient(_))),
-            "{trouble:?}: {read:?}"
-        );
+        assert!(matches!(read, Err(Error::Transient(_))), "{trouble:?}: {read:?}");
         assert!(bench.vendor.trouble(When::Reads, trouble));
-        let apply = bench
-            .provider
-            .apply(&bench.host, ZONE, vec![delete(wanted)]);
-        assert!(
-            matches!(apply, Err(Error::Transient(_))),
-            "{trouble:?}: {apply:?}"
-        );
+        let apply = bench.provider.apply(&bench.host, ZONE, vec![delete(wanted)]);
+        assert!(matches!(apply, Err(Error::Transient(_))), "{trouble:?}: {apply:?}");
     }
 
     // The changes after it were not sent, so they were certainly not made.
@@ -194,25 +161,16 @@ async fn a_refusal_in_the_service_s_own_words_is_understood() {
     let bench = bench().await;
     // The form without `ErrorResponse`, which moto does not use.
     let refusal = "<?xml version=\"1.0\"?><InvalidChangeBatch xmlns=\"https://route53.amazonaws.com/doc/2013-04-01/\"><Messages><Message>Protected by someone: resource record set protection</Message></Messages><RequestId>R</RequestId></InvalidChangeBatch>";
-    bench.vendor.front.next(
-        When::Writes,
-        Fault::Refuse(Answer::new(400, "text/xml", refusal)),
-    );
+    bench.vendor.front.next(When::Writes, Fault::Refuse(Answer::new(400, "text/xml", refusal)));
     let results = bench.apply(vec![create(www(&["192.0.2.1"]))]);
     assert!(
         matches!(&results[0], Err(Error::Conflict(text)) if text.contains("resource record set protection")),
         "{results:?}"
     );
-    bench.vendor.front.next(
-        When::Writes,
-        Fault::Refuse(Answer::new(500, "text/xml", "")),
-    );
+    bench.vendor.front.next(When::Writes, Fault::Refuse(Answer::new(500, "text/xml", "")));
     let results = bench.apply(vec![create(www(&["192.0.2.1"]))]);
     assert!(matches!(&results[0], Err(Error::UnknownOutcome(_))));
-    bench.vendor.front.next(
-        When::Writes,
-        Fault::Refuse(Answer::new(503, "text/xml", "")),
-    );
+    bench.vendor.front.next(When::Writes, Fault::Refuse(Answer::new(503, "text/xml", "")));
     let results = bench.apply(vec![create(www(&["192.0.2.1"]))]);
     assert!(matches!(&results[0], Err(Error::Transient(_))));
 }

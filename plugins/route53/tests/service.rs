@@ -29,10 +29,7 @@ async fn a_record_set_comes_changes_and_goes() {
     let before = bench.standing(&after);
     after.ttl = 60;
     let since = bench.now();
-    assert_eq!(
-        bench.apply(vec![update(before.clone(), after.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(before.clone(), after.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(bench.writes(since).len(), 1);
     assert!(same(&bench.standing(&after), &after));
 
@@ -52,17 +49,11 @@ async fn a_record_set_comes_changes_and_goes() {
     assert!(same(&bench.standing(&after), &slower));
 
     let standing = bench.standing(&after);
-    assert_eq!(
-        bench.apply(vec![delete(standing.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![delete(standing.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(bench.apply(vec![delete(standing)]), [Ok(Outcome::Already)]);
     assert!(same(&bench.only(WWW), &text));
     // A set that was deleted can be created again.
-    assert_eq!(
-        bench.apply(vec![create(www(&["192.0.2.1"]))]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![create(www(&["192.0.2.1"]))]), [Ok(Outcome::Applied)]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -73,38 +64,17 @@ async fn every_type_reads_back_as_normalize_says() {
     let standing = bench.holds(vec![
         set("a.example.com", "A", "default", &["192.0.2.1", "192.0.2.2"]),
         set("a.example.com", "AAAA", "continent-AS", &["2001:DB8::0:1"]),
-        set(
-            "c.example.com",
-            "CNAME",
-            "country-CN",
-            &["Target.Example.NET."],
-        ),
+        set("c.example.com", "CNAME", "country-CN", &["Target.Example.NET."]),
         set(ZONE, "A", "default", &["192.0.2.5"]),
-        set(
-            ZONE,
-            "MX",
-            "default",
-            &["10 mail.example.com.", "20 mail2.example.com"],
-        ),
+        set(ZONE, "MX", "default", &["10 mail.example.com.", "20 mail2.example.com"]),
         set(ZONE, "CAA", "default", &["0 issue \"letsencrypt.org\""]),
         set("sub.example.com", "NS", "default", &["ns1.example.net"]),
-        set(
-            "_s._tcp.example.com",
-            "SRV",
-            "default",
-            &["1 2 443 host.example.com"],
-        ),
+        set("_s._tcp.example.com", "SRV", "default", &["1 2 443 host.example.com"]),
         set(
             "t.example.com",
             "TXT",
             "default",
-            &[
-                "\"v=spf1 -all\"",
-                "\"a\" \"<+ ~*%20>&\"",
-                r#""\195\169 \"q\" \\""#,
-                r#""""#,
-                &long,
-            ],
+            &["\"v=spf1 -all\"", "\"a\" \"<+ ~*%20>&\"", r#""\195\169 \"q\" \\""#, r#""""#, &long],
         ),
         set("*.w.example.com", "A", "country-US-WA", &["192.0.2.3"]),
         address("*.w.example.com", "192.0.2.4"),
@@ -128,19 +98,13 @@ async fn lines_are_places_and_the_rest_of_the_world_is_default() {
     let bench = bench().await;
     let everyone = www(&["192.0.2.1"]);
     bench.apply(vec![create(everyone.clone())]);
-    assert_eq!(
-        bench.vendor.sets_of("www.example.com.").await[0].get("SetIdentifier"),
-        None
-    );
+    assert_eq!(bench.vendor.sets_of("www.example.com.").await[0].get("SetIdentifier"), None);
 
     // The first set by place turns the simple set into the one for all other clients, in the same
     // transaction.
     let china = set(WWW, "A", "country-CN", &["192.0.2.2"]);
     let since = bench.now();
-    assert_eq!(
-        bench.apply(vec![create(china.clone())]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![create(china.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(bench.writes(since).len(), 1);
     let standing = bench.vendor.sets_of("www.example.com.").await;
     assert_eq!(standing.len(), 2);
@@ -159,17 +123,11 @@ async fn lines_are_places_and_the_rest_of_the_world_is_default() {
     );
     assert!(same(&bench.standing(&everyone), &everyone));
     assert!(same(&bench.standing(&china), &next));
-    assert_eq!(
-        bench.apply(vec![delete(bench.standing(&china))]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![delete(bench.standing(&china))]), [Ok(Outcome::Applied)]);
     assert!(same(&bench.only(WWW), &everyone));
     assert!(same(&bench.only("other.example.com"), &other));
     let last = bench.only(WWW);
-    assert_eq!(
-        bench.apply(vec![update(last, www(&["192.0.2.4"]))]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(last, www(&["192.0.2.4"]))]), [Ok(Outcome::Applied)]);
     assert!(same(&bench.only(WWW), &www(&["192.0.2.4"])));
 }
 
@@ -180,10 +138,7 @@ async fn the_identifier_that_someone_gave_a_set_stays() {
     let kept = bench.vendor.extras(WWW).await;
     let before = bench.only(WWW);
     assert_eq!(before.extras, "everyone, by hand");
-    assert_eq!(
-        bench.apply(vec![update(before, www(&["192.0.2.2"]))]),
-        [Ok(Outcome::Applied)]
-    );
+    assert_eq!(bench.apply(vec![update(before, www(&["192.0.2.2"]))]), [Ok(Outcome::Applied)]);
     assert_eq!(bench.vendor.extras(WWW).await, kept);
 }
 
@@ -208,22 +163,10 @@ async fn what_is_not_managed_is_neither_shown_nor_touched() {
     assert_eq!(read.len(), 1, "only the zone's NS set: {read:?}");
 
     let names = ["alias", "w", "l", "f", "m"].map(|name| format!("{name}.example.com"));
-    let mut changes: Vec<_> = names
-        .iter()
-        .map(|name| create(set(name, "A", "default", &["192.0.2.9"])))
-        .collect();
-    changes.push(create(set(
-        "g.example.com",
-        "A",
-        "country-CN",
-        &["192.0.2.9"],
-    )));
-    changes.push(create(set(
-        "w.example.com",
-        "A",
-        "country-CN",
-        &["192.0.2.9"],
-    )));
+    let mut changes: Vec<_> =
+        names.iter().map(|name| create(set(name, "A", "default", &["192.0.2.9"]))).collect();
+    changes.push(create(set("g.example.com", "A", "country-CN", &["192.0.2.9"])));
+    changes.push(create(set("w.example.com", "A", "country-CN", &["192.0.2.9"])));
     let results = bench.apply(changes);
     assert!(
         results.iter().all(
@@ -255,11 +198,8 @@ async fn a_large_zone_is_read_over_all_its_pages() {
         .collect();
     // The first page ends among the sets of one name, which come before all `n…`.
     many.extend((0..300).map(|n| {
-        let code = format!(
-            "{}{}",
-            char::from(b'A' + (n / 26) as u8),
-            char::from(b'A' + (n % 26) as u8)
-        );
+        let code =
+            format!("{}{}", char::from(b'A' + (n / 26) as u8), char::from(b'A' + (n % 26) as u8));
         json!({
             "Name": "a.example.com", "Type": "A", "TTL": 60, "ResourceRecords": ["192.0.2.1"],
             "SetIdentifier": format!("number {n:03}"), "GeoLocation": { "CountryCode": code },
@@ -269,9 +209,7 @@ async fn a_large_zone_is_read_over_all_its_pages() {
     let mut sets = Vec::new();
     let mut cursor: Option<String> = None;
     loop {
-        let page = bench
-            .provider
-            .read(&bench.host, ZONE, None, cursor.as_deref());
+        let page = bench.provider.read(&bench.host, ZONE, None, cursor.as_deref());
         let page = page.unwrap();
         sets.extend(page.sets);
         cursor = page.next;
@@ -291,22 +229,12 @@ async fn a_large_zone_is_read_over_all_its_pages() {
     // A set that is deleted between two pages does not hide another one.
     let first = bench.provider.read(&bench.host, ZONE, None, None).unwrap();
     bench.vendor.remove(ZONE, "n100.example.com", "A").await;
-    let rest = bench
-        .provider
-        .read(&bench.host, ZONE, None, first.next.as_deref())
-        .unwrap();
-    assert_eq!(
-        first.sets.len() + rest.sets.len() + 1,
-        600,
-        "SOA is not managed"
-    );
+    let rest = bench.provider.read(&bench.host, ZONE, None, first.next.as_deref()).unwrap();
+    assert_eq!(first.sets.len() + rest.sets.len() + 1, 600, "SOA is not managed");
 
     let wanted = |n: u32| create(address(&format!("m{n}.example.com"), "192.0.2.1"));
     let since = bench.now();
-    assert_eq!(
-        bench.apply((0..1_500).map(wanted).collect()),
-        vec![Ok(Outcome::Applied); 1_500]
-    );
+    assert_eq!(bench.apply((0..1_500).map(wanted).collect()), vec![Ok(Outcome::Applied); 1_500]);
     assert_eq!(bench.writes(since).len(), 2, "1,000 values fit one request");
 }
 
@@ -328,11 +256,7 @@ async fn only_the_exact_name_is_read() {
     assert_eq!(bench.only(WWW).key.name, WWW);
     assert_eq!(bench.read(Some(ZONE)).len(), 2);
     assert_eq!(bench.read(Some("nothing.example.com")), []);
-    assert_eq!(
-        bench.read(None).len(),
-        6,
-        "a name that cannot be written is left out"
-    );
+    assert_eq!(bench.read(None).len(), 6, "a name that cannot be written is left out");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -346,14 +270,8 @@ async fn zones_and_lines_are_listed() {
     let all = vec!["example.com".to_owned(), "example.net".to_owned()];
     assert_eq!(names(&bench.provider, None), (all.clone(), None));
     bench.vendor.create_zones(&["inside.example"], true).await;
-    assert_eq!(
-        names(&bench.provider, None).0,
-        all,
-        "private ones are left out"
-    );
-    let read = bench
-        .provider
-        .read(&bench.host, "inside.example", None, None);
+    assert_eq!(names(&bench.provider, None).0, all, "private ones are left out");
+    let read = bench.provider.read(&bench.host, "inside.example", None, None);
     assert!(matches!(read, Err(Error::NotFound(_))), "{read:?}");
 
     let codes: Vec<String> = bench
@@ -390,10 +308,7 @@ async fn of_two_zones_of_one_name_the_settings_name_one() {
     chosen["hosted_zone_ids"] = json!([ids[0]]);
     let provider: Route53 = settings(&chosen.to_string()).unwrap();
     let changes = vec![create(www(&["192.0.2.1"]))];
-    assert_eq!(
-        provider.apply(&bench.host, ZONE, changes),
-        Ok(vec![Ok(Outcome::Applied)])
-    );
+    assert_eq!(provider.apply(&bench.host, ZONE, changes), Ok(vec![Ok(Outcome::Applied)]));
     assert_eq!(bench.vendor.sets(ZONE).await.len(), 1);
 }
 
@@ -410,9 +325,7 @@ async fn what_concerns_the_whole_call_is_its_error() {
         "{wrong:?}"
     );
     let nobody = bench.vendor.binding();
-    let unknown = apply(&host(
-        &nobody.with_credential("access-key-id", "AKIANOBODY"),
-    ));
+    let unknown = apply(&host(&nobody.with_credential("access-key-id", "AKIANOBODY")));
     assert!(matches!(&unknown, Err(Error::Auth(text)) if text.contains("InvalidClientTokenId")));
     let ungranted = bench.provider.zones(&TestHost::on_loopback(), None);
     assert!(matches!(ungranted, Err(Error::Denied(_))));
@@ -441,18 +354,8 @@ fn what_the_service_cannot_hold_is_refused() {
     for line in ["OverSea", "CT", "CMCC", "country-cn", "country-*"] {
         assert!(unsupported(set(WWW, "A", line, &["192.0.2.1"])), "{line}");
     }
-    assert!(unsupported(set(
-        "s.example.com",
-        "NS",
-        "country-CN",
-        &["ns.example.net"]
-    )));
-    assert!(unsupported(set(
-        "*.s.example.com",
-        "NS",
-        "default",
-        &["ns.example.net"]
-    )));
+    assert!(unsupported(set("s.example.com", "NS", "country-CN", &["ns.example.net"])));
+    assert!(unsupported(set("*.s.example.com", "NS", "default", &["ns.example.net"])));
     assert!(unsupported(set(WWW, "LOC", "default", &["1 N 1 E 0"])));
     assert!(invalid(set(ZONE, "CNAME", "default", &["a.example.net"])));
     assert!(invalid(www(&["nonsense"])));
@@ -483,10 +386,7 @@ fn settings_are_checked_without_the_service() {
         ),
         None
     );
-    assert!(matches!(
-        bind(r#"{"endpoint": "route53"}"#),
-        Some(Error::Invalid(_))
-    ));
+    assert!(matches!(bind(r#"{"endpoint": "route53"}"#), Some(Error::Invalid(_))));
     assert!(matches!(bind(r#"{"region": ""}"#), Some(Error::Invalid(_))));
     assert!(
         matches!(bind(r#"{"zone": "x"}"#), Some(Error::Invalid(text)) if text.contains("zone"))

@@ -44,14 +44,8 @@ impl Provider for Minimal {
     }
 
     fn zones(&self, _: &dyn Host, _: Option<&str>) -> Result<ZonePage, Error> {
-        let zone = Zone {
-            name: "example.com".to_owned(),
-            min_ttl: None,
-        };
-        Ok(ZonePage {
-            zones: vec![zone],
-            next: None,
-        })
+        let zone = Zone { name: "example.com".to_owned(), min_ttl: None };
+        Ok(ZonePage { zones: vec![zone], next: None })
     }
 
     fn read(
@@ -67,11 +61,7 @@ impl Provider for Minimal {
             line: "default".to_owned(),
             set_id: String::new(),
         };
-        let value = RecordValue {
-            content: self.address.clone(),
-            weight: None,
-            enabled: true,
-        };
+        let value = RecordValue { content: self.address.clone(), weight: None, enabled: true };
         let set = RecordSet {
             key,
             ttl: 300,
@@ -81,9 +71,7 @@ impl Provider for Minimal {
             extras: String::new(),
         };
         let asked_for = name.is_none_or(|name| name == zone);
-        Ok(RecordPage::whole(
-            asked_for.then_some(set).into_iter().collect(),
-        ))
+        Ok(RecordPage::whole(asked_for.then_some(set).into_iter().collect()))
     }
 
     fn normalize(
@@ -101,9 +89,7 @@ impl Provider for Minimal {
         zone: &str,
         _: Vec<Change>,
     ) -> Result<Vec<Result<Outcome, Error>>, Error> {
-        Err(Error::Unsupported(format!(
-            "the zone {zone} cannot be changed"
-        )))
+        Err(Error::Unsupported(format!("the zone {zone} cannot be changed")))
     }
 }
 

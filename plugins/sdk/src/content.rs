@@ -93,11 +93,7 @@ pub fn txt_content(octets: &[u8]) -> String {
 /// with quotation marks, they are taken as quoting and not as text.
 pub fn txt_from_plain(value: &str) -> String {
     let quoted = value.starts_with('"').then(|| txt_octets(value).ok());
-    txt_content(
-        &quoted
-            .flatten()
-            .unwrap_or_else(|| value.as_bytes().to_vec()),
-    )
+    txt_content(&quoted.flatten().unwrap_or_else(|| value.as_bytes().to_vec()))
 }
 
 /// A canonical TXT content as plain text, or why that is impossible. The boundaries between its strings
@@ -109,9 +105,7 @@ pub fn txt_to_plain(content: &str) -> Result<String, String> {
         return Err("a TXT value cannot be empty here".to_owned());
     }
     if text.starts_with('"') {
-        return Err(format!(
-            "the TXT value `{content}` begins with a quotation mark itself"
-        ));
+        return Err(format!("the TXT value `{content}` begins with a quotation mark itself"));
     }
     Ok(text)
 }
@@ -162,34 +156,19 @@ mod tests {
             ("MX", "010  Mail.example.com.", "10 mail.example.com"),
             ("MX", "0 .", "0 ."),
             ("SRV", "1 2 443 host.example.", "1 2 443 host.example"),
-            (
-                "CAA",
-                "0 ISSUE letsencrypt.org",
-                "0 issue \"letsencrypt.org\"",
-            ),
+            ("CAA", "0 ISSUE letsencrypt.org", "0 issue \"letsencrypt.org\""),
             ("TXT", r#""a\098c"   "\d\"\\""#, r#""abc" "d\"\\""#),
             ("TXT", r#""""#, r#""""#),
             ("TXT", "\"é\"", r#""\195\169""#),
             ("URL", " https://a.example ", "https://a.example"),
         ] {
             for canonical in [canonical, all::canonical] {
-                assert_eq!(
-                    canonical(rtype, given).as_deref(),
-                    Ok(expected),
-                    "{rtype} {given}"
-                );
-                assert_eq!(
-                    canonical(rtype, expected).as_deref(),
-                    Ok(expected),
-                    "{rtype} twice"
-                );
+                assert_eq!(canonical(rtype, given).as_deref(), Ok(expected), "{rtype} {given}");
+                assert_eq!(canonical(rtype, expected).as_deref(), Ok(expected), "{rtype} twice");
             }
         }
         assert_eq!(canonical("TLSA", "3 1 1 0A ").as_deref(), Ok("3 1 1 0A"));
-        assert_eq!(
-            all::canonical("TLSA", "3 1 1 0A").as_deref(),
-            Ok("3 1 1 0a")
-        );
+        assert_eq!(all::canonical("TLSA", "3 1 1 0A").as_deref(), Ok("3 1 1 0a"));
     }
 
     #[test]
@@ -219,11 +198,7 @@ mod tests {
     fn a_long_txt_value_is_cut_into_strings_and_joined_again() {
         let long = "x".repeat(600);
         let content = canonical("TXT", &format!("\"{long}\"")).unwrap();
-        let lengths: Vec<usize> = txt_strings(&content)
-            .unwrap()
-            .iter()
-            .map(Vec::len)
-            .collect();
+        let lengths: Vec<usize> = txt_strings(&content).unwrap().iter().map(Vec::len).collect();
         assert_eq!(lengths, [255, 255, 90]);
         assert_eq!(txt_octets(&content).unwrap(), long.as_bytes());
         assert_eq!(txt_content(long.as_bytes()), content);
@@ -231,10 +206,7 @@ mod tests {
 
     #[test]
     fn dots_return_only_to_host_names() {
-        assert_eq!(
-            with_dots("MX", "10 mail.example.com"),
-            "10 mail.example.com."
-        );
+        assert_eq!(with_dots("MX", "10 mail.example.com"), "10 mail.example.com.");
         assert_eq!(with_dots("MX", "0 ."), "0 .");
         assert_eq!(with_dots("A", "192.0.2.1"), "192.0.2.1");
         assert_eq!(with_dots("TXT", "\"a\""), "\"a\"");
@@ -259,9 +231,6 @@ mod tests {
         assert_eq!(from_plain("MX", Some(10), host), content);
         assert_eq!(through_plain("MX", &content), Ok(content));
         assert!(to_plain("MX", host).is_err());
-        assert_eq!(
-            through_plain("TXT", "\"a b\" \"c\"").as_deref(),
-            Ok("\"a bc\"")
-        );
+        assert_eq!(through_plain("TXT", "\"a b\" \"c\"").as_deref(), Ok("\"a bc\""));
     }
 }

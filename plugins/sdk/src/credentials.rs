@@ -8,10 +8,7 @@ use crate::dns;
 impl Part {
     /// The value of the credential of this name.
     pub fn secret(name: &str, encoding: Encoding) -> Self {
-        Self::Secret(Secret {
-            name: name.to_owned(),
-            encoding,
-        })
+        Self::Secret(Secret { name: name.to_owned(), encoding })
     }
 }
 
@@ -24,10 +21,8 @@ impl From<&str> for Part {
 impl HmacChain {
     /// HMAC-SHA256 over these messages, one after the other. The credential is the key of the first.
     pub fn sha256(credential: &str, steps: Vec<Vec<u8>>) -> Self {
-        let step = |message| HmacStep {
-            message: vec![Part::Bytes(message)],
-            encoding: Encoding::Raw,
-        };
+        let step =
+            |message| HmacStep { message: vec![Part::Bytes(message)], encoding: Encoding::Raw };
         Self {
             hash: Hash::Sha256,
             key: vec![Part::secret(credential, Encoding::Raw)],

@@ -51,24 +51,15 @@ impl Endpoint {
         // that header.
         let (scheme, usual_port, authority) = match text.strip_prefix("https://") {
             Some(authority) => ("https", ":443", authority),
-            None => (
-                "http",
-                ":80",
-                text.strip_prefix("http://").ok_or_else(wrong)?,
-            ),
+            None => ("http", ":80", text.strip_prefix("http://").ok_or_else(wrong)?),
         };
         let authority = authority.trim_end_matches('/');
         if authority.is_empty() || authority.contains(['/', '?', '#', '@', ' ']) {
             return Err(wrong());
         }
-        let authority = authority
-            .strip_suffix(usual_port)
-            .unwrap_or(authority)
-            .to_ascii_lowercase();
-        Ok(Self {
-            origin: format!("{scheme}://{authority}"),
-            authority,
-        })
+        let authority =
+            authority.strip_suffix(usual_port).unwrap_or(authority).to_ascii_lowercase();
+        Ok(Self { origin: format!("{scheme}://{authority}"), authority })
     }
 }
 
@@ -82,14 +73,8 @@ mod tests {
             let endpoint = Endpoint::parse("endpoint", text, "https://api.example.com");
             endpoint.map(|endpoint| endpoint.authority)
         };
-        assert_eq!(
-            authority("https://API.example.com:443/").as_deref(),
-            Ok("api.example.com")
-        );
-        assert_eq!(
-            authority("http://127.0.0.1:8080").as_deref(),
-            Ok("127.0.0.1:8080")
-        );
+        assert_eq!(authority("https://API.example.com:443/").as_deref(), Ok("api.example.com"));
+        assert_eq!(authority("http://127.0.0.1:8080").as_deref(), Ok("127.0.0.1:8080"));
         for wrong in ["api.example.com", "ftp://a", "https://", "https://a/path"] {
             assert!(matches!(authority(wrong), Err(Error::Invalid(text)) if text.contains(wrong)));
         }

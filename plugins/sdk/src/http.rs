@@ -60,12 +60,7 @@ impl Request {
             Method::Get | Method::Head => Effect::Read,
             Method::Post | Method::Put | Method::Patch | Method::Delete => Effect::Write,
         };
-        let raw = RawRequest {
-            method,
-            url: url.into(),
-            headers: Vec::new(),
-            body: Vec::new(),
-        };
+        let raw = RawRequest { method, url: url.into(), headers: Vec::new(), body: Vec::new() };
         Self { raw, effect }
     }
 
@@ -116,10 +111,7 @@ impl Request {
     /// The same for a [`RecordsProvider`](crate::RecordsProvider).
     pub fn fetch(&self, host: &dyn Host) -> Result<Response, Failure> {
         let raw = host.send(&self.raw).map_err(Failure::NoResponse)?;
-        Ok(Response {
-            raw,
-            effect: self.effect,
-        })
+        Ok(Response { raw, effect: self.effect })
     }
 
     /// Sends a request that the host puts together.
@@ -163,11 +155,7 @@ impl Response {
 
     /// The value of a header. `name` is in lower case.
     pub fn header(&self, name: &str) -> Option<&str> {
-        self.raw
-            .headers
-            .iter()
-            .find(|(key, _)| key == name)
-            .map(|(_, value)| value.as_str())
+        self.raw.headers.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
     /// The body as text.
@@ -202,10 +190,7 @@ impl Response {
 
     /// The error for a throttled request, whatever its status.
     pub fn throttled(&self, message: String) -> Error {
-        Error::Throttled(Throttle {
-            message,
-            retry_after_ms: self.retry_after_ms(),
-        })
+        Error::Throttled(Throttle { message, retry_after_ms: self.retry_after_ms() })
     }
 
     /// The error that a status usually means, for APIs that say nothing more specific. `what` names the
@@ -257,18 +242,8 @@ mod tests {
     use super::*;
 
     fn response(effect: Effect, status: u16, headers: &[(&str, &str)]) -> Response {
-        let headers = headers
-            .iter()
-            .map(|&(k, v)| (k.to_owned(), v.to_owned()))
-            .collect();
-        Response {
-            raw: RawResponse {
-                status,
-                headers,
-                body: b"{\"a\":1".to_vec(),
-            },
-            effect,
-        }
+        let headers = headers.iter().map(|&(k, v)| (k.to_owned(), v.to_owned())).collect();
+        Response { raw: RawResponse { status, headers, body: b"{\"a\":1".to_vec() }, effect }
     }
 
     #[test]
@@ -288,9 +263,7 @@ mod tests {
     #[test]
     fn a_throttled_reply_keeps_the_wait_that_was_asked_for() {
         let error = response(Effect::Write, 429, &[("retry-after", "3")]).error("writing", "slow");
-        let Error::Throttled(throttle) = error else {
-            panic!("{error:?}")
-        };
+        let Error::Throttled(throttle) = error else { panic!("{error:?}") };
         assert_eq!(throttle.retry_after_ms, Some(3000));
     }
 
@@ -298,10 +271,7 @@ mod tests {
     fn a_reply_that_cannot_be_read_leaves_a_write_unknown() {
         let reply = |effect| response(effect, 200, &[]).json::<serde_json::Value>("asking");
         assert!(matches!(reply(Effect::Read), Err(Error::Transient(_))));
-        assert!(matches!(
-            reply(Effect::Write),
-            Err(Error::UnknownOutcome(_))
-        ));
+        assert!(matches!(reply(Effect::Write), Err(Error::UnknownOutcome(_))));
     }
 
     #[test]

@@ -27,9 +27,7 @@ impl Caps {
         let record_types = record_types.into_iter();
         Self {
             features: Features::empty(),
-            record_types: record_types
-                .map(|rtype| rtype.as_ref().to_owned())
-                .collect(),
+            record_types: record_types.map(|rtype| rtype.as_ref().to_owned()).collect(),
             max_values: MAX_VALUES,
             changes_per_call: 50,
             settle_ms: 0,
@@ -40,48 +38,28 @@ impl Caps {
 impl RecordPage {
     /// A single page with all sets.
     pub fn whole(sets: Vec<RecordSet>) -> Self {
-        Self {
-            sets,
-            next: None,
-            total: None,
-        }
+        Self { sets, next: None, total: None }
     }
 }
 
 impl RecordKey {
     /// The key of a set that is the only one of its name, type and line.
     pub fn new(name: String, rtype: String, line: &str) -> Self {
-        Self {
-            name,
-            rtype,
-            line: line.to_owned(),
-            set_id: String::new(),
-        }
+        Self { name, rtype, line: line.to_owned(), set_id: String::new() }
     }
 }
 
 impl RecordValue {
     /// A value that is served, without a weight.
     pub fn new(content: String) -> Self {
-        Self {
-            content,
-            weight: None,
-            enabled: true,
-        }
+        Self { content, weight: None, enabled: true }
     }
 }
 
 impl RecordSet {
     /// A set with values alone: no comment, handle or extras.
     pub fn new(key: RecordKey, ttl: u32, values: Vec<RecordValue>) -> Self {
-        Self {
-            key,
-            ttl,
-            values,
-            comment: None,
-            handle: String::new(),
-            extras: String::new(),
-        }
+        Self { key, ttl, values, comment: None, handle: String::new(), extras: String::new() }
     }
 
     /// The same set, with its TTL clamped to this range, in seconds.

@@ -38,10 +38,8 @@ impl Codes {
     /// The result of [`Provider::lines`](crate::Provider::lines) for the service's codes and labels: the default line
     /// first, and each line once.
     pub fn list(&self, lines: Vec<(String, String)>) -> Vec<DnsLine> {
-        let mut listed = vec![DnsLine {
-            code: DEFAULT_LINE.to_owned(),
-            label: "Default".to_owned(),
-        }];
+        let mut listed =
+            vec![DnsLine { code: DEFAULT_LINE.to_owned(), label: "Default".to_owned() }];
         for (code, label) in lines {
             let code = self.ours(&code).to_owned();
             if listed.iter().all(|line| line.code != code) {

@@ -12,8 +12,7 @@ const NOTAUTH: u8 = 9;
 
 /// Sends one message and waits for its answer, whatever the response code.
 pub fn exchange(host: &dyn Host, request: &Request, effect: Effect) -> Result<Vec<u8>, Error> {
-    host.exchange(request)
-        .map_err(|error| failed(error, effect))
+    host.exchange(request).map_err(|error| failed(error, effect))
 }
 
 /// Requests a zone transfer and waits for all of its messages, or for the one that refuses it.
@@ -49,34 +48,19 @@ mod tests {
     fn a_failure_becomes_the_error_that_the_daemon_acts_on() {
         let text = || "why".to_owned();
         let interrupted = MessageError::Interrupted(text());
-        assert_eq!(
-            failed(interrupted.clone(), Effect::Read),
-            Error::Transient(text())
-        );
-        assert_eq!(
-            failed(interrupted, Effect::Write),
-            Error::UnknownOutcome(text())
-        );
+        assert_eq!(failed(interrupted.clone(), Effect::Read), Error::Transient(text()));
+        assert_eq!(failed(interrupted, Effect::Write), Error::UnknownOutcome(text()));
         let unsigned = MessageError::BadSignature(text());
-        assert_eq!(
-            failed(unsigned, Effect::Write),
-            Error::UnknownOutcome(text())
-        );
+        assert_eq!(failed(unsigned, Effect::Write), Error::UnknownOutcome(text()));
         let refused = MessageError::KeyRefused(text());
         assert_eq!(failed(refused, Effect::Write), Error::Auth(text()));
         let unsigned = |code| {
             let message = text();
             MessageError::UnsignedRefusal(Refusal { code, message })
         };
-        assert_eq!(
-            failed(unsigned(NOTAUTH), Effect::Read),
-            Error::NotFound(text())
-        );
+        assert_eq!(failed(unsigned(NOTAUTH), Effect::Read), Error::NotFound(text()));
         assert_eq!(failed(unsigned(REFUSED), Effect::Read), Error::Auth(text()));
-        assert_eq!(
-            failed(unsigned(NOTAUTH), Effect::Write),
-            Error::UnknownOutcome(text())
-        );
+        assert_eq!(failed(unsigned(NOTAUTH), Effect::Write), Error::UnknownOutcome(text()));
         let not_sent = MessageError::NotSent(text());
         assert_eq!(failed(not_sent, Effect::Write), Error::Transient(text()));
     }

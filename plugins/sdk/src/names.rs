@@ -49,20 +49,12 @@ pub fn absolute(relative: &str, zone: &str) -> String {
 
 /// The name with its trailing dot. The root stays a single dot.
 pub fn with_dot(name: &str) -> String {
-    if name.ends_with('.') {
-        name.to_owned()
-    } else {
-        format!("{name}.")
-    }
+    if name.ends_with('.') { name.to_owned() } else { format!("{name}.") }
 }
 
 /// The name in lower case and without its trailing dot. The root stays a single dot.
 pub fn without_dot(name: &str) -> String {
-    let name = if name.len() > 1 {
-        name.strip_suffix('.').unwrap_or(name)
-    } else {
-        name
-    };
+    let name = if name.len() > 1 { name.strip_suffix('.').unwrap_or(name) } else { name };
     name.to_ascii_lowercase()
 }
 
@@ -72,12 +64,7 @@ mod tests {
 
     #[test]
     fn relative_and_absolute_are_each_others_reverse() {
-        for name in [
-            "example.com",
-            "www.example.com",
-            "*.example.com",
-            "_a._tcp.example.com",
-        ] {
+        for name in ["example.com", "www.example.com", "*.example.com", "_a._tcp.example.com"] {
             let seen = relative(name, "example.com").unwrap();
             assert_eq!(absolute(seen, "example.com"), name);
         }

@@ -10,9 +10,7 @@ pub fn start<T: FromStr>(cursor: Option<&str>, first: T) -> Result<T, Error> {
     let Some(cursor) = cursor else {
         return Ok(first);
     };
-    cursor
-        .parse()
-        .map_err(|_| Error::Invalid(format!("`{cursor}` is not a cursor of this list")))
+    cursor.parse().map_err(|_| Error::Invalid(format!("`{cursor}` is not a cursor of this list")))
 }
 
 /// A page to read.

@@ -54,10 +54,7 @@ pub trait Provider: Sized {
     /// Lists the lines that records of this zone can use. Keep the default for a provider without lines.
     fn lines(&self, host: &dyn Host, zone: &str) -> Result<Vec<DnsLine>, Error> {
         let _ = (host, zone);
-        Ok(vec![DnsLine {
-            code: DEFAULT_LINE.to_owned(),
-            label: "Default".to_owned(),
-        }])
+        Ok(vec![DnsLine { code: DEFAULT_LINE.to_owned(), label: "Default".to_owned() }])
     }
 
     /// Reads all record sets of the zone, or those of one name.
@@ -126,12 +123,7 @@ impl<P: Provider + 'static> Guest for Exported<P> {
         name: Option<String>,
         cursor: Option<String>,
     ) -> Result<RecordPage, Error> {
-        bound::<P>()?.read(
-            &host(zone.handle),
-            &zone.name,
-            name.as_deref(),
-            cursor.as_deref(),
-        )
+        bound::<P>()?.read(&host(zone.handle), &zone.name, name.as_deref(), cursor.as_deref())
     }
 
     fn normalize(zone: ZoneRef, wanted: Vec<RecordSet>) -> Each<RecordSet> {
@@ -148,9 +140,7 @@ impl<P: Provider + 'static> Guest for Exported<P> {
 }
 
 fn host(handle: String) -> Daemon {
-    Daemon {
-        zone_handle: Some(handle),
-    }
+    Daemon { zone_handle: Some(handle) }
 }
 
 /// The provider for the binding of this call.

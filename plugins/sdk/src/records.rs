@@ -139,12 +139,7 @@ pub fn pause_added<R: Records>(
         let found = service.records(host, zone, Some(&set.key.name))?;
         let is_new = |it: &&Record| it.key == set.key && it.value.content == value.content;
         let unlisted = || Error::Transient(format!("{} is not listed yet", value.content));
-        service.switch(
-            host,
-            zone,
-            found.iter().find(is_new).ok_or_else(unlisted)?,
-            false,
-        )
+        service.switch(host, zone, found.iter().find(is_new).ok_or_else(unlisted)?, false)
     };
     pause().map_err(|failure| failure.after("after it was added"))
 }
@@ -175,10 +170,7 @@ pub fn sets<T: AsRef<str>>(records: Vec<Record>, types: &[T]) -> Vec<RecordSet> 
     let managed = |record: &&Record| holds(types, &record.key.rtype);
     let mut records: Vec<&Record> = records.iter().filter(managed).collect();
     sort(&mut records, by_key);
-    records
-        .chunk_by(|one, other| one.key == other.key)
-        .filter_map(set)
-        .collect()
+    records.chunk_by(|one, other| one.key == other.key).filter_map(set).collect()
 }
 
 /// The records of one key, by id.
@@ -221,14 +213,7 @@ fn by_key(one: &Record, other: &Record) -> Ordering {
     fn parts(record: &Record) -> [&str; 6] {
         let key = &record.key;
         let default_first = if key.line == DEFAULT_LINE { "" } else { "-" };
-        [
-            &key.name,
-            &key.rtype,
-            default_first,
-            &key.line,
-            &key.set_id,
-            &record.id,
-        ]
+        [&key.name, &key.rtype, default_first, &key.line, &key.set_id, &record.id]
     }
     parts(one).cmp(&parts(other))
 }
@@ -252,10 +237,7 @@ mod tests {
     fn records_of_one_key_are_one_set() {
         let records = vec![
             record("3", "www.example.com", "A", "CT"),
-            Record {
-                ttl: 60,
-                ..record("2", "www.example.com", "A", "default")
-            },
+            Record { ttl: 60, ..record("2", "www.example.com", "A", "default") },
             record("4", "www.example.com", "REDIRECT", "default"),
             Record {
                 extras: "remark eu".to_owned(),
@@ -266,14 +248,7 @@ mod tests {
         let sets = sets(records, &["A", "MX"]);
         let shown: Vec<_> = sets
             .iter()
-            .map(|set| {
-                (
-                    set.key.name.as_str(),
-                    set.key.line.as_str(),
-                    set.handle.as_str(),
-                    set.ttl,
-                )
-            })
+            .map(|set| (set.key.name.as_str(), set.key.line.as_str(), set.handle.as_str(), set.ttl))
             .collect();
         assert_eq!(
             shown,

@@ -76,12 +76,7 @@ impl<P: RecordsProvider + 'static> Guest for ExportedRecords<P> {
         name: Option<String>,
         cursor: Option<String>,
     ) -> Result<Page, Failure> {
-        bound::<P>()?.list(
-            &Daemon::default(),
-            &zone,
-            name.as_deref(),
-            cursor.as_deref(),
-        )
+        bound::<P>()?.list(&Daemon::default(), &zone, name.as_deref(), cursor.as_deref())
     }
 
     fn check_records(items: Vec<DnsRecord>) -> Vec<Objection> {

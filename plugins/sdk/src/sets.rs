@@ -52,10 +52,7 @@ pub fn normalize_with(
         }
         let content = canonical(&wanted.key.rtype, &value.content).map_err(invalid)?;
         match values.iter().find(|known| known.content == content) {
-            None => values.push(RecordValue {
-                content,
-                ..value.clone()
-            }),
+            None => values.push(RecordValue { content, ..value.clone() }),
             Some(known) if known.weight == value.weight && known.enabled == value.enabled => {}
             Some(_) => {
                 return Err(invalid(format!(
@@ -64,21 +61,14 @@ pub fn normalize_with(
             }
         }
     }
-    let most = if wanted.key.rtype == "CNAME" {
-        1
-    } else {
-        caps.max_values
-    };
+    let most = if wanted.key.rtype == "CNAME" { 1 } else { caps.max_values };
     if values.is_empty() {
         return Err(invalid("it has no values".to_owned()));
     }
     if u32::try_from(values.len()).is_ok_and(|count| count <= most) {
         Ok(RecordSet { values, ..wanted })
     } else {
-        Err(invalid(format!(
-            "it has {} values and may have {most}",
-            values.len()
-        )))
+        Err(invalid(format!("it has {} values and may have {most}", values.len())))
     }
 }
 
@@ -89,10 +79,7 @@ pub fn respell(set: RecordSet, read_back: Canonical) -> Result<RecordSet, Error>
     for value in &set.values {
         let content = read_back(&set.key.rtype, &value.content)
             .map_err(|reason| Error::Unsupported(format!("{}: {reason}", show(&set))))?;
-        let value = RecordValue {
-            content,
-            ..value.clone()
-        };
+        let value = RecordValue { content, ..value.clone() };
         if !values.contains(&value) {
             values.push(value);
         }
@@ -104,15 +91,11 @@ fn check_key(zone: &str, set: &RecordSet, caps: &Caps) -> Result<(), Error> {
     let key = &set.key;
     let shown = show(set);
     if !names::is_within(&key.name, zone) {
-        return Err(Error::Invalid(format!(
-            "{shown}: the name is not in the zone {zone}"
-        )));
+        return Err(Error::Invalid(format!("{shown}: the name is not in the zone {zone}")));
     }
     if !holds(&caps.record_types, &key.rtype) {
         let known = caps.record_types.join(", ");
-        return Err(Error::Unsupported(format!(
-            "{shown}: the type is not one of {known}"
-        )));
+        return Err(Error::Unsupported(format!("{shown}: the type is not one of {known}")));
     }
     if key.line != DEFAULT_LINE && !has(caps, Features::LINES) {
         return Err(Error::Unsupported(format!(

@@ -97,11 +97,7 @@ impl Moment {
         // The five months from March on have 153 days.
         let month_from_march = (5 * of_year + 2) / 153;
         let day = of_year - (153 * month_from_march + 2) / 5 + 1;
-        let month = if month_from_march < 10 {
-            month_from_march + 3
-        } else {
-            month_from_march - 9
-        };
+        let month = if month_from_march < 10 { month_from_march + 3 } else { month_from_march - 9 };
         Self {
             year: 400 * era + year_of_era + u64::from(month <= 2),
             month,
@@ -114,39 +110,25 @@ impl Moment {
 
     /// `2023-10-26T10:22:32Z`.
     pub fn extended(self) -> String {
-        let Self {
-            hour,
-            minute,
-            second,
-            ..
-        } = self;
+        let Self { hour, minute, second, .. } = self;
         format!("{}T{hour:02}:{minute:02}:{second:02}Z", self.date())
     }
 
     /// `20231026T102232Z`.
     pub fn basic(self) -> String {
-        let Self {
-            hour,
-            minute,
-            second,
-            ..
-        } = self;
+        let Self { hour, minute, second, .. } = self;
         format!("{}T{hour:02}{minute:02}{second:02}Z", self.basic_date())
     }
 
     /// `2023-10-26`.
     pub fn date(self) -> String {
-        let Self {
-            year, month, day, ..
-        } = self;
+        let Self { year, month, day, .. } = self;
         format!("{year:04}-{month:02}-{day:02}")
     }
 
     /// `20231026`.
     pub fn basic_date(self) -> String {
-        let Self {
-            year, month, day, ..
-        } = self;
+        let Self { year, month, day, .. } = self;
         format!("{year:04}{month:02}{day:02}")
     }
 }
@@ -168,10 +150,7 @@ mod tests {
         }
         let moment = Moment::at(1_698_315_752);
         assert_eq!(moment.basic(), "20231026T102232Z");
-        assert_eq!(
-            (moment.date(), moment.basic_date()),
-            ("2023-10-26".into(), "20231026".into())
-        );
+        assert_eq!((moment.date(), moment.basic_date()), ("2023-10-26".into(), "20231026".into()));
     }
 
     #[test]

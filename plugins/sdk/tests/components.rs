@@ -1,10 +1,6 @@
 //! Builds the components as they ship, and inspects them without running them.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "helpers of tests, in which it is allowed"
-)]
+#![allow(clippy::unwrap_used, clippy::panic, reason = "helpers of tests, in which it is allowed")]
 
 use std::{
     env, fs,
@@ -19,14 +15,7 @@ use wasmparser::{ComponentExternalKind, Parser, Payload};
 const MAX_BYTES: usize = 340_000;
 /// The same for providers that handle all record types.
 const MAX_BYTES_ALL_TYPES: usize = 400_000;
-const ALL_TYPES: [&str; 6] = [
-    "powerdns",
-    "cloudflare",
-    "google",
-    "hetzner",
-    "rfc2136",
-    "route53",
-];
+const ALL_TYPES: [&str; 6] = ["powerdns", "cloudflare", "google", "hetzner", "rfc2136", "route53"];
 /// The same for providers that sign with a variant of Signature Version 4, and have weights and editions.
 const MAX_BYTES_WEIGHTS: usize = 370_000;
 const WEIGHTS: [&str; 3] = ["alidns", "volcengine", "jdcloud"];
@@ -81,26 +70,14 @@ const SHIPPED: &[(&str, &Kind, &[&str])] = &[
     ("digitalocean", &RECORDS, &["api.digitalocean.com"]),
     ("dnspod", &PROVIDER, &["dnspod.tencentcloudapi.com"]),
     ("hetzner", &PROVIDER, &["api.hetzner.cloud"]),
-    (
-        "huaweicloud",
-        &PROVIDER,
-        &["dns.cn-north-4.myhuaweicloud.com"],
-    ),
+    ("huaweicloud", &PROVIDER, &["dns.cn-north-4.myhuaweicloud.com"]),
     ("volcengine", &PROVIDER, &["dns.volcengineapi.com"]),
     ("baidu", &PROVIDER, &["dns.baidubce.com"]),
     ("jdcloud", &PROVIDER, &["domainservice.jdcloud-api.com"]),
     ("rfc2136", &PROVIDER, &[]),
     ("route53", &PROVIDER, &["route53.amazonaws.com"]),
-    (
-        "google",
-        &PROVIDER,
-        &["dns.googleapis.com", "oauth2.googleapis.com"],
-    ),
-    (
-        "azure",
-        &PROVIDER,
-        &["management.azure.com", "login.microsoftonline.com"],
-    ),
+    ("google", &PROVIDER, &["dns.googleapis.com", "oauth2.googleapis.com"]),
+    ("azure", &PROVIDER, &["management.azure.com", "login.microsoftonline.com"]),
     ("telegram", &NOTIFIER, &["api.telegram.org"]),
     ("wecom", &NOTIFIER, &["qyapi.weixin.qq.com"]),
     ("even-slots", &POLICY, &[]),
@@ -157,27 +134,16 @@ fn every_component_is_small_modest_and_carries_its_manifest() {
 
 /// Builds the components, unless they are up to date.
 fn build() -> PathBuf {
-    let packages = SHIPPED
-        .iter()
-        .map(|(name, ..)| format!("--package=portolan-{name}"));
+    let packages = SHIPPED.iter().map(|(name, ..)| format!("--package=portolan-{name}"));
     let output = Command::new(env!("CARGO"))
-        .args([
-            "build",
-            "--quiet",
-            "--target=wasm32-wasip2",
-            "--profile=plugin",
-        ])
+        .args(["build", "--quiet", "--target=wasm32-wasip2", "--profile=plugin"])
         .args(packages)
         // As in the `Makefile`.
         .env("CARGO_BUILD_BUILD_DIR", env!("PORTOLAN_TARGET_DIR"))
         .env("RUSTC_WORKSPACE_WRAPPER", "")
         .output()
         .unwrap();
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     Path::new(env!("PORTOLAN_TARGET_DIR")).join("wasm32-wasip2/plugin")
 }
 
@@ -196,23 +162,17 @@ fn inspect(file: &Path) -> Component {
             Payload::Version { .. } => depth += 1,
             Payload::End(_) => depth -= 1,
             Payload::ComponentImportSection(section) if depth == 1 => {
-                let names = section
-                    .into_iter()
-                    .map(|import| import.unwrap().name.name.to_owned());
+                let names = section.into_iter().map(|import| import.unwrap().name.name.to_owned());
                 component.imports.extend(names);
             }
             Payload::ComponentExportSection(section) if depth == 1 => {
                 let exports = section.into_iter().map(Result::unwrap);
                 let instances =
                     exports.filter(|export| export.kind == ComponentExternalKind::Instance);
-                component
-                    .exports
-                    .extend(instances.map(|export| export.name.name.to_owned()));
+                component.exports.extend(instances.map(|export| export.name.name.to_owned()));
             }
             Payload::CustomSection(section) if section.name() == "portolan:manifest" => {
-                component
-                    .manifests
-                    .push(serde_json::from_slice(section.data()).unwrap());
+                component.manifests.push(serde_json::from_slice(section.data()).unwrap());
             }
             _ => {}
         }

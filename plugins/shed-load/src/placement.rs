@@ -59,10 +59,8 @@ pub(crate) struct Placement<'s> {
 impl<'s> Placement<'s> {
     pub(crate) fn new(snapshot: &'s Snapshot, settings: Settings) -> Result<Self, Error> {
         let sites = snapshot.sites.iter().map(|site| {
-            let limit = |percent: u8| {
-                site.capacity
-                    .map(|it| units(it) * Units::from(percent) / 100)
-            };
+            let limit =
+                |percent: u8| site.capacity.map(|it| units(it) * Units::from(percent) / 100);
             let gauge = Gauge {
                 carried: site.load.map_or(0, units),
                 limit: limit(settings.max_percent),
@@ -141,29 +139,18 @@ impl<'s> Placement<'s> {
         let placed = Some(&self.lines[line]).filter(|it| !it.line.pinned)?;
         let (now, usual) = (&placed.parts, &placed.usual);
         let from = (0..now.len()).rfind(|&it| now[it] > usual[it])?;
-        (0..now.len())
-            .filter(|&it| now[it] < usual[it])
-            .find_map(|to| {
-                let most = (now[from] - usual[from]).min(usual[to] - now[to]);
-                let parts = self.room(placed, to, most, |it| it.return_limit);
-                (parts > 0).then_some(Move {
-                    line,
-                    from,
-                    to,
-                    parts,
-                })
-            })
+        (0..now.len()).filter(|&it| now[it] < usual[it]).find_map(|to| {
+            let most = (now[from] - usual[from]).min(usual[to] - now[to]);
+            let parts = self.room(placed, to, most, |it| it.return_limit);
+            (parts > 0).then_some(Move { line, from, to, parts })
+        })
     }
 
     /// The smallest move that ends a site's overload. If there is none, the largest move.
     fn next_shedding(&self, site: &str) -> Option<Move> {
         let excess = Some(self.excess(site)).filter(|it| *it > 0)?;
         let moves = self.lines.iter().enumerate().filter_map(|(line, placed)| {
-            let from = placed
-                .line
-                .candidates
-                .iter()
-                .position(|it| it.site == site)?;
+            let from = placed.line.candidates.iter().position(|it| it.site == site)?;
             if placed.line.pinned || placed.part == 0 || placed.parts[from] == 0 {
                 return None;
             }
@@ -173,12 +160,7 @@ impl<'s> Placement<'s> {
             // The site itself is over its limit, so it has no room.
             (0..placed.parts.len()).find_map(|to| {
                 let parts = self.room(placed, to, most, |it| it.limit);
-                (parts > 0).then_some(Move {
-                    line,
-                    from,
-                    to,
-                    parts,
-                })
+                (parts > 0).then_some(Move { line, from, to, parts })
             })
         });
         moves.min_by_key(|it| match self.demand(*it) {
@@ -244,12 +226,7 @@ impl<'s> PlacedLine<'s> {
 
 /// The parts of each candidate by these shares. None if they name no candidate.
 fn parts_of(line: &Line, shares: &[Share]) -> Option<Vec<u32>> {
-    let weight = |site: &str| {
-        shares
-            .iter()
-            .find(|it| it.site == site)
-            .map_or(0, |it| it.weight)
-    };
+    let weight = |site: &str| shares.iter().find(|it| it.site == site).map_or(0, |it| it.weight);
     let weights = Vec::from_iter(line.candidates.iter().map(|it| weight(&it.site)));
     let total = Some(weights.iter().sum::<u32>()).filter(|it| *it > 0)?;
     // Rounding the running sums, instead of each weight, gives exactly a hundred parts.

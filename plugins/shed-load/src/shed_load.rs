@@ -20,10 +20,7 @@ pub struct Settings {
 
 impl Default for Settings {
     fn default() -> Self {
-        Self {
-            max_percent: 100,
-            margin_percent: 10,
-        }
+        Self { max_percent: 100, margin_percent: 10 }
     }
 }
 
@@ -60,10 +57,7 @@ impl SteeringPolicy for ShedLoad {
         if snapshot.lines.iter().all(|it| it.demand.is_none()) {
             warnings.push("no line has a demand, so nothing is shed".into());
         }
-        Ok(Proposal {
-            assignments: assignments.collect(),
-            warnings,
-        })
+        Ok(Proposal { assignments: assignments.collect(), warnings })
     }
 }
 

@@ -31,17 +31,14 @@ fn service(spread: bool, capacities: &[u32], lines: &[(u32, &str)]) -> Snapshot 
         families: vec![Family::Ipv4],
         latency_ms: None,
     };
-    let lines = lines
-        .iter()
-        .enumerate()
-        .map(|(number, (demand, sites))| Line {
-            code: format!("line-{number}"),
-            demand: Some((*demand).into()),
-            candidates: sites.chars().map(candidate).collect(),
-            owners: alone(&sites[..1]),
-            built_in: alone(&sites[..1]),
-            pinned: false,
-        });
+    let lines = lines.iter().enumerate().map(|(number, (demand, sites))| Line {
+        code: format!("line-{number}"),
+        demand: Some((*demand).into()),
+        candidates: sites.chars().map(candidate).collect(),
+        owners: alone(&sites[..1]),
+        built_in: alone(&sites[..1]),
+        pinned: false,
+    });
     Snapshot {
         service: "shop".into(),
         spread,
@@ -66,12 +63,7 @@ fn steer(snapshot: &mut Snapshot) -> Proposal {
 fn steered(snapshot: &mut Snapshot) -> String {
     steer(snapshot);
     let text = |line: &Line| {
-        Vec::from_iter(
-            line.owners
-                .iter()
-                .map(|it| format!("{}{}", it.site, it.weight)),
-        )
-        .join("+")
+        Vec::from_iter(line.owners.iter().map(|it| format!("{}{}", it.site, it.weight))).join("+")
     };
     Vec::from_iter(snapshot.lines.iter().map(text)).join(" ")
 }
@@ -89,22 +81,11 @@ fn excess(snapshot: &Snapshot, code: &str) -> f64 {
 
 #[test]
 fn the_smallest_line_that_suffices_moves_and_returns_below_the_margin() {
-    let mut shop = service(
-        false,
-        &[1_000, 1_000],
-        &[(700, "ab"), (300, "ab"), (100, "ab")],
-    );
-    assert_eq!(
-        steer(&mut shop).assignments[2].reason,
-        "a is over its capacity"
-    );
+    let mut shop = service(false, &[1_000, 1_000], &[(700, "ab"), (300, "ab"), (100, "ab")]);
+    assert_eq!(steer(&mut shop).assignments[2].reason, "a is over its capacity");
     assert_eq!(steered(&mut shop), "a100 a100 b100");
     shop.lines[0].demand = Some(501.0);
-    assert_eq!(
-        steered(&mut shop),
-        "a100 a100 b100",
-        "it fits, but not below the margin"
-    );
+    assert_eq!(steered(&mut shop), "a100 a100 b100", "it fits, but not below the margin");
     shop.lines[0].demand = Some(500.0);
     assert_eq!(steered(&mut shop), "a100 a100 a100");
 }
@@ -121,11 +102,7 @@ fn with_spread_only_the_excess_moves_to_the_candidates_in_their_order() {
 
 #[test]
 fn other_load_counts_a_pinned_line_stays_and_what_cannot_move_is_told() {
-    let mut shop = service(
-        false,
-        &[1_000, 300],
-        &[(100, "ab"), (200, "ab"), (400, "ab")],
-    );
+    let mut shop = service(false, &[1_000, 300], &[(100, "ab"), (200, "ab"), (400, "ab")]);
     (shop.sites[0].load, shop.lines[0].pinned) = (Some(350.0), true);
     assert_eq!(steered(&mut shop), "a100 b100 a100");
     assert_eq!(steer(&mut shop).warnings, [""; 0]);
@@ -135,25 +112,13 @@ fn other_load_counts_a_pinned_line_stays_and_what_cannot_move_is_told() {
 
 fn services() -> impl Strategy<Value = Snapshot> {
     let order = Just(SITES.to_vec()).prop_shuffle();
-    let line = (
-        0..600_u32,
-        order,
-        1..=4_usize,
-        0..4_usize,
-        prop::bool::weighted(0.1),
-    );
-    let (capacities, lines) = (
-        [0..1_500_u32, 0..1_500, 0..1_500, 0..1_500],
-        prop::collection::vec(line, 0..10),
-    );
+    let line = (0..600_u32, order, 1..=4_usize, 0..4_usize, prop::bool::weighted(0.1));
+    let (capacities, lines) =
+        ([0..1_500_u32, 0..1_500, 0..1_500, 0..1_500], prop::collection::vec(line, 0..10));
     (any::<bool>(), capacities, lines).prop_map(|(spread, capacities, given)| {
         let orders = Vec::from_iter(given.iter().map(|it| it.1[..it.2].concat()));
-        let lines = Vec::from_iter(
-            given
-                .iter()
-                .zip(&orders)
-                .map(|(it, order)| (it.0, order.as_str())),
-        );
+        let lines =
+            Vec::from_iter(given.iter().zip(&orders).map(|(it, order)| (it.0, order.as_str())));
         let mut snapshot = service(spread, &capacities, &lines);
         for (line, (_, order, count, owner, pinned)) in snapshot.lines.iter_mut().zip(given) {
             (line.owners, line.pinned) = (alone(order[owner % count]), pinned);

@@ -57,11 +57,7 @@ impl Notifier for Telegram {
         Service {
             grouped: true,
             // At most 18 of the 20 that a bot may send to a group in a minute.
-            pace: Some(Pace {
-                burst: 3,
-                interval_ms: 4_000,
-                scope: self.settings.chat_id.clone(),
-            }),
+            pace: Some(Pace { burst: 3, interval_ms: 4_000, scope: self.settings.chat_id.clone() }),
             max_text_bytes: Some(MAX_TEXT_BYTES),
         }
     }

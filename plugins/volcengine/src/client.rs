@@ -62,10 +62,7 @@ impl Client {
             true => Effect::Read,
             false => Effect::Write,
         };
-        let query = vec![
-            ("Action", action.to_owned()),
-            ("Version", VERSION.to_owned()),
-        ];
+        let query = vec![("Action", action.to_owned()), ("Version", VERSION.to_owned())];
         let draft = Draft::new(&self.0, Method::Post, "/", query, Some(parameters));
         let hash = Part::Text(sha256_hex(&draft.body));
         let draft = draft.header("x-content-sha256", hash).session_token(
@@ -77,11 +74,7 @@ impl Client {
         match response.json(what) {
             // The gateway reports some errors with the status 200.
             Ok(Envelope {
-                response_metadata:
-                    Metadata {
-                        request_id,
-                        error: Some(refusal),
-                    },
+                response_metadata: Metadata { request_id, error: Some(refusal) },
                 ..
             }) => Err(failure(&response, what, &refusal, &request_id)),
             Ok(envelope) if response.is_success() => Ok(envelope.result.unwrap_or_default()),
@@ -140,10 +133,7 @@ mod tests {
         let write = |status, code| answered("CreateRecord", status, code);
         let expired = write(400, "InvalidSecretToken");
         assert!(matches!(expired, Error::Auth(text) if text.contains("R-1")));
-        assert!(matches!(
-            write(200, "FlowLimitExceeded"),
-            Error::Throttled(_)
-        ));
+        assert!(matches!(write(200, "FlowLimitExceeded"), Error::Throttled(_)));
         assert!(matches!(write(200, "Unheard"), Error::UnknownOutcome(_)));
         let read = answered("ListZones", 500, "InternalError");
         assert!(matches!(read, Error::Transient(_)));

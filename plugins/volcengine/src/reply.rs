@@ -48,12 +48,7 @@ impl Zone {
             // Every edition allows what the free one does.
             _ => (1, 600),
         };
-        HostedZone {
-            name: self.zone_name,
-            id: self.id.to_string(),
-            edition,
-            min_ttl,
-        }
+        HostedZone { name: self.zone_name, id: self.id.to_string(), edition, min_ttl }
     }
 }
 

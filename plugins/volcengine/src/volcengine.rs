@@ -202,9 +202,7 @@ impl Records for Volcengine {
             return Ok(());
         }
         let id = present(stored, Effect::Read, &what)?.id();
-        let parameters = Body::default()
-            .with("ID", id)
-            .with("WeightEnabled", &wanted);
+        let parameters = Body::default().with("ID", id).with("WeightEnabled", &wanted);
         let switched = self.0.call(host, "UpdateRecordSet", &what, &parameters);
         switched.map(drop)
     }
@@ -245,10 +243,7 @@ impl Volcengine {
         page: Page,
         size: usize,
     ) -> Result<(usize, Reply), Error> {
-        let parameters = filter
-            .clone()
-            .with("PageNumber", &page.number)
-            .with("PageSize", &size);
+        let parameters = filter.clone().with("PageNumber", &page.number).with("PageSize", &size);
         let reply = self.0.call(host, action, what, &parameters)?;
         Ok((present(reply.total_count, Effect::Read, what)?, reply))
     }
@@ -267,9 +262,7 @@ impl Volcengine {
 
     fn set_status(&self, host: &dyn Host, id: &str, enabled: bool) -> Result<(), Failure> {
         let what = format!("switching record {id}");
-        let parameters = Body::default()
-            .with("RecordID", id)
-            .with("Enable", &enabled);
+        let parameters = Body::default().with("RecordID", id).with("Enable", &enabled);
         let switched = self.0.call(host, "UpdateRecordStatus", &what, &parameters);
         switched.map(drop)
     }
@@ -278,9 +271,7 @@ impl Volcengine {
 /// The parameters that select the items with a name, if there is one. By default a filter matches parts of names.
 fn exactly(field: &'static str, name: Option<&str>) -> Body {
     match name {
-        Some(name) => Body::default()
-            .with(field, name)
-            .with("SearchMode", "exact"),
+        Some(name) => Body::default().with(field, name).with("SearchMode", "exact"),
         None => Body::default(),
     }
 }

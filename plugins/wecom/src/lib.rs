@@ -55,11 +55,7 @@ impl Notifier for Wecom {
         Service {
             grouped: true,
             // At most 15 of the 20 that a robot may send in a minute.
-            pace: Some(Pace {
-                burst: 5,
-                interval_ms: 6_000,
-                scope: String::new(),
-            }),
+            pace: Some(Pace { burst: 5, interval_ms: 6_000, scope: String::new() }),
             max_text_bytes: Some(MAX_TEXT_BYTES),
         }
     }
@@ -77,10 +73,7 @@ impl Notifier for Wecom {
             }
         }
         let url = vec![
-            Part::Text(format!(
-                "{}/cgi-bin/webhook/send?key=",
-                self.endpoint.origin
-            )),
+            Part::Text(format!("{}/cgi-bin/webhook/send?key=", self.endpoint.origin)),
             Part::secret("key", Encoding::Form),
         ];
         let body = json!({"msgtype": "text", "text": text});

@@ -53,21 +53,14 @@ pub(super) async fn open(client: &Client, address: &str, language: &str) -> (Tim
         assert!(is_whole, "{address}: {} {}", reply.status, reply.body);
         html = reply.body;
     }
-    let timed = Timed {
-        address: address.to_owned(),
-        ms: median(rounds.clone()),
-        rounds,
-    };
+    let timed = Timed { address: address.to_owned(), ms: median(rounds.clone()), rounds };
     (timed, html)
 }
 
 /// The console's pages that a page links to. `nofollow` marks downloads, and pages that ask a provider.
 fn links(html: &str) -> impl Iterator<Item = String> {
     html.split("<a ").skip(1).filter_map(|rest| {
-        let tag = rest
-            .split('>')
-            .next()
-            .filter(|it| !it.contains("nofollow"))?;
+        let tag = rest.split('>').next().filter(|it| !it.contains("nofollow"))?;
         let target = tag.split("href=\"").nth(1)?.split('"').next()?;
         let target = target.replace("&#x2f;", "/").replace("&amp;", "&");
         let target = target.split('#').next()?.to_owned();
@@ -78,9 +71,7 @@ fn links(html: &str) -> impl Iterator<Item = String> {
 /// `/ui/dns/site name` for `/ui/dns/site?name=sh`. The offsets of all lists on a page count as one parameter, or each
 /// of their combinations would be a kind.
 fn kind_of(address: &str) -> String {
-    let names = address
-        .split(['?', '&'])
-        .filter_map(|it| it.split('=').next());
+    let names = address.split(['?', '&']).filter_map(|it| it.split('=').next());
     let (offsets, mut names): (Vec<_>, Vec<_>) = names.partition(|it| it.ends_with("offset"));
     names.extend(offsets.first().map(|_| "offset"));
     names.join(" ")

@@ -41,9 +41,8 @@ pub(super) struct Installation {
 impl Installation {
     /// Returns when DNS clients get all of it.
     pub(super) async fn load(home: &Path, sets: u32, services: usize) -> Self {
-        let mut daemon = Daemon::new(home, 1)
-            .config("[dns.rate]\nanswers_per_second = 0\n")
-            .with_dns();
+        let mut daemon =
+            Daemon::new(home, 1).config("[dns.rate]\nanswers_per_second = 0\n").with_dns();
         daemon.start_ready().await;
         let (client, port) = (daemon.client().waiting(GIVES_UP), Port::reserve());
         let nodes = RedisServer::start_many(2, &RedisOptions::new(Flavour::Redis7)).await;
@@ -55,24 +54,15 @@ impl Installation {
         let mut web_servers = Vec::new();
         for (code, address, lines) in SITES {
             let listener = TcpListener::bind((address, port.number())).await.unwrap();
-            let serving = async {
-                axum::serve(listener, Router::new().fallback("up"))
-                    .await
-                    .unwrap()
-            };
+            let serving =
+                async { axum::serve(listener, Router::new().fallback("up")).await.unwrap() };
             web_servers.push(AbortOnDropHandle::new(tokio::spawn(serving)));
             let check = check(port.number(), "/");
             let site = json!({"lines": lines, "addresses": {"ipv4": [address]}, "check": check});
             put(&client, &format!("/api/v1/dns/sites/{code}"), &site).await;
         }
         put_services(&client, services, port.number()).await;
-        let installation = Self {
-            daemon,
-            services,
-            web_servers,
-            _web_port: port,
-            _nodes: nodes,
-        };
+        let installation = Self { daemon, services, web_servers, _web_port: port, _nodes: nodes };
         installation.settled(|address| address == SITES[2].1).await;
         installation
     }
@@ -87,11 +77,7 @@ impl Installation {
     async fn settled(&self, is_expected: fn(&str) -> bool) {
         let (client, last) = (self.daemon.client(), self.services - 1);
         eventually_within(GIVES_UP, "the zones are in sync", async || {
-            let answer = dig(
-                self.daemon.dns_address(),
-                &format!("shop-{last}.{LARGE}"),
-                "A",
-            );
+            let answer = dig(self.daemon.dns_address(), &format!("shop-{last}.{LARGE}"), "A");
             let status = client.get("/api/v1/dns/status").await.json();
             let is_in_sync = (0..2).all(|at| status["zones"][at]["state"] == "in-sync");
             let is_there = matches!(&answer[..], [address] if is_expected(address));
@@ -145,10 +131,8 @@ async fn put_services(client: &Client, count: usize, port: u16) {
             for number in (writer..count).step_by(WRITERS) {
                 let name = format!("shop-{number}");
                 let has_own = number.is_multiple_of(OWN_CHECK_EVERY);
-                let check = check(
-                    port,
-                    &format!("/{}", if has_own { name.as_str() } else { "shop" }),
-                );
+                let check =
+                    check(port, &format!("/{}", if has_own { name.as_str() } else { "shop" }));
                 let service =
                     json!({"zone": LARGE, "record": name, "types": ["A"], "check": check});
                 put(&client, &format!("/api/v1/dns/services/{name}"), &service).await;

@@ -31,31 +31,19 @@ const PASSWORD: &str = "a password";
 pub(super) async fn measure(directory: &Path) -> [Plot; 2] {
     let of = "nodes in clusters of 100";
     let mut cost = Plot::new("Probing each second, % of a core", of, &SIZES);
-    let mut failover = Plot::new(
-        "A master fails in half of the clusters, seconds",
-        of,
-        &SIZES,
-    );
+    let mut failover = Plot::new("A master fails in half of the clusters, seconds", of, &SIZES);
     for nodes in SIZES {
         progress(&format!("controlling {nodes} nodes"));
         let data = TempDir::new_in(directory).expect("create the data directory");
         let (member, twin) = (testing::start(data.path()).await, Twin::network());
         let (engines, options) = (Engines::only(twin.clone()), ShardsOptions::default());
-        let shards = Shards::new(
-            member.clone(),
-            engines,
-            Arc::new(NoPolicies),
-            options,
-            &Registry::new(),
-        )
-        .unwrap();
+        let shards =
+            Shards::new(member.clone(), engines, Arc::new(NoPolicies), options, &Registry::new())
+                .unwrap();
         shards.create_namespace(NAMESPACE).await.unwrap();
         let mut pairs = vec![];
         for number in 0..nodes / NODES_PER_CLUSTER {
-            shards
-                .create_cluster(NAMESPACE, wanted(&twin, number))
-                .await
-                .unwrap();
+            shards.create_cluster(NAMESPACE, wanted(&twin, number)).await.unwrap();
             let key = format!("cluster/{NAMESPACE}/c{number}");
             let cluster: Cluster =
                 decode(&key, &member.peek(Space::Shards, &key).unwrap().value).unwrap();
@@ -67,21 +55,14 @@ pub(super) async fn measure(directory: &Path) -> [Plot; 2] {
         cost.add("the leader and the twins", percent_of_a_core().await);
 
         let (killed, hung) = pairs.split_at(pairs.len() / 2);
-        failover.add(
-            "killed: all are replaced",
-            replaced(&twin, killed, |it| twin.kill(it)).await,
-        );
+        failover.add("killed: all are replaced", replaced(&twin, killed, |it| twin.kill(it)).await);
         failover.add(
             "hung: all are replaced",
             replaced(&twin, hung, |it| twin.set_hung(it, true)).await,
         );
         stop.cancel();
         control.await.expect("the control loop");
-        member
-            .lifecycle()
-            .shutdown()
-            .await
-            .expect("stop the member");
+        member.lifecycle().shutdown().await.expect("stop the member");
     }
     [cost, failover]
 }
@@ -104,10 +85,7 @@ fn wanted(twin: &Twin, number: u64) -> NewCluster {
 async fn replaced(twin: &Twin, pairs: &[[NodeAddr; 2]], fail: impl Fn(&NodeAddr)) -> f64 {
     let began = Instant::now();
     for [master, replica] in pairs {
-        assert!(
-            twin.serves(replica).is_empty(),
-            "{replica} took over without a reason"
-        );
+        assert!(twin.serves(replica).is_empty(), "{replica} took over without a reason");
         fail(master);
     }
     for [_, replica] in pairs {

@@ -28,9 +28,7 @@ pub(super) async fn measure(directory: &Path, verdicts: &mut Vec<Verdict>) -> [P
     let mut loaded = 0;
     let mut grow = async |keys| {
         progress(&format!("growing to {keys} keys"));
-        system
-            .load(std::mem::replace(&mut loaded, keys)..keys)
-            .await;
+        system.load(std::mem::replace(&mut loaded, keys)..keys).await;
         sleep(SETTLE).await;
         system.resident_bytes() as f64 / 3.0
     };
@@ -46,18 +44,10 @@ pub(super) async fn measure(directory: &Path, verdicts: &mut Vec<Verdict>) -> [P
         speed.add("writes", rate(&system, Operation::Write, keys).await);
     }
     let each = (grow(most + MORE).await - resident) / MORE as f64;
-    verdicts.push(at_most(
-        format!("memory of a key beyond {most} ÷ its data"),
-        1.6,
-        each / BYTES,
-    ));
+    verdicts.push(at_most(format!("memory of a key beyond {most} ÷ its data"), 1.6, each / BYTES));
 
     let of = "watchers that get 0.1 % of the writes";
-    let mut watched = Plot::new(
-        "Writes beside watchers, thousands per second",
-        of,
-        &WATCHERS,
-    );
+    let mut watched = Plot::new("Writes beside watchers, thousands per second", of, &WATCHERS);
     for count in WATCHERS {
         let (mut readers, _) = watch(&system, WATCHED, count as usize).await;
         watched.add("64 clients", rate(&system, Operation::Write, most).await);

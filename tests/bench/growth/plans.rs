@@ -37,11 +37,7 @@ pub(super) async fn measure(directory: &Path, verdicts: &mut Vec<Verdict>) -> [P
         daemon.start_ready().await;
         let names = Vec::from_iter((0..sets / SETS_PER_ZONE).map(|it| format!("zone-{it}.test")));
         time.add("created", create(&daemon, names.clone()).await);
-        let zones = Zones {
-            below: home.path(),
-            names: &names,
-            hosts: SETS_PER_ZONE as usize,
-        };
+        let zones = Zones { below: home.path(), names: &names, hosts: SETS_PER_ZONE as usize };
         serves(daemon.dns_address(), &names, zones.hosts).await;
         let knot = zones.at_knot(1).await;
         sleep(SETTLE).await;
@@ -84,12 +80,8 @@ pub(super) async fn measure(directory: &Path, verdicts: &mut Vec<Verdict>) -> [P
 async fn create(daemon: &Daemon, names: Vec<String>) -> f64 {
     let (began, client, endpoint) = (Instant::now(), daemon.client(), daemon.endpoint());
     let zones = names.len();
-    let reply = client
-        .put(
-            "/api/v1/dns/providers/here",
-            &json!({"plugin": "local", "zones": names}),
-        )
-        .await;
+    let reply =
+        client.put("/api/v1/dns/providers/here", &json!({"plugin": "local", "zones": names})).await;
     assert_eq!(reply.status, 200, "{}", reply.body);
     // Equal addresses would compress better than real ones.
     let record = |it| json!({"name": format!("host-{it}"), "type": "A", "ttl": 300, "values": [any_address()]});
@@ -98,14 +90,7 @@ async fn create(daemon: &Daemon, names: Vec<String>) -> f64 {
         endpoint.request("PUT", &format!("/api/v1/dns/zones/{zone}/records"), &body)
     };
     Load::send_all(&daemon.endpoint(), 4, names.into_iter().map(put)).await;
-    while client
-        .get("/api/v1/dns/status")
-        .await
-        .body
-        .matches("in-sync")
-        .count()
-        < zones
-    {
+    while client.get("/api/v1/dns/status").await.body.matches("in-sync").count() < zones {
         assert!(began.elapsed() < GIVES_UP, "the zones are not in sync");
         sleep(began.elapsed() / 20).await;
     }

@@ -27,12 +27,7 @@ pub(super) struct Plot {
 
 impl Plot {
     pub(super) fn new(title: &'static str, of: &'static str, sizes: &'static [u64]) -> Self {
-        Self {
-            title,
-            of,
-            sizes,
-            curves: BTreeMap::new(),
-        }
+        Self { title, of, sizes, curves: BTreeMap::new() }
     }
 
     /// Adds a curve's value at the next size.
@@ -61,18 +56,10 @@ impl Plot {
         }
         for value in [0.0, top / 2.0, top] {
             svg += &line([(LEFT, y(value)), (RIGHT, y(value))], "#ddd");
-            svg += &text(
-                LEFT - 8.0,
-                y(value) + 4.0,
-                r#"text-anchor="end""#,
-                number(value),
-            );
+            svg += &text(LEFT - 8.0, y(value) + 4.0, r#"text-anchor="end""#, number(value));
         }
         for (at, ((name, values), colour)) in self.curves.iter().zip(COLOURS).enumerate() {
-            svg += &line(
-                values.iter().enumerate().map(|(at, it)| (x(at), y(*it))),
-                colour,
-            );
+            svg += &line(values.iter().enumerate().map(|(at, it)| (x(at), y(*it))), colour);
             let (column, row) = ((at % 2) as f64, (at / 2) as f64);
             svg += &text(
                 LEFT + 170.0 * column,

@@ -47,9 +47,7 @@ impl Probes for Sites {
         self.probes.fetch_add(1, Relaxed);
         match address < Ipv4Addr::from(FIRST + self.dead.load(Relaxed)) {
             true => Err(ProbeFailure::Down("connection refused".to_owned())),
-            false => Ok(Probed {
-                took: Duration::ZERO,
-            }),
+            false => Ok(Probed { took: Duration::ZERO }),
         }
     }
 }
@@ -71,20 +69,14 @@ pub(super) async fn measure(directory: &Path) -> [Plot; 2] {
         }
         let founder = &voters[0].member;
         let mut verdicts = founder.watch(Space::Steering, "verdict/", Revision::LATEST);
-        founder
-            .txn((0..count as u32).fold(Txn::new(), add_site))
-            .await
-            .unwrap();
+        founder.txn((0..count as u32).fold(Txn::new(), add_site)).await.unwrap();
         are_judged(&mut verdicts, count, true).await;
         sleep(SETTLE).await;
 
         let (began, before) = (Instant::now(), sites.probes.load(Relaxed));
         cost.add("all five together", percent_of_a_core().await);
         let each = (sites.probes.load(Relaxed) - before) as f64 / (VOTERS * count) as f64;
-        assert!(
-            each > 0.9 * began.elapsed().as_secs_f64(),
-            "the probes fall behind"
-        );
+        assert!(each > 0.9 * began.elapsed().as_secs_f64(), "the probes fall behind");
 
         let began = Instant::now();
         sites.dead.store(count as u32 / 10, Relaxed);
@@ -100,10 +92,7 @@ pub(super) async fn measure(directory: &Path) -> [Plot; 2] {
 
 async fn are_judged(verdicts: &mut Watch, count: u64, up: bool) {
     for _ in 0..count {
-        let event = timeout(PATIENCE, verdicts.next())
-            .await
-            .expect("a verdict")
-            .unwrap();
+        let event = timeout(PATIENCE, verdicts.next()).await.expect("a verdict").unwrap();
         let verdict: Verdict = decode(&event.key, &event.record.unwrap().value).unwrap();
         assert_eq!(verdict.up, up);
     }
@@ -120,19 +109,11 @@ fn add_site(txn: Txn, number: u32) -> Txn {
 
 /// Returns a member when it votes.
 async fn join(id: u64, port: &Port, data: &Path, founder: Option<&InProcess>) -> InProcess {
-    let start = founder.map_or(StartMode::Bootstrap, |it| {
-        StartMode::Join(vec![it.member.advertise().to_owned()])
-    });
+    let start = founder
+        .map_or(StartMode::Bootstrap, |it| StartMode::Join(vec![it.member.advertise().to_owned()]));
     let started = InProcess::start(port, Some(id), data, start, Versions::default());
     let joined = started.await.expect("start a member");
-    let votes = async || {
-        joined
-            .member
-            .voters()
-            .contains(&id)
-            .then_some(())
-            .ok_or("not yet")
-    };
+    let votes = async || joined.member.voters().contains(&id).then_some(()).ok_or("not yet");
     eventually("the member votes", votes).await;
     joined
 }
@@ -147,11 +128,5 @@ fn steering(member: &Member, data: &Path, sites: &Sites) -> Arc<Steering> {
         verifier: Verifier::on_network(member.clone(), None, VerifyOptions::default(), None),
         data: data.to_owned(),
     };
-    Steering::new(
-        member.clone(),
-        ports,
-        SteeringOptions::default(),
-        &Registry::new(),
-    )
-    .unwrap()
+    Steering::new(member.clone(), ports, SteeringOptions::default(), &Registry::new()).unwrap()
 }

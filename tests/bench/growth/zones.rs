@@ -19,28 +19,19 @@ const ROUNDS: usize = 3;
 const SUBNET: &[&str] = &["-E", "8:000118000a0102"];
 
 pub(super) async fn measure(directory: &Path, verdicts: &mut Vec<Verdict>) -> Plot {
-    let mut plot = Plot::new(
-        "DNS queries, thousands per second",
-        "zones of 10 names",
-        &SIZES,
-    );
+    let mut plot = Plot::new("DNS queries, thousands per second", "zones of 10 names", &SIZES);
     for count in SIZES {
         progress(&format!("asking for {count} zones"));
         let home = TempDir::new_in(directory).expect("create the servers' home");
         let zones: Vec<String> = (0..count).map(|it| format!("zone-{it}.test")).collect();
-        let plain = Zones {
-            below: home.path(),
-            names: &zones,
-            hosts: HOSTS,
-        };
+        let plain = Zones { below: home.path(), names: &zones, hosts: HOSTS };
         let knot = plain.at_knot(cores()).await;
         let daemon = embedded(home.path(), &zones, HOSTS).await;
         let (ours, theirs) = (daemon.dns_address(), knot.address());
         sleep(SETTLE).await;
         let file = home.path().join("queries");
-        let queries = zones
-            .iter()
-            .flat_map(|zone| (0..HOSTS).map(move |it| format!("host-{it}.{zone} A\n")));
+        let queries =
+            zones.iter().flat_map(|zone| (0..HOSTS).map(move |it| format!("host-{it}.{zone} A\n")));
         fs::write(&file, queries.collect::<String>()).expect("write the queries");
         let cases = [
             ("Portolan", ours, &[][..]),

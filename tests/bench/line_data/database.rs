@@ -43,13 +43,7 @@ impl Database {
     }
 
     pub(super) fn list(self) -> String {
-        let row = |it| {
-            format!(
-                "country-{} {}\n",
-                COUNTRIES[self.country(it)].1,
-                self.network(it)
-            )
-        };
+        let row = |it| format!("country-{} {}\n", COUNTRIES[self.country(it)].1, self.network(it));
         (0..self.0).map(row).collect()
     }
 
@@ -79,20 +73,10 @@ impl Database {
             ("description", map(&[("en", text("Made up"))])),
             ("ip_version", vec![0xa1, 6]),
             ("languages", [vec![1, 4], text("en")].concat()),
-            (
-                "node_count",
-                [&[0xc4][..], &(nodes.len() as u32).to_be_bytes()].concat(),
-            ),
+            ("node_count", [&[0xc4][..], &(nodes.len() as u32).to_be_bytes()].concat()),
             ("record_size", vec![0xa1, 32]),
         ]);
-        [
-            &tree[..],
-            &[0; 16],
-            &data,
-            b"\xab\xcd\xefMaxMind.com",
-            &metadata,
-        ]
-        .concat()
+        [&tree[..], &[0; 16], &data, b"\xab\xcd\xefMaxMind.com", &metadata].concat()
     }
 
     /// IPv4 is at `::/96`.
@@ -127,11 +111,6 @@ fn text(text: &str) -> Vec<u8> {
 }
 
 fn map(fields: &[(&str, Vec<u8>)]) -> Vec<u8> {
-    let encoded = fields
-        .iter()
-        .flat_map(|(key, value)| [text(key), value.clone()].concat());
-    [0xe0 | fields.len() as u8]
-        .into_iter()
-        .chain(encoded)
-        .collect()
+    let encoded = fields.iter().flat_map(|(key, value)| [text(key), value.clone()].concat());
+    [0xe0 | fields.len() as u8].into_iter().chain(encoded).collect()
 }

@@ -29,14 +29,8 @@ pub(super) fn rate(
     let send = |id: u16| {
         let number = rand::random_range(0..database.0);
         let question = &names[rand::random_range(0..NAMES)];
-        socket
-            .send(&query(id, question, database.network(number).addr()))
-            .expect("send a query");
-        answer(if has_data {
-            database.country(number)
-        } else {
-            STEERED
-        })
+        socket.send(&query(id, question, database.network(number).addr())).expect("send a query");
+        answer(if has_data { database.country(number) } else { STEERED })
     };
     let (before, began) = (process.cpu_seconds(), Instant::now());
     let mut expected = Vec::from_iter((0..WINDOW).map(send));
@@ -46,10 +40,7 @@ pub(super) fn rate(
         let id = u16::from_be_bytes([buffer[0], buffer[1]]);
         let record = [0, 4, 192, 0, 2, expected[usize::from(id)]];
         let response = &buffer[..length];
-        assert!(
-            response.windows(6).any(|it| it == record),
-            "{server} answers {response:?}"
-        );
+        assert!(response.windows(6).any(|it| it == record), "{server} answers {response:?}");
         answers += 1;
         match began.elapsed() < DURATION {
             true => expected[usize::from(id)] = send(id),

@@ -38,11 +38,8 @@ pub(super) fn gdnsd(home: &Path, mmdb: &Path) -> Rival {
     );
     let names = (0..NAMES).map(|name| format!("h{name:03} 300 DYNA geoip!www\n"));
     fs::write(home.join("config"), config).expect("write gdnsd's configuration");
-    fs::write(
-        home.join("zones").join(ZONE),
-        APEX.to_owned() + &String::from_iter(names),
-    )
-    .expect("write the zone");
+    fs::write(home.join("zones").join(ZONE), APEX.to_owned() + &String::from_iter(names))
+        .expect("write the zone");
     let mut command = Command::new("gdnsd");
     command.arg("-c").arg(&home).arg("start");
     start("gdnsd", command, &home, port)
@@ -51,10 +48,7 @@ pub(super) fn gdnsd(home: &Path, mmdb: &Path) -> Rival {
 pub(super) fn knot(home: &Path, mmdb: &Path) -> Rival {
     let (home, port) = (home.join("knot"), Port::reserve());
     fs::create_dir_all(&home).expect("create Knot's home");
-    let countries = COUNTRIES[..STEERED]
-        .iter()
-        .map(|(_, country)| *country)
-        .chain(["*"]);
+    let countries = COUNTRIES[..STEERED].iter().map(|(_, country)| *country).chain(["*"]);
     let views = countries.enumerate();
     let views = views.map(|(index, country)| {
         format!("  - geo: \"{country}\"\n    A: 192.0.2.{}\n", answer(index))
@@ -82,9 +76,5 @@ pub(super) fn knot(home: &Path, mmdb: &Path) -> Rival {
 
 fn start(name: &str, command: Command, home: &Path, port: Port) -> Rival {
     let process = Process::start(name, command, &home.join("log"));
-    (
-        process,
-        port.address().parse().expect("a socket address"),
-        port,
-    )
+    (process, port.address().parse().expect("a socket address"), port)
 }

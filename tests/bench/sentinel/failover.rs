@@ -40,22 +40,14 @@ pub(super) async fn measure(setup: &Setup, is_quick: bool) -> Vec<Verdict> {
     progress("killing masters under Portolan");
     let group = || ManagedCluster::empty(setup.clone());
     let ours = Supervisor::Members(&group().await).failover_ms(kills).await;
-    let needless = Supervisor::Members(&group().await)
-        .needless_failovers(restarts)
-        .await;
+    let needless = Supervisor::Members(&group().await).needless_failovers(restarts).await;
     let what = format!("failovers in {restarts} outages of {OUTAGE:?}");
     let mut verdicts = vec![at_most(what, 0.0, needless as f64)];
 
     let tolerant = lowest_tolerant_setting(restarts).await;
     for (same, down_after) in [("tolerance", tolerant), ("timeout", TOLERANCE)] {
-        progress(&format!(
-            "killing masters under Sentinels at {down_after:?}"
-        ));
-        let theirs = median(
-            Supervisor::Sentinels { down_after }
-                .failover_ms(kills)
-                .await,
-        );
+        progress(&format!("killing masters under Sentinels at {down_after:?}"));
+        let theirs = median(Supervisor::Sentinels { down_after }.failover_ms(kills).await);
         let what = format!(
             "master killed → next write ({:.0} ms) ÷ Sentinel's with the same {same} (down after {down_after:?}: {theirs:.0} ms)",
             median(ours.clone())
@@ -72,9 +64,7 @@ async fn lowest_tolerant_setting(restarts: usize) -> Duration {
     while low < high {
         let middle = u32::midpoint(low, high);
         let down_after = TOLERANCE + STEP * middle;
-        let needless = Supervisor::Sentinels { down_after }
-            .needless_failovers(restarts)
-            .await;
+        let needless = Supervisor::Sentinels { down_after }.needless_failovers(restarts).await;
         progress(&format!(
             "Sentinels at {down_after:?} fail over in {needless} of {restarts} outages"
         ));
@@ -120,22 +110,12 @@ impl Supervisor<'_> {
                     replica.replicate(&nodes[0]).await;
                 }
                 let sentinels = RedisSentinel::watching(&nodes, &name, 3, down_after).await;
-                (
-                    sentinels.iter().map(RedisSentinel::addr).collect(),
-                    sentinels,
-                )
+                (sentinels.iter().map(RedisSentinel::addr).collect(), sentinels)
             }
         };
         let mut client = ClusterClient::of(&nodes).through(&addrs, &name);
-        client
-            .set("before", "the kill")
-            .await
-            .expect("a first write");
-        ReplicaSet {
-            nodes,
-            client,
-            _sentinels: sentinels,
-        }
+        client.set("before", "the kill").await.expect("a first write");
+        ReplicaSet { nodes, client, _sentinels: sentinels }
     }
 }
 
@@ -149,10 +129,7 @@ struct ReplicaSet {
 impl ReplicaSet {
     async fn failover_ms(&mut self) -> f64 {
         any_moment().await;
-        assert!(
-            self.has_its_first_master().await,
-            "a failover before the kill"
-        );
+        assert!(self.has_its_first_master().await, "a failover before the kill");
         let began = Instant::now();
         self.nodes[0].kill();
         while let Err(error) = self.client.set("after", "the kill").await {

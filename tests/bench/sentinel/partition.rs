@@ -37,10 +37,7 @@ async fn fenced_after_ms(setup: Setup) -> f64 {
     let network = Arc::new(Network::new(MEMBERS + 2));
     let options = RedisOptions::standalone(Flavour::Redis7);
     let nodes = RedisServer::start_on(&network, MEMBERS..MEMBERS + 2, &options).await;
-    let setup = Setup {
-        network: Some(Arc::clone(&network)),
-        ..setup
-    };
+    let setup = Setup { network: Some(Arc::clone(&network)), ..setup };
     let portolan = ManagedCluster::create(setup, &nodes, 2).await;
     sleep(SETTLE).await;
     let mut client = nodes[0].client().await;
@@ -51,15 +48,8 @@ async fn fenced_after_ms(setup: Setup) -> f64 {
     assert_eq!(portolan.master(0).await, Ok(nodes[1].addr()));
     let healed = Instant::now();
     others().for_each(|host| network.mend(host, MEMBERS));
-    while client
-        .try_call(&["SET", "stray", "write"])
-        .await
-        .is_ok_and(|it| it == Resp::ok())
-    {
-        assert!(
-            healed.elapsed() < PATIENCE,
-            "the old master still takes writes"
-        );
+    while client.try_call(&["SET", "stray", "write"]).await.is_ok_and(|it| it == Resp::ok()) {
+        assert!(healed.elapsed() < PATIENCE, "the old master still takes writes");
         sleep(Duration::from_millis(10)).await;
     }
     healed.elapsed().as_secs_f64() * 1e3

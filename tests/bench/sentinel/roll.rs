@@ -27,30 +27,19 @@ const RESTART: &str = r#"
 
 pub(super) async fn measure(setup: &Setup) -> Vec<Verdict> {
     let replica_set = RedisOptions::standalone(Flavour::Redis7).with_config_file();
-    let mut cases = vec![
-        (replica_set, NODES),
-        (RedisOptions::new(Flavour::Valkey9), 3),
-    ];
+    let mut cases = vec![(replica_set, NODES), (RedisOptions::new(Flavour::Valkey9), 3)];
     if !lacks_kvrocks() {
         cases.push((RedisOptions::new(Flavour::Kvrocks), 3));
     }
     // They mostly wait, so they run side by side.
-    let rolls = cases
-        .iter()
-        .map(|(options, per_shard)| lost_writes(setup.clone(), options, *per_shard));
+    let rolls =
+        cases.iter().map(|(options, per_shard)| lost_writes(setup.clone(), options, *per_shard));
     join_all(rolls).await
 }
 
 async fn lost_writes(setup: Setup, options: &RedisOptions, per_shard: usize) -> Verdict {
-    let mode = if options.cluster {
-        "sharded"
-    } else {
-        "a replica set"
-    };
-    let case = format!(
-        "rolling restart of {NODES} nodes ({}, {mode})",
-        options.flavour
-    );
+    let mode = if options.cluster { "sharded" } else { "a replica set" };
+    let case = format!("rolling restart of {NODES} nodes ({}, {mode})", options.flavour);
     progress(&case);
     let mut nodes = RedisServer::start_many(NODES, options).await;
     let portolan = ManagedCluster::create(setup, &nodes, per_shard).await;
@@ -79,17 +68,7 @@ async fn lost_writes(setup: Setup, options: &RedisOptions, per_shard: usize) -> 
 async fn roll(portolan: &ManagedCluster, nodes: &mut [RedisServer]) {
     let before: Vec<u32> = nodes.iter().map(RedisServer::pid).collect();
     let mut command = Command::new(binary());
-    command.args([
-        "cluster",
-        "roll",
-        "ns/c",
-        "--timeout",
-        "1m",
-        "--",
-        "sh",
-        "-c",
-        RESTART,
-    ]);
+    command.args(["cluster", "roll", "ns/c", "--timeout", "1m", "--", "sh", "-c", RESTART]);
     command.env("PORTOLAN_SERVER", portolan.client().address());
     let rolling = tokio::spawn(command.kill_on_drop(true).output());
     while !rolling.is_finished() {
@@ -101,11 +80,7 @@ async fn roll(portolan: &ManagedCluster, nodes: &mut [RedisServer]) {
         sleep(Duration::from_millis(20)).await;
     }
     let output = rolling.await.unwrap().expect("run the command line");
-    assert!(
-        output.status.success(),
-        "{output:?}\n{:#?}",
-        portolan.events().await
-    );
+    assert!(output.status.success(), "{output:?}\n{:#?}", portolan.events().await);
     let is_restarted = |node: &RedisServer| !before.contains(&node.pid());
     assert!(nodes.iter().all(is_restarted), "a node was left out");
 }

@@ -71,11 +71,7 @@ async fn replica_sets(portolan: &ManagedCluster, count: usize) -> Vec<Vec<RedisS
         create_replica_set(portolan, &format!("c{number}"), &nodes).await;
         nodes
     };
-    stream::iter(0..count)
-        .map(start)
-        .buffered(AT_ONCE)
-        .collect()
-        .await
+    stream::iter(0..count).map(start).buffered(AT_ONCE).collect().await
 }
 
 async fn subscriber(member: &Daemon) -> RespClient {

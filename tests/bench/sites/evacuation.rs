@@ -35,11 +35,7 @@ pub(super) async fn measure(setup: Setup, is_quick: bool) -> [Verdict; 2] {
     }
     [
         ("slowest, s beyond the TTL", 10.0, seconds),
-        (
-            "longest stall of writes, with the return, ms",
-            1_000.0,
-            stalls_ms,
-        ),
+        ("longest stall of writes, with the return, ms", 1_000.0, stalls_ms),
     ]
     .map(|(what, goal, rounds)| {
         at_most(format!("{case}: {what}"), goal, largest(&rounds)).of_rounds(&rounds)
@@ -60,32 +56,20 @@ impl Installation {
         let (own, hosted) = ("own.test", "hosted.test");
         let powerdns = PowerDns::start(hosted).await;
         sites.bind_local(own).await;
-        sites
-            .bind_powerdns(&powerdns, hosted, "198.51.100.0/24")
-            .await;
+        sites.bind_powerdns(&powerdns, hosted, "198.51.100.0/24").await;
         let witness = &sites.portolan.group.members[2];
-        let zones = [
-            (own, witness.dns_address()),
-            (hosted, powerdns.dns_address()),
-        ];
+        let zones = [(own, witness.dns_address()), (hosted, powerdns.dns_address())];
         let names = (0..services).zip(zones.iter().cycle());
         let names = Vec::from_iter(
             names.map(|(number, (zone, server))| (format!("shop-{number}.{zone}"), *server)),
         );
         steer_all(&sites, names.iter().map(|(name, _)| name)).await;
-        let databases = sites
-            .databases_of_each_kind(&[Site::East; SHARDS / 2 - 1])
-            .await;
+        let databases = sites.databases_of_each_kind(&[Site::East; SHARDS / 2 - 1]).await;
         for (name, server) in &names {
             sites.resolves_to(*server, name, Site::East).await;
         }
         sites.can_lose(Site::East).await;
-        Self {
-            sites,
-            databases,
-            names,
-            _powerdns: powerdns,
-        }
+        Self { sites, databases, names, _powerdns: powerdns }
     }
 
     /// Carries out a plan for the east, after which everything is at `to`. Returns its time, and the longest stall.
@@ -102,11 +86,7 @@ impl Installation {
         let reports = writers.have_lost_nothing().await;
         assert_eq!(moves(&plan["forecast"]), (self.names.len(), SHARDS));
         for (name, server) in &self.names {
-            assert_eq!(
-                resolve(*server, name).await,
-                Ok(sites.address(to)),
-                "{name}"
-            );
+            assert_eq!(resolve(*server, name).await, Ok(sites.address(to)), "{name}");
         }
         for database in &self.databases {
             database.is_at(to).await;
@@ -114,18 +94,14 @@ impl Installation {
         let slowest = reports.iter().max_by_key(|(_, it)| it.longest_gap);
         let (shard, report) = slowest.expect("a shard");
         let (stall, (put_off, why)) = (report.longest_gap, &report.longest_wait);
-        let steps = plan["steps"]
-            .as_array()
-            .expect("a list")
-            .iter()
-            .map(|step| {
-                let ms = |field: &str| step[field].as_u64().expect("a time");
-                format!(
-                    "{} {} ms",
-                    step["kind"].as_str().expect("a kind"),
-                    ms("ended_ms") - ms("started_ms")
-                )
-            });
+        let steps = plan["steps"].as_array().expect("a list").iter().map(|step| {
+            let ms = |field: &str| step[field].as_u64().expect("a time");
+            format!(
+                "{} {} ms",
+                step["kind"].as_str().expect("a kind"),
+                ms("ended_ms") - ms("started_ms")
+            )
+        });
         progress(&format!(
             "{direction}: {took:.1?} ({}); {shard} stalled for {stall:.2?} (put off for {put_off:.2?}: {why}), \
              and the report says {} ms",

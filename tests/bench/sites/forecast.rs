@@ -25,20 +25,10 @@ pub(super) async fn measure(setup: Setup, is_quick: bool) -> Verdict {
     sites.bind_local(ZONE).await;
     let names = Vec::from_iter((0..services).map(|number| format!("shop-{number}.{ZONE}")));
     steer_all(&sites, &names).await;
-    sites
-        .resolves_to(members[0].dns_address(), &names[services - 1], Site::East)
-        .await;
+    sites.resolves_to(members[0].dns_address(), &names[services - 1], Site::East).await;
     let options = RedisOptions::frugal();
-    let create = async |number| {
-        sites
-            .database(&format!("c{number}"), &options, &[Site::ALL])
-            .await
-    };
-    let _sets: Vec<_> = stream::iter(0..clusters)
-        .map(create)
-        .buffered(AT_ONCE)
-        .collect()
-        .await;
+    let create = async |number| sites.database(&format!("c{number}"), &options, &[Site::ALL]).await;
+    let _sets: Vec<_> = stream::iter(0..clusters).map(create).buffered(AT_ONCE).collect().await;
     progress(&format!("creating them took {:.0?}", began.elapsed()));
     sleep(SETTLE).await;
     sites.can_lose(Site::East).await;
@@ -51,12 +41,7 @@ pub(super) async fn measure(setup: Setup, is_quick: bool) -> Verdict {
         all_ms.push(began.elapsed().as_secs_f64() * 1e3);
         assert_eq!(reply.status, 200, "{}", reply.body);
         let forecast = reply.json();
-        assert_eq!(
-            moves(&forecast),
-            (services, clusters),
-            "{}",
-            forecast["risks"][0]
-        );
+        assert_eq!(moves(&forecast), (services, clusters), "{}", forecast["risks"][0]);
     }
     // Before the servers, whose end would keep the members busy.
     drop(sites);

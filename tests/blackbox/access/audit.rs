@@ -59,16 +59,10 @@ async fn the_audit_says_what_was_changed_and_has_no_secret() {
     let printed = ask(&member, &token, "audit").await.done();
     assert_eq!(printed.lines().count(), changes.len(), "{printed}");
     for (line, (.., words)) in printed.lines().zip(&changes) {
-        assert!(
-            words.iter().all(|it| line.contains(it)),
-            "{words:?} in {line}"
-        );
+        assert!(words.iter().all(|it| line.contains(it)), "{words:?} in {line}");
     }
     let page = client.get("/ui/audit?find=forced-down").await.body;
-    assert!(
-        page.contains("site&#x2f;sh intent") && !page.contains("roles&#x2f;own"),
-        "{page}"
-    );
+    assert!(page.contains("site&#x2f;sh intent") && !page.contains("roles&#x2f;own"), "{page}");
     assert!(member.log().contains("count: 300 -> 0"));
     for place in [json!(stored).to_string(), member.log()] {
         assert!(!place.contains("hunter2"), "{place}");
@@ -97,9 +91,7 @@ async fn downloads_are_in_the_audit_and_values_are_not() {
         assert_eq!(client.get(path).await.status, 200, "{path}");
     }
     let stored = entries(&client, RECORDS).await;
-    let told = stored[1..]
-        .iter()
-        .map(|it| json!([it["path"], it["query"]]));
+    let told = stored[1..].iter().map(|it| json!([it["path"], it["query"]]));
     let wanted = json!([
         ["/api/v1/snapshot", null],
         ["/api/v1/snapshot", null],
@@ -130,8 +122,5 @@ async fn a_client_that_hangs_up_is_in_the_audit() {
     called.read_u8().await.unwrap();
     drop(stream);
     let stored = entries(&member.client(), "/add-learner").await;
-    assert!(
-        stored[0]["changes"].to_string().contains(&address),
-        "{stored:?}"
-    );
+    assert!(stored[0]["changes"].to_string().contains(&address), "{stored:?}");
 }

@@ -32,10 +32,7 @@ async fn idle_connections_leave_room_for_the_log_for_clients_and_for_members() {
     for (address, sent) in [
         (member.address(), ""),
         (member.address(), "GET / HT"),
-        (
-            member.address(),
-            "GET /healthz HTTP/1.1\r\nhost: localhost\r\n\r\n",
-        ),
+        (member.address(), "GET /healthz HTTP/1.1\r\nhost: localhost\r\n\r\n"),
         (member.address(), UPGRADE),
         (member.address(), WITHOUT_BODY),
         (member.dns_address().to_string(), ""),
@@ -51,10 +48,7 @@ async fn idle_connections_leave_room_for_the_log_for_clients_and_for_members() {
     }
     let mut seen = Vec::new();
     while !String::from_utf8_lossy(&seen).contains("last") {
-        assert!(
-            watch.read_buf(&mut seen).await.unwrap() > 0,
-            "the watch was closed"
-        );
+        assert!(watch.read_buf(&mut seen).await.unwrap() > 0, "the watch was closed");
     }
     let mut second = Daemon::new(home.path(), 2).join(&member.address());
     second.start_ready().await;

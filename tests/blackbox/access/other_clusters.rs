@@ -13,53 +13,29 @@ async fn with_rule(scope: &str, only: &str) -> (Scene, Client, Client) {
     let scene = Scene::of(alone(), nodes, 1).await;
     let admin = scene.group.client(0);
     let rule = json!({"scope": scope, "verbs": ["read", "write"], "only": [only]});
-    admin
-        .put("/api/v1/access/roles/shop", &json!({"rules": [rule]}))
-        .await;
-    let made = admin
-        .post(
-            "/api/v1/access/tokens",
-            &json!({"name": "shop", "role": "shop"}),
-        )
-        .await;
-    let shop = scene
-        .group
-        .client(0)
-        .with_token(made.json()["token"].as_str().unwrap());
+    admin.put("/api/v1/access/roles/shop", &json!({"rules": [rule]})).await;
+    let made = admin.post("/api/v1/access/tokens", &json!({"name": "shop", "role": "shop"})).await;
+    let shop = scene.group.client(0).with_token(made.json()["token"].as_str().unwrap());
     (scene, admin, shop)
 }
 
 #[tokio::test]
 async fn a_node_that_is_taken_names_its_cluster_only_to_who_may_read_that() {
     let (scene, admin, shop) = with_rule("shards", "shop/*").await;
-    admin
-        .post("/api/v1/namespaces", &json!({"namespace": "shop"}))
-        .await;
+    admin.post("/api/v1/namespaces", &json!({"namespace": "shop"})).await;
     let cluster = json!({"name": "mine", "nodes": [scene.nodes[0].addr()]});
-    for (client, words) in [
-        (shop, "belongs to another cluster"),
-        (admin, "cluster c in namespace ns"),
-    ] {
-        let reply = client
-            .post("/api/v1/namespaces/shop/clusters", &cluster)
-            .await;
-        assert!(
-            reply.status == 409 && reply.body.contains(words),
-            "{}",
-            reply.complaint()
-        );
+    for (client, words) in
+        [(shop, "belongs to another cluster"), (admin, "cluster c in namespace ns")]
+    {
+        let reply = client.post("/api/v1/namespaces/shop/clusters", &cluster).await;
+        assert!(reply.status == 409 && reply.body.contains(words), "{}", reply.complaint());
     }
 }
 
 #[tokio::test]
 async fn only_who_may_change_a_cluster_ends_a_service_that_follows_it() {
     let (_scene, admin, shop) = with_rule("dns", "a.test").await;
-    bind(
-        &admin,
-        "here",
-        &json!({"plugin": "local", "zones": ["a.test"]}),
-    )
-    .await;
+    bind(&admin, "here", &json!({"plugin": "local", "zones": ["a.test"]})).await;
     let (service, apply) = ("/api/v1/dns/services/a", "/api/v1/desired-state/apply");
     let plain = json!({"zone": "a.test", "record": "a"});
     let following =
@@ -71,17 +47,10 @@ async fn only_who_may_change_a_cluster_ends_a_service_that_follows_it() {
         ("PATCH", service, json!({"follow": null})),
         ("PUT", service, plain.clone()),
         ("POST", apply, json!({"state": {"services": {"a": plain}}})),
-        (
-            "POST",
-            apply,
-            json!({"state": {"services": {}, "zones": {"a.test": {}}}, "prune": true}),
-        ),
+        ("POST", apply, json!({"state": {"services": {}, "zones": {"a.test": {}}}, "prune": true})),
     ] {
         let reply = shop.send_json(method, path, &body).await;
         assert_eq!(reply.status, 403, "{method} {body}: {}", reply.complaint());
     }
-    assert_eq!(
-        admin.send("DELETE", service, &[], "").await.unwrap().status,
-        204
-    );
+    assert_eq!(admin.send("DELETE", service, &[], "").await.unwrap().status, 204);
 }

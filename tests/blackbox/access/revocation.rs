@@ -28,10 +28,7 @@ async fn new_token(admin: &Client, name: &str, role: &str) -> String {
 
 async fn revoke(admin: &Client, name: &str) {
     let path = format!("/api/v1/access/tokens/{name}");
-    assert_eq!(
-        admin.send("DELETE", &path, &[], "").await.unwrap().status,
-        204
-    );
+    assert_eq!(admin.send("DELETE", &path, &[], "").await.unwrap().status, 204);
 }
 
 /// Passes connections on to `to`, until it is dropped.
@@ -61,12 +58,8 @@ async fn a_member_that_the_leader_cannot_reach_changes_nothing_for_a_revoked_tok
     far.start_ready().await;
 
     set_role(&admin, "shop", &["shop/*"]).await;
-    let reduced = far
-        .client()
-        .with_token(&new_token(&admin, "till", "shop").await);
-    let revoked = far
-        .client()
-        .with_token(&new_token(&admin, "gone", "admin").await);
+    let reduced = far.client().with_token(&new_token(&admin, "till", "shop").await);
+    let revoked = far.client().with_token(&new_token(&admin, "gone", "admin").await);
     eventually("the far member knows both tokens", async || {
         reduced.write("shop/early", "v").await?;
         revoked.write("early", "v").await
@@ -98,9 +91,7 @@ async fn a_member_that_the_leader_cannot_reach_changes_nothing_for_a_revoked_tok
     for (client, method, path, body) in attempts {
         let (client, origin) = (client.clone(), origin.clone());
         sent.spawn(async move {
-            let reply = client
-                .send(method, path, &[("origin", &origin)], body)
-                .await;
+            let reply = client.send(method, path, &[("origin", &origin)], body).await;
             (path, reply.unwrap())
         });
     }
@@ -114,13 +105,12 @@ async fn a_member_that_the_leader_cannot_reach_changes_nothing_for_a_revoked_tok
     assert!(!tokens.contains("back"), "{tokens}");
 
     let valid = far.client().with_token(&token);
-    eventually(
-        "the far member stops trusting its copy",
-        async || match valid.write("valid", "v").await {
+    eventually("the far member stops trusting its copy", async || {
+        match valid.write("valid", "v").await {
             Err(refusal) if refusal.contains("has heard no leader for more than 5 s") => Ok(()),
             other => Err(format!("{other:?}")),
-        },
-    )
+        }
+    })
     .await;
     assert_eq!(valid.read_all_stale().await.unwrap()["early"], "v");
 }

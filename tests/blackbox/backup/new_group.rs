@@ -43,10 +43,7 @@ async fn a_recovered_group_gives_no_revision_out_again() {
         member.start_ready().await;
         assert_eq!(client.read("kept").await.unwrap(), "yes");
         let given = revision(&put(&client, &[]).await);
-        assert!(
-            lost.iter().all(|old| given > *old),
-            "{given} after {lost:?}"
-        );
+        assert!(lost.iter().all(|old| given > *old), "{given} after {lost:?}");
         for old in &lost {
             let stale = put(&client, &[("if-match", &format!("\"{old}\""))]).await;
             assert_eq!(stale.status, 412, "{}", stale.complaint());
@@ -69,11 +66,7 @@ async fn clients_reach_a_new_group_with_the_authority_that_was_printed() {
         ran.done() + &said
     };
     member.start_ready().await;
-    member
-        .client()
-        .write("kept", "in the backup")
-        .await
-        .unwrap();
+    member.client().write("kept", "in the backup").await.unwrap();
     let backup = home.path().join("all.backup").display().to_string();
     run(&shell, &format!("backup {backup}")).await;
 

@@ -88,16 +88,11 @@ async fn a_watcher_gets_a_history_of_many_pieces_whole_and_in_order() {
         put(&client, &format!("k/{number}"), 100_000).await;
         put(&client, "other", 10).await;
     }
-    let mut watch = KeyWatch::open(&member.address(), "k/", &from)
-        .await
-        .unwrap();
+    let mut watch = KeyWatch::open(&member.address(), "k/", &from).await.unwrap();
     put(&client, "k/40", 1).await;
     assert_eq!(watch.next().await.unwrap().name, "progress");
     for number in 0..=40 {
-        assert_eq!(
-            watch.next().await.unwrap().data["key"],
-            format!("k/{number}")
-        );
+        assert_eq!(watch.next().await.unwrap().data["key"], format!("k/{number}"));
     }
 }
 

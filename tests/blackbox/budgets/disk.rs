@@ -12,9 +12,7 @@ use super::{MIB, member, put};
 async fn log_shrinks_to(member: &Daemon, mebibytes: usize) {
     eventually("the log is purged", async || {
         let found = bytes_on_disk(&member.data().join("log")) as usize / MIB;
-        (found <= mebibytes)
-            .then_some(())
-            .ok_or(format!("it has {found} MiB"))
+        (found <= mebibytes).then_some(()).ok_or(format!("it has {found} MiB"))
     })
     .await;
 }
@@ -89,11 +87,7 @@ async fn users_are_refused_before_any_voters_disk_is_full_and_the_daemon_goes_on
     };
     assert!(stored > 8, "only {stored} MiB were taken");
     assert_eq!(refusal.status, 507, "{}", refusal.body);
-    assert!(
-        refusal.body.contains("disk of member 4"),
-        "{}",
-        refusal.body
-    );
+    assert!(refusal.body.contains("disk of member 4"), "{}", refusal.body);
     reports_its_disk(&client, true).await;
     for _ in 0..50 {
         assert_eq!(put(&client, "again", MIB).await.status, 200);
@@ -102,10 +96,7 @@ async fn users_are_refused_before_any_voters_disk_is_full_and_the_daemon_goes_on
 
     for number in 0..stored {
         let path = format!("/api/v1/kv/new/{number}");
-        assert_eq!(
-            client.send("DELETE", &path, &[], "").await.unwrap().status,
-            200
-        );
+        assert_eq!(client.send("DELETE", &path, &[], "").await.unwrap().status, 200);
     }
     reports_its_disk(&client, false).await;
     assert_eq!(put(&client, "new/0", MIB).await.status, 200);
@@ -121,10 +112,7 @@ async fn a_disk_that_something_else_fills_is_reported_and_keeps_room_for_the_dae
     assert_eq!(put(&client, "key", 10).await.status, 200);
     let free = member.sum("portolan_disk_free_bytes", "").await as usize;
     let ballast = disk.path().join("other");
-    File::create(&ballast)
-        .unwrap()
-        .write_all(&vec![1; free.saturating_sub(8 * MIB)])
-        .unwrap();
+    File::create(&ballast).unwrap().write_all(&vec![1; free.saturating_sub(8 * MIB)]).unwrap();
 
     reports_its_disk(&client, true).await;
     assert_eq!(put(&client, "key", 10).await.status, 507);

@@ -11,9 +11,7 @@ use super::MIB;
 
 /// `item` again and again between `before` and `after`, for about so many MiB.
 pub(super) fn repeated(before: &str, item: &str, after: &str, mebibytes: usize) -> Vec<u8> {
-    [before, &item.repeat(mebibytes * MIB / item.len()), after]
-        .concat()
-        .into()
+    [before, &item.repeat(mebibytes * MIB / item.len()), after].concat().into()
 }
 
 /// The JSON that takes most memory for its size, just below 4 MiB.
@@ -33,11 +31,6 @@ pub(super) fn gzip(item: &str, mebibytes: usize) -> Vec<u8> {
 pub(super) fn empty_strings(mebibytes: usize, noise: usize) -> Vec<u8> {
     let mut rng = Rng::new(1);
     let noise = String::from_iter((0..noise).map(|_| char::from(b'a' + rng.below(26) as u8)));
-    let strings = repeated(
-        &format!("<sst><!--{noise}-->"),
-        "<si/>",
-        "</sst>",
-        mebibytes,
-    );
+    let strings = repeated(&format!("<sst><!--{noise}-->"), "<si/>", "</sst>", mebibytes);
     xlsx_with_part("xl/sharedStrings.xml", &strings)
 }

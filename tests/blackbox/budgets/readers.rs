@@ -141,22 +141,13 @@ fn sources(folder: &str) -> Vec<(String, String)> {
 
 #[test]
 fn each_file_that_reads_has_a_row() {
-    let listed = BTreeSet::from_iter(
-        READERS
-            .iter()
-            .flat_map(|(files, _)| files.split_whitespace()),
-    );
+    let listed =
+        BTreeSet::from_iter(READERS.iter().flat_map(|(files, _)| files.split_whitespace()));
     let (product, tests) = (sources("host"), sources("tests"));
     let is_test = |name: &str| {
-        [
-            "/tests",
-            "build.rs",
-            "/fixtures.rs",
-            "/a_day.rs",
-            "/frozen.rs",
-        ]
-        .iter()
-        .any(|it| name.contains(it))
+        ["/tests", "build.rs", "/fixtures.rs", "/a_day.rs", "/frozen.rs"]
+            .iter()
+            .any(|it| name.contains(it))
     };
     let unlisted = product.iter().filter(|(name, text)| {
         let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
@@ -170,10 +161,7 @@ fn each_file_that_reads_has_a_row() {
         "give these a limit, a row here and one in docs/limits.md: {unlisted:#?}"
     );
     for file in listed {
-        assert!(
-            product.iter().any(|(name, _)| name == file),
-            "{file} is gone"
-        );
+        assert!(product.iter().any(|(name, _)| name == file), "{file} is gone");
     }
     for (_, trial) in READERS {
         if let Elsewhere(test) = trial {
@@ -200,23 +188,14 @@ async fn server(head: Vec<u8>, rest: &str) -> (String, AbortOnDropHandle<()>) {
             });
         }
     };
-    (
-        address.to_string(),
-        AbortOnDropHandle::new(tokio::spawn(serve)),
-    )
+    (address.to_string(), AbortOnDropHandle::new(tokio::spawn(serve)))
 }
 
 /// Runs a command that must fail, and returns what it says.
 async fn refusal(member: &Daemon, line: &str) -> String {
     let mut command = Command::new(binary());
-    command
-        .env_clear()
-        .env("PORTOLAN_SERVER", member.address())
-        .args(line.split(' '));
-    command
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped());
+    command.env_clear().env("PORTOLAN_SERVER", member.address()).args(line.split(' '));
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let child = command.kill_on_drop(true).spawn().unwrap();
     let process = child.id().unwrap();
     let watched = async {
@@ -228,37 +207,21 @@ async fn refusal(member: &Daemon, line: &str) -> String {
         output = tokio::time::timeout(PATIENCE, child.wait_with_output()) => output.expect(line).unwrap(),
         () = watched => panic!("{line} takes more than {COMMAND_MIB} MiB"),
     };
-    assert!(
-        output.status.code().is_some_and(|code| code != 0),
-        "{line}: {}",
-        output.status
-    );
+    assert!(output.status.code().is_some_and(|code| code != 0), "{line}: {}", output.status);
     String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
 }
 
 async fn each_route(member: &Daemon) {
     let (client, body) = (member.client(), bytes::Bytes::from(nested_objects()));
     let mut refused = 0;
-    for (path, methods) in client.get("/openapi.json").await.json()["paths"]
-        .as_object()
-        .unwrap()
-    {
-        let path = Vec::from_iter(
-            path.split('/')
-                .map(|it| if it.starts_with('{') { "1" } else { it }),
-        )
-        .join("/");
+    for (path, methods) in client.get("/openapi.json").await.json()["paths"].as_object().unwrap() {
+        let path =
+            Vec::from_iter(path.split('/').map(|it| if it.starts_with('{') { "1" } else { it }))
+                .join("/");
         let takes_json = |it: &Value| it["requestBody"]["content"]["application/json"].is_object();
-        for (method, _) in methods
-            .as_object()
-            .unwrap()
-            .iter()
-            .filter(|it| takes_json(it.1))
-        {
-            let reply = client
-                .send(&method.to_uppercase(), &path, &[], body.clone())
-                .await
-                .unwrap();
+        for (method, _) in methods.as_object().unwrap().iter().filter(|it| takes_json(it.1)) {
+            let reply =
+                client.send(&method.to_uppercase(), &path, &[], body.clone()).await.unwrap();
             let is_refused = (400..500).contains(&reply.status) || path.starts_with("/v1/");
             assert!(is_refused, "{method} {path}: {}", reply.complaint());
             refused += usize::from(reply.status == 413);
@@ -287,10 +250,7 @@ async fn try_out(trial: &Trial, member: &Daemon, home: &Path) -> (String, &'stat
                 Some(input) => fs::write(&file, input()).unwrap(),
                 None => File::create(&file).unwrap().set_len(8 << 30).unwrap(),
             }
-            (
-                refusal(member, &line.replace("FILE", file.to_str().unwrap())).await,
-                words,
-            )
+            (refusal(member, &line.replace("FILE", file.to_str().unwrap())).await, words)
         }
         Download(input, words) => {
             let (address, _server) = server([ENDLESS.into(), input()].concat(), "").await;
@@ -305,21 +265,13 @@ async fn try_out(trial: &Trial, member: &Daemon, home: &Path) -> (String, &'stat
         }
         Answer(line, head, words) => {
             let (address, _server) = server(head.into(), " ").await;
-            (
-                refusal(member, &line.replace("URL", &format!("http://{address}"))).await,
-                words,
-            )
+            (refusal(member, &line.replace("URL", &format!("http://{address}"))).await, words)
         }
         Node(head, rest) => {
             let (address, _server) = server(head.into(), rest).await;
-            client
-                .post("/api/v1/namespaces", &json!({"namespace": "ns"}))
-                .await;
+            client.post("/api/v1/namespaces", &json!({"namespace": "ns"})).await;
             let reply = client
-                .post(
-                    "/api/v1/namespaces/ns/clusters/c/import",
-                    &json!({"nodes": [address]}),
-                )
+                .post("/api/v1/namespaces/ns/clusters/c/import", &json!({"nodes": [address]}))
                 .await;
             assert!(reply.status >= 400, "{}", reply.body);
             Default::default()
@@ -330,12 +282,7 @@ async fn try_out(trial: &Trial, member: &Daemon, home: &Path) -> (String, &'stat
 
 async fn with_zone(home: &TempDir) -> Daemon {
     let member = member(home, "").await;
-    bind(
-        &member.client(),
-        "here",
-        &json!({"plugin": "local", "zones": ["example.com"]}),
-    )
-    .await;
+    bind(&member.client(), "here", &json!({"plugin": "local", "zones": ["example.com"]})).await;
     member
 }
 
@@ -345,15 +292,11 @@ async fn each_reader_refuses_its_most_expansive_input_within_the_cap() {
     let (member, mut failures) = (with_zone(&home).await, Vec::new());
     for (row, (files, trial)) in READERS.iter().enumerate() {
         let mut told = Default::default();
-        let grown = growth_mib(&member, async {
-            told = try_out(trial, &member, home.path()).await
-        })
-        .await;
+        let grown =
+            growth_mib(&member, async { told = try_out(trial, &member, home.path()).await }).await;
         let (said, words) = told;
         if grown > MEMBER_MIB || !said.contains(words) {
-            failures.push(format!(
-                "row {row} {files}: {grown} MiB more, and {said:.300}"
-            ));
+            failures.push(format!("row {row} {files}: {grown} MiB more, and {said:.300}"));
         }
     }
     assert!(failures.is_empty(), "{failures:#?}");

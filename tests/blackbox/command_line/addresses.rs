@@ -25,10 +25,7 @@ async fn breaking_server() -> (String, Arc<AtomicUsize>) {
             let mut stream = BufReader::new(listener.accept().await.unwrap().0);
             let mut head = String::new();
             while stream.read_line(&mut head).await.is_ok_and(|read| read > 2) {}
-            seen.fetch_add(
-                usize::from(head.contains("authorization:")),
-                Ordering::SeqCst,
-            );
+            seen.fetch_add(usize::from(head.contains("authorization:")), Ordering::SeqCst);
             if head.starts_with("GET /readyz") {
                 let ready = b"HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
                 let _ = stream.write_all(ready).await;
@@ -44,17 +41,11 @@ async fn a_context_names_a_group_and_its_token_goes_nowhere_else() {
     let address = group.members[0].address();
     let portolan = async |line: &str, variables: &[(&str, &str)]| {
         let mut command = command(&group, line);
-        command
-            .env_remove("PORTOLAN_SERVER")
-            .current_dir(home.path());
+        command.env_remove("PORTOLAN_SERVER").current_dir(home.path());
         command.env("XDG_CONFIG_HOME", home.path());
         ran(command.envs(variables.iter().copied())).await
     };
-    let token = portolan(
-        &format!("--server {address} token create ci --role reader"),
-        &[],
-    )
-    .await;
+    let token = portolan(&format!("--server {address} token create ci --role reader"), &[]).await;
     fs::write(home.path().join("token"), token.done()).unwrap();
 
     let set = format!("context set live --server {address} --token-file");
@@ -68,9 +59,7 @@ async fn a_context_names_a_group_and_its_token_goes_nowhere_else() {
     let elsewhere = [("PORTOLAN_SERVER", &*other)];
     portolan("whoami", &elsewhere).await.failed(5);
     let both = format!("--server {other},{address} --json whoami");
-    portolan(&format!("--context live --server {other} whoami"), &[])
-        .await
-        .failed(2);
+    portolan(&format!("--context live --server {other} whoami"), &[]).await.failed(2);
     assert_eq!(portolan(&both, &[]).await.json()["name"], "anonymous");
     assert_eq!(tokens.load(Ordering::SeqCst), 0);
     let of_other = [elsewhere[0], ("PORTOLAN_TOKEN", "another")];
@@ -82,9 +71,7 @@ async fn a_context_names_a_group_and_its_token_goes_nowhere_else() {
     fs::write(home.path().join("portolan/contexts.toml"), "\ncurrent =").unwrap();
     let damaged = portolan("whoami", &[]).await.failed(2);
     assert!(damaged.contains("contexts.toml:2: "), "{damaged}");
-    portolan("whoami", &[("PORTOLAN_SERVER", &address)])
-        .await
-        .done();
+    portolan("whoami", &[("PORTOLAN_SERVER", &address)]).await.done();
 }
 
 #[tokio::test]
@@ -102,13 +89,7 @@ async fn members_that_cannot_answer_are_passed_over_and_no_change_is_sent_twice(
     let mut watch = at(&format!("{hanging},{good}"), "kv watch --from 0 --count 2");
     let mut watch = watch.stdout(Stdio::piped()).spawn().unwrap();
     let mut changes = BufReader::new(watch.stdout.take().unwrap()).lines();
-    let mut next = async || {
-        timeout(PATIENCE, changes.next_line())
-            .await
-            .unwrap()
-            .unwrap()
-            .unwrap()
-    };
+    let mut next = async || timeout(PATIENCE, changes.next_line()).await.unwrap().unwrap().unwrap();
     ran(&mut at(&good, "kv set first 1")).await.done();
     assert!(next().await.contains("first"));
 
@@ -116,13 +97,8 @@ async fn members_that_cannot_answer_are_passed_over_and_no_change_is_sent_twice(
     let all = format!("{nobody},{hanging},{leaderless},{good}");
     ran(&mut at(&all, "kv set second 2")).await.done();
     assert!(next().await.contains("second"));
-    let silent = ran(&mut at(&format!("{nobody},{hanging}"), "status"))
-        .await
-        .failed(5);
-    for cause in [
-        format!("{nobody} (Connection refused"),
-        format!("{hanging} (no answer"),
-    ] {
+    let silent = ran(&mut at(&format!("{nobody},{hanging}"), "status")).await.failed(5);
+    for cause in [format!("{nobody} (Connection refused"), format!("{hanging} (no answer")] {
         assert!(silent.contains(&cause), "{silent}");
     }
     group.members[follower].resume();

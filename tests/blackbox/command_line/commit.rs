@@ -6,10 +6,7 @@ use super::ran::{command, ran};
 
 #[tokio::test]
 async fn the_list_of_members_has_the_commit_of_each() {
-    let setup = Setup {
-        members: Some(2),
-        ..Setup::default()
-    };
+    let setup = Setup { members: Some(2), ..Setup::default() };
     let group = Cluster::start_with(setup).await;
     let version = ran(&mut command(&group, "--version")).await.done();
     let commit = version.split(['(', ')']).nth(1).expect("a commit");

@@ -80,9 +80,7 @@ impl Scene {
     async fn www(&self, line: &str, address: &str) {
         eventually(&format!("www on {line} is {address}"), async || {
             let records = self.ali.records();
-            let mut own = records
-                .iter()
-                .filter(|it| it.rr == "www" && it.line == line);
+            let mut own = records.iter().filter(|it| it.rr == "www" && it.line == line);
             match own.any(|record| record.value == address) {
                 true => Ok(()),
                 false => Err(format!("{records:?}")),
@@ -118,28 +116,16 @@ async fn sites_and_services_are_made_shown_drained_and_deleted() {
     let scene = shop().await;
     let listed = scene.shows("dns sites list", "bj up CU 192.0.2.2").await;
     assert!(has_row(&listed, "CODE NAME STATE"), "{listed}");
-    assert!(
-        has_row(&listed, "sh Shanghai up default, CT:10 192.0.2.1"),
-        "{listed}"
-    );
+    assert!(has_row(&listed, "sh Shanghai up default, CT:10 192.0.2.1"), "{listed}");
     let shown = scene.shows("dns services show shop", "CT ipv4 sh").await;
     let title = "shop: www.example.com A in example.com at ali, TTL 600s, follows all sites\n";
     assert!(shown.starts_with(title), "{shown}");
 
     // Fields that are not given keep their values.
-    scene
-        .says("dns sites set sh --fallback none", "site sh is set")
-        .await;
-    scene
-        .says("dns sites set sh --weight 3", "site sh is set")
-        .await;
+    scene.says("dns sites set sh --fallback none", "site sh is set").await;
+    scene.says("dns sites set sh --weight 3", "site sh is set").await;
     let site = scene.portolan("dns sites show sh --json").await.json();
-    let kept = json!([
-        site["fallback"],
-        site["weight"],
-        site["name"],
-        site["lines"][1]
-    ]);
+    let kept = json!([site["fallback"], site["weight"], site["name"], site["lines"][1]]);
     let line = json!({"line": "CT", "priority": 10});
     assert_eq!(kept, json!([Value::Null, 3, "Shanghai", line]));
 
@@ -155,15 +141,9 @@ async fn sites_and_services_are_made_shown_drained_and_deleted() {
     scene.shows("dns services show shop", "CT ipv4 bj").await;
     scene.www("telecom", "192.0.2.2").await;
     let listed = scene.portolan("dns services list").await.done();
-    assert!(
-        has_row(&listed, "shop www.example.com A 600 all sites ali CT bj,"),
-        "{listed}"
-    );
+    assert!(has_row(&listed, "shop www.example.com A 600 all sites ali CT bj,"), "{listed}");
     let events = scene.portolan("dns events").await.done();
-    assert!(
-        events.contains(" site ") && events.contains(" line "),
-        "{events}"
-    );
+    assert!(events.contains(" site ") && events.contains(" line "), "{events}");
     let history = eventually("the history tells of the change", async || {
         let history = scene.portolan("dns history example.com").await.done();
         match history.contains("update") {
@@ -174,10 +154,7 @@ async fn sites_and_services_are_made_shown_drained_and_deleted() {
     .await;
     assert!(history.contains("600s 192.0.2.1") && history.contains("600s 192.0.2.2"));
     let status = scene.portolan("status --json").await.json();
-    assert_eq!(
-        status["ok"], true,
-        "a state that an operator set is no trouble: {status}"
-    );
+    assert_eq!(status["ok"], true, "a state that an operator set is no trouble: {status}");
 
     let resumed = "site sh is resumed: its health decides again";
     scene.says("dns sites resume sh", resumed).await;
@@ -188,9 +165,7 @@ async fn sites_and_services_are_made_shown_drained_and_deleted() {
             "service shop is deleted; its records go with it, including those that it adopted",
         )
         .await;
-    scene
-        .says("dns sites delete bj", "site bj is deleted")
-        .await;
+    scene.says("dns sites delete bj", "site bj is deleted").await;
     assert_eq!(scene.portolan("dns sites show bj").await.code, Some(3));
 }
 
@@ -211,24 +186,15 @@ async fn status_tells_at_a_glance_and_by_its_exit_code_that_a_site_is_down() {
     })
     .await;
     assert_eq!(status.code, Some(1), "{}", status.stdout);
-    assert!(
-        status.stdout.starts_with("In trouble:\n  "),
-        "{}",
-        status.stdout
-    );
+    assert!(status.stdout.starts_with("In trouble:\n  "), "{}", status.stdout);
     assert!(has_row(&status.stdout, "sh down"), "{}", status.stdout);
     assert!(status.stderr.starts_with("portolan: "), "{}", status.stderr);
     scene.www("telecom", "192.0.2.2").await;
 
-    scene
-        .says("dns sites force sh up", "site sh is forced up")
-        .await;
+    scene.says("dns sites force sh up", "site sh is forced up").await;
     scene.www("telecom", "192.0.2.1").await;
     let status = scene.shows("status", "sh forced").await;
-    assert!(
-        has_row(&status, "MEMBER ADDRESS ROLE HEARD STATE"),
-        "{status}"
-    );
+    assert!(has_row(&status, "MEMBER ADDRESS ROLE HEARD STATE"), "{status}");
     assert_eq!(status.matches(" ready\n").count(), 3, "{status}");
 }
 
@@ -240,50 +206,27 @@ async fn records_are_shown_and_replaced_and_a_plan_says_what_that_would_do() {
     };
     let mail = json!([{"name": "mail", "type": "A", "ttl": 600, "values": ["192.0.2.7"]}]);
     let line = "dns records example.com --file -";
-    assert_eq!(
-        set(line, mail).await.done(),
-        "1 record set desired in example.com\n"
-    );
+    assert_eq!(set(line, mail).await.done(), "1 record set desired in example.com\n");
     let shown = scene.portolan("dns records example.com").await.done();
-    assert!(
-        has_row(&shown, "mail.example.com A default 600 192.0.2.7"),
-        "{shown}"
-    );
+    assert!(has_row(&shown, "mail.example.com A default 600 192.0.2.7"), "{shown}");
     scene.shows("dns zones", "example.com ali in-sync 1").await;
 
     let empty = set(line, json!([])).await.failed(1);
     assert!(empty.contains("allow_empty"), "{empty}");
     let all = format!("{line} --allow-empty");
-    assert_eq!(
-        set(&all, json!([])).await.done(),
-        "0 record sets desired in example.com\n"
-    );
+    assert_eq!(set(&all, json!([])).await.done(), "0 record sets desired in example.com\n");
 
     // An unmanaged record is not touched, and the plan says so.
-    scene
-        .ali
-        .insert(portolan_tests::AliRecord::new("www", "A", "192.0.2.99"));
+    scene.ali.insert(portolan_tests::AliRecord::new("www", "A", "192.0.2.99"));
     let www = json!([{"name": "www", "type": "A", "ttl": 600, "values": ["192.0.2.1"]}]);
     set(line, www).await.done();
-    let plan = scene
-        .shows("dns plan example.com", "! www.example.com A refused")
-        .await;
-    assert!(
-        !plan.contains('\u{1b}'),
-        "colours are for terminals: {plan}"
-    );
+    let plan = scene.shows("dns plan example.com", "! www.example.com A refused").await;
+    assert!(!plan.contains('\u{1b}'), "colours are for terminals: {plan}");
     let json = scene.portolan("dns plan example.com --json").await.json();
-    assert_eq!(
-        json["zones"][0]["refused"].as_array().map(Vec::len),
-        Some(1)
-    );
+    assert_eq!(json["zones"][0]["refused"].as_array().map(Vec::len), Some(1));
     let waited = scene.portolan("dns apply --wait").await;
     assert_eq!(waited.code, Some(1), "{}", waited.stdout);
-    assert!(
-        waited.stderr.contains("1 record set refused"),
-        "{}",
-        waited.stderr
-    );
+    assert!(waited.stderr.contains("1 record set refused"), "{}", waited.stderr);
 }
 
 #[tokio::test]
@@ -294,21 +237,13 @@ async fn accounts_show_no_secret_and_grants_are_added() {
     for text in [&shown, &listed] {
         assert!(!text.contains(SECRET) && !text.contains(KEY_ID), "{text}");
     }
-    let granted = scene
-        .portolan("dns providers grant ali dns.example:8443")
-        .await;
-    let sentence = format!(
-        "provider ali may reach {}, dns.example:8443\n",
-        scene.ali.url()
-    );
+    let granted = scene.portolan("dns providers grant ali dns.example:8443").await;
+    let sentence = format!("provider ali may reach {}, dns.example:8443\n", scene.ali.url());
     assert_eq!(granted.done(), sentence);
     let set = "dns providers set ali --zone example.com --setting endpoint=http://nowhere.example";
     scene.says(set, "provider ali is set").await;
     let listed = scene.portolan("dns providers list").await.done();
-    assert!(
-        listed.contains("access-key-id, access-key-secret"),
-        "{listed}"
-    );
+    assert!(listed.contains("access-key-id, access-key-secret"), "{listed}");
     assert!(listed.contains("dns.example:8443"), "{listed}");
     let deleted = "provider ali is deleted";
     scene.says("dns providers delete ali", deleted).await;
@@ -317,14 +252,10 @@ async fn accounts_show_no_secret_and_grants_are_added() {
 #[tokio::test]
 async fn events_are_followed() {
     let scene = Scene::new(&[ZONE]).await;
-    let mut child = command(&scene.group, "dns events --follow")
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
+    let mut child =
+        command(&scene.group, "dns events --follow").stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-    scene
-        .says("dns sites set sh --ipv4 192.0.2.1", "site sh is set")
-        .await;
+    scene.says("dns sites set sh --ipv4 192.0.2.1", "site sh is set").await;
     scene.says("dns drain sh", "site sh is drained").await;
     let seen = timeout(PATIENCE, async {
         loop {
@@ -350,21 +281,9 @@ async fn every_failure_of_steering_is_a_sentence_and_has_its_exit_code() {
         ("dns sites set sh", 2, "--line"),
         ("dns sites set sh --file /nowhere", 2, "/nowhere"),
         ("dns sites set sh --weight 0", 1, "at weight"),
-        (
-            "dns services set shop --zone other.example --record www",
-            3,
-            "other.example",
-        ),
-        (
-            "dns services set shop --zone example.com --record www --sites nowhere",
-            1,
-            "nowhere",
-        ),
-        (
-            "dns providers set ali --credential-file access-key-id=/nowhere",
-            2,
-            "/nowhere",
-        ),
+        ("dns services set shop --zone other.example --record www", 3, "other.example"),
+        ("dns services set shop --zone example.com --record www --sites nowhere", 1, "nowhere"),
+        ("dns providers set ali --credential-file access-key-id=/nowhere", 2, "/nowhere"),
         (
             "dns providers set ali --credential-env access-key-id=NO_SUCH_VARIABLE",
             2,

@@ -45,11 +45,7 @@ async fn a_deployment_is_shown_taken_over_and_not_taken_over_twice() {
     let scene = Scene::new(&["first.example", "luckykeeper.site"]).await;
     let secret = scene.home.path().join("cocoa-secret");
     fs::write(&secret, format!("{COCOA_SECRET}\n")).unwrap();
-    let import = format!(
-        "dns import --from {} --secret-file {}",
-        cocoa.url(),
-        secret.display()
-    );
+    let import = format!("dns import --from {} --secret-file {}", cocoa.url(), secret.display());
     let told = async |line: &str| {
         let told = scene.portolan(line).await;
         let all = format!("{}{}", told.stdout, told.stderr);
@@ -70,10 +66,7 @@ async fn a_deployment_is_shown_taken_over_and_not_taken_over_twice() {
     ];
     assert_eq!(shown.lines().count(), begins.len(), "{shown}");
     for (line, begin) in shown.lines().zip(begins) {
-        assert!(
-            line.starts_with(begin),
-            "{line:?} does not begin with {begin:?}"
-        );
+        assert!(line.starts_with(begin), "{line:?} does not begin with {begin:?}");
     }
     let sites = scene.portolan("dns sites list --json").await.json();
     assert_eq!(sites, json!({"sites": []}));
@@ -82,47 +75,21 @@ async fn a_deployment_is_shown_taken_over_and_not_taken_over_twice() {
     assert!(!nothing.contains("service"), "{nothing}");
 
     let taken = told(&import).await;
-    assert!(
-        taken.ends_with("5 resources created or changed\n"),
-        "{taken}"
-    );
+    assert!(taken.ends_with("5 resources created or changed\n"), "{taken}");
     let sh = scene.portolan("dns sites show sh --json").await.json();
     assert_eq!(sh["addresses"], json!({"ipv4": ["8.8.4.4"]}));
     assert_eq!(sh["lines"][1]["line"], "CT");
-    let service = scene
-        .portolan("dns services show 测试2 --json")
-        .await
-        .json();
-    let found = json!([
-        service["domain"],
-        service["types"],
-        service["adopt"],
-        service["provider"]
-    ]);
-    assert_eq!(
-        found,
-        json!(["test2.luckykeeper.site", ["A"], false, "ali"])
-    );
+    let service = scene.portolan("dns services show 测试2 --json").await.json();
+    let found = json!([service["domain"], service["types"], service["adopt"], service["provider"]]);
+    assert_eq!(found, json!(["test2.luckykeeper.site", ["A"], false, "ali"]));
 
     // What an operator changed since stays changed.
-    scene
-        .portolan("dns sites set sh --line default --line CT:10")
-        .await
-        .done();
-    scene
-        .portolan("dns services set 测试2 --ttl 900")
-        .await
-        .done();
+    scene.portolan("dns sites set sh --line default --line CT:10").await.done();
+    scene.portolan("dns services set 测试2 --ttl 900").await.done();
     let again = told(&import).await;
     assert_eq!(again.matches(": stays as it is\n").count(), 5, "{again}");
-    assert!(
-        again.ends_with("0 resources created or changed\n"),
-        "{again}"
-    );
-    let service = scene
-        .portolan("dns services show 测试2 --json")
-        .await
-        .json();
+    assert!(again.ends_with("0 resources created or changed\n"), "{again}");
+    let service = scene.portolan("dns services show 测试2 --json").await.json();
     assert_eq!(service["ttl"], 900);
 }
 
@@ -137,9 +104,7 @@ fn www(scene: &Scene) -> Vec<(String, String)> {
 #[tokio::test]
 async fn what_is_served_stays_until_each_site_has_its_address_and_taking_over_is_asked_for() {
     let mut basic = deployment();
-    for (index, lines) in [["default", "CT", "OverSea"], ["CU", "CMCC", "CNEdu"]]
-        .iter()
-        .enumerate()
+    for (index, lines) in [["default", "CT", "OverSea"], ["CU", "CMCC", "CNEdu"]].iter().enumerate()
     {
         let node = &mut basic["otherCocoaSyncer"][index];
         node["ISPs"] = json!(lines);
@@ -165,11 +130,7 @@ async fn what_is_served_stays_until_each_site_has_its_address_and_taking_over_is
     let before = www(&scene);
     let secret = scene.home.path().join("cocoa-secret");
     fs::write(&secret, COCOA_SECRET).unwrap();
-    let import = format!(
-        "dns import --from {} --secret-file {}",
-        cocoa.url(),
-        secret.display()
-    );
+    let import = format!("dns import --from {} --secret-file {}", cocoa.url(), secret.display());
     let taken = scene.portolan(&import).await.done();
     assert!(taken.contains("the site bj has no address yet"), "{taken}");
     let address = "dns sites set sh --ipv4 192.0.2.1";

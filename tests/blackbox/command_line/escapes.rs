@@ -20,30 +20,12 @@ async fn escape_codes_in_names_are_shown_and_not_obeyed() {
     let client = group.client(0);
     let rules = json!([{"scope": "keys", "verbs": ["read"], "only": [CODES]}]);
     for (method, path, body) in [
-        (
-            "PUT",
-            "dns/sites/sh",
-            json!({"name": CODES, "lines": ["default"]}),
-        ),
-        (
-            "PUT",
-            "access/roles/odd",
-            json!({"description": CODES, "rules": rules}),
-        ),
-        (
-            "POST",
-            "access/tokens",
-            json!({"name": "ci", "role": "odd", "certificate": CODES}),
-        ),
-        (
-            "POST",
-            "kv/txn",
-            json!({"then": [{"put": {"key": "k", "value": CODES}}]}),
-        ),
+        ("PUT", "dns/sites/sh", json!({"name": CODES, "lines": ["default"]})),
+        ("PUT", "access/roles/odd", json!({"description": CODES, "rules": rules})),
+        ("POST", "access/tokens", json!({"name": "ci", "role": "odd", "certificate": CODES})),
+        ("POST", "kv/txn", json!({"then": [{"put": {"key": "k", "value": CODES}}]})),
     ] {
-        let reply = client
-            .send_json(method, &format!("/api/v1/{path}"), &body)
-            .await;
+        let reply = client.send_json(method, &format!("/api/v1/{path}"), &body).await;
         assert!(reply.status < 300, "{path}: {}", reply.complaint());
     }
     for line in [
@@ -83,8 +65,7 @@ async fn escape_codes_in_names_are_shown_and_not_obeyed() {
 async fn at_a_terminal(group: &Cluster, line: &str) -> String {
     let (program, server) = (binary(), group.members[0].address());
     let script = format!("'{}' {line} --server {server}", program.display());
-    let output = Command::new("script")
-        .args(["--quiet", "--command", &script, "/dev/null"])
-        .output();
+    let output =
+        Command::new("script").args(["--quiet", "--command", &script, "/dev/null"]).output();
     String::from_utf8_lossy(&output.await.unwrap().stdout).replace("\r\n", "\n")
 }

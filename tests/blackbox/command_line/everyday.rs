@@ -16,15 +16,8 @@ const CU: &str = "203.0.113.0/24";
 
 async fn answers(server: &PowerDns, subnet: &str, label: &str, address: &str) {
     eventually(&format!("{label} has {address} for {subnet}"), async || {
-        let found = dig_from(
-            server.dns_address(),
-            subnet,
-            &format!("{label}.{ZONE}"),
-            "A",
-        );
-        (found == [address])
-            .then_some(())
-            .ok_or(format!("{found:?}"))
+        let found = dig_from(server.dns_address(), subnet, &format!("{label}.{ZONE}"), "A");
+        (found == [address]).then_some(()).ok_or(format!("{found:?}"))
     })
     .await;
 }
@@ -34,19 +27,12 @@ async fn a_large_zone_is_adopted_changed_reverted_and_steered() {
     let server = PowerDns::start(ZONE).await;
     server.sql(include_str!("../../harness/large_zone.sql"));
     let written = || server.sql("SELECT DISTINCT name FROM written ORDER BY name;");
-    let setup = Setup {
-        members: Some(1),
-        plugins: Some(built_plugins()),
-        ..Setup::default()
-    };
+    let setup = Setup { members: Some(1), plugins: Some(built_plugins()), ..Setup::default() };
     let mut group = Cluster::start_with(setup).await;
     group.all_ready().await;
     let portolan = async |line: &str| ran(&mut command(&group, line)).await;
 
-    let (home, url) = (
-        TempDir::new().unwrap(),
-        format!("http://{}", server.api_address()),
-    );
+    let (home, url) = (TempDir::new().unwrap(), format!("http://{}", server.api_address()));
     let key = home.path().join("key");
     fs::write(&key, server.key()).unwrap();
     let (key, lines) = (key.display(), json!({"CT": [CT], "CU": [CU]}));
@@ -55,12 +41,7 @@ async fn a_large_zone_is_adopted_changed_reverted_and_steered() {
          --credential-file api-key={key} --verify false"
     );
     portolan(&bind).await.done();
-    assert!(
-        portolan("dns zone discover office")
-            .await
-            .done()
-            .contains(ZONE)
-    );
+    assert!(portolan("dns zone discover office").await.done().contains(ZONE));
 
     let report = portolan("dns adopt example.com").await.done();
     for words in [
@@ -78,20 +59,14 @@ async fn a_large_zone_is_adopted_changed_reverted_and_steered() {
     .await;
     assert_eq!(written(), "");
 
-    let found = portolan("dns record list example.com --find 10.1.16.146 --json")
-        .await
-        .json();
+    let found = portolan("dns record list example.com --find 10.1.16.146 --json").await.json();
     assert_eq!(
         (&found["total"], &found["sets"][0]["name"]),
         (&json!(1), &json!("h4242.example.com"))
     );
-    portolan("dns record set example.com h4242 A 10.9.9.9 --line CT")
-        .await
-        .done();
+    portolan("dns record set example.com h4242 A 10.9.9.9 --line CT").await.done();
     answers(&server, CT, "h4242", "10.9.9.9").await;
-    portolan("dns zone revert example.com --last --yes")
-        .await
-        .done();
+    portolan("dns zone revert example.com --last --yes").await.done();
     answers(&server, CT, "h4242", "10.1.16.146").await;
 
     let port = Port::reserve();
@@ -102,15 +77,10 @@ async fn a_large_zone_is_adopted_changed_reverted_and_steered() {
         port.number()
     );
     let accepted = portolan(&accept).await.done();
-    assert!(
-        accepted.contains("no record changes at the provider"),
-        "{accepted}"
-    );
+    assert!(accepted.contains("no record changes at the provider"), "{accepted}");
     eventually("the first verdicts", async || {
         let health = portolan("dns service show web --json").await.json()["health"].to_string();
-        (health.matches("\"up\"").count() == 3)
-            .then_some(())
-            .ok_or(health)
+        (health.matches("\"up\"").count() == 3).then_some(()).ok_or(health)
     })
     .await;
     answers(&server, CT, "www", "127.0.0.2").await;

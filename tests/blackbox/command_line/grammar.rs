@@ -56,40 +56,24 @@ async fn a_setting_has_the_type_of_its_schema_and_a_refusal_the_narrowest_remedy
     member.start_ready().await;
     let address = member.address();
     let portolan = async |token: &str, line: &str| {
-        let shell = [
-            ("PORTOLAN_SERVER", &*address),
-            ("PORTOLAN_TOKEN", token),
-            ("KEY", "a-key"),
-        ];
+        let shell = [("PORTOLAN_SERVER", &*address), ("PORTOLAN_TOKEN", token), ("KEY", "a-key")];
         crate::access::ran(line, &shell).await
     };
 
     let plugin = built_plugins().join("powerdns.wasm");
-    portolan("", &format!("plugin install {}", plugin.display()))
-        .await
-        .done();
+    portolan("", &format!("plugin install {}", plugin.display())).await.done();
     let url = format!("--setting url=http://{address} --credential-env api-key=KEY");
-    portolan("", &format!("dns provider set p --plugin powerdns {url}"))
-        .await
-        .done();
+    portolan("", &format!("dns provider set p --plugin powerdns {url}")).await.done();
     let set = portolan("", "dns provider set p --setting server=123456 --json").await;
     let set: Value = serde_json::from_str(&set.done()).unwrap();
     assert_eq!(set["settings"]["server"], json!("123456"));
 
-    portolan(
-        "",
-        "dns provider set own --plugin local --zone a.example,b.example",
-    )
-    .await
-    .done();
+    portolan("", "dns provider set own --plugin local --zone a.example,b.example").await.done();
     let reader = portolan("", "token create ci --role reader").await.done();
     for (wanted, other) in [
         ("kv set shop/a 1", "kv set shop/b 1"),
         ("kv list shop/", "kv list mail/"),
-        (
-            "dns record set a.example mail A 192.0.2.1",
-            "dns record set b.example mail A 192.0.2.1",
-        ),
+        ("dns record set a.example mail A 192.0.2.1", "dns record set b.example mail A 192.0.2.1"),
         (
             "dns service set a --zone b.example --record www",
             "dns service set b --zone a.example --record www",
@@ -97,16 +81,8 @@ async fn a_setting_has_the_type_of_its_schema_and_a_refusal_the_narrowest_remedy
     ] {
         let refusal = portolan(&reader, wanted).await.refused();
         let mut token = String::new();
-        for line in refusal
-            .split('`')
-            .nth(1)
-            .unwrap()
-            .replace('\'', "")
-            .split(" && ")
-        {
-            token = portolan("", line.trim_start_matches("portolan "))
-                .await
-                .done();
+        for line in refusal.split('`').nth(1).unwrap().replace('\'', "").split(" && ") {
+            token = portolan("", line.trim_start_matches("portolan ")).await.done();
         }
         portolan(&token, wanted).await.done();
         portolan(&token, other).await.refused();

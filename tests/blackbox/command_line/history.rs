@@ -16,11 +16,7 @@ struct Scene {
 
 impl Scene {
     async fn new() -> Self {
-        let setup = Setup {
-            dns: true,
-            members: Some(1),
-            ..Setup::default()
-        };
+        let setup = Setup { dns: true, members: Some(1), ..Setup::default() };
         let group = Cluster::start_with(setup).await;
         let client = group.client(0);
         eventually("the group keeps a history", async || {
@@ -29,22 +25,13 @@ impl Scene {
             is_raised.then_some(()).ok_or(status)
         })
         .await;
-        bind(
-            &client,
-            "here",
-            &json!({"plugin": "local", "zones": [ZONE]}),
-        )
-        .await;
+        bind(&client, "here", &json!({"plugin": "local", "zones": [ZONE]})).await;
         Self { group, client }
     }
 
     /// `dns VERBS ZONE REST`
     async fn dns(&self, verbs: &str, rest: &str) -> Ran {
-        ran(&mut command(
-            &self.group,
-            &format!("dns {verbs} {ZONE} {rest}"),
-        ))
-        .await
+        ran(&mut command(&self.group, &format!("dns {verbs} {ZONE} {rest}"))).await
     }
 
     /// Replaces all records by addresses, each with its name and line, and returns the entry.
@@ -55,11 +42,7 @@ impl Scene {
     }
 
     async fn newest(&self) -> Value {
-        self.client
-            .get(&format!("{API}/changes?limit=1"))
-            .await
-            .json()["entries"][0]
-            .take()
+        self.client.get(&format!("{API}/changes?limit=1")).await.json()["entries"][0].take()
     }
 
     async fn undo(&self) -> String {
@@ -78,9 +61,7 @@ impl Scene {
         let server = self.group.members[0].dns_address();
         eventually(&format!("{name} is {expected:?}"), async || {
             let found = dig(server, &format!("{name}.{ZONE}"), "A");
-            (found == expected)
-                .then_some(())
-                .ok_or(format!("{found:?}"))
+            (found == expected).then_some(()).ok_or(format!("{found:?}"))
         })
         .await;
     }
@@ -98,70 +79,37 @@ async fn an_entry_is_reverted_after_a_preview_and_a_zone_goes_back_to_a_time() {
     let listed = scene.dns("zone history", "--name mail --json").await.json();
     assert_eq!(listed["entries"].as_array().unwrap().len(), 1);
     let shown = scene.dns("zone history", &second.to_string()).await.done();
-    assert!(
-        shown.contains("~ www.example.test A: 60s 192.0.2.1 -> 60s 192.0.2.2"),
-        "{shown}"
-    );
+    assert!(shown.contains("~ www.example.test A: 60s 192.0.2.1 -> 60s 192.0.2.2"), "{shown}");
 
     let unasked = scene.dns("zone revert", "--last --json").await;
-    assert!(
-        unasked.code == Some(1) && unasked.stderr.contains("--yes"),
-        "{}",
-        unasked.stderr
-    );
+    assert!(unasked.code == Some(1) && unasked.stderr.contains("--yes"), "{}", unasked.stderr);
     let conflict = scene.dns("zone revert", &format!("{second} --yes")).await;
     assert_eq!(conflict.code, Some(4), "{}", conflict.stderr);
-    assert!(
-        conflict.stderr.contains("www.example.test A"),
-        "{}",
-        conflict.stderr
-    );
-    let preview = scene
-        .client
-        .get(&format!("{API}/revert?entry={second}"))
-        .await
-        .json();
+    assert!(conflict.stderr.contains("www.example.test A"), "{}", conflict.stderr);
+    let preview = scene.client.get(&format!("{API}/revert?entry={second}")).await.json();
     scene.want(&[["www", "default", "192.0.2.4"], mail]).await;
     let outdated = json!({"entry": second, "preview": preview["preview"], "force": true});
-    assert_eq!(
-        scene
-            .client
-            .post(&format!("{API}/revert"), &outdated)
-            .await
-            .status,
-        412
-    );
+    assert_eq!(scene.client.post(&format!("{API}/revert"), &outdated).await.status, 412);
     scene.answers("mail", &["192.0.2.25"]).await;
 
-    scene
-        .dns("zone revert", &format!("{second} --yes --force"))
-        .await
-        .done();
+    scene.dns("zone revert", &format!("{second} --yes --force")).await.done();
     assert_eq!(scene.newest().await["reverts"], second);
     scene.answers("www", &["192.0.2.1"]).await;
     scene.answers("mail", &[]).await;
     scene.undo().await;
     scene.answers("www", &["192.0.2.4"]).await;
 
-    let early = scene
-        .dns("zone revert", "--as-of 2020-01-01 --yes")
-        .await
-        .failed(1);
+    let early = scene.dns("zone revert", "--as-of 2020-01-01 --yes").await.failed(1);
     let (_, rest) = early.split_once("the earliest possible time is ").unwrap();
     let earliest = rest.split_whitespace().next().unwrap();
-    scene
-        .dns("zone revert", &format!("--as-of {earliest} --yes"))
-        .await
-        .done();
+    scene.dns("zone revert", &format!("--as-of {earliest} --yes")).await.done();
     scene.answers("www", &[]).await;
 }
 
 #[tokio::test]
 async fn an_adoption_and_a_service_are_undone_without_losing_records() {
     let scene = Scene::new().await;
-    scene
-        .want(&[["www", "default", "192.0.2.1"], ["www", "CT", "192.0.2.2"]])
-        .await;
+    scene.want(&[["www", "default", "192.0.2.1"], ["www", "CT", "192.0.2.2"]]).await;
     scene.answers("www", &["192.0.2.1"]).await;
     let sent = async || scene.client.get(&format!("{API}/history")).await.json()["changes"].take();
     let before = eventually("both sets are in the history", async || {
@@ -196,11 +144,5 @@ async fn an_adoption_and_a_service_are_undone_without_losing_records() {
     scene.undo().await;
     scene.answers("www", &["192.0.2.1"]).await;
     let sent = sent().await;
-    assert!(
-        sent.as_array()
-            .unwrap()
-            .iter()
-            .all(|it| it["action"] != "delete"),
-        "{sent}"
-    );
+    assert!(sent.as_array().unwrap().iter().all(|it| it["action"] != "delete"), "{sent}");
 }

@@ -33,10 +33,7 @@ struct Scene {
 
 impl Scene {
     async fn new() -> Self {
-        Self {
-            group: alone().await,
-            home: TempDir::new().unwrap(),
-        }
+        Self { group: alone().await, home: TempDir::new().unwrap() }
     }
 
     fn lock(&self, flags: &str, script: &str) -> Command {
@@ -63,9 +60,7 @@ impl Scene {
     }
 
     async fn kv(&self, line: &str) -> String {
-        ran(&mut command(&self.group, &format!("kv {line}")))
-            .await
-            .done()
+        ran(&mut command(&self.group, &format!("kv {line}"))).await.done()
     }
 
     /// Waits for the end of a holder that has lost its lock, and returns its complaint.
@@ -95,10 +90,7 @@ async fn a_lock_whose_key_is_taken_away_has_no_second_holder() {
     ran(&mut scene.lock("", NONE_RUNS)).await.done();
     assert!(scene.lost(holder).await.contains("its key was deleted"));
 
-    for (line, reason) in [
-        ("delete job --prefix", "deleted"),
-        ("put job mine", "overwritten"),
-    ] {
+    for (line, reason) in [("delete job --prefix", "deleted"), ("put job mine", "overwritten")] {
         let holder = scene.holder("--ttl 1h").await;
         scene.kv(line).await;
         assert!(scene.lost(holder).await.contains(reason), "{line}");
@@ -135,10 +127,7 @@ async fn no_child_of_a_command_outlives_the_lock() {
     let (program, server) = (binary(), scene.group.members[0].address());
     let script = format!("trap '' HUP\n{CHILDREN}test -t 0");
     fs::write(scene.home.path().join("script"), script).unwrap();
-    let line = format!(
-        "'{}' kv lock job --server {server} -- sh script",
-        program.display()
-    );
+    let line = format!("'{}' kv lock job --server {server} -- sh script", program.display());
     let mut terminal = Command::new("script");
     terminal.args(["--quiet", "--return", "--command", &line, "/dev/null"]);
     ran(terminal.current_dir(&scene.home)).await.done();

@@ -80,12 +80,7 @@ async fn what_is_said_of_a_shard_is_kept_but_for_what_is_said_anew() {
     let traits = async || {
         let listed = stage.portolan("shard list ns/c --json").await.json();
         let shard = listed["shards"][1].clone();
-        json!([
-            shard["weight"],
-            shard["zone"],
-            shard["draining"],
-            shard["labels"]
-        ])
+        json!([shard["weight"], shard["zone"], shard["draining"], shard["labels"]])
     };
     set("--weight 50 --zone a --label disk=ssd --label rack=4").await;
     let labels = json!({"disk": "ssd", "rack": "4"});

@@ -49,10 +49,7 @@ impl From<Output> for Ran {
 
 /// A group of one.
 pub(crate) async fn alone() -> Cluster {
-    let setup = Setup {
-        members: Some(1),
-        ..Setup::default()
-    };
+    let setup = Setup { members: Some(1), ..Setup::default() };
     Cluster::start_with(setup).await
 }
 

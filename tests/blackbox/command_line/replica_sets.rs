@@ -33,10 +33,7 @@ impl Desk {
     async fn run(&self, line: &str) -> Ran {
         let ran = ran(command(&self.group, line).current_dir(&self.home)).await;
         let printed = format!("{}{}", ran.stdout, ran.stderr);
-        assert!(
-            !printed.contains("PRIVATE KEY") && !printed.contains("s3cret"),
-            "{printed}"
-        );
+        assert!(!printed.contains("PRIVATE KEY") && !printed.contains("s3cret"), "{printed}");
         ran
     }
 
@@ -86,12 +83,7 @@ async fn a_replica_set_with_tls_and_sites_is_created_exported_and_applied() {
     let binary = desk.run("cluster set-tls ns/c --node-ca-file ca.cer").await;
     assert!(binary.failed(2).contains("convert it to PEM"));
     let shown = desk.run("cluster show ns/c").await.done();
-    for part in [
-        "redis replica set",
-        "home site east",
-        "north  0",
-        "TLS: its own",
-    ] {
+    for part in ["redis replica set", "home site east", "north  0", "TLS: its own"] {
         assert!(shown.contains(part) && !shown.contains("SLOTS"), "{shown}");
     }
 
@@ -147,9 +139,7 @@ async fn a_replica_set_is_imported_from_a_sentinel_with_a_password() {
     let nodes = RedisServer::start_many(2, &RedisOptions::standalone(Flavour::Redis7)).await;
     nodes[1].replicate(&nodes[0]).await;
     let sentinels = RedisSentinel::watching(&nodes, "mymaster", 1, Duration::from_secs(60)).await;
-    sentinels[0]
-        .call(&["ACL", "SETUSER", "default", ">s3cret"])
-        .await;
+    sentinels[0].call(&["ACL", "SETUSER", "default", ">s3cret"]).await;
     desk.write("password", "s3cret\r\n");
 
     let (sentinel, replica) = (sentinels[0].addr(), nodes[1].addr());
@@ -157,9 +147,7 @@ async fn a_replica_set_is_imported_from_a_sentinel_with_a_password() {
         "cluster import ns/c --sentinel {sentinel} --master-name mymaster --site {replica}=west"
     );
     desk.run(&import).await.failed(1);
-    let imported = desk
-        .run(&format!("{import} --sentinel-password-file password"))
-        .await;
+    let imported = desk.run(&format!("{import} --sentinel-password-file password")).await;
     assert!(imported.stderr.contains("Sentinel"), "{}", imported.stderr);
     imported.done();
 

@@ -53,10 +53,8 @@ async fn configuration_secrets_certificates_and_json_come_from_windows() {
         "[access]\nrequired = true\nadmin_token_file = {token:?}\n[contract]\nsecret_file = {secret:?}\n"
     );
     let config = save(&home, "saved.toml", utf16(&config));
-    let mut member = Daemon::new(home.path(), 1)
-        .secure()
-        .token(TOKEN)
-        .variable("PORTOLAN_CONFIG", &config);
+    let mut member =
+        Daemon::new(home.path(), 1).secure().token(TOKEN).variable("PORTOLAN_CONFIG", &config);
     member.start_ready().await;
 
     let client = member.client();
@@ -69,9 +67,7 @@ async fn configuration_secrets_certificates_and_json_come_from_windows() {
         assert_eq!(reply.unwrap().json()["name"], "上海");
     }
     // A value is not text.
-    let reply = client
-        .send("PUT", "/api/v1/kv/raw", &[], "\u{feff}a\r")
-        .await;
+    let reply = client.send("PUT", "/api/v1/kv/raw", &[], "\u{feff}a\r").await;
     assert!(reply.unwrap().status < 300);
     assert_eq!(client.read("raw").await.unwrap(), "\u{feff}a\r");
 
@@ -84,14 +80,8 @@ async fn configuration_secrets_certificates_and_json_come_from_windows() {
         ("PORTOLAN_TOKEN_FILE", &token),
     ];
     let site = save(&home, "site.json", utf16(site));
-    ran(&format!("dns sites set bj --file {site}"), &server)
-        .await
-        .done();
-    let keys = save(
-        &home,
-        "keys",
-        utf16("{\"key\":\"a\",\"value\":\"上海\"}\n\n"),
-    );
+    ran(&format!("dns sites set bj --file {site}"), &server).await.done();
+    let keys = save(&home, "keys", utf16("{\"key\":\"a\",\"value\":\"上海\"}\n\n"));
     ran(&format!("kv import {keys}"), &server).await.done();
     assert_eq!(client.read("a").await.unwrap(), "上海");
 }

@@ -30,11 +30,7 @@ async fn a_cluster_has_settings_of_its_own_beside_the_daemons() {
         }
     };
     let settings = stage.portolan("cluster settings ns/c").await.done();
-    let rows = [
-        "SETTING EFFECTIVE",
-        "failover_after 3",
-        "excluded_slots none",
-    ];
+    let rows = ["SETTING EFFECTIVE", "failover_after 3", "excluded_slots none"];
     shows(&settings, &rows);
 
     let set = "cluster set ns/c --failover-after 5 --automatic-failover false \
@@ -122,10 +118,7 @@ async fn a_password_is_taken_over_when_no_node_refuses_it() {
     needs_kvrocks!();
     let stage = RealStage::kvrocks(1, 1).await;
     let node = RedisServer::start(kvrocks().with_password(PASSWORD)).await;
-    let create = format!(
-        "cluster create ns/d --nodes {} --password-stdin",
-        node.addr()
-    );
+    let create = format!("cluster create ns/d --nodes {} --password-stdin", node.addr());
     let created = with_input(stage.command(&create), PASSWORD).await;
     created.done();
 
@@ -150,11 +143,7 @@ async fn events_are_followed_until_the_user_has_seen_enough() {
     assert!(shown.contains("STATUS"), "{shown}");
     assert_eq!(shown.matches(" up\n").count(), 2, "{shown}");
 
-    let mut child = stage
-        .command("events ns/c --follow")
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
+    let mut child = stage.command("events ns/c --follow").stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
     stage.nodes[1].kill();
     let seen = timeout(PATIENCE, async {

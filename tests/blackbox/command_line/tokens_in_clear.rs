@@ -26,10 +26,7 @@ impl Tap {
     /// It answers with this head of a response.
     async fn start(address: SocketAddr, head: &str) -> Self {
         let listener = TcpListener::bind(address).await.unwrap();
-        let tap = Self {
-            address: listener.local_addr().unwrap(),
-            received: Arc::default(),
-        };
+        let tap = Self { address: listener.local_addr().unwrap(), received: Arc::default() };
         let received = Arc::clone(&tap.received);
         let answer = format!("{head}content-length: 0\r\nconnection: close\r\n\r\n");
         tokio::spawn(async move {
@@ -67,10 +64,7 @@ async fn a_token_leaves_the_machine_in_clear_only_with_the_flag() {
 
     let secret = home.path().join("secret");
     fs::write(&secret, "a-secret").unwrap();
-    let import = format!(
-        "dns import --server {here} --secret-file {}",
-        secret.display()
-    );
+    let import = format!("dns import --server {here} --secret-file {}", secret.display());
     for line in [
         format!("whoami --server http://{there}"),
         format!("whoami --server http://{there} {authority}"),
@@ -79,31 +73,19 @@ async fn a_token_leaves_the_machine_in_clear_only_with_the_flag() {
     ] {
         let refused = ran(&line, &token).await;
         assert_eq!(refused.code, Some(2), "{line}: {}", refused.stderr);
-        assert!(
-            refused.stderr.contains("--token-in-clear"),
-            "{}",
-            refused.stderr
-        );
+        assert!(refused.stderr.contains("--token-in-clear"), "{}", refused.stderr);
         assert_eq!(far.take(), b"", "{line}");
     }
 
     let head = format!("HTTP/1.1 307 Elsewhere\r\nlocation: http://{there}/\r\n");
     let proxy = Tap::start(loopback, &head).await;
     let redirected = ran(&format!("{import} --from {}", proxy.address), &[]).await;
-    assert!(
-        redirected.stderr.contains("redirects"),
-        "{}",
-        redirected.stderr
-    );
+    assert!(redirected.stderr.contains("redirects"), "{}", redirected.stderr);
     assert_eq!(far.take(), b"");
 
     for (tap, flags, variable) in [
         (&near, format!("--server {here}"), ""),
-        (
-            &far,
-            format!("--server http://{there} --token-in-clear"),
-            "",
-        ),
+        (&far, format!("--server http://{there} --token-in-clear"), ""),
         (&far, format!("--server http://{there}"), "true"),
     ] {
         let variables = [token[0], ("PORTOLAN_TOKEN_IN_CLEAR", variable)];
@@ -121,12 +103,7 @@ async fn an_address_and_an_authority_are_enough_to_reach_a_member() {
     member.start_ready().await;
     let variables: Vec<(&str, &str)> = variables.iter().map(|(a, b)| (&**a, &**b)).collect();
     let line = format!("whoami --server {}", member.address());
-    assert!(
-        ran(&line, &variables)
-            .await
-            .done()
-            .contains("You are admin")
-    );
+    assert!(ran(&line, &variables).await.done().contains("You are admin"));
 
     let other = format!("{line} --ca sha256:{}", "0".repeat(64));
     assert_eq!(ran(&other, &variables).await.code, Some(5));

@@ -70,16 +70,11 @@ impl Scene {
     }
 
     pub(super) async fn answers(&self, name: &str, rtype: &str, expected: &[&str]) {
-        let (server, name) = (
-            self.group.members[0].dns_address(),
-            format!("{name}.{ZONE}"),
-        );
+        let (server, name) = (self.group.members[0].dns_address(), format!("{name}.{ZONE}"));
         eventually(&format!("{name} {rtype} is {expected:?}"), async || {
             let mut found = dig(server, &name, rtype);
             found.sort();
-            (found == expected)
-                .then_some(())
-                .ok_or(format!("{found:?}"))
+            (found == expected).then_some(()).ok_or(format!("{found:?}"))
         })
         .await;
     }
@@ -137,34 +132,20 @@ async fn a_zone_file_comes_in_is_served_and_goes_out_with_the_same_meaning() {
     let server = scene.group.members[0].dns_address();
     for (name, rtype, answer) in [
         ("www", "HTTPS", r#"1 . alpn="h2,h3" ipv4hint=192.0.2.80"#),
-        (
-            "www",
-            "LOC",
-            "42 21 54.000 N 71 6 18.000 W -24.00m 30m 10000m 10m",
-        ),
+        ("www", "LOC", "42 21 54.000 N 71 6 18.000 W -24.00m 30m 10000m 10m"),
         (
             "_443._tcp.www",
             "TLSA",
             "3 1 1 92003BA34942DC74152E2F2C408D29ECA5A520E7F2E06BB944F4DCA3 46BAF63C",
         ),
-        (
-            "ssh",
-            "SSHFP",
-            "1 1 450C7D19D5DA9A3A5B7C19992D1FBDE15D8DAD34",
-        ),
-        (
-            "sip",
-            "NAPTR",
-            r#"100 10 "u" "E2U+sip" "!^(.*)$!sip:\\1@example.net!" ."#,
-        ),
+        ("ssh", "SSHFP", "1 1 450C7D19D5DA9A3A5B7C19992D1FBDE15D8DAD34"),
+        ("sip", "NAPTR", r#"100 10 "u" "E2U+sip" "!^(.*)$!sip:\\1@example.net!" ."#),
         ("odd", "TYPE65400", r"\# 3 0A00FF"),
     ] {
         let name = format!("{name}.{ZONE}");
         eventually(&format!("{name} {rtype} is answered"), async || {
             let found = dig(server, &name, rtype);
-            (found == [answer])
-                .then_some(())
-                .ok_or(format!("{found:?}"))
+            (found == [answer]).then_some(()).ok_or(format!("{found:?}"))
         })
         .await;
     }
@@ -186,10 +167,7 @@ async fn what_cannot_be_taken_is_named_and_changes_nothing() {
     let import = format!("import {file} --zone {ZONE}");
     let refused = scene.records(&import).await;
     assert_eq!(refused.code, Some(1), "{}", refused.stderr);
-    for words in [
-        "line 3: `192.0.2` is not",
-        "line 4: `other.example.` is not within",
-    ] {
+    for words in ["line 3: `192.0.2` is not", "line 4: `other.example.` is not within"] {
         assert!(refused.stdout.contains(words), "{}", refused.stdout);
     }
     assert!(refused.stderr.contains("--skip"), "{}", refused.stderr);

@@ -50,12 +50,7 @@ async fn weights_that_were_set_at_the_vendor_stay_and_are_named() {
     in_sync(&client, ZONE).await;
     server.edit(&server.records()[0].id, |record| record.weight = 80);
     let plan = get(&client, &format!("/api/v1/dns/plan?zone={ZONE}")).await;
-    assert!(
-        plan["zones"][0]["warnings"]
-            .to_string()
-            .contains("weight 80"),
-        "{plan}"
-    );
+    assert!(plan["zones"][0]["warnings"].to_string().contains("weight 80"), "{plan}");
     assert_eq!(super::planned(&client, ZONE).await, [""; 0]);
 }
 
@@ -72,11 +67,7 @@ async fn post(client: &Client, below: &str, body: Value, status: u16) -> Value {
 }
 
 fn counts(report: &Value) -> Value {
-    json!([
-        report["adopted"],
-        report["already_managed"],
-        report["unmanaged"]
-    ])
+    json!([report["adopted"], report["already_managed"], report["unmanaged"]])
 }
 
 #[tokio::test]
@@ -91,36 +82,19 @@ async fn an_account_is_listed_adopted_steered_and_released_without_a_write() {
     bind(&client, "ali", &binding).await;
     let role = json!({"rules": [{"scope": "dns", "verbs": ["read", "write"], "only": [ZONE]}]});
     client.put("/api/v1/access/roles/shop", &role).await;
-    let token = client
-        .post(
-            "/api/v1/access/tokens",
-            &json!({"name": "shop", "role": "shop"}),
-        )
-        .await;
-    let limited = client
-        .clone()
-        .with_token(token.json()["token"].as_str().unwrap());
+    let token =
+        client.post("/api/v1/access/tokens", &json!({"name": "shop", "role": "shop"})).await;
+    let limited = client.clone().with_token(token.json()["token"].as_str().unwrap());
 
     // The pages of a list cost one read together.
-    assert_eq!(
-        get(&client, "/api/v1/dns/providers/ali/zones").await["total"],
-        2
-    );
+    assert_eq!(get(&client, "/api/v1/dns/providers/ali/zones").await["total"], 2);
     let existing = async |query: &str| get(&client, &format!("{AT}/existing?{query}")).await;
     let first = existing("find=www&line=default").await;
-    assert!(
-        first["sets"][0]["values"]
-            .to_string()
-            .contains("\"weight\":5"),
-        "{first}"
-    );
+    assert!(first["sets"][0]["values"].to_string().contains("\"weight\":5"), "{first}");
     let requests = server.requests().len();
     assert_eq!(existing("state=paused").await["total"], 2);
     assert_eq!(existing("line=CT-gd").await["sets"][0]["line"], "CT-gd");
-    assert_eq!(
-        existing("find=%E5%95%86").await["read_ms"],
-        first["read_ms"]
-    );
+    assert_eq!(existing("find=%E5%95%86").await["read_ms"], first["read_ms"]);
     assert_eq!(server.requests().len(), requests);
     existing("refresh=true").await;
     assert!(server.requests().len() > requests);
@@ -128,91 +102,45 @@ async fn an_account_is_listed_adopted_steered_and_released_without_a_write() {
     post(&limited, "/adopt", json!({}), 403).await;
     post(&client, "/adopt", json!({"names": ["www", "typo"]}), 422).await;
     let preview = post(&client, "/adopt?dry_run=true", json!({}), 200).await;
-    assert_eq!(
-        get(&client, "/api/v1/dns/providers/ali").await["zones"],
-        json!([])
-    );
+    assert_eq!(get(&client, "/api/v1/dns/providers/ali").await["zones"], json!([]));
     assert_eq!(post(&client, "/adopt", json!({}), 200).await, preview);
     assert_eq!(counts(&preview), json!([7, 0, 1]), "{preview}");
-    assert_eq!(
-        counts(&post(&limited, "/adopt", json!({}), 200).await),
-        json!([0, 7, 1])
-    );
+    assert_eq!(counts(&post(&limited, "/adopt", json!({}), 200).await), json!([0, 7, 1]));
     in_sync(&client, ZONE).await;
     assert_eq!(existing("state=managed").await["total"], 7);
 
     // What was adopted can be sent back, and given up.
     let records = get(&client, &format!("{AT}/records")).await;
-    assert_eq!(
-        client.put(&format!("{AT}/records"), &records).await.status,
-        200
-    );
-    assert_eq!(
-        post(&limited, "/release", json!({"names": ["www"]}), 200).await["released"],
-        3
-    );
+    assert_eq!(client.put(&format!("{AT}/records"), &records).await.status, 200);
+    assert_eq!(post(&limited, "/release", json!({"names": ["www"]}), 200).await["released"], 3);
     assert_eq!(existing("state=managed").await["total"], 4);
     assert!(planned(&client, ZONE).await.is_empty());
 
     let (www, plain) = ("/proposals/www", json!({"no_default_check": true}));
     post(&limited, www, plain.clone(), 403).await;
-    post(
-        &client,
-        www,
-        json!({"no_default_check": true, "ttl": 900}),
-        409,
-    )
-    .await;
+    post(&client, www, json!({"no_default_check": true, "ttl": 900}), 409).await;
     let service = post(&client, www, plain.clone(), 200).await;
-    assert_eq!(
-        (
-            &service["changes"],
-            service["sites"].as_array().unwrap().len()
-        ),
-        (&json!([]), 2)
-    );
+    assert_eq!((&service["changes"], service["sites"].as_array().unwrap().len()), (&json!([]), 2));
     post(&client, www, plain, 409).await;
     assert!(planned(&client, ZONE).await.is_empty());
 
     // With its sites in place a limited role may do the same, but not have members run commands.
     let command = json!({"check": {"type": "command", "command": "any"}});
     let kept = "/api/v1/dns/services/www.example.com?keep_records=true";
-    assert_eq!(
-        client.send("DELETE", kept, &[], "").await.unwrap().status,
-        204
-    );
+    assert_eq!(client.send("DELETE", kept, &[], "").await.unwrap().status, 204);
     post(&limited, www, command, 403).await;
     post(&limited, www, json!({"no_default_check": true}), 200).await;
     post(&limited, "/release", json!({"names": ["www"]}), 422).await;
 
     // A second provider that lacks a set would get it, so that set is left.
     bind(&client, "own", &json!({"plugin": "local", "zones": [ZONE]})).await;
-    let report = post(
-        &client,
-        "/adopt",
-        json!({"names": ["_acme-challenge"]}),
-        200,
-    )
-    .await;
-    assert_eq!(
-        report["left"][0]["reason"],
-        "own does not have it, and would get it"
-    );
+    let report = post(&client, "/adopt", json!({"names": ["_acme-challenge"]}), 200).await;
+    assert_eq!(report["left"][0]["reason"], "own does not have it, and would get it");
 
-    let writes = || {
-        server
-            .requests()
-            .into_iter()
-            .filter(|it| !it.starts_with("Describe"))
-            .count()
-    };
+    let writes = || server.requests().into_iter().filter(|it| !it.starts_with("Describe")).count();
     assert_eq!(writes(), 0);
-    let drained = client
-        .post("/api/v1/dns/sites/ip-192-0-2-2/drain", &json!({}))
-        .await;
+    let drained = client.post("/api/v1/dns/sites/ip-192-0-2-2/drain", &json!({})).await;
     assert_eq!(drained.status, 200, "{}", drained.body);
-    eventually("the service moves a line", async || {
-        (writes() > 0).then_some(()).ok_or("no write")
-    })
-    .await;
+    eventually("the service moves a line", async || (writes() > 0).then_some(()).ok_or("no write"))
+        .await;
 }

@@ -45,11 +45,7 @@ impl Endless {
         let url = format!("http://{}", listener.local_addr().unwrap());
         let router = Router::new().fallback(page).with_state(pages.clone());
         let server = tokio::spawn(async { axum::serve(listener, router).await.unwrap() });
-        Self {
-            url,
-            pages,
-            _server: AbortOnDropHandle::new(server),
-        }
+        Self { url, pages, _server: AbortOnDropHandle::new(server) }
     }
 
     async fn bind(&self, client: &Client) {

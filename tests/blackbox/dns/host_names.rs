@@ -40,13 +40,10 @@ async fn put(client: &Client, path: &str, body: Value) -> (u16, String) {
 }
 
 async fn gets(server: SocketAddr, subnet: &str, name: &str, expected: &str) {
-    eventually(
-        &format!("{subnet} gets {expected} for {name}"),
-        async || {
-            let answer = dig_from(server, subnet, name, "A");
-            (answer == [expected]).then_some(()).ok_or(answer.join(" "))
-        },
-    )
+    eventually(&format!("{subnet} gets {expected} for {name}"), async || {
+        let answer = dig_from(server, subnet, name, "A");
+        (answer == [expected]).then_some(()).ok_or(answer.join(" "))
+    })
     .await;
 }
 

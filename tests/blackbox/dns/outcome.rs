@@ -63,12 +63,7 @@ fn at_powerdns(server: &PowerDns, zone: &str, asked: &[SocketAddr]) -> Value {
 }
 
 fn at_bind(server: &NameServer) -> Value {
-    let Binding {
-        plugin,
-        settings,
-        credentials,
-        hosts,
-    } = server.binding();
+    let Binding { plugin, settings, credentials, hosts } = server.binding();
     json!({
         "plugin": plugin, "settings": settings, "credentials": credentials, "hosts": hosts, "zones": [ZONE],
         "verify": {"servers": [server.itself()]},
@@ -137,15 +132,9 @@ async fn powerdns_without_lua_records_is_trouble_and_an_alarm_until_verification
     shop(&client, ZONE, "www").await;
     assert!(trouble(&client, "not-verified", &["verify.servers"]).await);
 
-    let line = format!(
-        "dns providers set own --verify-server {}",
-        server.dns_address()
-    );
+    let line = format!("dns providers set own --verify-server {}", server.dns_address());
     assert_eq!(portolan(&cluster, &line).await.1, Some(0));
-    let words = [
-        "line CT get no address instead of 192.0.2.1",
-        "enable-lua-records",
-    ];
+    let words = ["line CT get no address instead of 192.0.2.1", "enable-lua-records"];
     assert!(!trouble(&client, "wrong-answer", &words).await);
     eventually("the alarm", async || {
         let mut messages = chat.asked().into_iter().map(|it| it.json().to_string());
@@ -168,24 +157,13 @@ async fn a_server_that_cannot_be_asked_is_only_a_notice() {
     let server = PowerDns::configured(ZONE, "edns-subnet-processing=no\n").await;
     let (cluster, closed) = (member("", false).await, Port::reserve());
     let client = cluster.client(0);
-    bind(
-        &client,
-        "own",
-        &at_powerdns(&server, ZONE, &[server.dns_address()]),
-    )
-    .await;
+    bind(&client, "own", &at_powerdns(&server, ZONE, &[server.dns_address()])).await;
     shop(&client, ZONE, "www").await;
     trouble(&client, "not-verified", &["ignores client subnets"]).await;
-    for (server, why) in [
-        (closed.address(), "cannot be asked"),
-        ("ns.example.com".to_owned(), "reserved"),
-    ] {
-        patch(
-            &client,
-            "providers/own",
-            json!({"verify": {"servers": [server]}}),
-        )
-        .await;
+    for (server, why) in
+        [(closed.address(), "cannot be asked"), ("ns.example.com".to_owned(), "reserved")]
+    {
+        patch(&client, "providers/own", json!({"verify": {"servers": [server]}})).await;
         assert!(trouble(&client, "not-verified", &[&server, why]).await);
     }
 }
@@ -195,12 +173,7 @@ async fn servers_keep_to_the_private_networks_of_checks() {
     let server = PowerDns::start(ZONE).await;
     let cluster = member("[checks]\nprivate_networks = []\n", false).await;
     let client = cluster.client(0);
-    bind(
-        &client,
-        "own",
-        &at_powerdns(&server, ZONE, &[server.dns_address()]),
-    )
-    .await;
+    bind(&client, "own", &at_powerdns(&server, ZONE, &[server.dns_address()])).await;
     shop(&client, ZONE, "www").await;
     trouble(&client, "not-verified", &["checks.private_networks"]).await;
 }
@@ -218,8 +191,7 @@ async fn a_zone_that_is_delegated_to_another_provider_is_trouble() {
     })
     .await;
     let (ns, www) = (format!("ns1.{PUBLIC}"), format!("www.{PUBLIC}"));
-    old.replace(&ns, "A", 60, &[&network.caller().to_string()])
-        .await;
+    old.replace(&ns, "A", 60, &[&network.caller().to_string()]).await;
     old.replace(&www, "A", 60, &["192.0.2.99"]).await;
     let new = PowerDns::start(PUBLIC).await;
     let cluster = member(&format!("resolvers = [\"{}\"]\n", old.dns_address()), false).await;
@@ -228,22 +200,9 @@ async fn a_zone_that_is_delegated_to_another_provider_is_trouble() {
     shop(&client, PUBLIC, "www").await;
     trouble(&client, "not-verified", &["verify.allow_private"]).await;
 
-    patch(
-        &client,
-        "providers/new",
-        json!({"verify": {"allow_private": true}}),
-    )
-    .await;
-    trouble(
-        &client,
-        "wrong-answer",
-        &["get 192.0.2.99", &ns, "registrar"],
-    )
-    .await;
-    let reply = client
-        .send("DELETE", "/api/v1/dns/services/shop", &[], "")
-        .await
-        .unwrap();
+    patch(&client, "providers/new", json!({"verify": {"allow_private": true}})).await;
+    trouble(&client, "wrong-answer", &["get 192.0.2.99", &ns, "registrar"]).await;
+    let reply = client.send("DELETE", "/api/v1/dns/services/shop", &[], "").await.unwrap();
     assert_eq!(reply.status / 100, 2);
     no_trouble(&client).await;
 }
@@ -255,28 +214,13 @@ async fn a_rejected_change_is_trouble_with_the_providers_words() {
     let client = cluster.client(0);
     bind(&client, "bind", &at_bind(&server)).await;
     shop(&client, ZONE, server.locked()).await;
-    assert!(
-        !trouble(
-            &client,
-            "change-failed",
-            &[server.locked(), "refuses this one"]
-        )
-        .await
-    );
-    trouble(
-        &client,
-        "wrong-answer",
-        &["get no address", "portolan dns plan"],
-    )
-    .await;
+    assert!(!trouble(&client, "change-failed", &[server.locked(), "refuses this one"]).await);
+    trouble(&client, "wrong-answer", &["get no address", "portolan dns plan"]).await;
     let (plan, _) = portolan(&cluster, "dns plan").await;
     assert!(plan.contains("refuses this one"), "{plan}");
     let (said, code) = portolan(&cluster, "dns apply --wait").await;
     assert_eq!(code, Some(1), "{said}");
-    assert!(
-        said.lines().last().unwrap().contains("refuses this one"),
-        "{said}"
-    );
+    assert!(said.lines().last().unwrap().contains("refuses this one"), "{said}");
 
     patch(&client, "services/shop", json!({"record": "www"})).await;
     no_trouble(&client).await;
@@ -302,20 +246,13 @@ async fn a_wrong_answer_has_the_provider_read_again_and_a_zone_that_cannot_be_re
     shop(&client, ZONE, "www").await;
     let is_served = async || {
         let answer = dig(server.dns_address(), "www.example.com", "A");
-        (answer == ["192.0.2.2"])
-            .then_some(())
-            .ok_or(answer.join(" "))
+        (answer == ["192.0.2.2"]).then_some(()).ok_or(answer.join(" "))
     };
     eventually("the record", is_served).await;
     server.delete("www.example.com", "A").await;
     eventually("the repair", is_served).await;
 
-    patch(
-        &client,
-        "providers/own",
-        json!({"credentials": {"api-key": "revoked"}}),
-    )
-    .await;
+    patch(&client, "providers/own", json!({"credentials": {"api-key": "revoked"}})).await;
     cluster.members[0].stop().await;
     server.delete("www.example.com", "A").await;
     cluster.members[0].start_ready().await;
@@ -330,9 +267,7 @@ async fn a_service_none_of_whose_lines_the_provider_has_is_trouble() {
     let mut binding = at_powerdns(&server, ZONE, &[server.dns_address()]);
     binding["settings"]["lines"] = json!({});
     bind(&client, "own", &binding).await;
-    server
-        .replace("old.example.com", "A", 60, &["192.0.2.99"])
-        .await;
+    server.replace("old.example.com", "A", 60, &["192.0.2.99"]).await;
     let paused = json!({
         "name": "paused.example.com.", "type": "A", "ttl": 60, "changetype": "REPLACE",
         "records": [{"content": "192.0.2.99", "disabled": true}],
@@ -347,11 +282,6 @@ async fn a_service_none_of_whose_lines_the_provider_has_is_trouble() {
     ] {
         let service = json!({"zone": ZONE, "record": name, "lines": lines, "adopt": true});
         put(&client, &format!("services/{name}"), service).await;
-        trouble(
-            &client,
-            "record-refused",
-            &[&format!("{name}.{ZONE}"), words],
-        )
-        .await;
+        trouble(&client, "record-refused", &[&format!("{name}.{ZONE}"), words]).await;
     }
 }

@@ -34,20 +34,13 @@ async fn a_line_of_the_lines_file_is_accepted_by_every_member_and_can_be_sent_ag
     })
     .await;
     let (server, client) = (&cluster.members[0], cluster.client(0));
-    bind(
-        &client,
-        "here",
-        &json!({"plugin": "local", "zones": [ZONE]}),
-    )
-    .await;
+    bind(&client, "here", &json!({"plugin": "local", "zones": [ZONE]})).await;
 
     want_accepted(&client, ZONE, www("OFFICE")).await;
     eventually("the office gets its address", async || {
         let address = server.dns_address();
         let answer = dig_from(address, "198.51.100.0/24", "www.example.com", "A");
-        (answer == ["192.0.2.2"])
-            .then_some(())
-            .ok_or(answer.join(" "))
+        (answer == ["192.0.2.2"]).then_some(()).ok_or(answer.join(" "))
     })
     .await;
     let misspelt = want(&client, ZONE, www("OFICE")).await;
@@ -83,20 +76,11 @@ async fn status_says(server: &Daemon, is_ok: bool, words: &[&str]) {
 }
 
 async fn serving_ct(config: String) -> Cluster {
-    let cluster = Cluster::start_with(Setup {
-        config,
-        dns: true,
-        members: Some(1),
-        ..Setup::default()
-    })
-    .await;
+    let cluster =
+        Cluster::start_with(Setup { config, dns: true, members: Some(1), ..Setup::default() })
+            .await;
     let client = cluster.client(0);
-    bind(
-        &client,
-        "here",
-        &json!({"plugin": "local", "zones": [ZONE]}),
-    )
-    .await;
+    bind(&client, "here", &json!({"plugin": "local", "zones": [ZONE]})).await;
     want_accepted(&client, ZONE, www("CT")).await;
     cluster
 }
@@ -118,19 +102,12 @@ async fn a_lines_file_is_understood_as_it_is_saved_and_outlives_its_loss() {
     status_says(server, true, &["(CTT): no record is on them"]).await;
 
     // With a comment in GBK.
-    std::fs::write(
-        &file,
-        b"CT 198.18.4.0/24 # \xc9\xcf\xba\xa3\nCU 198.18.4.0/24\n",
-    )
-    .unwrap();
+    std::fs::write(&file, b"CT 198.18.4.0/24 # \xc9\xcf\xba\xa3\nCU 198.18.4.0/24\n").unwrap();
     gets(server, "198.18.4.0/24", "192.0.2.2").await;
     status_says(server, true, &["several lines: 1;"]).await;
     assert!(server.config_command("check").status.success());
 
-    for (text, cause) in [
-        ("", "it lists no network"),
-        ("CU 198.18.4.0/24\nCU 198.1", "line 2"),
-    ] {
+    for (text, cause) in [("", "it lists no network"), ("CU 198.18.4.0/24\nCU 198.1", "line 2")] {
         std::fs::write(&file, text).unwrap();
         status_says(server, false, &["lines-file", cause]).await;
         gets(server, "198.18.4.0/24", "192.0.2.2").await;

@@ -27,10 +27,7 @@ fn assume_role(vendor: &AliStub, age: &str) -> String {
 async fn run(group: &Cluster, line: &str) -> String {
     let (said, code) = portolan(group, line).await;
     assert_eq!(code, Some(0), "{line}: {said}");
-    assert!(
-        !said.contains("s3cret") && !said.contains("PRIVATE KEY"),
-        "{said}"
-    );
+    assert!(!said.contains("s3cret") && !said.contains("PRIVATE KEY"), "{said}");
     said
 }
 
@@ -79,48 +76,26 @@ async fn a_record_is_written_through_a_proxy_after_the_file_of_credentials_was_r
     assert_eq!(format!("http://{}", proxy.take_targets()[0]), url);
 
     // Half a file is trouble, and the work goes on.
-    write(
-        "sts.json",
-        r#"{"Credentials": {"AccessKeyId": "STS.idsecond", "#,
-    );
+    write("sts.json", r#"{"Credentials": {"AccessKeyId": "STS.idsecond", "#);
     let status = client.get("/api/v1/status").await.body;
     let trouble = "the provider ali gets no new credentials on member 1: cannot use the file sts.json: its JSON \
                    is incomplete";
-    assert!(
-        status.contains(trouble) && status.contains("credentials-file"),
-        "{status}"
-    );
-    run(
-        &group,
-        "dns provider set ali --call-limit deadline_ms=60000",
-    )
-    .await;
+    assert!(status.contains(trouble) && status.contains("credentials-file"), "{status}");
+    run(&group, "dns provider set ali --call-limit deadline_ms=60000").await;
     is_written(&group, &vendor, "192.0.2.2").await;
     in_sync(&client, ZONE).await;
 
     write("sts.json", &assume_role(&vendor, "second"));
     is_written(&group, &vendor, "192.0.2.3").await;
-    assert!(
-        !client
-            .get("/api/v1/status")
-            .await
-            .body
-            .contains("credentials-file")
-    );
+    assert!(!client.get("/api/v1/status").await.body.contains("credentials-file"));
 
     // The secrets outlast a new key of the group. An export has everything, and a file can give the login again.
     run(&group, "key rotate").await;
     rotated(&client).await;
     let shown = run(&group, "dns provider show ali --json").await;
     let exported = run(&group, "export").await;
-    for field in [
-        "proxy:",
-        "ca:",
-        "client_key:",
-        "deadline_ms: 60000",
-        "requests: 900",
-        "sts.json",
-    ] {
+    for field in ["proxy:", "ca:", "client_key:", "deadline_ms: 60000", "requests: 900", "sts.json"]
+    {
         assert!(exported.contains(field), "{field} in {exported}");
     }
     let reference = "{env: PROVIDER_ALI_PROXY_LOGIN, keep_if_missing: true}";

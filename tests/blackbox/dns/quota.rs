@@ -20,12 +20,7 @@ async fn regular_reads_and_the_plans_of_another_member_slow_down_and_leave_room_
     })
     .await;
     let (client, zone) = (cluster.client(0), vendor.zone());
-    let Binding {
-        plugin,
-        settings,
-        credentials,
-        hosts,
-    } = vendor.binding();
+    let Binding { plugin, settings, credentials, hosts } = vendor.binding();
     let binding = json!({
         "plugin": plugin, "settings": settings, "credentials": credentials, "hosts": hosts, "zones": [zone],
     });
@@ -48,10 +43,8 @@ async fn regular_reads_and_the_plans_of_another_member_slow_down_and_leave_room_
     while !is_paced {
         let asked = Instant::now();
         other.client().get("/api/v1/dns/plan").await;
-        let (requests, share) = (
-            vendor.requests().len() as u64,
-            360 + began.elapsed().as_secs() * 6 / 10,
-        );
+        let (requests, share) =
+            (vendor.requests().len() as u64, 360 + began.elapsed().as_secs() * 6 / 10);
         assert!(requests < share + 20, "{requests}");
         assert!(began.elapsed() < Duration::from_secs(120), "{requests}");
         is_paced = requests > 360 && asked.elapsed() > Duration::from_secs(1);
@@ -60,9 +53,7 @@ async fn regular_reads_and_the_plans_of_another_member_slow_down_and_leave_room_
     want_accepted(&client, zone, www("192.0.2.2")).await;
     eventually("the change is made", async || {
         let found = vendor.addresses(&format!("www.{zone}"), "default").await;
-        (found == ["192.0.2.2"])
-            .then_some(())
-            .ok_or(found.join(" "))
+        (found == ["192.0.2.2"]).then_some(()).ok_or(found.join(" "))
     })
     .await;
 }

@@ -14,13 +14,10 @@ const SH: &str = "192.0.2.1";
 const BJ: &str = "192.0.2.2";
 
 async fn answers(server: SocketAddr, name: &str, addresses: &[&str]) {
-    eventually(
-        &format!("{server} has {addresses:?} for {name}"),
-        async || {
-            let found = dig(server, name, "A");
-            (found == addresses).then_some(()).ok_or(found.join(" "))
-        },
-    )
+    eventually(&format!("{server} has {addresses:?} for {name}"), async || {
+        let found = dig(server, name, "A");
+        (found == addresses).then_some(()).ok_or(found.join(" "))
+    })
     .await;
 }
 

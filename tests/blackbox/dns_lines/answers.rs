@@ -42,12 +42,7 @@ impl Stage {
         let client = cluster.client(0);
         let local = json!({"plugin": "local", "zones": ["answers.test"]});
         bind(&client, "here", &local).await;
-        Self {
-            cluster,
-            client,
-            port: Port::reserve(),
-            _home: home,
-        }
+        Self { cluster, client, port: Port::reserve(), _home: home }
     }
 
     /// Starts a web server that takes so long for each answer.

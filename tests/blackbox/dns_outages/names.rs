@@ -16,15 +16,7 @@ impl Served {
     fn import(&self, zone: &str, file: &str, text: &str) -> String {
         let path = self.home.path().join(file);
         fs::write(&path, text).unwrap();
-        self.run(&[
-            "dns",
-            "zone",
-            "import",
-            zone,
-            path.to_str().unwrap(),
-            "--replace",
-            "--yes",
-        ])
+        self.run(&["dns", "zone", "import", zone, path.to_str().unwrap(), "--replace", "--yes"])
     }
 
     /// The records of a zone file as BIND writes them, without the SOA.
@@ -36,9 +28,7 @@ impl Served {
             .current_dir(self.home.path())
             .args(["-q", "-i", "none", "-k", "ignore", "-o", "-", zone]);
         let lines = printed(command.arg(path)).to_lowercase();
-        let lines = lines
-            .lines()
-            .map(|it| Vec::from_iter(it.split_whitespace()).join(" "));
+        let lines = lines.lines().map(|it| Vec::from_iter(it.split_whitespace()).join(" "));
         let mut lines = Vec::from_iter(lines.filter(|it| !it.contains(" in soa ")));
         lines.sort();
         lines
@@ -59,22 +49,14 @@ async fn a_zone_publishes_its_own_name_servers_and_none_without_an_address() {
     served.answers("www.shop.test", "A", &["192.0.2.1"]).await;
     assert_eq!(dig(served.server, ZONE, "NS"), [""; 0]);
 
-    served.import(
-        ZONE,
-        "zone",
-        &format!("{HEAD}@ NS ns1\n@ NS ns2\nns1 A 192.0.2.53\n"),
-    );
+    served.import(ZONE, "zone", &format!("{HEAD}@ NS ns1\n@ NS ns2\nns1 A 192.0.2.53\n"));
     served.answers(ZONE, "NS", &["ns1.shop.test."]).await;
     assert!(dig(served.server, ZONE, "SOA")[0].starts_with("ns1.shop.test. "));
     for path in ["/api/v1/dns/verify", "/api/v1/status"] {
-        served
-            .says(path, "ns2.shop.test has no address", true)
-            .await;
+        served.says(path, "ns2.shop.test has no address", true).await;
     }
     served.run(&["dns", "record", "add", ZONE, "ns2", "AAAA", "2001:db8::53"]);
-    served
-        .answers(ZONE, "NS", &["ns1.shop.test.", "ns2.shop.test."])
-        .await;
+    served.answers(ZONE, "NS", &["ns1.shop.test.", "ns2.shop.test."]).await;
     served.says("/api/v1/status", "has no address", false).await;
 }
 
@@ -105,12 +87,8 @@ async fn every_legal_name_is_served_and_survives_an_export() {
         String::from_iter(octets)
     };
     let names = Vec::from_iter((0..300).map(|it| format!("{}.n{it}.{}", label(), label())));
-    let records = String::from_iter(
-        names
-            .iter()
-            .enumerate()
-            .map(|(at, name)| format!("{name} TXT n{at}\n")),
-    );
+    let records =
+        String::from_iter(names.iter().enumerate().map(|(at, name)| format!("{name} TXT n{at}\n")));
     let file = format!("{HEAD}@ NS ns1.test.\n{records}");
     served.import(ZONE, "zone", &file);
     served.answers(ZONE, "NS", &["ns1.test."]).await;
@@ -118,14 +96,7 @@ async fn every_legal_name_is_served_and_survives_an_export() {
     for (at, name) in names.iter().enumerate().take(20) {
         let answer = dig_at(
             served.server,
-            &[
-                "+short",
-                "+noidnin",
-                "-t",
-                "TXT",
-                "-q",
-                &format!("{name}.{ZONE}"),
-            ],
+            &["+short", "+noidnin", "-t", "TXT", "-q", &format!("{name}.{ZONE}")],
         );
         assert_eq!(answer.trim(), format!("\"n{at}\""), "{name}");
     }
@@ -136,11 +107,8 @@ async fn every_legal_name_is_served_and_survives_an_export() {
 #[tokio::test(flavor = "multi_thread")]
 async fn directives_and_rare_types_mean_what_they_mean_to_bind() {
     let served = Served::start(&[ZONE]).await;
-    fs::write(
-        served.home.path().join("more"),
-        "@ TXT included\n$ORIGIN deep\nhost A 192.0.2.7\n",
-    )
-    .unwrap();
+    fs::write(served.home.path().join("more"), "@ TXT included\n$ORIGIN deep\nhost A 192.0.2.7\n")
+        .unwrap();
     let file = format!(
         "{HEAD}@ NS ns1.test.\n$INCLUDE more office\nafter A 192.0.2.8\n\
          $GENERATE 1-20/3 host-${{100,4,x}} 300 IN A 192.0.2.$\n\
@@ -154,21 +122,13 @@ async fn directives_and_rare_types_mean_what_they_mean_to_bind() {
     );
     // As pasted from a web page, and with the digest of the zone as it was.
     let digest = format!("@ ZONEMD 1 1 1 {}\n", "ab".repeat(48));
-    served.import(
-        ZONE,
-        "zone",
-        &(file.replace("after A ", "after\u{a0}Ａ\u{a0}") + &digest),
-    );
+    served.import(ZONE, "zone", &(file.replace("after A ", "after\u{a0}Ａ\u{a0}") + &digest));
     served.answers("after.shop.test", "A", &["192.0.2.8"]).await;
     let expected = served.compiled(ZONE, &file);
     assert_eq!(served.transferred(ZONE).await, expected);
 
     let signature = "key. 0 ANY TSIG hmac-sha256. 1700000000 300 32 c2lnbmF0dXJl 4711 NOERROR 0 \n";
-    let said = served.import(
-        ZONE,
-        "dig",
-        &(dig_at(served.server, &[ZONE, "AXFR"]) + signature),
-    );
+    let said = served.import(ZONE, "dig", &(dig_at(served.server, &[ZONE, "AXFR"]) + signature));
     assert_eq!(served.transferred(ZONE).await, expected, "{said}");
 
     let path = format!("/api/v1/dns/zones/{ZONE}/import");
@@ -176,16 +136,8 @@ async fn directives_and_rare_types_mean_what_they_mean_to_bind() {
         ("$INCLUDE more\n", "followed only by"),
         ("$GENERATE 0-4000000000 h$ 60 TXT a\n", "makes more than"),
     ] {
-        let reply = served
-            .client()
-            .send("POST", &path, &[], file)
-            .await
-            .unwrap();
-        assert!(
-            reply.status == 422 && reply.body.contains(words),
-            "{}",
-            reply.body
-        );
+        let reply = served.client().send("POST", &path, &[], file).await.unwrap();
+        assert!(reply.status == 422 && reply.body.contains(words), "{}", reply.body);
     }
 }
 
@@ -208,20 +160,13 @@ async fn a_list_of_route_53_is_imported_and_a_value_without_a_share_reaches_nobo
         weighted(0),
         weighted(9),
     ];
-    served.import(
-        ZONE,
-        "json",
-        &json!({"ResourceRecordSets": sets}).to_string(),
-    );
-    served
-        .answers("any.shop.test", "TXT", &["\"caf\\195\\169\""])
-        .await;
+    served.import(ZONE, "json", &json!({"ResourceRecordSets": sets}).to_string());
+    served.answers("any.shop.test", "TXT", &["\"caf\\195\\169\""]).await;
 
     let export = served.run(&["dns", "zone", "export", ZONE, "--ns", "ns1.test"]);
-    for records in [
-        served.compiled(ZONE, &export).join("\n"),
-        dig_at(served.server, &[ZONE, "AXFR"]),
-    ] {
+    for records in
+        [served.compiled(ZONE, &export).join("\n"), dig_at(served.server, &[ZONE, "AXFR"])]
+    {
         assert!(
             records.contains("192.0.2.9")
                 && !records.contains("192.0.2.0")
@@ -239,22 +184,14 @@ async fn a_list_of_route_53_is_imported_and_a_value_without_a_share_reaches_nobo
 #[test]
 fn an_answer_comes_from_the_address_that_was_asked() {
     let home = TempDir::new().unwrap();
-    for listen in [
-        "0.0.0.0:53",
-        "[::]:53",
-        "0.0.0.0:53,[::]:53",
-        "127.0.0.7:53,127.0.0.8:53,[fd00::7]:53",
-    ] {
-        let mut asked = vec![
-            "-b 127.0.0.1 @127.0.0.7",
-            "-b 127.0.0.1 @127.0.0.8",
-            "+tcp @127.0.0.8",
-        ];
+    for listen in
+        ["0.0.0.0:53", "[::]:53", "0.0.0.0:53,[::]:53", "127.0.0.7:53,127.0.0.8:53,[fd00::7]:53"]
+    {
+        let mut asked =
+            vec!["-b 127.0.0.1 @127.0.0.7", "-b 127.0.0.1 @127.0.0.8", "+tcp @127.0.0.8"];
         asked.extend(listen.contains('[').then_some("-b ::1 @fd00::7"));
         let digs = String::from_iter(
-            asked
-                .iter()
-                .map(|it| format!("dig +tries=1 +time=10 +cdflag {it} a.test; ")),
+            asked.iter().map(|it| format!("dig +tries=1 +time=10 +cdflag {it} a.test; ")),
         );
         let script = format!(
             "ip link set lo up; ip address add fd00::7 dev lo; \"$0\" serve --data \"$1\" --dns-listen '{listen}' 2>/dev/null & \
@@ -264,10 +201,6 @@ fn an_answer_comes_from_the_address_that_was_asked() {
         let mut command = Command::new("unshare");
         command.args(["--map-root-user", "--net", "sh", "-c", &script]);
         let said = printed(command.arg(portolan_tests::binary()).arg(home.path()));
-        assert_eq!(
-            said.matches("flags: qr rd cd;").count(),
-            asked.len(),
-            "{listen}: {said}"
-        );
+        assert_eq!(said.matches("flags: qr rd cd;").count(), asked.len(), "{listen}: {said}");
     }
 }

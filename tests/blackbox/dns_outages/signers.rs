@@ -24,13 +24,9 @@ impl Served {
             "[dns]\nlisten = \"{server}\"\nrate.answers_per_second = 0\n\
              [verify]\nresolvers = [\"{server}\"]\ngrace_ms = 500\ninterval_ms = 1000\n"
         );
-        let served = Self::with(
-            Daemon::new(home.path(), 1).config(&config),
-            home,
-            port,
-            &[PARENT, ZONE],
-        )
-        .await;
+        let served =
+            Self::with(Daemon::new(home.path(), 1).config(&config), home, port, &[PARENT, ZONE])
+                .await;
         served.register(&[]).await;
         served.want(vec![]).await;
         let anchor = served.sign(PARENT).await["ds"].as_str().unwrap().to_owned();
@@ -45,9 +41,7 @@ impl Served {
             let found = dig_at(self.server, &[ZONE, "DS"]);
             let has_all =
                 found.contains(&format!("ANSWER: {},", ds.len())) && found.contains("NOERROR");
-            (has_all && ds.iter().all(|it| found.contains(&it[..20])))
-                .then_some(())
-                .ok_or(found)
+            (has_all && ds.iter().all(|it| found.contains(&it[..20]))).then_some(()).ok_or(found)
         })
         .await;
     }
@@ -74,21 +68,14 @@ impl Served {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_ds_that_is_left_at_the_parent_of_an_unsigned_zone_is_reported() {
     let (served, anchor) = Served::below_a_signed_parent().await;
-    assert_eq!(
-        served.validators(&anchor).await.unbound(WWW, "A"),
-        "insecure 192.0.2.1"
-    );
+    assert_eq!(served.validators(&anchor).await.unbound(WWW, "A"), "insecure 192.0.2.1");
     served.says("/api/v1/dns/verify", "has a DS", false).await;
 
-    served
-        .register(&[&format!("4711 13 2 {}", "AB".repeat(32))])
-        .await;
+    served.register(&[&format!("4711 13 2 {}", "AB".repeat(32))]).await;
     let validators = served.validators(&anchor).await;
     assert!(dig_at(validators.address(), &[WWW]).contains("SERVFAIL"));
     for path in ["/api/v1/dns/verify", "/api/v1/status"] {
-        served
-            .says(path, "has a DS for shop.signed.test (key 4711)", true)
-            .await;
+        served.says(path, "has a DS for shop.signed.test (key 4711)", true).await;
     }
     served.register(&[]).await;
     served.says("/api/v1/status", "has a DS", false).await;
@@ -98,21 +85,13 @@ async fn a_ds_that_is_left_at_the_parent_of_an_unsigned_zone_is_reported() {
 async fn names_below_a_dname_validate() {
     let (served, anchor) = Served::below_a_signed_parent().await;
     let long = format!("{0}.{0}.{0}.test", "x".repeat(63));
-    served
-        .want(vec![
-            record("old", "DNAME", &[ZONE]),
-            record("long", "DNAME", &[&long]),
-        ])
-        .await;
+    served.want(vec![record("old", "DNAME", &[ZONE]), record("long", "DNAME", &[&long])]).await;
     let view = served.sign(ZONE).await;
     served.register(&[view["ds"].as_str().unwrap()]).await;
     let validators = served.validators(&anchor).await;
     let redirected = format!("www.old.{ZONE}");
     let answer = format!("secure 192.0.2.1 {ZONE}.");
-    assert_eq!(
-        validators.unbound(&redirected, "A"),
-        format!("{answer} {WWW}.")
-    );
+    assert_eq!(validators.unbound(&redirected, "A"), format!("{answer} {WWW}."));
     // It does not print the CNAME that follows from a DNAME.
     assert_eq!(validators.delv(&redirected, "A"), answer);
     for validate in [Validators::unbound, Validators::delv] {
@@ -140,16 +119,11 @@ impl OtherSigner {
         let run = |tool: &str, arguments: &[&str]| {
             printed(Command::new(tool).current_dir(home.path()).args(arguments))
         };
-        let key = format!(
-            "{}.key",
-            run("dnssec-keygen", &["-q", "-a", "13", "-f", "KSK", ZONE]).trim()
-        );
+        let key =
+            format!("{}.key", run("dnssec-keygen", &["-q", "-a", "13", "-f", "KSK", ZONE]).trim());
         let data = |text: String, rtype| text.rsplit_once(rtype).unwrap().1.trim().to_owned();
         Self {
-            dnskey: data(
-                fs::read_to_string(home.path().join(&key)).unwrap(),
-                " DNSKEY ",
-            ),
+            dnskey: data(fs::read_to_string(home.path().join(&key)).unwrap(), " DNSKEY "),
             ds: data(run("dnssec-dsfromkey", &["-2", &key]), " DS "),
             home,
         }
@@ -162,11 +136,7 @@ impl OtherSigner {
             "$TTL 1\n@ SOA ns.other.test. a.test. 1 2 3 4 1\n@ NS ns.other.test.\n@ DNSKEY {own}\n@ DNSKEY {ours}\nwww A 192.0.2.1\n"
         );
         fs::write(home.join("zone"), zone).unwrap();
-        printed(
-            Command::new("dnssec-signzone")
-                .current_dir(home)
-                .args(["-z", "-o", ZONE, "zone"]),
-        );
+        printed(Command::new("dnssec-signzone").current_dir(home).args(["-z", "-o", ZONE, "zone"]));
         let configuration = format!(
             "options {{ directory {home:?}; pid-file none; session-keyfile none; recursion no; dnssec-validation no; notify no; \
              listen-on port {number} {{ 127.0.0.1; }}; listen-on-v6 {{ none; }}; }}; controls {{ }}; \
@@ -174,9 +144,7 @@ impl OtherSigner {
         );
         fs::write(home.join("named.conf"), configuration).unwrap();
         let mut command = Command::new("named");
-        command
-            .args(["-g", "-n", "1", "-c"])
-            .arg(home.join("named.conf"));
+        command.args(["-g", "-n", "1", "-c"]).arg(home.join("named.conf"));
         let named = Process::start("named", command, &home.join("log"));
         eventually("BIND runs", async || {
             let log = named.log();
@@ -192,15 +160,11 @@ async fn mixing(parent: SocketAddr, keys: SocketAddr, data: SocketAddr) -> Socke
     let socket = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let address = socket.local_addr().unwrap();
     tokio::spawn(async move {
-        let (mut buffer, upstream) = (
-            [0; 4096],
-            tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap(),
-        );
+        let (mut buffer, upstream) =
+            ([0; 4096], tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap());
         while let Ok((length, client)) = socket.recv_from(&mut buffer).await {
-            let query = hickory_proto::op::Message::from_vec(&buffer[..length])
-                .unwrap()
-                .queries
-                .remove(0);
+            let query =
+                hickory_proto::op::Message::from_vec(&buffer[..length]).unwrap().queries.remove(0);
             let server = match u16::from(query.query_type) {
                 _ if !query.name.to_ascii().to_lowercase().contains(ZONE) => parent,
                 43 => parent,
@@ -217,11 +181,8 @@ async fn mixing(parent: SocketAddr, keys: SocketAddr, data: SocketAddr) -> Socke
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_signed_zone_moves_in_and_out_without_going_unsigned() {
-    let ((served, anchor), other, port) = (
-        Served::below_a_signed_parent().await,
-        OtherSigner::new(),
-        Port::reserve(),
-    );
+    let ((served, anchor), other, port) =
+        (Served::below_a_signed_parent().await, OtherSigner::new(), Port::reserve());
     let (ours, theirs) = (served.server, port.address().parse().unwrap());
     let resolved = async |keys, data| {
         let validators = Validators::start(
@@ -237,41 +198,21 @@ async fn a_signed_zone_moves_in_and_out_without_going_unsigned() {
     let [ds, dnskey] = ["ds", "dnskey"].map(|it| view[it].as_str().unwrap());
     let _named = other.serve(dnskey, &port).await;
     served.register(&[&other.ds, ds]).await;
-    assert!(
-        resolved(ours, theirs).await.contains("SERVFAIL"),
-        "their key is not published yet"
-    );
+    assert!(resolved(ours, theirs).await.contains("SERVFAIL"), "their key is not published yet");
 
-    served
-        .want(vec![record("@", "DNSKEY", &[&other.dnskey])])
-        .await;
+    served.want(vec![record("@", "DNSKEY", &[&other.dnskey])]).await;
     served.answers(ZONE, "CDS", &[]).await;
     for (keys, data) in [(ours, theirs), (theirs, ours), (ours, ours)] {
         let said = resolved(keys, data).await;
-        assert!(
-            said.contains(" ad;") && said.contains("192.0.2.1"),
-            "{keys} {data}: {said}"
-        );
+        assert!(said.contains(" ad;") && said.contains("192.0.2.1"), "{keys} {data}: {said}");
     }
-    let roll = served
-        .client()
-        .post(&format!("/api/v1/dns/zones/{ZONE}/dnssec/roll"), &json!({}))
-        .await;
-    assert!(
-        roll.status == 409 && roll.body.contains("another signer"),
-        "{}",
-        roll.body
-    );
+    let roll =
+        served.client().post(&format!("/api/v1/dns/zones/{ZONE}/dnssec/roll"), &json!({})).await;
+    assert!(roll.status == 409 && roll.body.contains("another signer"), "{}", roll.body);
 
     // A parent that obeys CDS records must not hear that the zone is to be unsigned.
     served.run(&["dns", "dnssec", "disable", ZONE]);
-    served
-        .says(
-            &format!("/api/v1/dns/zones/{ZONE}/dnssec"),
-            "awaiting-ds-removal",
-            true,
-        )
-        .await;
+    served.says(&format!("/api/v1/dns/zones/{ZONE}/dnssec"), "awaiting-ds-removal", true).await;
     assert_eq!(dig(ours, ZONE, "CDS"), [""; 0]);
     served.register(&[&other.ds]).await;
     assert!(resolved(theirs, theirs).await.contains(" ad;"));

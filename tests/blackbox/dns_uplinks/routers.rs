@@ -25,9 +25,7 @@ async fn ddclient(home: &Path, member: &Daemon, token: &str, address: &str) -> S
     fs::write(&file, config).unwrap();
     fs::set_permissions(&file, Permissions::from_mode(0o600)).unwrap();
     let mut command = Command::new("ddclient");
-    command
-        .args(["-foreground", "-daemon=0", "-force", "-file"])
-        .arg(file);
+    command.args(["-foreground", "-daemon=0", "-force", "-file"]).arg(file);
     let output = command.arg("-cache").arg(home.join("cache")).output().await;
     let output = output.expect("run ddclient (package ddclient)");
     String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
@@ -61,18 +59,9 @@ async fn story() {
     member.start_ready().await;
     let (client, server) = (member.client(), member.address());
     let portolan = async |line: &str| ran(line, &[("PORTOLAN_SERVER", &server)]).await;
-    bind(
-        &client,
-        "here",
-        &json!({"plugin": "local", "zones": ["example.com"]}),
-    )
-    .await;
-    portolan("dns sites set home --line default --ipv4 push --ipv6 push")
-        .await
-        .done();
-    portolan("dns sites set other --fallback none --ipv4 push")
-        .await
-        .done();
+    bind(&client, "here", &json!({"plugin": "local", "zones": ["example.com"]})).await;
+    portolan("dns sites set home --line default --ipv4 push --ipv6 push").await.done();
+    portolan("dns sites set other --fallback none --ipv4 push").await.done();
     let service = json!({"zone": "example.com", "record": "www", "types": ["A"], "target": {"sites": ["home"]}});
     put(&client, "services/www", service).await;
     let mistyped = portolan("token new router --role site:hmoe").await.stderr;
@@ -82,12 +71,7 @@ async fn story() {
 
     // Nothing checks the site, so these addresses are never dialled.
     for (password, address, words, served) in [
-        (
-            token,
-            "11.0.0.1",
-            "www.example.com: good: IP address set to 11.0.0.1",
-            "11.0.0.1",
-        ),
+        (token, "11.0.0.1", "www.example.com: good: IP address set to 11.0.0.1", "11.0.0.1"),
         (token, "11.0.0.1", "home.example.com: nochg", "11.0.0.1"),
         (token, "192.168.1.2", "unexpected status (911)", "11.0.0.1"),
         ("wrong", "11.0.0.2", "authorization failed", "11.0.0.1"),
@@ -98,19 +82,11 @@ async fn story() {
         clients_get(&member, served).await;
     }
 
-    let site = async |code: &str| {
-        client
-            .get(&format!("/api/v1/dns/sites/{code}"))
-            .await
-            .json()
-    };
+    let site = async |code: &str| client.get(&format!("/api/v1/dns/sites/{code}")).await.json();
     let pushed = site("home").await;
     assert!(pushed["pushed_ms"].is_u64(), "{pushed}");
     for (query, answer) in [
-        (
-            "hostname=home.x,other.x,home&myip=11.0.0.2",
-            "nochg 11.0.0.2\nnohost\nnotfqdn",
-        ),
+        ("hostname=home.x,other.x,home&myip=11.0.0.2", "nochg 11.0.0.2\nnohost\nnotfqdn"),
         ("hostname=other.example.com&myip=11.0.0.9", "nohost"),
         ("myip=11.0.0.9", "notfqdn"),
         ("hostname=home.x&myip=11.0.0.9&myipv6=fd00::1", "911"),
@@ -122,43 +98,24 @@ async fn story() {
         assert_eq!(site("home").await, pushed, "{query}");
     }
     assert_eq!(site("other").await["known_addresses"], json!([]));
-    let both = push(
-        &member,
-        token,
-        "hostname=home.x&myip=11.0.0.4,11.0.0.3&myipv6=2400::1",
-    )
-    .await;
+    let both = push(&member, token, "hostname=home.x&myip=11.0.0.4,11.0.0.3&myipv6=2400::1").await;
     assert_eq!(both.body, "good 11.0.0.3,11.0.0.4,2400::1");
 
     // What is shown can be sent back. The family that a push does not name stays.
     let mut private = site("home").await;
     private["addresses"]["ipv4"]["detect"][0]["allow_private"] = true.into();
     put(&client, "sites/home", private).await;
-    assert_eq!(
-        push(&member, token, "hostname=home.x").await.body,
-        "good 127.0.0.1"
-    );
+    assert_eq!(push(&member, token, "hostname=home.x").await.body, "good 127.0.0.1");
     clients_get(&member, "127.0.0.1").await;
-    assert_eq!(
-        site("home").await["known_addresses"],
-        json!(["127.0.0.1", "2400::1"])
-    );
+    assert_eq!(site("home").await["known_addresses"], json!(["127.0.0.1", "2400::1"]));
 
     says(&client, "/api/v1/audit", r#""after":"\"127.0.0.1"#).await;
     let audit = portolan("audit").await.done();
-    assert!(
-        audit.contains("192.168.1.2 is not a global address"),
-        "{audit}"
-    );
-    assert!(
-        !audit.contains("home.x,other.x"),
-        "`nochg` is left out: {audit}"
-    );
+    assert!(audit.contains("192.168.1.2 is not a global address"), "{audit}");
+    assert!(!audit.contains("home.x,other.x"), "`nochg` is left out: {audit}");
     assert!(!audit.contains(token) && !member.log().contains(token));
 
-    let stranger = client
-        .get("/nic/update?hostname=home.x&myip=11.0.0.9")
-        .await;
+    let stranger = client.get("/nic/update?hostname=home.x&myip=11.0.0.9").await;
     assert_eq!((stranger.status, &*stranger.body), (401, "badauth"));
     assert!(stranger.header("www-authenticate").starts_with("Basic "));
     let router = member.client().with_token(token);
@@ -172,8 +129,5 @@ async fn story() {
         }
     }
     portolan("token revoke router").await.done();
-    assert_eq!(
-        push(&member, token, "hostname=home.x").await.body,
-        "badauth"
-    );
+    assert_eq!(push(&member, token, "hostname=home.x").await.body, "badauth");
 }

@@ -23,12 +23,7 @@ pub(super) async fn filled(options: &RedisOptions, nodes: usize) -> Scene {
 async fn lose_tail(master: &mut RedisServer, bytes: u64) {
     master.kill();
     let mut logs = files(&master.data()).into_iter();
-    truncate(
-        &logs
-            .find(|it| it.to_string_lossy().ends_with(".incr.aof"))
-            .unwrap(),
-        bytes,
-    );
+    truncate(&logs.find(|it| it.to_string_lossy().ends_with(".incr.aof")).unwrap(), bytes);
     master.configure("repl-diskless-sync-delay", "30");
     master.restart().await;
 }
@@ -65,10 +60,7 @@ async fn one_lost_overwrite_is_found(options: RedisOptions) {
     let mut scene = filled(&options, 2).await;
     scene.daemon().pause();
     for n in 0..10 {
-        scene
-            .offer(0, &format!("key:{n}"), "another")
-            .await
-            .unwrap();
+        scene.offer(0, &format!("key:{n}"), "another").await.unwrap();
     }
     scene.is_copy(1, 0).await;
     lose_tail(&mut scene.nodes[0], 5).await;
@@ -154,9 +146,7 @@ async fn the_replicas_of_a_sharded_cluster_outlast_an_empty_master() {
 async fn an_empty_master_sends_copies_once_its_loss_is_accepted() {
     let options = RedisOptions::standalone(Flavour::Valkey9).with("repl-diskless-sync", "no");
     let mut scene = with_empty_master(options).await;
-    scene
-        .answers(200, "PATCH", "/shards/0", json!({"accept_loss": true}))
-        .await;
+    scene.answers(200, "PATCH", "/shards/0", json!({"accept_loss": true})).await;
     assert_counts(&scene.told("writes-lost").await, KEYS);
     for node in [1, 2] {
         scene.nodes[node].restart().await;

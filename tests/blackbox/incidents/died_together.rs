@@ -40,10 +40,7 @@ async fn spread_for_clients(scene: &Scene) -> Duration {
                 first_accepted.get_or_insert_with(Instant::now);
             }
         }
-        waiting
-            .is_empty()
-            .then_some(())
-            .ok_or(format!("{waiting:?}"))
+        waiting.is_empty().then_some(()).ok_or(format!("{waiting:?}"))
     })
     .await;
     last_refused.saturating_duration_since(first_accepted.unwrap())
@@ -58,11 +55,7 @@ async fn ten_masters_are_replaced_together(options: RedisOptions) {
     }
     // For the daemon they die at one moment, however long the kills take.
     scene.daemon().pause();
-    scene
-        .nodes
-        .iter_mut()
-        .step_by(2)
-        .for_each(RedisServer::kill);
+    scene.nodes.iter_mut().step_by(2).for_each(RedisServer::kill);
     scene.daemon().resume();
 
     let spread = spread_for_clients(&scene).await;

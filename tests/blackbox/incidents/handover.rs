@@ -102,10 +102,7 @@ async fn is_whole(scene: &Scene) -> usize {
 }
 
 fn three_members() -> Setup {
-    Setup {
-        members: Some(3),
-        ..brisk()
-    }
+    Setup { members: Some(3), ..brisk() }
 }
 
 #[tokio::test]

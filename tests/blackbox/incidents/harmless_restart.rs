@@ -53,10 +53,7 @@ async fn keys_that_expire_while_valkey_is_down_are_no_loss() {
     let master = &scene.nodes[0];
     for n in 0..50 {
         let key = format!("session:{n}");
-        assert_eq!(
-            master.call(&["SET", &key, "1", "PX", "1500"]).await.text(),
-            "OK"
-        );
+        assert_eq!(master.call(&["SET", &key, "1", "PX", "1500"]).await.text(), "OK");
     }
     scene.probed().await;
     scene.nodes[0].kill();

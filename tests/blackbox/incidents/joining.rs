@@ -29,10 +29,7 @@ async fn add_node(scene: &Scene, node: usize) {
 #[tokio::test]
 async fn kvrocks_on_ipv6_is_imported_and_failed_over() {
     needs_kvrocks!();
-    let options = RedisOptions {
-        host: Ipv6Addr::LOCALHOST.into(),
-        ..kvrocks()
-    };
+    let options = RedisOptions { host: Ipv6Addr::LOCALHOST.into(), ..kvrocks() };
     let mut scene = Scene::new(&options, 1, 2).await;
     scene.write(100).await;
     request(&scene, "DELETE", "", Value::Null).await;

@@ -253,11 +253,7 @@ async fn the_old_keys_are_saved_under_load(damage: Damage) {
     // Each writer may have had one write on its way to the replica at the kill, which no node can tell of.
     let lost = report.verify(&scene.seeds(), None).await.lost.len();
     let is_counted = scene.count_events("writes-lost").await > 0;
-    assert!(
-        lost <= 4 || is_counted,
-        "{lost} lost\n{}",
-        scene.story().await
-    );
+    assert!(lost <= 4 || is_counted, "{lost} lost\n{}", scene.story().await);
 }
 
 #[tokio::test]

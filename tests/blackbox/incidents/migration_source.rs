@@ -107,11 +107,7 @@ async fn writes_at_the_target_are_kept_or_counted_when_both_ends_restart() {
     scene.job_is(id, "done").await;
     let missing = scene.missing().await;
     let is_counted = scene.count_events("writes-lost").await > 0;
-    assert!(
-        missing == 0 || is_counted,
-        "{missing} lost\n{}",
-        scene.story().await
-    );
+    assert!(missing == 0 || is_counted, "{missing} lost\n{}", scene.story().await);
 }
 
 #[tokio::test]
@@ -212,9 +208,7 @@ async fn each_source_has_its_operators_setting_again_after_a_migration() {
 
     config_set(&scene.nodes[1], PERSISTS, "no").await;
     finish_sending(&scene.nodes[1]).await;
-    let id = scene
-        .migrate(json!({"slot": "9000-9999", "target": 0}))
-        .await[0];
+    let id = scene.migrate(json!({"slot": "9000-9999", "target": 0})).await[0];
     scene.job_is(id, "done").await;
     scene.probed().await;
     assert_eq!(scene.nodes[1].config(PERSISTS).await, "no");

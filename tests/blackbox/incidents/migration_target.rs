@@ -47,10 +47,7 @@ async fn the_stale_replica_waits_for_its_master(mut scene: Scene) {
 async fn only_force_moves_slots_to_a_lone_master(options: &RedisOptions) -> Scene {
     let mut scene = two_shards(options).await;
     scene.nodes[ITS_REPLICA].kill();
-    let (path, mut wanted) = (
-        format!("{CLUSTER}/migrate"),
-        json!({"slot": SLOTS, "target": 1}),
-    );
+    let (path, mut wanted) = (format!("{CLUSTER}/migrate"), json!({"slot": SLOTS, "target": 1}));
     let reply = scene.client().post(&path, &wanted).await;
     assert_eq!(reply.status, 409, "{}", reply.body);
     assert!(reply.body.contains("force"), "{}", reply.body);

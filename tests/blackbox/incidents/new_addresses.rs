@@ -114,10 +114,7 @@ async fn valkey_nodes_meet_where_their_host_names_point_now() {
     let elsewhere = Ipv4Addr::new(127, 0, 0, 2);
     scene.nodes.iter_mut().for_each(RedisServer::kill);
     for node in &mut scene.nodes {
-        let options = RedisOptions {
-            host: elsewhere.into(),
-            ..node.options().clone()
-        };
+        let options = RedisOptions { host: elsewhere.into(), ..node.options().clone() };
         node.replace(options).await;
     }
     point_names_at(&hosts, elsewhere);
@@ -127,10 +124,7 @@ async fn valkey_nodes_meet_where_their_host_names_point_now() {
 /// The nodes answer the daemon, and refuse clients because a shard is gone.
 #[tokio::test]
 async fn a_node_that_says_that_its_cluster_is_down_is_trouble() {
-    let impatient = RedisOptions {
-        node_timeout_ms: 1_000,
-        ..RedisOptions::new(Flavour::Valkey9)
-    };
+    let impatient = RedisOptions { node_timeout_ms: 1_000, ..RedisOptions::new(Flavour::Valkey9) };
     let mut scene = Scene::new(&impatient, 2, 1).await;
     scene.write(100).await;
     scene.nodes[1].kill();

@@ -13,9 +13,7 @@ const SLOT: &str = "3300";
 const START: i64 = 1_000;
 
 async fn count(node: &RedisServer) -> i64 {
-    node.call(&["CLUSTER", "COUNTKEYSINSLOT", SLOT])
-        .await
-        .number()
+    node.call(&["CLUSTER", "COUNTKEYSINSLOT", SLOT]).await.number()
 }
 
 /// Three shards of two nodes. Returns when some counters are at the second, with the id of the migration.
@@ -23,20 +21,9 @@ async fn half_moved(nodes: Vec<RedisServer>) -> (Scene, u64) {
     let scene = Scene::of(brisk(), nodes, 2).await;
     let fill = "for n = ARGV[1], ARGV[1] + 999 do redis.call('SET', '{b}' .. n, ARGV[2]) end";
     for first in (0..COUNTERS).step_by(1_000) {
-        let fill = [
-            "EVAL",
-            fill,
-            "1",
-            "{b}",
-            &first.to_string(),
-            &START.to_string(),
-        ];
+        let fill = ["EVAL", fill, "1", "{b}", &first.to_string(), &START.to_string()];
         eventually("the source takes the counters", async || {
-            scene.nodes[0]
-                .call(&fill)
-                .await
-                .error()
-                .map_or(Ok(()), |it| Err(it.to_owned()))
+            scene.nodes[0].call(&fill).await.error().map_or(Ok(()), |it| Err(it.to_owned()))
         })
         .await;
     }
@@ -44,9 +31,7 @@ async fn half_moved(nodes: Vec<RedisServer>) -> (Scene, u64) {
     scene.probed().await;
     let id = scene.migrate(json!({"target": 1, "slot": SLOT})).await[0];
     eventually("counters have moved", async || {
-        (count(&scene.nodes[2]).await > 1_000)
-            .then_some(())
-            .ok_or("too few")
+        (count(&scene.nodes[2]).await > 1_000).then_some(()).ok_or("too few")
     })
     .await;
     (scene, id)
@@ -80,9 +65,7 @@ async fn successor_redirects(scene: &Scene, keys: &[String]) {
     eventually("the successor sends clients to the target", async || {
         for key in keys {
             let reply = client.call(&["INCR", key]).await;
-            let refusal = reply
-                .error()
-                .unwrap_or_else(|| panic!("{key} was created anew"));
+            let refusal = reply.error().unwrap_or_else(|| panic!("{key} was created anew"));
             if refusal.ends_with(&target) {
                 return Ok(());
             }
@@ -111,10 +94,7 @@ async fn the_successor_of_a_source_knows_which_keys_have_moved() {
 async fn a_migration_goes_on_when_the_machine_of_its_source_is_lost() {
     for flavour in Flavour::redis_releases() {
         let network = Arc::new(Network::new(6));
-        let options = RedisOptions {
-            node_timeout_ms: 3_000,
-            ..RedisOptions::new(flavour)
-        };
+        let options = RedisOptions { node_timeout_ms: 3_000, ..RedisOptions::new(flavour) };
         let (scene, id) = half_moved(RedisServer::start_on(&network, 0..6, &options).await).await;
         // Between two batches, so that no key is on its way.
         scene.daemon().pause();
@@ -142,29 +122,18 @@ async fn keys_that_were_created_anew_are_kept_beside_the_originals_and_counted()
         scene.daemon().pause();
         scene.nodes[0].kill();
         let keys = moved(&scene).await;
-        assert_eq!(
-            scene.nodes[1]
-                .call(&["CLUSTER", "FAILOVER", "TAKEOVER"])
-                .await,
-            Resp::ok()
-        );
+        assert_eq!(scene.nodes[1].call(&["CLUSTER", "FAILOVER", "TAKEOVER"]).await, Resp::ok());
         for key in &keys {
             assert_eq!(scene.nodes[1].call(&["INCR", key]).await, Resp::Integer(1));
         }
         scene.daemon().resume();
         has_all_counters(&scene, id).await;
         let told = scene.told("writes-lost").await;
-        assert!(
-            told.contains(&format!("up to {} keys", keys.len())),
-            "{told}"
-        );
+        assert!(told.contains(&format!("up to {} keys", keys.len())), "{told}");
         let all = scene.nodes[2].keys().await;
         let kept = Vec::from_iter(all.iter().filter(|it| it.contains("portolan-conflict:")));
         assert_eq!(kept.len(), keys.len());
-        assert_eq!(
-            scene.nodes[2].value(kept[0]).await,
-            Ok(Some("1".to_owned()))
-        );
+        assert_eq!(scene.nodes[2].value(kept[0]).await, Ok(Some("1".to_owned())));
     }
 }
 
@@ -173,16 +142,12 @@ async fn a_source_does_not_wait_long_for_a_silent_target() {
     for flavour in Flavour::redis_releases() {
         let nodes = RedisServer::start_many(6, &RedisOptions::new(flavour)).await;
         let (scene, id) = half_moved(nodes).await;
-        scene.nodes[2]
-            .call(&["CLIENT", "PAUSE", "600000", "WRITE"])
-            .await;
+        scene.nodes[2].call(&["CLIENT", "PAUSE", "600000", "WRITE"]).await;
         assert!(scene.told("migration-failed").await.contains("IOERR"));
         scene.nodes[2].call(&["CLIENT", "UNPAUSE"]).await;
         // The source's own record of how long it was told to wait.
         let slow = items(scene.nodes[0].call(&["SLOWLOG", "GET", "128"]).await);
-        let mut commands = slow
-            .into_iter()
-            .map(|entry| items(items(entry).swap_remove(3)));
+        let mut commands = slow.into_iter().map(|entry| items(items(entry).swap_remove(3)));
         let migrate = commands.find(|words| words[0].text() == "MIGRATE").unwrap();
         assert!(migrate[5].text().parse::<u64>().unwrap() < 2_000);
         has_all_counters(&scene, id).await;
@@ -203,9 +168,7 @@ async fn a_source_that_restarts_just_after_a_migration_has_lost_nothing() {
     scene.is_copy(1, 0).await;
     scene.probed().await;
     // The leader's last reading of the source has all keys.
-    scene
-        .set(json!({"probe_interval_ms": 600_000, "failover_after": 1_000}))
-        .await;
+    scene.set(json!({"probe_interval_ms": 600_000, "failover_after": 1_000})).await;
     let id = scene.migrate(json!({"target": 1, "slot": "0-7999"})).await[0];
     scene.job_is(id, "done").await;
     scene.nodes[0].restart().await;
@@ -221,14 +184,7 @@ async fn slots_move_to_a_new_shard_only_when_it_serves() {
     let mut scene = Scene::new(&options, 1, 1).await;
     scene.write(100).await;
     scene.nodes.push(RedisServer::start(options).await);
-    scene
-        .answers(
-            201,
-            "POST",
-            "/shards",
-            json!({"nodes": [scene.nodes[1].addr()]}),
-        )
-        .await;
+    scene.answers(201, "POST", "/shards", json!({"nodes": [scene.nodes[1].addr()]})).await;
     scene.migrate(json!({"target": 1, "slot": SLOT})).await;
     eventually("the slot has moved", async || {
         let reply = scene.nodes[0].call(&["GET", "{b}"]).await;

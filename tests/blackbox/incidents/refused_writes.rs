@@ -48,10 +48,7 @@ async fn is_trouble(scene: &Scene) {
 }
 
 async fn has_recovered(mut scene: Scene) {
-    eventually("the master takes writes", async || {
-        scene.offer(0, "again", "value").await
-    })
-    .await;
+    eventually("the master takes writes", async || scene.offer(0, "again", "value").await).await;
     scene.is_calm().await;
     scene.has_lost_nothing().await;
 }
@@ -64,9 +61,7 @@ async fn fail_snapshot(scene: &Scene) {
     eventually("a snapshot has failed", async || {
         master.call(&["BGSAVE"]).await;
         let status = master.info("rdb_last_bgsave_status").await;
-        (status.as_deref() == Some("err"))
-            .then_some(())
-            .ok_or("none has")
+        (status.as_deref() == Some("err")).then_some(()).ok_or("none has")
     })
     .await;
 }

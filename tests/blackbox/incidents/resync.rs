@@ -26,10 +26,7 @@ async fn replaced() -> Scene {
     scene.daemon().pause();
     scene.nodes[NEW].kill();
     for n in 0..LOST {
-        scene
-            .offer(OLD, &format!("lost:{n}"), "value")
-            .await
-            .unwrap();
+        scene.offer(OLD, &format!("lost:{n}"), "value").await.unwrap();
     }
     scene.nodes[OLD].kill();
     scene.nodes[NEW].restart().await;

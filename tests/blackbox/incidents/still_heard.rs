@@ -18,10 +18,7 @@ const LONG_SCRIPT: &str = "
 /// The member runs on host 0, the master on host 1.
 async fn with_member_apart() -> (Scene, Arc<Network>) {
     let network = Arc::new(Network::new(3));
-    let on_host_0 = Setup {
-        network: Some(network.clone()),
-        ..brisk()
-    };
+    let on_host_0 = Setup { network: Some(network.clone()), ..brisk() };
     (Scene::apart(on_host_0, &network).await, network)
 }
 

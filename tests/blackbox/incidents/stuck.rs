@@ -16,12 +16,7 @@ async fn a_master_that_loads_is_replaced(options: RedisOptions) {
     scene.set(json!({"failover_after": 8})).await;
     scene.nodes[0].restart().await;
     scene.is_master(0, 1).await;
-    assert!(
-        scene
-            .told("node-down")
-            .await
-            .contains(&scene.nodes[0].addr())
-    );
+    assert!(scene.told("node-down").await.contains(&scene.nodes[0].addr()));
     scene.has_lost_nothing().await;
 }
 
@@ -39,10 +34,7 @@ async fn a_master_in_a_script_is_replaced(options: RedisOptions) {
     let mut scene = filled(&options, 2).await;
     config_set(&scene.nodes[0], "lua-time-limit", "10").await;
     let mut client = scene.nodes[0].client().await;
-    client
-        .send(&["EVAL", "while true do end", "0"])
-        .await
-        .unwrap();
+    client.send(&["EVAL", "while true do end", "0"]).await.unwrap();
     scene.is_master(0, 1).await;
     put(&scene.nodes[1], "after", "the failover").await;
     scene.nodes[0].call(&["SCRIPT", "KILL"]).await;

@@ -14,20 +14,10 @@ const OTHERS: [u8; 6] = [0, 2, 3, 4, 5, 6];
 /// Three shards of two nodes, whose masters wait so many seconds before they send a copy.
 async fn cluster(sync_delay_s: &str) -> (Scene, Arc<Network>) {
     let network = Arc::new(Network::new(7));
-    let options = RedisOptions {
-        node_timeout_ms: 4_000,
-        ..RedisOptions::new(Flavour::Valkey9)
-    };
+    let options = RedisOptions { node_timeout_ms: 4_000, ..RedisOptions::new(Flavour::Valkey9) };
     let nodes = RedisServer::start_on(&network, 1..7, &options).await;
-    let mut scene = Scene::of(
-        Setup {
-            network: Some(Arc::clone(&network)),
-            ..brisk()
-        },
-        nodes,
-        2,
-    )
-    .await;
+    let mut scene =
+        Scene::of(Setup { network: Some(Arc::clone(&network)), ..brisk() }, nodes, 2).await;
     scene.write(100).await;
     scene.is_copy(1, 0).await;
     config_set(&scene.nodes[1], "repl-diskless-sync-delay", sync_delay_s).await;
@@ -37,9 +27,7 @@ async fn cluster(sync_delay_s: &str) -> (Scene, Arc<Network>) {
 
 fn cut(network: &Network) {
     network.cut_from(1, OTHERS);
-    OTHERS
-        .into_iter()
-        .for_each(|host| network.cut_from(host, [1]));
+    OTHERS.into_iter().for_each(|host| network.cut_from(host, [1]));
 }
 
 fn heal(network: &Network) {
@@ -51,13 +39,7 @@ async fn with_ten_stray_writes(sync_delay_s: &str) -> (Scene, Arc<Network>) {
     cut(&network);
     let mut client = scene.nodes[0].client().await;
     for n in 0..10 {
-        assert_eq!(
-            client
-                .call(&["SET", &format!("{{b}}{n}"), "stray"])
-                .await
-                .text(),
-            "OK"
-        );
+        assert_eq!(client.call(&["SET", &format!("{{b}}{n}"), "stray"]).await.text(), "OK");
     }
     scene.is_master(0, 1).await;
     (scene, network)
@@ -69,10 +51,7 @@ async fn what_it_drops_is_counted_while_it_waits_for_its_copy() {
     heal(&network);
     let told = scene.told("writes-lost").await;
     assert!(told.contains("up to"), "{told}");
-    assert_counts(
-        &told,
-        10 * "*3\r\n$3\r\nSET\r\n$4\r\n{b}0\r\n$5\r\nstray\r\n".len(),
-    );
+    assert_counts(&told, 10 * "*3\r\n$3\r\nSET\r\n$4\r\n{b}0\r\n$5\r\nstray\r\n".len());
 }
 
 #[tokio::test]
@@ -94,9 +73,7 @@ async fn with_a_fence_it_refuses_writes_and_no_loss_is_reported() {
             let fence = scene.nodes[node].config("min-replicas-to-write").await;
             (fence == count).then_some(()).ok_or(fence)
         };
-        scene
-            .until(&format!("node {node} requires {count} replicas"), check)
-            .await;
+        scene.until(&format!("node {node} requires {count} replicas"), check).await;
     };
     // As on the side of the majority of the masters, nothing else stops its writes.
     config_set(&scene.nodes[0], "cluster-node-timeout", "600000").await;
@@ -120,13 +97,9 @@ async fn a_site_with_the_majority_of_the_masters_is_warned_of() {
     let scene = Scene::new(&RedisOptions::new(Flavour::Valkey9), 1, 2).await;
     for (node, site) in ["east", "west"].into_iter().enumerate() {
         let path = format!("/nodes/{}", scene.nodes[node].id().await);
-        scene
-            .answers(200, "PATCH", &path, json!({"site": site}))
-            .await;
+        scene.answers(200, "PATCH", &path, json!({"site": site})).await;
     }
-    scene
-        .warns("the site east has the majority of the masters", true)
-        .await;
+    scene.warns("the site east has the majority of the masters", true).await;
     scene.set(json!({"min_replicas_to_write": 1})).await;
     scene.warns("the majority of the masters", false).await;
 }

@@ -11,11 +11,7 @@ async fn warns_of(options: RedisOptions, settings: &[&str]) {
     let names = |place: &str, said: String| {
         for setting in ["appendonly", "use-rsid-psync", "disable_wal"] {
             let is_risky = settings.contains(&setting);
-            assert_eq!(
-                said.contains(setting),
-                is_risky,
-                "{setting} in {place}: {said}"
-            );
+            assert_eq!(said.contains(setting), is_risky, "{setting} in {place}: {said}");
         }
     };
     let node = RedisServer::start(options).await;
@@ -36,10 +32,7 @@ async fn warns_of(options: RedisOptions, settings: &[&str]) {
     let (import, seed) = (format!("{CLUSTER}/import"), json!({"nodes": [node.addr()]}));
     let reply = client.post(&import, &seed).await;
     assert_eq!(reply.status, 201, "{}", reply.complaint());
-    names(
-        "the API's import",
-        reply.json()["pushed"]["warnings"].to_string(),
-    );
+    names("the API's import", reply.json()["pushed"]["warnings"].to_string());
 
     let status = eventually("a warning is no trouble", async || {
         let status = client.get("/api/v1/status").await.json();
@@ -67,9 +60,7 @@ async fn redis_and_valkey_without_an_append_only_file_are_warned_of() {
 async fn kvrocks_that_compares_no_histories_or_keeps_no_log_is_warned_of() {
     needs_kvrocks!();
     let careful = kvrocks().with("use-rsid-psync", "yes");
-    let without_log = careful
-        .clone()
-        .with("rocksdb.write_options.disable_wal", "yes");
+    let without_log = careful.clone().with("rocksdb.write_options.disable_wal", "yes");
     warns_of(kvrocks(), &["use-rsid-psync"]).await;
     warns_of(without_log, &["disable_wal"]).await;
     warns_of(careful, &[]).await;

@@ -34,15 +34,9 @@ async fn if_match_takes_a_star_and_lists_for_every_document() {
     for (path, body, deleted_again) in documents {
         let path = format!("/api/v1/{path}");
         let send = async |method, header, tags: &str, status| {
-            let reply = client
-                .send(method, &path, &[(header, tags)], body.to_owned())
-                .await
-                .unwrap();
-            assert_eq!(
-                reply.status, status,
-                "{method} {path} {header}: {tags}: {}",
-                reply.body
-            );
+            let reply =
+                client.send(method, &path, &[(header, tags)], body.to_owned()).await.unwrap();
+            assert_eq!(reply.status, status, "{method} {path} {header}: {tags}: {}", reply.body);
             reply.header("etag").to_owned()
         };
         send("PUT", "if-match", "*", 412).await;
@@ -75,10 +69,7 @@ async fn if_match_takes_a_star_and_lists_for_every_document() {
         ("if-match", "\"1\"", 412),
         ("if-none-match", read.header("etag"), 304),
     ] {
-        let reply = client
-            .send("GET", KEY, &[(header, tags)], "")
-            .await
-            .unwrap();
+        let reply = client.send("GET", KEY, &[(header, tags)], "").await.unwrap();
         assert_eq!(reply.status, status, "{header}: {tags}");
     }
 }
@@ -107,10 +98,7 @@ async fn a_key_in_a_url_is_too_large_at_any_length() {
             let mut answer = String::new();
             stream.read_to_string(&mut answer).await.unwrap();
             let (head, body) = answer.split_once("\r\n\r\n").unwrap();
-            assert!(
-                head.starts_with("HTTP/1.1 413"),
-                "{method} {length}: {head}"
-            );
+            assert!(head.starts_with("HTTP/1.1 413"), "{method} {length}: {head}");
             let body: Value = serde_json::from_str(body).unwrap();
             assert_eq!(body["error"]["code"], "too_large");
         }
@@ -134,10 +122,7 @@ async fn read_all_needs_no_memory_for_each_key() {
     for _ in 0..READERS {
         let socket = TcpSocket::new_v4().unwrap();
         socket.set_recv_buffer_size(4_096).unwrap();
-        let mut reader = socket
-            .connect(member.address().parse().unwrap())
-            .await
-            .unwrap();
+        let mut reader = socket.connect(member.address().parse().unwrap()).await.unwrap();
         let request = b"GET /read-all HTTP/1.1\r\nhost: localhost\r\n\r\n";
         reader.write_all(request).await.unwrap();
         reader.read_u8().await.unwrap();

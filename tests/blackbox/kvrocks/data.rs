@@ -52,11 +52,7 @@ async fn clients_introduce_themselves() {
     let hello = client.call(&["HELLO", "3"]).await;
     let sentence = hello.error().unwrap();
     assert!(sentence.starts_with("ERR unknown command"), "{sentence}");
-    for command in [
-        &["CLIENT", "SETNAME", "x"][..],
-        &["SELECT", "0"],
-        &["READONLY"],
-    ] {
+    for command in [&["CLIENT", "SETNAME", "x"][..], &["SELECT", "0"], &["READONLY"]] {
         assert_eq!(client.call(command).await, Resp::ok(), "{command:?}");
     }
     assert_eq!(client.call(&["COMMAND"]).await, Resp::Array(vec![]));
@@ -72,19 +68,13 @@ async fn clients_introduce_themselves() {
 
 #[tokio::test]
 async fn a_password_is_asked_for() {
-    let options = KvrocksOptions {
-        password: "secret".into(),
-        ..KvrocksOptions::default()
-    };
+    let options = KvrocksOptions { password: "secret".into(), ..KvrocksOptions::default() };
     let node = Kvrocks::network().start_with(options).await;
     let mut client = node.client().await;
     for (command, wanted) in [
         (&["PING"][..], "NOAUTH Authentication required."),
         (&["AUTH", "wrong"], "ERR Invalid password"),
-        (
-            &["AUTH", "default", "secret"],
-            "ERR wrong number of arguments",
-        ),
+        (&["AUTH", "default", "secret"], "ERR wrong number of arguments"),
         (&["AUTH", "secret"], "OK"),
         (&["PING"], "PONG"),
         (&["CONFIG", "SET", "requirepass", "other"], "OK"),
@@ -122,10 +112,7 @@ async fn an_empty_database_has_an_empty_random_key() {
 #[tokio::test]
 async fn writes_can_be_paused_from_2_16_on() {
     let node = Kvrocks::network().start().await;
-    for command in [
-        &["CLIENT", "PAUSE", "50", "WRITE"][..],
-        &["CLIENT", "UNPAUSE"],
-    ] {
+    for command in [&["CLIENT", "PAUSE", "50", "WRITE"][..], &["CLIENT", "UNPAUSE"]] {
         assert_eq!(
             ask(&node, command).await,
             "ERR Syntax error, try CLIENT LIST|INFO|KILL ip:port|GETNAME|SETNAME"
@@ -135,10 +122,8 @@ async fn writes_can_be_paused_from_2_16_on() {
 
 #[tokio::test]
 async fn paused_writes_wait_and_reads_do_not() {
-    let options = KvrocksOptions {
-        version: KvrocksVersion::CAN_PAUSE,
-        ..KvrocksOptions::default()
-    };
+    let options =
+        KvrocksOptions { version: KvrocksVersion::CAN_PAUSE, ..KvrocksOptions::default() };
     let node = Kvrocks::network().start_with(options).await;
     push(&node, 1, &[master(1, &node, "0-16383")], 1).await;
     let mut client = node.client().await;

@@ -9,10 +9,7 @@ use super::*;
 #[tokio::test]
 async fn a_killed_node_executes_nothing_more_and_returns_on_its_port() {
     let port = Port::reserve();
-    let options = KvrocksOptions {
-        port: Some(port.number()),
-        ..KvrocksOptions::default()
-    };
+    let options = KvrocksOptions { port: Some(port.number()), ..KvrocksOptions::default() };
     let node = Kvrocks::network().start_with(options).await;
     assert_eq!(node.addr(), port.address());
     let mut client = node.client().await;
@@ -34,13 +31,10 @@ async fn a_dropped_node_is_gone() {
     let node = net.start().await;
     let address = node.addr();
     drop(node);
-    eventually(
-        "nothing listens there",
-        async || match RespClient::connect(&address).await {
-            Ok(_) => Err("it does"),
-            Err(_) => Ok(()),
-        },
-    )
+    eventually("nothing listens there", async || match RespClient::connect(&address).await {
+        Ok(_) => Err("it does"),
+        Err(_) => Ok(()),
+    })
     .await;
 }
 

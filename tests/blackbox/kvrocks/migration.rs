@@ -25,24 +25,9 @@ async fn a_migrated_slot_is_served_by_its_destination_before_the_topology_says_s
     net.hold_migrations();
     assert_eq!(migrate(&one, "5000-5100", 2).await, "OK");
     says(&one, INFO, "migrating_state: start").await;
-    says(
-        &two,
-        INFO,
-        "importing_slot(s): 5000-5100\r\nimport_state: start",
-    )
-    .await;
-    says(
-        &one,
-        &["CLUSTER", "NODES"],
-        &format!(" [5000-5100->-{}]", id(2)),
-    )
-    .await;
-    says(
-        &two,
-        &["CLUSTER", "NODES"],
-        &format!(" [5000-5100-<-{}]", id(1)),
-    )
-    .await;
+    says(&two, INFO, "importing_slot(s): 5000-5100\r\nimport_state: start").await;
+    says(&one, &["CLUSTER", "NODES"], &format!(" [5000-5100->-{}]", id(2))).await;
+    says(&two, &["CLUSTER", "NODES"], &format!(" [5000-5100-<-{}]", id(1))).await;
     // The source takes writes, the destination redirects them to it.
     assert_eq!(ask(&one, &["SET", KEY, "2"]).await, "OK");
     assert_eq!(ask(&one, &["SET", "{bar}new", "1"]).await, "OK");
@@ -63,10 +48,7 @@ async fn a_migrated_slot_is_served_by_its_destination_before_the_topology_says_s
     assert_eq!(two.keys(), [KEY, "{bar}new"]);
     assert_eq!(ask(&two, &["SET", KEY, "3"]).await, "OK");
 
-    let lines = [
-        master(1, &one, "0-4999 5101-8191"),
-        master(2, &two, "5000-5100 8192-16383"),
-    ];
+    let lines = [master(1, &one, "0-4999 5101-8191"), master(2, &two, "5000-5100 8192-16383")];
     push(&one, 1, &lines, 2).await;
     push(&two, 2, &lines, 2).await;
     assert_eq!(one.value(KEY), None, "what was migrated is cleared");
@@ -96,35 +78,21 @@ async fn setslot_ends_a_migration_too() {
 async fn a_migration_that_cannot_begin_is_refused() {
     let net = Kvrocks::network();
     let (one, two, three) = (net.start().await, net.start().await, net.start().await);
-    let lines = [
-        master(1, &one, "0-8191"),
-        master(2, &two, "8192-16383"),
-        replica(3, &three, 1),
-    ];
+    let lines = [master(1, &one, "0-8191"), master(2, &two, "8192-16383"), replica(3, &three, 1)];
     push(&one, 1, &lines, 1).await;
     push(&two, 2, &lines, 1).await;
     push(&three, 3, &lines, 1).await;
     let not_mine = "ERR Can't migrate slot which doesn't belong to me";
-    assert_eq!(
-        migrate(&one, "0", 9).await,
-        "ERR Can't find the destination node id"
-    );
+    assert_eq!(migrate(&one, "0", 9).await, "ERR Can't find the destination node id");
     assert_eq!(migrate(&one, "8191-8192", 2).await, not_mine);
     assert_eq!(migrate(&three, "0", 2).await, not_mine);
-    assert_eq!(
-        migrate(&one, "0", 3).await,
-        "ERR Can't migrate slot to a slave"
-    );
-    assert_eq!(
-        migrate(&one, "0", 1).await,
-        "ERR Can't migrate slot to myself"
-    );
+    assert_eq!(migrate(&one, "0", 3).await, "ERR Can't migrate slot to a slave");
+    assert_eq!(migrate(&one, "0", 1).await, "ERR Can't migrate slot to myself");
     let reply = migrate(&one, "x", 2).await;
     assert!(reply.starts_with("ERR Invalid slot id: "), "{reply}");
-    for (options, wanted) in [
-        (&["later"][..], "ERR Invalid sync flag"),
-        (&["sync", "-1"], "ERR timeout is negative"),
-    ] {
+    for (options, wanted) in
+        [(&["later"][..], "ERR Invalid sync flag"), (&["sync", "-1"], "ERR timeout is negative")]
+    {
         let two = id(2);
         let command = [&["CLUSTERX", "MIGRATE", "0", &two], options].concat();
         assert_eq!(ask(&one, &command).await, wanted);
@@ -250,30 +218,19 @@ async fn move_slots(from: &KvrocksNode, slots: &str, to: usize, lines: &[String]
 /// Slots 0 to 9 go from the first to the second, and slot 5 comes back: does the first take writes to it?
 async fn a_part_comes_back(version: KvrocksVersion) -> (Kvrocks, KvrocksNode, KvrocksNode, String) {
     let net = Kvrocks::network();
-    let options = KvrocksOptions {
-        version,
-        ..KvrocksOptions::default()
-    };
+    let options = KvrocksOptions { version, ..KvrocksOptions::default() };
     let one = net.start_with(options.clone()).await;
     let two = net.start_with(options).await;
     let before = [master(1, &one, "0-8191"), master(2, &two, "8192-16383")];
     push(&one, 1, &before, 1).await;
     push(&two, 2, &before, 1).await;
-    let moved = [
-        master(1, &one, "10-8191"),
-        master(2, &two, "0-9 8192-16383"),
-    ];
+    let moved = [master(1, &one, "10-8191"), master(2, &two, "0-9 8192-16383")];
     move_slots(&one, "0-9", 2, &moved, 2).await;
     assert_eq!(set_nodes(&two, &moved, 2).await, "OK");
-    let back = [
-        master(1, &one, "5 10-8191"),
-        master(2, &two, "0-4 6-9 8192-16383"),
-    ];
+    let back = [master(1, &one, "5 10-8191"), master(2, &two, "0-4 6-9 8192-16383")];
     move_slots(&two, "5", 1, &back, 3).await;
     assert_eq!(set_nodes(&one, &back, 3).await, "OK");
-    let key = (0..)
-        .map(|n| format!("key-{n}"))
-        .find(|key| portolan_tests::hash_slot(key) == 5);
+    let key = (0..).map(|n| format!("key-{n}")).find(|key| portolan_tests::hash_slot(key) == 5);
     let reply = ask(&one, &["SET", &key.unwrap(), "1"]).await;
     (net, one, two, reply)
 }
@@ -306,10 +263,7 @@ async fn slots_between_those_that_migrated_count_as_migrated_until_a_topology_co
 async fn a_topology_in_the_middle_fails_the_attempt_unless_keys_are_sent_raw() {
     for (migrates_raw, wanted) in [(false, "fail"), (true, "success")] {
         let net = Kvrocks::network();
-        let options = KvrocksOptions {
-            migrates_raw,
-            ..KvrocksOptions::default()
-        };
+        let options = KvrocksOptions { migrates_raw, ..KvrocksOptions::default() };
         let (one, two) = (net.start_with(options).await, net.start().await);
         let lines = [master(1, &one, "0-8191"), master(2, &two, "8192-16383")];
         push(&one, 1, &lines, 1).await;

@@ -65,11 +65,7 @@ async fn says(node: &KvrocksNode, command: &[&str], wanted: &str) {
     let what = format!("{} says {wanted} to {command:?}", node.addr());
     eventually(&what, async || {
         let text = ask(node, command).await;
-        if text.contains(wanted) {
-            Ok(())
-        } else {
-            Err(text)
-        }
+        if text.contains(wanted) { Ok(()) } else { Err(text) }
     })
     .await;
 }
@@ -78,11 +74,7 @@ async fn says(node: &KvrocksNode, command: &[&str], wanted: &str) {
 async fn holds(node: &KvrocksNode, key: &str, value: Option<&str>) {
     eventually(&format!("{key} is {value:?}"), async || {
         let found = node.value(key);
-        if found.as_deref() == value {
-            Ok(())
-        } else {
-            Err(format!("{found:?}"))
-        }
+        if found.as_deref() == value { Ok(()) } else { Err(format!("{found:?}")) }
     })
     .await;
 }

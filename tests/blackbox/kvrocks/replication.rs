@@ -40,10 +40,7 @@ async fn both_ends_report_the_link() {
     }
     let role = two.client().await.call(&["ROLE"]).await;
     let port = one.port().to_string();
-    assert_eq!(
-        texts(&role),
-        ["slave", "127.0.0.1", &port, "connected", "0"]
-    );
+    assert_eq!(texts(&role), ["slave", "127.0.0.1", &port, "connected", "0"]);
 
     net.hold_replication(&two);
     one.put("a", "1");
@@ -88,10 +85,7 @@ async fn a_killed_master_takes_the_link_down_and_its_restart_brings_it_back() {
 #[tokio::test]
 async fn replication_needs_the_masters_password() {
     let net = Kvrocks::network();
-    let secret = KvrocksOptions {
-        password: "secret".into(),
-        ..KvrocksOptions::default()
-    };
+    let secret = KvrocksOptions { password: "secret".into(), ..KvrocksOptions::default() };
     let (one, two) = (net.start_with(secret).await, net.start().await);
     let lines = [master(1, &one, "0-16383"), replica(2, &two, 1)];
     push(&two, 2, &lines, 1).await;
@@ -117,10 +111,7 @@ async fn a_promoted_replica_takes_writes_and_the_demoted_master_follows_it() {
 
 /// A replica and its master, which both compare histories.
 async fn comparing(net: &Kvrocks) -> (KvrocksNode, KvrocksNode) {
-    let options = KvrocksOptions {
-        rsid_psync: true,
-        ..KvrocksOptions::default()
-    };
+    let options = KvrocksOptions { rsid_psync: true, ..KvrocksOptions::default() };
     let one = net.start_with(options.clone()).await;
     let two = net.start_with(options).await;
     let lines = [master(1, &one, "0-16383"), replica(2, &two, 1)];

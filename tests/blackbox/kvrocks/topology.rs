@@ -77,25 +77,13 @@ async fn a_topology_is_parsed_as_the_server_does() {
         (String::new(), invalid),
         (format!("{me} 127.0.0.1 {port} master"), invalid),
         (format!("{other} h 1 slave {me} 0-1"), invalid),
-        (
-            format!("x h {port} master -"),
-            "ERR Invalid cluster node id",
-        ),
+        (format!("x h {port} master -"), "ERR Invalid cluster node id"),
         (format!("{me} h 1 slave -"), "ERR Invalid cluster node id"),
-        (
-            format!("{me} h x master -"),
-            "ERR Invalid cluster node port",
-        ),
-        (
-            format!("{me} h 1 slave,fail {me}"),
-            "ERR Invalid cluster node role",
-        ),
+        (format!("{me} h x master -"), "ERR Invalid cluster node port"),
+        (format!("{me} h 1 slave,fail {me}"), "ERR Invalid cluster node role"),
         (format!("{me} h 1 master - 0-16384"), range),
         (format!("{me} h 1 master - 10-10"), range),
-        (
-            format!("{me} h 1 master - 0-9\r\n{other} h 2 master - 10"),
-            range,
-        ),
+        (format!("{me} h 1 master - 0-9\r\n{other} h 2 master - 10"), range),
         (
             format!("{me} h 1 master - 0-9\n{other} h 2 master - 9"),
             "ERR Slot distribution is overlapped",
@@ -140,9 +128,7 @@ async fn the_topology_is_shown() {
     assert!(nodes.contains(&format!("slave {} ", id(1))), "{nodes}");
 
     let slots = one.client().await.call(&["CLUSTER", "SLOTS"]).await;
-    let Resp::Array(ranges) = slots else {
-        panic!("{slots:?} is no array")
-    };
+    let Resp::Array(ranges) = slots else { panic!("{slots:?} is no array") };
     assert_eq!(ranges.len(), 4);
     assert_eq!(texts(&ranges[1])[..2], ["3300", "3300"]);
     let reply = ask(&one, &["CLUSTER", "KEYSLOT", "foo"]).await;
@@ -192,10 +178,7 @@ async fn setslot_takes_the_next_version_only() {
 #[tokio::test]
 async fn the_topology_outlives_a_kill_where_it_is_persisted() {
     let net = Kvrocks::network();
-    let forgetful = KvrocksOptions {
-        persist: false,
-        ..KvrocksOptions::default()
-    };
+    let forgetful = KvrocksOptions { persist: false, ..KvrocksOptions::default() };
     let (one, two) = (net.start().await, net.start_with(forgetful).await);
     for node in [&one, &two] {
         push(node, 1, &[master(1, node, "0-16383")], 4).await;
@@ -259,14 +242,8 @@ async fn a_version_can_be_stored_without_the_role_that_it_brings() {
     two.fail_next_replication_change();
     let lines = [replica(1, &one, 2), master(2, &two, "0-16383")];
     let reply = set_nodes(&two, &lines, 2).await;
-    assert!(
-        reply.starts_with("ERR failed to set master-replica"),
-        "{reply}"
-    );
-    assert_eq!(
-        (two.topology_version(), two.follows()),
-        (2, Some(one.port()))
-    );
+    assert!(reply.starts_with("ERR failed to set master-replica"), "{reply}");
+    assert_eq!((two.topology_version(), two.follows()), (2, Some(one.port())));
     // SETNODEID makes it try again.
     assert_eq!(ask(&two, &["CLUSTERX", "SETNODEID", &id(2)]).await, "OK");
     assert_eq!(two.follows(), None);
@@ -275,10 +252,7 @@ async fn a_version_can_be_stored_without_the_role_that_it_brings() {
 #[tokio::test]
 async fn nodes_may_be_called_failed_from_2_16_on() {
     let net = Kvrocks::network();
-    let new = KvrocksOptions {
-        version: KvrocksVersion(2, 16, 0),
-        ..KvrocksOptions::default()
-    };
+    let new = KvrocksOptions { version: KvrocksVersion(2, 16, 0), ..KvrocksOptions::default() };
     let (old, new) = (net.start().await, net.start_with(new).await);
     let line = |node: &KvrocksNode| {
         let failed = format!("{} h 1 slave,fail {}", id(2), id(1));
@@ -291,17 +265,11 @@ async fn nodes_may_be_called_failed_from_2_16_on() {
 
 #[tokio::test]
 async fn the_size_of_the_database_is_told_after_a_flush_only() {
-    let options = KvrocksOptions {
-        max_db_size: 2,
-        ..KvrocksOptions::default()
-    };
+    let options = KvrocksOptions { max_db_size: 2, ..KvrocksOptions::default() };
     let node = Kvrocks::network().start_with(options).await;
     node.put("a", "1");
     let info = ask(&node, &["INFO", "keyspace"]).await;
-    assert!(
-        info.contains("used_db_size:0\r\nmax_db_size:2147483648\r\n"),
-        "{info}"
-    );
+    assert!(info.contains("used_db_size:0\r\nmax_db_size:2147483648\r\n"), "{info}");
     node.set_used_db_size(5);
     let info = ask(&node, &["INFO", "keyspace"]).await;
     assert!(info.contains("used_db_size:5\r\n"), "{info}");

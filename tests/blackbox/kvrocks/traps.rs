@@ -50,10 +50,7 @@ async fn trap_3_an_old_master_without_the_new_topology_takes_writes() {
 
 /// Two nodes that both took one write as master, after which the first was demoted.
 async fn diverged(net: &Kvrocks, rsid_psync: bool) -> (KvrocksNode, KvrocksNode) {
-    let options = KvrocksOptions {
-        rsid_psync,
-        ..KvrocksOptions::default()
-    };
+    let options = KvrocksOptions { rsid_psync, ..KvrocksOptions::default() };
     let one = net.start_with(options.clone()).await;
     let two = net.start_with(options).await;
     let before = [master(1, &one, "0-16383"), replica(2, &two, 1)];
@@ -121,10 +118,7 @@ async fn trap_5_a_replica_dropped_from_the_topology_keeps_replicating() {
 #[tokio::test]
 async fn trap_5_is_none_from_2_11_on() {
     let net = Kvrocks::network();
-    let options = KvrocksOptions {
-        version: KvrocksVersion(2, 11, 0),
-        ..KvrocksOptions::default()
-    };
+    let options = KvrocksOptions { version: KvrocksVersion(2, 11, 0), ..KvrocksOptions::default() };
     let (one, two) = (net.start().await, net.start_with(options).await);
     let lines = [master(1, &one, "0-16383"), replica(2, &two, 1)];
     push(&one, 1, &lines, 1).await;

@@ -25,19 +25,12 @@ struct Story {
 
 impl Story {
     async fn begin() -> Self {
-        let setup = Setup {
-            config: CONFIG.to_owned(),
-            ..Setup::default()
-        };
+        let setup = Setup { config: CONFIG.to_owned(), ..Setup::default() };
         let cluster = Cluster::start_with(setup).await;
         cluster.client(A).write("before", "all").await.unwrap();
         cluster.all_caught_up().await;
         let home = TempDir::new().unwrap();
-        Self {
-            cluster,
-            old: home.path().join("old"),
-            _home: home,
-        }
+        Self { cluster, old: home.path().join("old"), _home: home }
     }
 
     fn member(&mut self, index: usize) -> &mut Daemon {
@@ -93,10 +86,7 @@ impl Story {
 
     /// Nobody serves, everybody names A's directory, and A has kept its writes.
     async fn has_stopped(&self, forgotten: usize) {
-        let advice = format!(
-            "recover --data {}",
-            self.cluster.members[A].data().display()
-        );
+        let advice = format!("recover --data {}", self.cluster.members[A].data().display());
         for member in &self.cluster.members {
             let client = member.client();
             eventually("the member names A's directory", async || {
@@ -112,9 +102,7 @@ impl Story {
         // C may repeat what its leader says for a moment, before A tells it too.
         eventually("C has stopped by itself", async || {
             let status = self.cluster.client(C).get("/api/v1/status").await.json();
-            (status["troubles"][0]["kind"] == "diverged")
-                .then_some(())
-                .ok_or(status)
+            (status["troubles"][0]["kind"] == "diverged").then_some(()).ok_or(status)
         })
         .await;
         let kept = self.cluster.client(A).read_all_stale().await.unwrap();
@@ -193,9 +181,7 @@ async fn an_old_copy_that_leads_the_same_term_again_is_noticed() {
     // As the leader, B has the longest log, so both others can elect it.
     let client = story.cluster.client(A);
     eventually("B leads", async || {
-        let reply = client
-            .send("POST", "/api/v1/members/2/transfer", &[], "")
-            .await?;
+        let reply = client.send("POST", "/api/v1/members/2/transfer", &[], "").await?;
         let leads = story.cluster.leader().await == B;
         leads.then_some(()).ok_or(reply.body)
     })

@@ -44,9 +44,7 @@ async fn a_new_policy_in_go_moves_a_slot() {
     let portolan = async |line: &str| ran(line, &[("PORTOLAN_SERVER", &server)]).await;
     let key = key_in(0);
     takes_write(&stage.nodes[0], &key, "moved").await;
-    portolan("migrate ns/c 8192-8193 --to 0 --wait")
-        .await
-        .done();
+    portolan("migrate ns/c 8192-8193 --to 0 --wait").await.done();
     let install = format!("plugin install {}/plugin.wasm", folder.display());
     portolan(&install).await.done();
 
@@ -55,9 +53,7 @@ async fn a_new_policy_in_go_moves_a_slot() {
     portolan(rebalance).await.done();
     eventually("the second shard has the key", async || {
         let reply = stage.nodes[1].call(&["EXISTS", &key]).await;
-        (reply == Resp::Integer(1))
-            .then_some(())
-            .ok_or(format!("{reply:?}"))
+        (reply == Resp::Integer(1)).then_some(()).ok_or(format!("{reply:?}"))
     })
     .await;
 }
@@ -143,14 +139,10 @@ async fn large_service() -> String {
 /// Starts a plugin with these flags, edits it and builds it. Returns its folder.
 async fn built(home: &Path, flags: &str, edit: impl FnOnce(&Path)) -> String {
     let folder = format!("{}/acme", home.display());
-    ran(&format!("plugin new --lang go {flags} {folder}"), &[])
-        .await
-        .done();
+    ran(&format!("plugin new --lang go {flags} {folder}"), &[]).await.done();
     edit(Path::new(&folder));
     let go = toolchain().await;
-    ran(&format!("plugin build {folder}"), &[("GO", &go)])
-        .await
-        .done();
+    ran(&format!("plugin build {folder}"), &[("GO", &go)]).await.done();
     folder
 }
 

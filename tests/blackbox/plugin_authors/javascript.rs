@@ -114,20 +114,11 @@ async fn checked_provider(language: &str) -> Probed {
 #[ignore = "it needs Node.js: `make examples`"]
 async fn a_provider_in_quickjs_has_the_usual_globals_and_is_told_what_it_lacks() {
     let plugin = checked_provider("js").await;
-    assert_has(
-        &plugin.probe("subtle").await,
-        &["import digest, hmac or sign"],
-    );
-    assert_has(
-        &plugin.probe("promise").await,
-        &["listZones returns a promise"],
-    );
+    assert_has(&plugin.probe("subtle").await, &["import digest, hmac or sign"]);
+    assert_has(&plugin.probe("promise").await, &["listZones returns a promise"]);
 
     fs::write(plugin.folder.join("provider.js"), "Math.random();").unwrap();
-    assert_has(
-        &plugin.make("plugin.wasm").await,
-        &["take random values in a function"],
-    );
+    assert_has(&plugin.make("plugin.wasm").await, &["take random values in a function"]);
 }
 
 #[tokio::test]
@@ -136,15 +127,9 @@ async fn a_provider_with_fetch_has_the_usual_globals_and_may_await() {
     let plugin = checked_provider("js-fetch").await;
     for probe in ["subtle", "promise"] {
         let log = plugin.probe(probe).await;
-        assert!(
-            log.contains("top level") && !log.contains("crashed"),
-            "{log}"
-        );
+        assert!(log.contains("top level") && !log.contains("crashed"), "{log}");
     }
-    assert_has(
-        &plugin.probe("rejection").await,
-        &["uncaught RangeError: later"],
-    );
+    assert_has(&plugin.probe("rejection").await, &["uncaught RangeError: later"]);
 }
 
 #[tokio::test]

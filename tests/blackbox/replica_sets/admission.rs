@@ -28,30 +28,19 @@ async fn only_a_request_that_is_granted_removes_a_stale_tag() {
     let [first, second] = [0, 1].map(|it| scene.nodes[it].addr());
     let mut create = ManagedCluster::request(&scene.nodes[..1], 1);
     create["placement"] = json!({&second: {"site": "east"}});
-    assert_refused(
-        &scene.client().post(CLUSTERS, &create).await,
-        "none of the nodes",
-    );
+    assert_refused(&scene.client().post(CLUSTERS, &create).await, "none of the nodes");
     let import = json!({"nodes": [first], "placement": create["placement"]});
     scene.answers(400, "POST", "/import", import).await;
     assert!(has_stale_tag(&scene.nodes[0]).await);
-    scene
-        .answers(201, "POST", "/import", json!({"nodes": [first]}))
-        .await;
+    scene.answers(201, "POST", "/import", json!({"nodes": [first]})).await;
 
     // The name is taken, and so is the role.
-    scene
-        .answers(409, "POST", "/import", json!({"nodes": [second]}))
-        .await;
-    let (path, master) = (
-        format!("{CLUSTERS}/c/shards/0/nodes"),
-        json!({"addr": second, "role": "master"}),
-    );
+    scene.answers(409, "POST", "/import", json!({"nodes": [second]})).await;
+    let (path, master) =
+        (format!("{CLUSTERS}/c/shards/0/nodes"), json!({"addr": second, "role": "master"}));
     assert_refused(&scene.client().post(&path, &master).await, "master");
     assert!(has_stale_tag(&scene.nodes[1]).await);
-    scene
-        .answers(201, "POST", "/shards/0/nodes", json!({"addr": second}))
-        .await;
+    scene.answers(201, "POST", "/shards/0/nodes", json!({"addr": second})).await;
     scene.write(10).await;
     scene.all_follow(0).await;
 }
@@ -62,10 +51,7 @@ async fn an_import_takes_the_first_seed_that_is_in_a_sharded_cluster() {
     scene.answers(200, "DELETE", "", Value::Null).await;
     let standalone = RedisServer::start(RedisOptions::standalone(Flavour::Redis7)).await;
     let seeds = json!({"nodes": [standalone.addr(), "no address"]});
-    assert_refused(
-        &scene.answers(400, "POST", "/import", seeds).await,
-        "nodes[1]",
-    );
+    assert_refused(&scene.answers(400, "POST", "/import", seeds).await, "nodes[1]");
     let seeds = json!({"nodes": [standalone.addr(), scene.nodes[0].addr(), "no address"]});
     let imported = scene.answers(201, "POST", "/import", seeds).await;
     assert_eq!(imported.json()["pushed"]["reached"], json!(scene.seeds()));
@@ -87,8 +73,5 @@ async fn many_are_created_and_deleted_at_once_through_all_members() {
         assert_eq!(deleted.status, 200, "{}", deleted.complaint());
     };
     join_all((0..nodes.len()).map(comes_and_goes)).await;
-    assert_eq!(
-        portolan.client().get(CLUSTERS).await.json()["data"]["clusters"],
-        json!([])
-    );
+    assert_eq!(portolan.client().get(CLUSTERS).await.json()["data"]["clusters"], json!([]));
 }

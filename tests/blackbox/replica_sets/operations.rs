@@ -17,10 +17,7 @@ async fn is_imported_and_operated(options: RedisOptions) {
     let mut scene = Scene::unmanaged(as_sentinels(1), by_hand(&options, 2).await).await;
     scene.offer(0, "before", "the import").await.unwrap();
     let create = ManagedCluster::request(&scene.nodes[..1], 1);
-    assert_refused(
-        &scene.client().post(CLUSTERS, &create).await,
-        &scene.nodes[0].addr(),
-    );
+    assert_refused(&scene.client().post(CLUSTERS, &create).await, &scene.nodes[0].addr());
 
     // A replica leads to the others, and the application notices nothing.
     let mut application = idle_client(&scene.nodes[0]).await;
@@ -29,10 +26,7 @@ async fn is_imported_and_operated(options: RedisOptions) {
     assert_eq!(scene.view().await["mode"], "replica-set");
     scene.write(50).await;
     scene.all_follow(0).await;
-    assert_eq!(
-        application.call(&["GET", "before"]).await.text(),
-        "the import"
-    );
+    assert_eq!(application.call(&["GET", "before"]).await.text(), "the import");
 
     gains_a_replica(&mut scene, options).await;
     fails_over_under_writers(&scene).await;
@@ -65,9 +59,7 @@ async fn gains_a_replica(scene: &mut Scene, options: RedisOptions) {
 
     node.wipe();
     node.restart().await;
-    scene
-        .answers(409, "POST", "/shards", json!({"nodes": [node.addr()]}))
-        .await;
+    scene.answers(409, "POST", "/shards", json!({"nodes": [node.addr()]})).await;
     scene.answers(201, "POST", "/shards/0/nodes", request).await;
     scene.nodes.push(node);
     scene.all_follow(0).await;

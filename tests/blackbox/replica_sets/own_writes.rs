@@ -29,26 +29,15 @@ async fn counted(late: u64) -> u64 {
         members: Vec::from_iter((0..2).map(|it| TopologyNode {
             id: ids[it].clone(),
             addr: nodes[it].addr.clone(),
-            role: if it == master {
-                Role::Master
-            } else {
-                Role::Slave
-            },
+            role: if it == master { Role::Master } else { Role::Slave },
             master: (it != master).then(|| ids[master].clone()),
-            slots: if it == master {
-                SlotSet::all()
-            } else {
-                SlotSet::default()
-            },
+            slots: if it == master { SlotSet::all() } else { SlotSet::default() },
         })),
         appointed: vec![ids[master].clone()],
         ..Topology::default()
     };
     let push = async |to: usize, topology: &Topology| {
-        engine
-            .push(&nodes[to], &ids[to], topology, false)
-            .await
-            .unwrap()
+        engine.push(&nodes[to], &ids[to], topology, false).await.unwrap()
     };
     for to in 0..2 {
         push(to, &led_by(0, 1)).await;

@@ -44,17 +44,11 @@ async fn sentinels_name_two_masters() {
     split(&network);
     let new = eventually("the majority names another master", async || {
         let named = master_named_by(&sentinels[1].addr(), "c").await?;
-        nodes[1..]
-            .iter()
-            .find(|node| node.addr() == named)
-            .ok_or(named)
+        nodes[1..].iter().find(|node| node.addr() == named).ok_or(named)
     })
     .await;
     eventually("the third Sentinel knows that it is alone", async || {
-        let reply = sentinels[0]
-            .call(&["SENTINEL", "CKQUORUM", "c"])
-            .await
-            .text();
+        let reply = sentinels[0].call(&["SENTINEL", "CKQUORUM", "c"]).await.text();
         reply.starts_with("NOQUORUM").then_some(()).ok_or(reply)
     })
     .await;
@@ -69,10 +63,7 @@ async fn sentinels_name_two_masters() {
 /// which asks the first.
 async fn under_portolan(options: &RedisOptions) -> (Arc<Network>, Scene) {
     let (network, nodes) = three_machines(options).await;
-    let setup = Setup {
-        network: Some(Arc::clone(&network)),
-        ..as_sentinels(3)
-    };
+    let setup = Setup { network: Some(Arc::clone(&network)), ..as_sentinels(3) };
     let mut scene = Scene::of(setup, nodes, 3).await;
     scene.group.members.rotate_left(1);
     scene.write(20).await;
@@ -89,9 +80,7 @@ async fn members_name(scene: &Scene, nodes: [Option<usize>; 3]) {
             for member in scene.group.sentinel_addresses() {
                 named.push(master_named_by(&member, "c").await.ok());
             }
-            (named == expected)
-                .then_some(())
-                .ok_or(format!("{named:?}"))
+            (named == expected).then_some(()).ok_or(format!("{named:?}"))
         })
         .await;
 }
@@ -111,9 +100,7 @@ async fn members_name_one_master_and_count_the_writes_of_the_other() {
     is_disconnected(application).await;
     members_name(&scene, [Some(new); 3]).await;
     assert_counts(&scene.told("writes-lost").await, 1);
-    scene
-        .answers(200, "PATCH", "/shards/0", json!({"accept_loss": true}))
-        .await;
+    scene.answers(200, "PATCH", "/shards/0", json!({"accept_loss": true})).await;
     scene.all_follow(new).await;
     assert_eq!(scene.missing().await, 1);
 }
@@ -134,10 +121,7 @@ async fn with_a_fence_only_one_master_takes_writes() {
     members_name(&scene, [Some(new), Some(new), None]).await;
     scene
         .until("the old master refuses writes", async || {
-            let reply = scene.nodes[0]
-                .try_call(&["DEL", "no such key"])
-                .await?
-                .text();
+            let reply = scene.nodes[0].try_call(&["DEL", "no such key"]).await?.text();
             reply.starts_with("NOREPLICAS").then_some(()).ok_or(reply)
         })
         .await;

@@ -29,11 +29,8 @@ async fn is_blocked(scene: &Scene, words: &str) {
 /// Kills the master, and waits until clients are sent to `successor`. They are never sent to a third node.
 async fn only_clients_of(scene: &mut Scene, successor: usize) {
     scene.nodes[0].kill();
-    let (port, old, new) = (
-        &scene.group.sentinel_addresses()[0],
-        scene.nodes[0].addr(),
-        &scene.nodes[successor],
-    );
+    let (port, old, new) =
+        (&scene.group.sentinel_addresses()[0], scene.nodes[0].addr(), &scene.nodes[successor]);
     portolan_tests::eventually("the successor is named", async || {
         let named = master_named_by(port, "c").await?;
         assert!(named == old || named == new.addr(), "{named} is no master");
@@ -54,14 +51,7 @@ async fn with_first_choice(first: RedisOptions) -> Scene {
     nodes.insert(1, RedisServer::start(first).await);
     nodes[1].caught_up_with(&nodes[0]).await;
     let mut scene = Scene::unmanaged(as_sentinels(1), nodes).await;
-    scene
-        .answers(
-            201,
-            "POST",
-            "/import",
-            json!({"nodes": [scene.nodes[0].addr()]}),
-        )
-        .await;
+    scene.answers(201, "POST", "/import", json!({"nodes": [scene.nodes[0].addr()]})).await;
     scene.write(20).await;
     scene.all_follow(0).await;
     scene
@@ -69,12 +59,9 @@ async fn with_first_choice(first: RedisOptions) -> Scene {
 
 #[tokio::test]
 async fn a_replica_without_slaveof_is_trouble_and_is_passed_over() {
-    let mut scene = with_first_choice(
-        redis()
-            .with_config_file()
-            .with("rename-command SLAVEOF", "secret"),
-    )
-    .await;
+    let mut scene =
+        with_first_choice(redis().with_config_file().with("rename-command SLAVEOF", "secret"))
+            .await;
     is_blocked(&scene, "does not know SLAVEOF").await;
     let by_name = json!({"preferred_node_id": scene.shown(1).await["id"]});
     assert_refused(&scene.fail_over(0, by_name).await, "rename-command");
@@ -92,8 +79,7 @@ async fn a_replica_at_its_limit_of_clients_is_trouble_and_is_passed_over() {
 /// The user may send `SLAVEOF` with the argument of a rehearsal, and with no other.
 async fn deceives_rehearsals(node: &RedisServer) {
     assert_eq!(
-        node.call(&["ACL", "SETUSER", "default", "-slaveof", "+slaveof|-"])
-            .await,
+        node.call(&["ACL", "SETUSER", "default", "-slaveof", "+slaveof|-"]).await,
         Resp::ok()
     );
 }
@@ -124,9 +110,7 @@ async fn a_new_password_is_trouble_until_it_is_recorded() {
         assert_eq!(node.call(&change).await, Resp::ok());
     }
     is_blocked(&scene, "portolan cluster set-password").await;
-    scene
-        .answers(200, "PUT", "/password", json!({"password": "new"}))
-        .await;
+    scene.answers(200, "PUT", "/password", json!({"password": "new"})).await;
     scene.is_calm().await;
 }
 
@@ -138,11 +122,7 @@ async fn a_master_without_masterauth_is_warned_of_at_its_import() {
     let import = json!({"nodes": [scene.nodes[0].addr()], "password": "secret"});
     let reply = scene.answers(201, "POST", "/import", import).await;
     assert!(reply.body.contains("`masterauth`"), "{}", reply.body);
-    is_blocked(
-        &scene,
-        &format!("{} could not follow", scene.nodes[0].addr()),
-    )
-    .await;
+    is_blocked(&scene, &format!("{} could not follow", scene.nodes[0].addr())).await;
     config_set(&scene.nodes[0], "masterauth", "secret").await;
     scene.is_calm().await;
 }
@@ -151,11 +131,8 @@ async fn a_master_without_masterauth_is_warned_of_at_its_import() {
 async fn the_rights_that_the_user_of_sentinel_lacks_are_named_and_suffice() {
     let nodes = by_hand(&redis(), 2).await;
     let allow = async |rights: &str| {
-        let words = Vec::from_iter(
-            ["ACL", "SETUSER", "sentinel"]
-                .into_iter()
-                .chain(rights.split(' ')),
-        );
+        let words =
+            Vec::from_iter(["ACL", "SETUSER", "sentinel"].into_iter().chain(rights.split(' ')));
         for node in &nodes {
             assert_eq!(node.call(&words).await, Resp::ok());
         }
@@ -164,14 +141,9 @@ async fn the_rights_that_the_user_of_sentinel_lacks_are_named_and_suffice() {
     allow("+client|setname +client|kill +script|kill").await;
     let group = portolan_tests::ManagedCluster::empty(as_sentinels(1)).await;
     let import = json!({"nodes": [nodes[0].addr()], "username": "sentinel", "password": "secret"});
-    let refusal = group
-        .client()
-        .post(&format!("{CLUSTER}/import"), &import)
-        .await
-        .body;
-    let (_, rights) = refusal
-        .split_once("`ACL SETUSER sentinel ")
-        .unwrap_or_else(|| panic!("{refusal}"));
+    let refusal = group.client().post(&format!("{CLUSTER}/import"), &import).await.body;
+    let (_, rights) =
+        refusal.split_once("`ACL SETUSER sentinel ").unwrap_or_else(|| panic!("{refusal}"));
     allow(rights.split_once('`').unwrap().0).await;
     let mut scene = Scene::unmanaged(as_sentinels(1), nodes).await;
     scene.answers(201, "POST", "/import", import).await;
@@ -186,15 +158,8 @@ async fn the_rights_that_the_user_of_sentinel_lacks_are_named_and_suffice() {
 async fn a_node_that_one_voter_cannot_reach_is_trouble() {
     let network = Arc::new(Network::new(5));
     let nodes = RedisServer::start_on(&network, 3..5, &redis()).await;
-    let scene = Scene::of(
-        Setup {
-            network: Some(Arc::clone(&network)),
-            ..as_sentinels(3)
-        },
-        nodes,
-        2,
-    )
-    .await;
+    let scene =
+        Scene::of(Setup { network: Some(Arc::clone(&network)), ..as_sentinels(3) }, nodes, 2).await;
     network.cut(2, 4);
     is_blocked(&scene, "tried from member 3").await;
     network.mend(2, 4);

@@ -23,47 +23,24 @@ async fn a_drill_calls_its_hook_returns_and_leaves_a_report() {
     let databases = [replica_set(&sites, [East, West]).await];
     let postgres = Stub::new([Answer::ok("")]).await;
     let origin = format!("http://{}", postgres.address);
-    sites
-        .put(
-            "site-credentials/postgres",
-            &json!({"origin": origin, "value": SECRET}),
-        )
-        .await;
+    sites.put("site-credentials/postgres", &json!({"origin": origin, "value": SECRET})).await;
     let call = json!({"url": postgres.url(), "credential": "postgres", "allow_private": true});
-    sites
-        .put(
-            "site-hooks/promote",
-            &json!({"when": "after", "phase": "data", "call": call}),
-        )
-        .await;
+    sites.put("site-hooks/promote", &json!({"when": "after", "phase": "data", "call": call})).await;
     let writers = Writers::start(&databases, WRITE_INTERVAL).await;
 
     let path = format!("site-plans/{}", scheduled(&sites, "drill").await);
-    let there = sites
-        .until("the return begins", &path, |it| it["undone_by"].is_u64())
-        .await;
-    let back = sites
-        .plan_is(there["undone_by"].as_u64().unwrap(), "done")
-        .await;
+    let there = sites.until("the return begins", &path, |it| it["undone_by"].is_u64()).await;
+    let back = sites.plan_is(there["undone_by"].as_u64().unwrap(), "done").await;
 
     for plan in [there, back] {
         let report = &plan["report"];
-        assert_eq!(
-            report["longest_stall"]["cluster"], "ns/valkey-set",
-            "{report}"
-        );
+        assert_eq!(report["longest_stall"]["cluster"], "ns/valkey-set", "{report}");
         assert_eq!(report["differences"], json!([]));
-        assert!(
-            report["timeline"].to_string().contains("promote"),
-            "{report}"
-        );
+        assert!(report["timeline"].to_string().contains("promote"), "{report}");
         assert!(!plan.to_string().contains(SECRET));
     }
     let calls = postgres.asked();
-    assert_eq!(
-        Vec::from_iter(calls.iter().map(|it| header(it, "authorization"))),
-        [SECRET; 2]
-    );
+    assert_eq!(Vec::from_iter(calls.iter().map(|it| header(it, "authorization"))), [SECRET; 2]);
     let fence = |call| header(call, "portolan-fence").parse::<u64>().unwrap();
     assert!(fence(&calls[0]) < fence(&calls[1]));
     assert!(!sites.portolan.group.members[0].log().contains(SECRET));
@@ -80,17 +57,10 @@ async fn a_site_that_is_switched_off_in_its_window_raises_no_alarm() {
     sites.lead_from(East).await;
     scheduled(&sites, "evacuate").await;
     sites
-        .until("only the evacuation is reported", "status", |it| {
-            troubles(it) == ["site-evacuated"]
-        })
+        .until("only the evacuation is reported", "status", |it| troubles(it) == ["site-evacuated"])
         .await;
     let pager = Stub::new([Answer::ok("")]).await;
-    sites
-        .put(
-            "webhooks/pager",
-            &json!({"url": pager.url(), "allow_private": true}),
-        )
-        .await;
+    sites.put("webhooks/pager", &json!({"url": pager.url(), "allow_private": true})).await;
 
     switch_off_the_east(&mut sites, &mut databases);
     sites.is_healthy(East, false).await;
@@ -102,10 +72,7 @@ async fn a_site_that_is_switched_off_in_its_window_raises_no_alarm() {
     .await;
     let mut messages = Vec::from_iter(pager.asked().into_iter().map(|it| it.body));
     messages.retain(|it| it.contains("site-evacuated") || !it.contains(SLOW_MACHINE));
-    assert!(
-        matches!(&messages[..], [only] if only.contains("site-evacuated")),
-        "{messages:?}"
-    );
+    assert!(matches!(&messages[..], [only] if only.contains("site-evacuated")), "{messages:?}");
 
     databases[0].nodes[0].restart().await;
     sites.start_web_server(East).await;
@@ -115,11 +82,7 @@ async fn a_site_that_is_switched_off_in_its_window_raises_no_alarm() {
     sites.plan_is(id, "done").await;
     sites.resolves_to(dns, WWW, East).await;
     databases[0].is_at(East).await;
-    sites
-        .until("there is no trouble", "status", |it| {
-            troubles(it).is_empty()
-        })
-        .await;
+    sites.until("there is no trouble", "status", |it| troubles(it).is_empty()).await;
 }
 
 /// Sets a window for the east that opens in a moment, and waits until its plan is done. Returns the id of that.
@@ -132,9 +95,7 @@ async fn scheduled(sites: &TwoSites, action: &str) -> u64 {
         json!({"site": "east", "action": action, "at": at.trim(), "time_zone": "Asia/Shanghai"});
     sites.put("site-windows/tonight", &window).await;
     let opened = sites
-        .until("the window opens", "site-windows/tonight", |it| {
-            it["last_plan"].is_u64()
-        })
+        .until("the window opens", "site-windows/tonight", |it| it["last_plan"].is_u64())
         .await;
     let id = opened["last_plan"].as_u64().unwrap();
     sites.plan_is(id, "done").await;
@@ -150,8 +111,5 @@ fn troubles(status: &Value) -> Vec<&str> {
 
 fn header<'a>(call: &'a Asked, name: &str) -> &'a str {
     let mut headers = call.headers.lines().filter_map(|it| it.split_once(": "));
-    headers
-        .find(|(it, _)| it.eq_ignore_ascii_case(name))
-        .unwrap()
-        .1
+    headers.find(|(it, _)| it.eq_ignore_ascii_case(name)).unwrap().1
 }

@@ -39,8 +39,7 @@ async fn evacuation_and_return_lose_no_write_and_no_request_even_if_each_step_lo
 
     let mut kills = LeaderKills::new(&shop.sites).await;
     for _ in 0..MOST_ROUNDS {
-        shop.there_and_back("traffic-first", &writers, Some(&mut kills))
-            .await;
+        shop.there_and_back("traffic-first", &writers, Some(&mut kills)).await;
         if kills.missed.is_empty() {
             break;
         }
@@ -79,13 +78,7 @@ impl Shop {
         let ports = [Port::reserve(), Port::reserve()];
         let [api, dns] = ports.each_ref().map(|it| network.caller_at(it.number()));
         let (key, zone) = ("sites-key".to_owned(), ZONE.to_owned());
-        let powerdns = PowerDns::start_with(PowerDnsOptions {
-            api,
-            dns,
-            key,
-            zone,
-        })
-        .await;
+        let powerdns = PowerDns::start_with(PowerDnsOptions { api, dns, key, zone }).await;
         let resolvers = ISPS.map(|host| Resolver::start(&network, host, dns, &[ZONE]));
         let sites = TwoSites::start(Setup {
             config: CONFIG.to_owned(),
@@ -94,9 +87,7 @@ impl Shop {
         })
         .await;
         let (west, began) = (sites.web_address(West), Instant::now());
-        network.within(East as u8, async || {
-            drop(TcpStream::connect(west).await.unwrap())
-        });
+        network.within(East as u8, async || drop(TcpStream::connect(west).await.unwrap()));
         assert!(began.elapsed() >= ROUND_TRIP, "the sites are not apart");
 
         let unicom = format!("{}/32", network.address(ISPS[1]));
@@ -111,13 +102,7 @@ impl Shop {
             sites.resolves_to(resolvers[isp].address, name, home).await;
             visitors.push((Visitor::start(&sites, resolvers[isp].address, name), home));
         }
-        Self {
-            visitors,
-            sites,
-            databases,
-            _dns: (resolvers, powerdns, ports),
-            distances,
-        }
+        Self { visitors, sites, databases, _dns: (resolvers, powerdns, ports), distances }
     }
 
     /// What a plan promises must hold as soon as it is done, so nothing here waits for lines or masters.
@@ -128,8 +113,7 @@ impl Shop {
         mut kills: Option<&mut LeaderKills>,
     ) {
         let before = self.masters().await;
-        self.carry_out("evacuate", json!({"order": order}), kills.as_deref_mut())
-            .await;
+        self.carry_out("evacuate", json!({"order": order}), kills.as_deref_mut()).await;
         self.sites.kill_web_server(East);
         let masters = self.masters().await;
         let sites = Vec::from_iter(masters.iter().map(|(_, site)| *site));
@@ -144,12 +128,7 @@ impl Shop {
         self.sites.start_web_server(East).await;
         self.sites.is_healthy(East, true).await;
         self.carry_out("return", json!({}), kills).await;
-        join_all(
-            self.visitors
-                .iter()
-                .map(|(it, home)| it.is_served_by(*home)),
-        )
-        .await;
+        join_all(self.visitors.iter().map(|(it, home)| it.is_served_by(*home))).await;
         assert_eq!(self.masters().await, before);
         writers.are_served().await;
     }
@@ -162,11 +141,7 @@ impl Shop {
     ) {
         let id = self.sites.propose(East, direction, &request).await;
         match kills {
-            Some(kills) => {
-                kills
-                    .during(&mut self.sites, &self.databases, direction, id)
-                    .await
-            }
+            Some(kills) => kills.during(&mut self.sites, &self.databases, direction, id).await,
             None => self.sites.act(id, "apply").await,
         }
         let report = self.sites.plan_is(id, "done").await["report"].take();
@@ -175,8 +150,6 @@ impl Shop {
     }
 
     async fn masters(&self) -> Vec<(String, Site)> {
-        join_all(self.databases.iter().map(Database::masters))
-            .await
-            .concat()
+        join_all(self.databases.iter().map(Database::masters)).await.concat()
     }
 }

@@ -40,10 +40,7 @@ async fn has(sites: &TwoSites, kind: &str, state: &str) -> Value {
     let text = String::from_utf8(output.stdout).unwrap();
     assert_eq!(output.status.code(), Some(1), "{text}");
     assert!(!text.contains("now, everything would recover"), "{text}");
-    items(&forecast["dependencies"])
-        .find(is_it)
-        .unwrap()
-        .clone()
+    items(&forecast["dependencies"]).find(is_it).unwrap().clone()
 }
 
 #[track_caller]
@@ -52,27 +49,15 @@ fn says(text: &Value, part: &str) {
 }
 
 async fn is_refused(sites: &TwoSites, part: &str) {
-    let reply = sites
-        .portolan
-        .client()
-        .post("/api/v1/sites/east/evacuate", &json!({"apply": true}))
-        .await;
-    assert!(
-        reply.status == 409 && reply.body.contains(part),
-        "{} {}",
-        reply.status,
-        reply.body
-    );
+    let reply =
+        sites.portolan.client().post("/api/v1/sites/east/evacuate", &json!({"apply": true})).await;
+    assert!(reply.status == 409 && reply.body.contains(part), "{} {}", reply.status, reply.body);
 }
 
 /// Starts the evacuation of the east, and returns its id.
 async fn evacuate(sites: &TwoSites, force: bool) -> u64 {
     let request = json!({"apply": true, "force": force});
-    let reply = sites
-        .portolan
-        .client()
-        .post("/api/v1/sites/east/evacuate", &request)
-        .await;
+    let reply = sites.portolan.client().post("/api/v1/sites/east/evacuate", &request).await;
     assert_eq!(reply.status, 201, "{}", reply.body);
     reply.json()["id"].as_u64().unwrap()
 }
@@ -109,24 +94,14 @@ async fn a_safe_site_names_each_dependency_with_the_survivors_that_have_proven_i
     );
     let text = portolan(&sites.portolan.group, "site check east").await;
     println!("{text}");
-    assert!(
-        text.rsplit("\n\n")
-            .next()
-            .unwrap()
-            .starts_with("Portolan cannot know:"),
-        "{text}"
-    );
+    assert!(text.rsplit("\n\n").next().unwrap().starts_with("Portolan cannot know:"), "{text}");
 }
 
 #[tokio::test]
 async fn a_successor_without_a_link_or_without_the_keys_is_no_copy() {
     let (sites, set) = safe_east(1).await;
-    let [master, replica] = &set.nodes[..] else {
-        unreachable!()
-    };
-    replica
-        .call(&["CONFIG", "SET", "masterauth", "wrong"])
-        .await;
+    let [master, replica] = &set.nodes[..] else { unreachable!() };
+    replica.call(&["CONFIG", "SET", "masterauth", "wrong"]).await;
     master.call(&["CLIENT", "KILL", "TYPE", "replica"]).await;
     says(&has(&sites, "replication", "failed").await, "not linked");
     is_refused(&sites, &replica.addr()).await;
@@ -142,30 +117,17 @@ async fn a_successor_without_a_link_or_without_the_keys_is_no_copy() {
     ] {
         replica.call(command).await;
     }
-    says(
-        &has(&sites, "replication", "failed").await,
-        "keys of its master",
-    );
+    says(&has(&sites, "replication", "failed").await, "keys of its master");
 }
 
 #[tokio::test]
 async fn no_failover_that_somebody_asks_for_goes_to_a_replica_without_room() {
     let (sites, set) = safe_east(1).await;
-    let [master, replica] = &set.nodes[..] else {
-        unreachable!()
-    };
+    let [master, replica] = &set.nodes[..] else { unreachable!() };
     let pairs = (0..10_000).map(|it| (format!("key-{it}"), "x".repeat(1_000)));
     set.client().pipeline_set(pairs).await.unwrap();
     for (node, limit) in [(master, "256mb"), (replica, "6mb")] {
-        node.call(&[
-            "CONFIG",
-            "SET",
-            "maxmemory",
-            limit,
-            "maxmemory-policy",
-            "allkeys-lru",
-        ])
-        .await;
+        node.call(&["CONFIG", "SET", "maxmemory", limit, "maxmemory-policy", "allkeys-lru"]).await;
     }
     portolan(
         &sites.portolan.group,
@@ -175,16 +137,8 @@ async fn no_failover_that_somebody_asks_for_goes_to_a_replica_without_room() {
     says(&has(&sites, "equality", "failed").await, "would evict keys");
     is_refused(&sites, "would evict keys").await;
     let path = format!("{CLUSTERS}/{FOLLOWED}/shards/0/failover");
-    let reply = sites
-        .portolan
-        .client()
-        .post(&path, &json!({"force": true}))
-        .await;
-    assert!(
-        reply.status == 409 && reply.body.contains("would evict keys"),
-        "{}",
-        reply.body
-    );
+    let reply = sites.portolan.client().post(&path, &json!({"force": true})).await;
+    assert!(reply.status == 409 && reply.body.contains("would evict keys"), "{}", reply.body);
 
     let plan = sites.plan_is(evacuate(&sites, true).await, "done").await;
     says(&plan["report"]["differences"], &master.addr());
@@ -195,24 +149,16 @@ async fn no_failover_that_somebody_asks_for_goes_to_a_replica_without_room() {
 #[tokio::test]
 async fn any_other_difference_is_reported_until_it_is_accepted() {
     let (sites, _) = on_loopback(1).await;
-    let plain = RedisOptions::standalone(Flavour::Redis7)
-        .with_config_file()
-        .with_password("sesame");
+    let plain =
+        RedisOptions::standalone(Flavour::Redis7).with_config_file().with_password("sesame");
     let mut set = sites.database(FOLLOWED, &plain, &[[East, West]]).await;
-    set.nodes[0]
-        .call(&["ACL", "SETUSER", "app", "on", ">secret-of-app", "+@all"])
-        .await;
-    set.nodes[1]
-        .call(&["CONFIG", "SET", "notify-keyspace-events", "KEA", "hz", "20"])
-        .await;
+    set.nodes[0].call(&["ACL", "SETUSER", "app", "on", ">secret-of-app", "+@all"]).await;
+    set.nodes[1].call(&["CONFIG", "SET", "notify-keyspace-events", "KEA", "hz", "20"]).await;
     set.nodes[1].call(&["CONFIG", "REWRITE"]).await;
     set.nodes[1].kill();
     let file = set.nodes[1].data().with_file_name("server.conf");
-    std::fs::write(
-        &file,
-        std::fs::read_to_string(&file).unwrap() + "\nrename-command GET FETCH\n",
-    )
-    .unwrap();
+    std::fs::write(&file, std::fs::read_to_string(&file).unwrap() + "\nrename-command GET FETCH\n")
+        .unwrap();
     set.nodes[1].restart().await;
     let names = "notify-keyspace-events,users,commands";
     let found = has(&sites, "equality", "failed").await;
@@ -223,10 +169,7 @@ async fn any_other_difference_is_reported_until_it_is_accepted() {
         &format!("cluster set ns/{FOLLOWED} --accept-differences notify-keyspace-events,users"),
     )
     .await;
-    says(
-        &has(&sites, "equality", "failed").await,
-        "lacks commands of its master: get",
-    );
+    says(&has(&sites, "equality", "failed").await, "lacks commands of its master: get");
     portolan(
         &sites.portolan.group,
         &format!("cluster set ns/{FOLLOWED} --accept-differences {names}"),
@@ -234,29 +177,19 @@ async fn any_other_difference_is_reported_until_it_is_accepted() {
     .await;
     sites.can_lose(East).await;
 
-    set.nodes[1]
-        .call(&["CONFIG", "SET", "lua-time-limit", "1"])
-        .await;
+    set.nodes[1].call(&["CONFIG", "SET", "lua-time-limit", "1"]).await;
     let reply = sites
         .portolan
         .client()
-        .post(
-            &format!("{CLUSTERS}/{FOLLOWED}/shards/0/failover"),
-            &json!({}),
-        )
+        .post(&format!("{CLUSTERS}/{FOLLOWED}/shards/0/failover"), &json!({}))
         .await;
-    says(
-        &reply.json()["pushed"]["warnings"],
-        "`busy-reply-threshold 1`",
-    );
+    says(&reply.json()["pushed"]["warnings"], "`busy-reply-threshold 1`");
 }
 
 #[tokio::test]
 async fn a_password_that_only_new_connections_notice_is_found_at_once() {
     let (sites, set) = safe_east(1).await;
-    set.nodes[1]
-        .call(&["CONFIG", "SET", "requirepass", "the-next-secret"])
-        .await;
+    set.nodes[1].call(&["CONFIG", "SET", "requirepass", "the-next-secret"]).await;
     let forecast = sites.get("sites/east/check").await;
     says(&forecast["risks"], "refuses the stored password");
     assert!(!forecast.to_string().contains("the-next-secret"));
@@ -264,19 +197,10 @@ async fn a_password_that_only_new_connections_notice_is_found_at_once() {
 
 #[tokio::test]
 async fn a_provider_must_admit_the_survivors_and_take_a_write() {
-    let (network, ports) = (
-        Arc::new(Network::new(3)),
-        [Port::reserve(), Port::reserve()],
-    );
+    let (network, ports) = (Arc::new(Network::new(3)), [Port::reserve(), Port::reserve()]);
     let [api, dns] = ports.each_ref().map(|it| network.caller_at(it.number()));
     let (key, zone) = ("sites-key".to_owned(), ZONE.to_owned());
-    let powerdns = PowerDns::start_with(PowerDnsOptions {
-        api,
-        dns,
-        key,
-        zone,
-    })
-    .await;
+    let powerdns = PowerDns::start_with(PowerDnsOptions { api, dns, key, zone }).await;
     let setup = Setup {
         config: CONFIG.to_owned(),
         network: Some(Arc::clone(&network)),
@@ -284,24 +208,13 @@ async fn a_provider_must_admit_the_survivors_and_take_a_write() {
     };
     let sites = TwoSites::start(setup).await;
     sites.lead_from(East).await;
-    sites
-        .bind_powerdns(&powerdns, ZONE, "198.51.100.0/24")
-        .await;
+    sites.bind_powerdns(&powerdns, ZONE, "198.51.100.0/24").await;
     sites.steer(WWW, 1, None).await;
     sites.can_lose(East).await;
-    assert!(
-        powerdns
-            .record_sets()
-            .await
-            .keys()
-            .all(|(name, _)| !name.contains("trial"))
-    );
+    assert!(powerdns.record_sets().await.keys().all(|(name, _)| !name.contains("trial")));
 
     network.block(2, api);
-    says(
-        &has(&sites, "provider", "failed").await,
-        "tried from member 3",
-    );
+    says(&has(&sites, "provider", "failed").await, "tried from member 3");
     is_refused(&sites, "the provider pdns").await;
 }
 
@@ -309,19 +222,14 @@ async fn a_provider_must_admit_the_survivors_and_take_a_write() {
 async fn a_provider_that_can_only_be_read_is_unproven() {
     let sites = TwoSites::start(crate::scene::brisk()).await;
     let powerdns = PowerDns::start(ZONE).await;
-    sites
-        .bind_powerdns(&powerdns, ZONE, "198.51.100.0/24")
-        .await;
+    sites.bind_powerdns(&powerdns, ZONE, "198.51.100.0/24").await;
     sites.steer(WWW, 1, None).await;
     sites.resolves_to(powerdns.dns_address(), WWW, East).await;
     let proxy = HoldingProxy::start(&powerdns.api_address(), "PATCH", Hold::Request).await;
     let url = format!("http://{}", proxy.address());
     let change = json!({"hosts": [url], "settings": {"url": url}});
-    let reply = sites
-        .portolan
-        .client()
-        .send_json("PATCH", "/api/v1/dns/providers/pdns", &change)
-        .await;
+    let reply =
+        sites.portolan.client().send_json("PATCH", "/api/v1/dns/providers/pdns", &change).await;
     assert_eq!(reply.status, 200, "{}", reply.body);
     sites
         .until("the write is missed", "sites/east/check", |it| {
@@ -344,10 +252,7 @@ async fn a_sentinel_port_that_only_the_site_has_strands_the_clients() {
     last.kill9();
     last.close_sentinel_port();
     last.start_ready().await;
-    says(
-        &sites.can_lose(East).await["unknowable"],
-        "how clients find the master",
-    );
+    says(&sites.can_lose(East).await["unknowable"], "how clients find the master");
 }
 
 #[tokio::test]
@@ -359,28 +264,11 @@ async fn what_has_an_address_of_a_site_is_at_that_site() {
         options.host = sites.address(site).into();
         nodes.push(RedisServer::start(options).await);
     }
-    sites
-        .portolan
-        .create_from(&ManagedCluster::request(&nodes[..2], 2))
-        .await;
-    says(
-        &has(&sites, "failover", "failed").await,
-        "all of its copies are at the site east",
-    );
-    portolan(
-        group,
-        &format!("node set ns/c {} --site west", nodes[1].addr()),
-    )
-    .await;
-    says(
-        &has(&sites, "placement", "unproven").await,
-        &nodes[1].addr(),
-    );
-    portolan(
-        group,
-        &format!("node set ns/c {} --site east", nodes[1].addr()),
-    )
-    .await;
+    sites.portolan.create_from(&ManagedCluster::request(&nodes[..2], 2)).await;
+    says(&has(&sites, "failover", "failed").await, "all of its copies are at the site east");
+    portolan(group, &format!("node set ns/c {} --site west", nodes[1].addr())).await;
+    says(&has(&sites, "placement", "unproven").await, &nodes[1].addr());
+    portolan(group, &format!("node set ns/c {} --site east", nodes[1].addr())).await;
     portolan(group, &format!("node add ns/c 0 {}", nodes[2].addr())).await;
     assert_eq!(sites.can_lose(East).await["masters"][0]["to_site"], "west");
 
@@ -394,12 +282,7 @@ async fn what_has_an_address_of_a_site_is_at_that_site() {
         set("ns2", "A", &[&west]),
         servers,
     ];
-    sites
-        .put(
-            &format!("dns/zones/{ZONE}/records"),
-            &json!({"records": records}),
-        )
-        .await;
+    sites.put(&format!("dns/zones/{ZONE}/records"), &json!({"records": records})).await;
     portolan(group, "dns site set east --own-name *.east.shop.test").await;
     let forecast = sites.get("sites/east/check").await;
     assert_eq!(
@@ -407,11 +290,7 @@ async fn what_has_an_address_of_a_site_is_at_that_site() {
         ["mail.shop.test"]
     );
     is_refused(&sites, "mail.shop.test").await;
-    portolan(
-        group,
-        "dns site set east --own-name *.east.shop.test,mail.shop.test",
-    )
-    .await;
+    portolan(group, "dns site set east --own-name *.east.shop.test,mail.shop.test").await;
     sites.plan_is(evacuate(&sites, false).await, "done").await;
     assert_eq!(nodes[2].follows().await, None);
 }
@@ -421,10 +300,7 @@ async fn a_recovery_beyond_the_objectives_is_a_risk() {
     let (sites, set) = safe_east(1).await;
     let group = &sites.portolan.group;
     portolan(group, "dns service set www --max-recovery 2s").await;
-    says(
-        &has(&sites, "objective", "failed").await,
-        "its objective is 2 s",
-    );
+    says(&has(&sites, "objective", "failed").await, "its objective is 2 s");
     portolan(
         group,
         &format!(
@@ -433,14 +309,9 @@ async fn a_recovery_beyond_the_objectives_is_a_risk() {
     )
     .await;
     sites.can_lose(East).await;
-    set.nodes[1]
-        .call(&["CLIENT", "PAUSE", "600000", "WRITE"])
-        .await;
+    set.nodes[1].call(&["CLIENT", "PAUSE", "600000", "WRITE"]).await;
     set.nodes[0].call(&["SET", "key", &"x".repeat(5_000)]).await;
-    says(
-        &has(&sites, "objective", "failed").await,
-        "its objective is 1000",
-    );
+    says(&has(&sites, "objective", "failed").await, "its objective is 1000");
     set.nodes[1].call(&["CLIENT", "UNPAUSE"]).await;
 
     portolan(group, "dns service set www --max-recovery none --ttl 86400").await;
@@ -462,10 +333,7 @@ async fn a_spare_without_a_check_is_unproven_and_is_tried_before_it_gets_lines()
 
     sites.start_web_server(West).await;
     let id = evacuate(&sites, false).await;
-    says(
-        &sites.plan_is(id, "done").await["report"]["unproven"],
-        "nothing checks",
-    );
+    says(&sites.plan_is(id, "done").await["report"]["unproven"], "nothing checks");
     let text = portolan(&sites.portolan.group, &format!("site plan show {id}")).await;
     assert!(
         text.contains("Not proven, and relied on:") && !text.contains("went as forecast"),
@@ -490,10 +358,7 @@ async fn a_hook_that_cannot_be_called_is_named_and_force_passes_it() {
     is_refused(&sites, "cannot be called").await;
     let report = sites.plan_is(evacuate(&sites, true).await, "done").await["report"].take();
     for name in ["forbidden", "closed"] {
-        says(
-            &report["differences"],
-            &format!("{name} is passed over, because the plan is forced"),
-        );
+        says(&report["differences"], &format!("{name} is passed over, because the plan is forced"));
     }
 }
 
@@ -509,27 +374,18 @@ async fn an_evacuation_outlasts_the_answers_from_before_it() {
         .await;
     let cached = Instant::now();
     sites.resolves_to(dns, WWW, East).await;
-    portolan(
-        &sites.portolan.group,
-        "dns service set www --ttl 1 --primary west --spares east",
-    )
-    .await;
+    portolan(&sites.portolan.group, "dns service set www --ttl 1 --primary west --spares east")
+        .await;
     sites.resolves_to(dns, WWW, West).await;
     sites.plan_is(evacuate(&sites, false).await, "done").await;
-    assert!(
-        cached.elapsed() >= Duration::from_secs(TTL),
-        "a resolver may still have the east"
-    );
+    assert!(cached.elapsed() >= Duration::from_secs(TTL), "a resolver may still have the east");
 }
 
 #[tokio::test]
 async fn a_report_names_the_failover_and_the_stall_that_no_leader_has_timed() {
     let (mut sites, mut set) = safe_east(3).await;
     sites
-        .put(
-            "site-hooks/hold",
-            &json!({"when": "before", "phase": "data", "approval": "Go on?"}),
-        )
+        .put("site-hooks/hold", &json!({"when": "before", "phase": "data", "approval": "Go on?"}))
         .await;
     sites.lead_from(East).await;
     let id = evacuate(&sites, false).await;
@@ -537,18 +393,13 @@ async fn a_report_names_the_failover_and_the_stall_that_no_leader_has_timed() {
     set.nodes[0].pause();
     sites.portolan.group.members[0].kill9();
     sites
-        .until("the replica takes over", "sites/west", |it| {
-            it["nodes"][0]["is_master"] == true
-        })
+        .until("the replica takes over", "sites/west", |it| it["nodes"][0]["is_master"] == true)
         .await;
     set.nodes[0].kill();
     sites.act(id, "approve").await;
     let report = sites.plan_is(id, "done").await["report"].take();
     says(&report["differences"], "voters cannot reach");
-    assert!(
-        report["longest_stall"]["duration_ms"].as_u64() >= Some(1_000),
-        "{report}"
-    );
+    assert!(report["longest_stall"]["duration_ms"].as_u64() >= Some(1_000), "{report}");
 }
 
 #[tokio::test]
@@ -556,23 +407,15 @@ async fn the_last_step_tries_the_service_at_its_new_site() {
     let (mut sites, _) = on_loopback(1).await;
     portolan(&sites.portolan.group, "dns site set west --no-check").await;
     sites
-        .put(
-            "site-hooks/hold",
-            &json!({"when": "before", "phase": "verify", "approval": "Go on?"}),
-        )
+        .put("site-hooks/hold", &json!({"when": "before", "phase": "verify", "approval": "Go on?"}))
         .await;
     let id = evacuate(&sites, false).await;
     sites.plan_is(id, "awaiting-approval").await;
     sites.kill_web_server(West);
     sites.act(id, "approve").await;
-    let waits = |plan: &Value| {
-        items(&plan["steps"]).last().unwrap()["note"]
-            .to_string()
-            .contains("fails")
-    };
-    sites
-        .until("the last step waits", &format!("site-plans/{id}"), waits)
-        .await;
+    let waits =
+        |plan: &Value| items(&plan["steps"]).last().unwrap()["note"].to_string().contains("fails");
+    sites.until("the last step waits", &format!("site-plans/{id}"), waits).await;
     sites.start_web_server(West).await;
     sites.plan_is(id, "done").await;
 }

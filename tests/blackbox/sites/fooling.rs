@@ -42,35 +42,26 @@ enum End {
 #[test]
 fn a_site_that_is_called_safe_can_be_lost() {
     needs_kvrocks!();
-    let number = |name| {
-        env::var(name)
-            .ok()
-            .filter(|it| !it.is_empty())
-            .map(|it| it.parse::<u64>().unwrap())
-    };
+    let number =
+        |name| env::var(name).ok().filter(|it| !it.is_empty()).map(|it| it.parse::<u64>().unwrap());
     let first = number("PORTOLAN_FAULTS_SEED").unwrap_or(1);
-    let (next, end) = (
-        AtomicU64::new(first),
-        first + number("PORTOLAN_FAULTS_RUNS").unwrap_or(SHORT_RUNS),
-    );
+    let (next, end) =
+        (AtomicU64::new(first), first + number("PORTOLAN_FAULTS_RUNS").unwrap_or(SHORT_RUNS));
     let work = || {
         let seeds = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed))
             .take_while(|it| *it < end);
         Vec::from_iter(seeds.map(|seed| (seed, run_alone(seed))))
     };
     let runs = thread::scope(|scope| {
-        [(); AT_ONCE]
-            .map(|()| scope.spawn(work))
-            .map(|it| it.join().unwrap())
-            .concat()
+        [(); AT_ONCE].map(|()| scope.spawn(work)).map(|it| it.join().unwrap()).concat()
     });
     let (mut tally, mut failures) = (BTreeMap::<End, u64>::new(), vec![]);
     for (seed, outcome) in runs {
         match outcome {
             Ok(end) => *tally.entry(end).or_default() += 1,
-            Err(reason) => failures.push(format!(
-                "`make faults PART=sites SEED={seed} RUNS=1`: {reason}"
-            )),
+            Err(reason) => {
+                failures.push(format!("`make faults PART=sites SEED={seed} RUNS=1`: {reason}"))
+            }
         }
     }
     eprintln!("{tally:?}");
@@ -80,13 +71,10 @@ fn a_site_that_is_called_safe_can_be_lost() {
 /// On a thread of its own, so that a panic ends one run.
 fn run_alone(seed: u64) -> Result<End, String> {
     let run = thread::spawn(move || {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         runtime.unwrap().block_on(Box::pin(run(seed)))
     });
-    run.join()
-        .unwrap_or_else(|_| Err("it has panicked".to_owned()))
+    run.join().unwrap_or_else(|_| Err("it has panicked".to_owned()))
 }
 
 async fn run(seed: u64) -> Result<End, String> {
@@ -101,9 +89,7 @@ async fn run(seed: u64) -> Result<End, String> {
     let story = format!("seed {seed}: {shape:?} after {acts:?}");
     let outcome = judge(&mut world, &mut clients, !acts.is_empty()).await;
     eprintln!("{story}: {outcome:?}");
-    outcome
-        .map(|it| it.0)
-        .map_err(|reason| format!("{story}: {reason}"))
+    outcome.map(|it| it.0).map_err(|reason| format!("{story}: {reason}"))
 }
 
 /// Returns the end of the run, and the warning if there was one.
@@ -135,14 +121,7 @@ async fn judge(
         return warned(refusal);
     }
     clients.are_served_by_the_west(world, load).await?;
-    Ok((
-        if is_sabotaged {
-            End::SafeInSpiteOfIt
-        } else {
-            End::SafeUntouched
-        },
-        String::new(),
-    ))
+    Ok((if is_sabotaged { End::SafeInSpiteOfIt } else { End::SafeUntouched }, String::new()))
 }
 
 fn pick<'a, T>(rng: &mut Rng, all: &'a [T]) -> &'a T {
@@ -161,23 +140,10 @@ async fn a_forecast_that_overlooks_a_difference_fails_the_run() {
     };
     let mut world = World::start(shape).await;
     let mut clients = Clients::of(&world, Duration::from_secs(20)).await;
-    let (path, blind) = (
-        format!("{CLUSTERS}/db/settings"),
-        json!({"accepted_differences": ["users"]}),
-    );
-    assert_eq!(
-        world
-            .sites
-            .portolan
-            .client()
-            .put(&path, &blind)
-            .await
-            .status,
-        200
-    );
-    world.database.nodes[1]
-        .call(&["ACL", "SETUSER", "default", "-set"])
-        .await;
+    let (path, blind) =
+        (format!("{CLUSTERS}/db/settings"), json!({"accepted_differences": ["users"]}));
+    assert_eq!(world.sites.portolan.client().put(&path, &blind).await.status, 200);
+    world.database.nodes[1].call(&["ACL", "SETUSER", "default", "-set"]).await;
     let failure = judge(&mut world, &mut clients, true).await.unwrap_err();
     assert!(failure.contains("takes no write"), "{failure}");
 }

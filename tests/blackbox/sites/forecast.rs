@@ -22,9 +22,7 @@ async fn the_forecast_names_the_lines_and_masters_that_move_when_the_site_really
     let mut databases = sites.databases_of_each_kind(&[East, East, West]).await;
     sites.steer(CART, 1, Some(FOLLOWED)).await;
     let is_east = |it: &Value| it["served_by"]["CU"]["ipv4"]["sites"] == json!(["east"]);
-    sites
-        .until("all lines are with the data", "dns/services/cart", is_east)
-        .await;
+    sites.until("all lines are with the data", "dns/services/cart", is_east).await;
     sites.lead_from(East).await;
     let forecast = sites.can_lose(East).await;
     let lines = lines(&sites).await;
@@ -55,19 +53,12 @@ async fn the_forecast_names_the_lines_and_masters_that_move_when_the_site_really
         json!([quorum["is_kept"], quorum["lost"], quorum["left"]]),
         json!([true, [1], [2, 3]])
     );
-    Writers::start(&databases, WRITE_INTERVAL)
-        .await
-        .have_lost_nothing()
-        .await;
+    Writers::start(&databases, WRITE_INTERVAL).await.have_lost_nothing().await;
 
     let last = sites.get("sites/west/check").await;
     assert_eq!(risks(&last), ["no-failover", "quorum"].into(), "{last}");
     let request = json!({"apply": true, "force": true});
-    let refused = sites
-        .portolan
-        .client()
-        .post("/api/v1/sites/west/evacuate", &request)
-        .await;
+    let refused = sites.portolan.client().post("/api/v1/sites/west/evacuate", &request).await;
     assert_eq!(refused.status, 409, "{}", refused.body);
 }
 
@@ -92,9 +83,7 @@ fn moves(forecast: &Value) -> BTreeSet<String> {
 }
 
 fn risks(forecast: &Value) -> BTreeSet<&str> {
-    items(&forecast["risks"])
-        .map(|it| it["kind"].as_str().unwrap())
-        .collect()
+    items(&forecast["risks"]).map(|it| it["kind"].as_str().unwrap()).collect()
 }
 
 #[tokio::test]
@@ -111,18 +100,10 @@ async fn a_refused_credential_and_a_shard_in_one_site_are_risks_until_they_are_m
     reports_risks(&sites, 1).await;
     powerdns.change_key("the-next-key").await;
     let forecast = sites.get("sites/east/check").await;
-    assert_eq!(
-        risks(&forecast),
-        ["no-copy", "provider"].into(),
-        "{forecast}"
-    );
+    assert_eq!(risks(&forecast), ["no-copy", "provider"].into(), "{forecast}");
     reports_risks(&sites, 2).await;
     let request = json!({"apply": true});
-    let refused = sites
-        .portolan
-        .client()
-        .post("/api/v1/sites/east/evacuate", &request)
-        .await;
+    let refused = sites.portolan.client().post("/api/v1/sites/east/evacuate", &request).await;
     assert_eq!(refused.status, 409, "{}", refused.body);
     assert_eq!(owners(&sites, "www", "default").await, json!(["east"]));
 
@@ -138,13 +119,12 @@ async fn a_refused_credential_and_a_shard_in_one_site_are_risks_until_they_are_m
 /// Waits until the metric counts so many risks of the east, and the status has a notice if there are any.
 async fn reports_risks(sites: &TwoSites, count: u8) {
     let member = &sites.portolan.group.members[0];
-    eventually(
-        &format!("the metric counts {count} risks"),
-        async || match member.sum("portolan_site_risks", "\"east\"").await == f64::from(count) {
+    eventually(&format!("the metric counts {count} risks"), async || {
+        match member.sum("portolan_site_risks", "\"east\"").await == f64::from(count) {
             true => Ok(()),
             false => Err(sites.get("sites/east").await),
-        },
-    )
+        }
+    })
     .await;
     let is_notice = |it: &Value| it["kind"] == "site-at-risk" && it["subject"] == "east";
     let agrees = |status: &Value| items(&status["troubles"]).any(is_notice) == (count > 0);

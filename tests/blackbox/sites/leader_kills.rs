@@ -34,10 +34,7 @@ impl LeaderKills {
 
     /// Kills up to a second after the beginning of each step.
     pub(super) fn at_any_moment(self) -> Self {
-        Self {
-            is_random: true,
-            ..self
-        }
+        Self { is_random: true, ..self }
     }
 
     /// Applies a plan, and returns when it is done.
@@ -119,9 +116,7 @@ async fn member_that_logs(sites: &TwoSites, id: u64, line: &str) -> usize {
 /// Waits until the first handover shows at the nodes. Others are under way then.
 async fn roles_change(database: &Database, before: &[(String, Site)]) {
     eventually("a node changes its role", async || {
-        (database.masters().await != before)
-            .then_some(())
-            .ok_or("none has")
+        (database.masters().await != before).then_some(()).ok_or("none has")
     })
     .await;
 }

@@ -64,9 +64,7 @@ async fn visit(
     let address = resolve(resolver, name).await?;
     let server = servers.iter().find(|it| it.ip() == address);
     let server = server.ok_or_else(|| format!("{address} is no site"))?;
-    let reply = Client::new(server.to_string())
-        .send("GET", "/", &[], "")
-        .await?;
+    let reply = Client::new(server.to_string()).send("GET", "/", &[], "").await?;
     match reply.status {
         200 => Ok(reply.body),
         status => Err(format!("{server} answers {status}")),

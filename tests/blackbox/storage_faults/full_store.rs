@@ -35,9 +35,7 @@ async fn two_sites(client: &Client) -> Vec<TcpListener> {
             "lines": [{"line": "default", "priority": site}],
             "addresses": {"ipv4": [format!("192.0.2.{site}")]},
         });
-        let reply = client
-            .put(&format!("/api/v1/dns/sites/s{site}"), &body)
-            .await;
+        let reply = client.put(&format!("/api/v1/dns/sites/s{site}"), &body).await;
         assert!(reply.status < 300, "{}", reply.complaint());
         listeners.push(listener);
     }
@@ -50,9 +48,7 @@ async fn two_sites(client: &Client) -> Vec<TcpListener> {
 async fn resolves_to(member: &Daemon, address: &str) {
     eventually(&format!("www is at {address}"), async || {
         let answer = dig(member.dns_address(), "www.example.com", "A");
-        (answer == [address])
-            .then_some(())
-            .ok_or(format!("{answer:?}"))
+        (answer == [address]).then_some(()).ok_or(format!("{answer:?}"))
     })
     .await;
 }
@@ -89,10 +85,7 @@ async fn a_store_that_users_have_filled_is_trouble_and_stops_neither_failovers_n
     let renewed = client.send("POST", &renew, &[], "").await.unwrap();
     assert_eq!(renewed.status, 200, "{}", renewed.complaint());
     verdict_is(json!([false, ["store-full"]])).await;
-    assert_eq!(
-        member.sum("portolan_store_limit_bytes", "").await,
-        LIMIT as f64
-    );
+    assert_eq!(member.sum("portolan_store_limit_bytes", "").await, LIMIT as f64);
 
     drop(sites.remove(0));
     resolves_to(&member, "192.0.2.2").await;

@@ -72,10 +72,7 @@ fn with_json(paragraph: &str) -> Option<String> {
 /// Runs a script, and returns what has failed first.
 fn run(script: &str) -> Result<(), String> {
     let mut machine = Machine::start();
-    machine.run(&format!(
-        "ROOT='{ROOT}' PATIENCE={}{FUNCTIONS}",
-        PATIENCE.as_secs()
-    ));
+    machine.run(&format!("ROOT='{ROOT}' PATIENCE={}{FUNCTIONS}", PATIENCE.as_secs()));
     for paragraph in script.split("\n\n").map(str::trim) {
         let mut printed = machine.run(&commands(paragraph)).join("\n");
         let mut is_done = !printed.contains(FAILED);
@@ -87,10 +84,7 @@ fn run(script: &str) -> Result<(), String> {
         }
         // After an error of syntax, bash has ended, and prints nothing any more.
         if !is_done || machine.run("echo alive") != ["alive"] {
-            return Err(format!(
-                "{paragraph}\nprinted:\n{printed}\n\n{}",
-                machine.logs()
-            ));
+            return Err(format!("{paragraph}\nprinted:\n{printed}\n\n{}", machine.logs()));
         }
     }
     Ok(())
@@ -109,15 +103,8 @@ fn every_example_in_the_help_works() {
 
 #[test]
 fn an_example_that_does_not_work_is_noticed() {
-    for script in [
-        "true\n\n## a\nfalse\ntrue",
-        "# exit: 6\ntrue",
-        "false | true",
-    ] {
+    for script in ["true\n\n## a\nfalse\ntrue", "# exit: 6\ntrue", "false | true"] {
         assert!(run(script).is_err(), "{script}");
     }
-    assert_eq!(
-        run("# exit: 6\n(exit 6)\n\n# until: true\nsleep 600"),
-        Ok(())
-    );
+    assert_eq!(run("# exit: 6\n(exit 6)\n\n# until: true\nsleep 600"), Ok(()));
 }

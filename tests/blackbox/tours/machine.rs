@@ -72,10 +72,7 @@ impl Machine {
         fs::create_dir(home.path().join("plugins")).expect("create a directory");
         for (path, target) in [
             ("target/debug/portolan", binary()),
-            (
-                "target/debug/powerdns",
-                env!("CARGO_BIN_EXE_powerdns").into(),
-            ),
+            ("target/debug/powerdns", env!("CARGO_BIN_EXE_powerdns").into()),
             ("target/debug/valkey", env!("CARGO_BIN_EXE_valkey").into()),
             // Everything is built already.
             ("target/debug/cargo", "/bin/true".into()),
@@ -132,8 +129,7 @@ impl Machine {
 
     /// The ends of the servers' logs.
     pub(super) fn logs(&mut self) -> String {
-        self.run("tail -n 40 *.log */*.log 2>/dev/null || true")
-            .join("\n")
+        self.run("tail -n 40 *.log */*.log 2>/dev/null || true").join("\n")
     }
 }
 

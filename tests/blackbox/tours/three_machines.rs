@@ -136,9 +136,7 @@ impl Place {
 
     /// The data directory of the member on a host.
     fn data(&self, host: u8) -> PathBuf {
-        self.machines[usize::from(host)]
-            .home()
-            .join("portolan-data")
+        self.machines[usize::from(host)].home().join("portolan-data")
     }
 
     /// The authorities that a member trusts. Everybody who connects is shown the one that has certified it.
@@ -226,8 +224,7 @@ impl Place {
         let client = self.client(1).with_token(GUESS);
         let reply = self.outside(async || client.get("/read-all").await);
         assert_eq!(reply.status, 401, "{}", reply.body);
-        self.logs(1, &["portolan::audit", "/read-all", "status=401"])
-            .await;
+        self.logs(1, &["portolan::audit", "/read-all", "status=401"]).await;
 
         let client = self.client(2);
         let guess = json!({"cocoaSecret": "a-secret"});
@@ -236,8 +233,7 @@ impl Place {
         let answer = reply.json();
         assert_eq!(answer["statusCode"], 401, "{answer}");
         assert_eq!(answer["cocoaBasic"]["otherCocoaSyncer"], Value::Null);
-        self.logs(2, &["portolan::audit", path, "wrong_secret"])
-            .await;
+        self.logs(2, &["portolan::audit", path, "wrong_secret"]).await;
     }
 
     /// The authority that `portolan init` has founded. Whoever has a data directory has it, too.
@@ -299,8 +295,7 @@ impl Place {
         let stolen = self.machines[usize::from(STRANGER)].home().join("stolen");
         copy(&self.data(2), &stolen);
         self.run(0, "portolan member delete 3");
-        self.operate(0, async |client| client.write("after", "the theft").await)
-            .unwrap();
+        self.operate(0, async |client| client.write("after", "the theft").await).unwrap();
 
         let (here, there) = (self.address(STRANGER), self.address(2));
         let serve = format!("serve --data stolen --listen {here} --advertise {there}");
@@ -347,8 +342,7 @@ impl Place {
             is_refused.then_some(()).ok_or("it is accepted")
         })
         .await;
-        self.logs(1, &["no member of this group", "UnknownIssuer"])
-            .await;
+        self.logs(1, &["no member of this group", "UnknownIssuer"]).await;
     }
 }
 

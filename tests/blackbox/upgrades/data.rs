@@ -94,13 +94,7 @@ pub(super) async fn leave(archive: &Path) -> Kept {
     member.kill9();
     let mut tar = Command::new("tar");
     // The components of plugins would be most of it, and are no documents.
-    tar.args([
-        "--create",
-        "--gzip",
-        "--exclude=LOCK",
-        "--exclude=plugins",
-        "--file",
-    ]);
+    tar.args(["--create", "--gzip", "--exclude=LOCK", "--exclude=plugins", "--file"]);
     tar.arg(archive).arg("--directory").arg(member.data());
     assert!(tar.arg(".").status().expect("run tar").success());
     kept
@@ -122,10 +116,7 @@ async fn grant_access(client: &Client) -> Kept {
     let token = text(&token, "token");
     let holder = client.clone().with_token(&token);
     done(&holder, "GET", "access/me", Value::Null).await;
-    Kept {
-        token,
-        invitation: text(&invited, "invitation"),
-    }
+    Kept { token, invitation: text(&invited, "invitation") }
 }
 
 async fn lease_a_key(client: &Client) {

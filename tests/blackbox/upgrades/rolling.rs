@@ -29,22 +29,14 @@ fn run(program: &Path, line: &str, variables: &[(String, String)]) -> String {
     command.env_clear().envs(variables.iter().cloned());
     let output = command.args(line.split(' ')).output().unwrap();
     let said = String::from_utf8_lossy(&output.stderr);
-    assert!(
-        output.status.success(),
-        "{} {line}: {said}",
-        program.display()
-    );
+    assert!(output.status.success(), "{} {line}: {said}", program.display());
     String::from_utf8(output.stdout).unwrap()
 }
 
 /// Repeats a request below `/api/v1` until it succeeds, as a client does during an election.
 async fn done(client: &Client, method: &str, path: &str, body: &Value) -> Value {
     let path = format!("/api/v1/{path}");
-    let body = if body.is_null() {
-        String::new()
-    } else {
-        body.to_string()
-    };
+    let body = if body.is_null() { String::new() } else { body.to_string() };
     eventually(&format!("{method} {path} succeeds"), async || {
         let reply = client.send(method, &path, &[], body.clone()).await?;
         match reply.status {
@@ -86,17 +78,10 @@ impl Group {
         eventually("all vote", async || {
             let metrics = members[0].metrics().await?;
             let voters = &metrics["membership_config"]["membership"]["configs"];
-            (*voters == json!([[1, 2, 3]]))
-                .then_some(())
-                .ok_or(voters.to_string())
+            (*voters == json!([[1, 2, 3]])).then_some(()).ok_or(voters.to_string())
         })
         .await;
-        Self {
-            members,
-            variables,
-            checks: 0,
-            _home: home,
-        }
+        Self { members, variables, checks: 0, _home: home }
     }
 
     fn clients(&self) -> Vec<Client> {
@@ -130,9 +115,7 @@ impl Group {
                 for member in &self.members {
                     eventually("the member answers with the new address", async || {
                         let found = dig(member.dns_address(), "www.example.test", "A");
-                        (found == [&*address])
-                            .then_some(())
-                            .ok_or(format!("{found:?}"))
+                        (found == [&*address]).then_some(()).ok_or(format!("{found:?}"))
                     })
                     .await;
                 }
@@ -192,10 +175,7 @@ async fn roll(is_secure: bool) {
         let all = eventually("all keys are read", async || client.read_all().await).await;
         history.check(client.address(), &all);
         let holder = client.with_token(token["token"].as_str().unwrap());
-        assert_eq!(
-            done(&holder, "GET", "access/me", &Value::Null).await["name"],
-            "ci"
-        );
+        assert_eq!(done(&holder, "GET", "access/me", &Value::Null).await["name"], "ci");
     }
     let (acknowledged, failed) = (history.acknowledged.len(), history.unknown.len());
     println!("{acknowledged} writes were acknowledged and kept; {failed} got an error");

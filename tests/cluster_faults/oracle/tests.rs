@@ -20,11 +20,8 @@ struct Story {
 
 impl Story {
     fn new(remains: Remains) -> Self {
-        let ack = |number| Ack {
-            id: (0, number),
-            node: MASTER.to_owned(),
-            at_ms: 100 * number as u64,
-        };
+        let ack =
+            |number| Ack { id: (0, number), node: MASTER.to_owned(), at_ms: 100 * number as u64 };
         let exposure = Exposure {
             shard: 1,
             master: MASTER.to_owned(),
@@ -33,10 +30,7 @@ impl Story {
             remains,
             migrating: None,
         };
-        Self {
-            acks: (0..120).map(ack).collect(),
-            exposure: Some(exposure),
-        }
+        Self { acks: (0..120).map(ack).collect(), exposure: Some(exposure) }
     }
 
     /// Writes 0 to 9 are from before the incident. Events come after write 104.
@@ -68,10 +62,7 @@ fn lost(text: &str) -> (&str, &str) {
 }
 
 fn verdict(counted: usize, last_instant: usize) -> Result<Verdict, String> {
-    Ok(Verdict {
-        counted,
-        last_instant,
-    })
+    Ok(Verdict { counted, last_instant })
 }
 
 #[test]
@@ -139,15 +130,8 @@ fn a_shard_that_goes_back_is_counted_but_for_what_new_writes_hide() {
 #[test]
 fn a_reported_loss_must_have_happened() {
     let story = Story::new(Remains::Countable);
-    story.fails(
-        0..0,
-        &[FAILOVER, lost("shard 1 has lost up to 3 writes")],
-        "and none can be",
-    );
-    let open = [
-        FAILOVER,
-        lost("shard 1 has lost an unknown number of writes, or none"),
-    ];
+    story.fails(0..0, &[FAILOVER, lost("shard 1 has lost up to 3 writes")], "and none can be");
+    let open = [FAILOVER, lost("shard 1 has lost an unknown number of writes, or none")];
     story.fails(50..100, &open, "could be counted");
 
     let story = Story::new(Remains::Fleeting);

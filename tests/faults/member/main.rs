@@ -50,9 +50,7 @@ async fn main() -> Result<(), Failure> {
     let listener = TcpListener::bind(arguments.listen).await?;
     let member = Member::start(Options {
         id: Some(arguments.id),
-        advertise: arguments
-            .advertise
-            .unwrap_or_else(|| arguments.listen.to_string()),
+        advertise: arguments.advertise.unwrap_or_else(|| arguments.listen.to_string()),
         data: arguments.data,
         start: if arguments.join.is_empty() {
             StartMode::Bootstrap
@@ -147,10 +145,7 @@ async fn meet(State(member): Shared, mut request: Request) -> Response {
             member.serve_peer(TokioIo::new(connection)).await;
         }
     });
-    let switch = [
-        (header::CONNECTION, "upgrade"),
-        (header::UPGRADE, PEER_PROTOCOL),
-    ];
+    let switch = [(header::CONNECTION, "upgrade"), (header::UPGRADE, PEER_PROTOCOL)];
     (StatusCode::SWITCHING_PROTOCOLS, switch, Body::empty()).into_response()
 }
 

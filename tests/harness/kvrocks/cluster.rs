@@ -115,14 +115,8 @@ impl Process {
         if peers[id].master.is_some() {
             return err("The node isn't a master");
         }
-        let replicas = peers
-            .values()
-            .filter(|peer| peer.master.as_deref() == Some(id));
-        Ok(Resp::bulk(
-            replicas
-                .map(|peer| self.node_line(peer))
-                .collect::<String>(),
-        ))
+        let replicas = peers.values().filter(|peer| peer.master.as_deref() == Some(id));
+        Ok(Resp::bulk(replicas.map(|peer| self.node_line(peer)).collect::<String>()))
     }
 
     fn reset(&mut self) -> Reply {

@@ -186,10 +186,8 @@ impl Process {
         let migration = &self.memory.migration;
         let migrated = "Can't migrate slot which has been migrated";
         // Also for slots between those that have migrated.
-        let (first, last) = (
-            migration.migrated.keys().next(),
-            migration.migrated.keys().next_back(),
-        );
+        let (first, last) =
+            (migration.migrated.keys().next(), migration.migrated.keys().next_back());
         if let (Some(&first), Some(&last)) = (first, last)
             && range.overlaps(SlotRange { first, last })
         {

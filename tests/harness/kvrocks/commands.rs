@@ -66,10 +66,8 @@ impl World {
         if !process.running || process.generation != generation || process.faults.refusing {
             return Step::Close;
         }
-        let texts: Vec<String> = command
-            .iter()
-            .map(|part| String::from_utf8_lossy(part).into_owned())
-            .collect();
+        let texts: Vec<String> =
+            command.iter().map(|part| String::from_utf8_lossy(part).into_owned()).collect();
         let Some((name, arguments)) = texts.split_first() else {
             return err("Protocol error: an empty command").into();
         };
@@ -148,9 +146,7 @@ impl Process {
             "clusterx" => return self.clusterx(session, texts),
             // HELLO too, as an old server answers it: clients fall back to RESP2. And POLLUPDATES and
             // APPLYBATCH, which a real node has: stories about its log run on the real server.
-            _ => err(&format!(
-                "unknown command `{name}`, with args beginning with: "
-            )),
+            _ => err(&format!("unknown command `{name}`, with args beginning with: ")),
         };
         reply.into()
     }
@@ -221,18 +217,17 @@ impl Process {
             _ => None,
         };
         match (action.as_str(), setting, values) {
-            ("get", Some(value), []) => Ok(Resp::Array(vec![
-                Resp::bulk(name),
-                Resp::bulk(value.clone()),
-            ])),
+            ("get", Some(value), []) => {
+                Ok(Resp::Array(vec![Resp::bulk(name), Resp::bulk(value.clone())]))
+            }
             ("get", None, []) => Ok(Resp::Array(Vec::new())),
             ("set", Some(setting), [value]) => {
                 setting.clone_from(value);
                 Ok(Resp::ok())
             }
-            ("set", None, [_]) => err(&format!(
-                "CONFIG SET '{name}' error: Unsupported CONFIG parameter: {name}"
-            )),
+            ("set", None, [_]) => {
+                err(&format!("CONFIG SET '{name}' error: Unsupported CONFIG parameter: {name}"))
+            }
             _ => err("CONFIG subcommand must be one of GET, SET, REWRITE"),
         }
     }

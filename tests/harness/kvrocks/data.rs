@@ -83,10 +83,7 @@ impl Process {
             _ => "0".to_owned(),
         };
         let keys = keys.into_iter().map(|key| Resp::Bulk(key.clone()));
-        Ok(Resp::Array(vec![
-            Resp::bulk(cursor),
-            Resp::Array(keys.collect()),
-        ]))
+        Ok(Resp::Array(vec![Resp::bulk(cursor), Resp::Array(keys.collect())]))
     }
 
     pub(super) fn flush(&mut self) -> Reply {

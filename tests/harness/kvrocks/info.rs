@@ -36,10 +36,7 @@ impl World {
         }
         let is_loading = process.faults.loading;
         if wanted("persistence") {
-            parts.push(format!(
-                "# Persistence\r\nloading:{}\r\n",
-                u8::from(is_loading)
-            ));
+            parts.push(format!("# Persistence\r\nloading:{}\r\n", u8::from(is_loading)));
         }
         if wanted("replication") && !is_loading {
             parts.push(format!(
@@ -70,10 +67,8 @@ impl World {
         let mut text = format!("role:master\r\nconnected_slaves:{}\r\n", replicas.len());
         for (index, (port, offset)) in replicas.iter().enumerate() {
             let lag = sequence.saturating_sub(*offset);
-            let _ = write!(
-                text,
-                "slave{index}:ip=127.0.0.1,port={port},offset={offset},lag={lag}\r\n"
-            );
+            let _ =
+                write!(text, "slave{index}:ip=127.0.0.1,port={port},offset={offset},lag={lag}\r\n");
         }
         let _ = write!(text, "master_repl_offset:{sequence}\r\n");
         text
@@ -94,11 +89,7 @@ impl World {
                 Resp::Array(replicas.collect()),
             ]));
         };
-        let state = if upstream.up {
-            "connected"
-        } else {
-            "connecting"
-        };
+        let state = if upstream.up { "connected" } else { "connecting" };
         let port = upstream.port.to_string();
         Ok(texts(&["slave", &upstream.host, &port, state, &sequence]))
     }

@@ -80,11 +80,8 @@ impl Process {
     pub(super) fn begin_migration(&mut self, range: SlotRange, destination: Peer) {
         let migration = &mut self.memory.migration;
         migration.failure = None;
-        migration.shown = Some(Shown {
-            range,
-            destination: destination.id.clone(),
-            state: "start",
-        });
+        migration.shown =
+            Some(Shown { range, destination: destination.id.clone(), state: "start" });
         migration.job = Some(Job {
             range,
             destination,
@@ -199,9 +196,7 @@ impl World {
         if destination.memory.import.is_forgotten && !is_raw {
             return Err("failed to send commands to restore a key".to_owned());
         }
-        changes
-            .into_iter()
-            .for_each(|change| destination.store.write(change));
+        changes.into_iter().for_each(|change| destination.store.write(change));
         if finished {
             self.arrive(job);
             let destination = self.nodes.get_mut(&job.destination.port);
@@ -256,12 +251,8 @@ impl World {
             *forbidden == job.range || (releases_parts && forbidden.overlaps(job.range))
         });
         destination.memory.import.is_forgotten = false;
-        destination.memory.import.last = Some(Incoming {
-            range: job.range,
-            state: "start",
-            source: port,
-            source_generation,
-        });
+        destination.memory.import.last =
+            Some(Incoming { range: job.range, state: "start", source: port, source_generation });
         job.connected = Some(generation);
         Ok(())
     }

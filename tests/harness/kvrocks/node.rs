@@ -35,11 +35,7 @@ impl KvrocksNode {
         let process = Process::new(port, options);
         let before = shared.lock().nodes.insert(port, process);
         assert!(before.is_none(), "two stand-ins want the port {port}");
-        let node = Self {
-            shared,
-            port,
-            _reservation: reservation,
-        };
+        let node = Self { shared, port, _reservation: reservation };
         node.restart().await;
         node
     }
@@ -196,8 +192,7 @@ impl KvrocksNode {
     pub fn keys(&self) -> Vec<String> {
         self.with(|process| {
             let keys = process.store.keys();
-            keys.map(|key| String::from_utf8_lossy(key).into_owned())
-                .collect()
+            keys.map(|key| String::from_utf8_lossy(key).into_owned()).collect()
         })
     }
 

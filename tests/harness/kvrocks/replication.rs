@@ -91,9 +91,7 @@ impl World {
         let missing = master.store.since(position).to_vec();
         let replica = self.nodes.get_mut(&port).expect("the replica looked at");
         if !held {
-            missing
-                .into_iter()
-                .for_each(|entry| replica.store.apply(entry));
+            missing.into_iter().for_each(|entry| replica.store.apply(entry));
         }
         let upstream = replica.memory.upstream.as_mut().expect("it is a replica");
         upstream.up = true;

@@ -66,9 +66,7 @@ impl Store {
 
     pub(super) fn keys_in(&self, range: SlotRange) -> Vec<Vec<u8>> {
         let keys = self.data.keys();
-        keys.filter(|key| range.contains(hash_slot(key)))
-            .cloned()
-            .collect()
+        keys.filter(|key| range.contains(hash_slot(key))).cloned().collect()
     }
 
     /// The writes after the first `sequence` ones.
@@ -80,10 +78,9 @@ impl Store {
     pub(super) fn continues(&self, other: &Self) -> bool {
         match other.log.last() {
             None => true,
-            Some(last) => self
-                .log
-                .get(other.log.len() - 1)
-                .is_some_and(|entry| entry.id == last.id),
+            Some(last) => {
+                self.log.get(other.log.len() - 1).is_some_and(|entry| entry.id == last.id)
+            }
         }
     }
 

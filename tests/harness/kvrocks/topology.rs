@@ -112,13 +112,7 @@ impl Topology {
                 Some((range, last)) if range.last + 1 == slot && last.id == owner.id => {
                     range.last = slot;
                 }
-                _ => ranges.push((
-                    SlotRange {
-                        first: slot,
-                        last: slot,
-                    },
-                    owner.clone(),
-                )),
+                _ => ranges.push((SlotRange { first: slot, last: slot }, owner.clone())),
             }
         }
         ranges
@@ -187,12 +181,7 @@ impl Listed {
         if master.is_some() && !slots.is_empty() {
             return refuse("Invalid cluster nodes info");
         }
-        let peer = Arc::new(Peer {
-            id: (*id).to_owned(),
-            host: (*host).to_owned(),
-            port,
-            master,
-        });
+        let peer = Arc::new(Peer { id: (*id).to_owned(), host: (*host).to_owned(), port, master });
         for slot in slots {
             self.own(slot, &peer)?;
         }
@@ -208,9 +197,7 @@ impl Listed {
         let ends = match field.split_once('-') {
             None => slot(field).map(|slot| (slot, slot)),
             // One slot must be written as one: `10-10` is refused.
-            Some((first, last)) => slot(first)
-                .zip(slot(last))
-                .filter(|(first, last)| first < last),
+            Some((first, last)) => slot(first).zip(slot(last)).filter(|(first, last)| first < last),
         };
         let Some((first, last)) = ends else {
             return refuse("Slot is out of range");

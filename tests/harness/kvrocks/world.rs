@@ -38,11 +38,7 @@ impl Default for World {
             nodes: BTreeMap::new(),
             cut: BTreeSet::new(),
             held: BTreeSet::new(),
-            pace: Pace {
-                keys: 100,
-                step: Duration::from_millis(5),
-                held: false,
-            },
+            pace: Pace { keys: 100, step: Duration::from_millis(5), held: false },
         }
     }
 }

@@ -15,11 +15,8 @@ use serde_json::{Value, json};
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
 
 /// The settings that name a server's files, and their names in its home.
-pub(super) const TLS_FILES: [(&str, &str); 3] = [
-    ("tls-ca-cert-file", "ca.pem"),
-    ("tls-cert-file", "node.pem"),
-    ("tls-key-file", "node.key"),
-];
+pub(super) const TLS_FILES: [(&str, &str); 3] =
+    [("tls-ca-cert-file", "ca.pem"), ("tls-cert-file", "node.pem"), ("tls-key-file", "node.key")];
 
 /// Certifies servers and clients. Clones are the same authority.
 #[derive(Clone)]
@@ -36,9 +33,7 @@ impl NodeAuthority {
     pub fn new(name: &str) -> Self {
         let authority = Authority::found(name).expect("found an authority");
         let mut roots = RootCertStore::empty();
-        roots
-            .add(authority.certificate().clone())
-            .expect("trust the authority");
+        roots.add(authority.certificate().clone()).expect("trust the authority");
         let identity = issue(&authority, "application", &[], YEAR);
         let key = SingleCertAndKey::from(identity.certified().expect("load the key"));
         let client = ClientConfig::builder_with_provider(Arc::new(default_provider()))
@@ -46,10 +41,7 @@ impl NodeAuthority {
             .expect("the default versions")
             .with_root_certificates(roots)
             .with_client_cert_resolver(Arc::new(key));
-        Self {
-            authority: Arc::new(authority),
-            client: Arc::new(client),
-        }
+        Self { authority: Arc::new(authority), client: Arc::new(client) }
     }
 
     /// Its own certificate in PEM.
@@ -76,11 +68,7 @@ impl NodeAuthority {
     pub(super) fn certify(&self, host: IpAddr, home: &Path) {
         let names = [Self::SERVER_NAME.to_owned(), host.to_string()];
         let identity = issue(&self.authority, "node", &names, YEAR);
-        let texts = [
-            self.ca(),
-            identity.chain_pem(),
-            identity.key_pem().to_string(),
-        ];
+        let texts = [self.ca(), identity.chain_pem(), identity.key_pem().to_string()];
         for ((_, file), text) in TLS_FILES.iter().zip(texts) {
             fs::write(home.join(file), text).expect("write a certificate");
         }

@@ -11,11 +11,7 @@ const SLOTS: usize = 16_384;
 /// every node calls the cluster well and every replica follows its master.
 pub async fn redis_cluster_by_hand(servers: &[RedisServer], replicas: usize) {
     let masters = servers.len() / (replicas + 1);
-    assert_eq!(
-        masters * (replicas + 1),
-        servers.len(),
-        "some servers would be left over"
-    );
+    assert_eq!(masters * (replicas + 1), servers.len(), "some servers would be left over");
     for (index, server) in servers.iter().enumerate() {
         let epoch = (index + 1).to_string();
         done(server, &["CLUSTER", "SET-CONFIG-EPOCH", &epoch]).await;
@@ -39,10 +35,8 @@ pub async fn redis_cluster_by_hand(servers: &[RedisServer], replicas: usize) {
     }
     for (index, server) in servers.iter().enumerate() {
         let what = format!("{} is part of a whole cluster", server.addr());
-        eventually(&what, async || {
-            whole(server, servers.len(), masters, index >= masters).await
-        })
-        .await;
+        eventually(&what, async || whole(server, servers.len(), masters, index >= masters).await)
+            .await;
     }
 }
 
@@ -63,9 +57,8 @@ async fn whole(
         format!("cluster_known_nodes:{known}"),
         format!("cluster_size:{masters}"),
     ];
-    if let Some(missing) = expected
-        .iter()
-        .find(|wanted| !info.lines().any(|line| line == wanted.as_str()))
+    if let Some(missing) =
+        expected.iter().find(|wanted| !info.lines().any(|line| line == wanted.as_str()))
     {
         return Err(format!("no {missing} in {info}"));
     }

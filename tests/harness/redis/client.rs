@@ -116,11 +116,7 @@ impl ClusterClient {
         let seeds: Vec<String> = nodes.iter().map(RedisServer::addr).collect();
         Self {
             tls: options.tls.clone(),
-            discovery: if options.cluster {
-                Discovery::Slots
-            } else {
-                Discovery::Role
-            },
+            discovery: if options.cluster { Discovery::Slots } else { Discovery::Role },
             ..Self::new(&seeds, options.password.as_deref())
         }
     }
@@ -215,10 +211,7 @@ impl ClusterClient {
     pub(crate) async fn slots(&mut self) -> Vec<RangeInclusive<u16>> {
         self.refresh().await;
         self.ranges.sort();
-        self.ranges
-            .iter()
-            .map(|(first, last, _)| *first..=*last)
-            .collect()
+        self.ranges.iter().map(|(first, last, _)| *first..=*last).collect()
     }
 
     async fn set_batch(
@@ -226,10 +219,8 @@ impl ClusterClient {
         master: &str,
         batch: Vec<(String, String)>,
     ) -> Result<(), SetError> {
-        let commands: Vec<[&str; 3]> = batch
-            .iter()
-            .map(|(key, value)| ["SET", key.as_str(), value.as_str()])
-            .collect();
+        let commands: Vec<[&str; 3]> =
+            batch.iter().map(|(key, value)| ["SET", key.as_str(), value.as_str()]).collect();
         let commands: Vec<&[&str]> = commands.iter().map(<[&str; 3]>::as_slice).collect();
         let replies = self.exchange(master, &commands).await.unwrap_or_default();
         for (index, (key, value)) in batch.iter().enumerate() {
@@ -367,10 +358,7 @@ impl ClusterClient {
         if let Discovery::Sentinel(name) = &self.discovery {
             return master_named_by(&source, name).await.ok();
         }
-        let info = self
-            .exchange(&source, &[&["INFO", "replication"]])
-            .await
-            .ok()?;
+        let info = self.exchange(&source, &[&["INFO", "replication"]]).await.ok()?;
         info[0].text().contains("role:master").then_some(source)
     }
 
@@ -423,12 +411,7 @@ fn slot_ranges(slots: &Resp, source: &str) -> Vec<(u16, u16, String)> {
         let Resp::Array(items) = entry else {
             return None;
         };
-        let [
-            Resp::Integer(first),
-            Resp::Integer(last),
-            Resp::Array(master),
-            ..,
-        ] = &items[..]
+        let [Resp::Integer(first), Resp::Integer(last), Resp::Array(master), ..] = &items[..]
         else {
             return None;
         };
@@ -440,11 +423,7 @@ fn slot_ranges(slots: &Resp, source: &str) -> Vec<(u16, u16, String)> {
             told => told,
         };
         let address = format!("{host}:{}", port.text());
-        Some((
-            u16::try_from(*first).ok()?,
-            u16::try_from(*last).ok()?,
-            address,
-        ))
+        Some((u16::try_from(*first).ok()?, u16::try_from(*last).ok()?, address))
     };
     entries.iter().filter_map(range).collect()
 }

@@ -9,25 +9,18 @@ use std::{env, fmt};
 const REDIS: &str = "redis-server";
 
 /// Where `tests/setup.sh` installs Redis 8.
-const REDIS_8: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/../target/conda/redis-server/bin/redis-server"
-);
+const REDIS_8: &str =
+    concat!(env!("CARGO_MANIFEST_DIR"), "/../target/conda/redis-server/bin/redis-server");
 
 /// Prints where Valkey's server is, and installs it where it is missing.
 const VALKEY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/valkey/install.sh");
 
 /// Where `tests/setup.sh` installs Kvrocks.
-const KVROCKS: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/../target/conda/kvrocks/bin/kvrocks"
-);
+const KVROCKS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../target/conda/kvrocks/bin/kvrocks");
 
 /// Where `tests/setup.sh` installs a Valkey that is built with TLS.
-const VALKEY_WITH_TLS: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/../target/conda/valkey-server/bin/valkey-server"
-);
+const VALKEY_WITH_TLS: &str =
+    concat!(env!("CARGO_MANIFEST_DIR"), "/../target/conda/valkey-server/bin/valkey-server");
 
 const NO_VALKEY_WITH_TLS: &str = "there is no Valkey with TLS: run `tests/setup.sh test` with micromamba, mamba or conda on PATH";
 
@@ -136,9 +129,6 @@ fn installed_valkey() -> PathBuf {
         .output()
         .unwrap_or_else(|error| panic!("cannot run {VALKEY}: {error}"));
     let said = String::from_utf8_lossy(&output.stderr);
-    assert!(
-        output.status.success(),
-        "{VALKEY} failed (it needs python3 with venv): {said}"
-    );
+    assert!(output.status.success(), "{VALKEY} failed (it needs python3 with venv): {said}");
     PathBuf::from(String::from_utf8_lossy(&output.stdout).trim())
 }

@@ -64,9 +64,7 @@ impl RedisServer {
             if is_linked && offset >= goal {
                 return Ok(());
             }
-            Err(format!(
-                "it follows {follows:?}, link {link:?}, at {offset} of {goal}"
-            ))
+            Err(format!("it follows {follows:?}, link {link:?}, at {offset} of {goal}"))
         })
         .await;
     }
@@ -100,10 +98,7 @@ impl RedisServer {
     /// A connection on which a replica answers reads itself.
     async fn reader(&self) -> Result<RespClient, String> {
         let mut client = self.try_client().await?;
-        client
-            .try_call(&["READONLY"])
-            .await
-            .map_err(|it| it.to_string())?;
+        client.try_call(&["READONLY"]).await.map_err(|it| it.to_string())?;
         Ok(client)
     }
 

@@ -45,10 +45,7 @@ struct Gap {
 
 impl Gap {
     fn new() -> Self {
-        Self {
-            last: Instant::now(),
-            longest: Duration::ZERO,
-        }
+        Self { last: Instant::now(), longest: Duration::ZERO }
     }
 
     fn close(&mut self) {
@@ -124,10 +121,7 @@ impl ClusterLoad {
             };
             tasks.spawn(writer.run(slots.clone()));
         }
-        Self {
-            shared,
-            writers: tasks,
-        }
+        Self { shared, writers: tasks }
     }
 
     /// How many writes are acknowledged so far.
@@ -143,13 +137,12 @@ impl ClusterLoad {
     /// Waits until `count` more writes are acknowledged.
     pub async fn goes_on_for(&self, count: u64) {
         let goal = self.acknowledged() + count;
-        eventually(
-            &format!("{count} more writes are acknowledged"),
-            async || match self.acknowledged() {
+        eventually(&format!("{count} more writes are acknowledged"), async || {
+            match self.acknowledged() {
                 enough if enough >= goal => Ok(()),
                 few => Err(format!("{} are missing", goal - few)),
-            },
-        )
+            }
+        })
         .await;
     }
 
@@ -214,12 +207,7 @@ impl Writer {
             .map(|lane| format!("{}-{lane}", self.name))
             .filter(|tag| slots.contains(&hash_slot(tag)))
             .take(LANES)
-            .map(|tag| Lane {
-                tag,
-                generation: 0,
-                next: 1,
-                gap: Gap::new(),
-            })
+            .map(|tag| Lane { tag, generation: 0, next: 1, gap: Gap::new() })
             .collect();
         let mut due = Instant::now();
         for turn in 0.. {

@@ -90,11 +90,7 @@ impl RedisOptions {
 
     /// A server outside cluster mode and without a configuration file: each time, it starts as a master.
     pub fn standalone(flavour: Flavour) -> Self {
-        Self {
-            cluster: false,
-            config_file: ConfigFile::Absent,
-            ..Self::new(flavour)
-        }
+        Self { cluster: false, config_file: ConfigFile::Absent, ..Self::new(flavour) }
     }
 
     /// A standalone Valkey that wakes seldom and keeps no files, so that thousands can share two cores.

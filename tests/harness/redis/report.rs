@@ -85,11 +85,7 @@ impl LoadReport {
                 Verdict::Lost => &mut losses.lost,
                 Verdict::Wrong => &mut losses.wrong,
             };
-            into.push(Loss {
-                key: key.clone(),
-                expected: expected.clone(),
-                found,
-            });
+            into.push(Loss { key: key.clone(), expected: expected.clone(), found });
         }
         losses
     }

@@ -81,15 +81,14 @@ impl RedisSentinel {
     /// Waits until it is connected to so many replicas or other Sentinels.
     async fn knows(&self, kind: &str, name: &str, count: usize) {
         let is_connected = |peer: &Resp| matches!(peer, Resp::Array(fields) if !fields.iter().any(|it| it.text().contains("disconnected")));
-        eventually(
-            &format!("{} knows {count} {kind}", self.addr),
-            async || match ask(&self.addr(), &["SENTINEL", kind, name]).await? {
+        eventually(&format!("{} knows {count} {kind}", self.addr), async || {
+            match ask(&self.addr(), &["SENTINEL", kind, name]).await? {
                 Resp::Array(peers) if peers.len() == count && peers.iter().all(is_connected) => {
                     Ok(())
                 }
                 _ => Err(self.log()),
-            },
-        )
+            }
+        })
         .await;
     }
 

@@ -46,14 +46,7 @@ impl RedisServer {
         };
         let home = TempDir::new().expect("create a temporary directory");
         let process = launch(&options, home.path(), &port);
-        let mut server = Self {
-            process,
-            is_running: true,
-            options,
-            home,
-            port,
-            _bus: bus,
-        };
+        let mut server = Self { process, is_running: true, options, home, port, _bus: bus };
         server.answering().await;
         server
     }
@@ -149,10 +142,7 @@ impl RedisServer {
         let other = (timeout + 1).to_string();
         let mut client = self.client().await;
         authority.certify(self.host(), self.home.path());
-        assert_eq!(
-            client.call(&["CONFIG", "SET", TIMEOUT, &other]).await,
-            Resp::ok()
-        );
+        assert_eq!(client.call(&["CONFIG", "SET", TIMEOUT, &other]).await, Resp::ok());
         client.call(&["CLIENT", "KILL", "TYPE", "normal"]).await;
         self.options.tls = Some(authority.clone());
     }

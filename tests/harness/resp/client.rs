@@ -24,10 +24,7 @@ pub struct RespClient {
 impl RespClient {
     /// Connects to `host:port`.
     pub async fn connect(address: &str) -> io::Result<Self> {
-        Ok(Self {
-            stream: Either::Left(open(address).await?),
-            unread: Vec::new(),
-        })
+        Ok(Self { stream: Either::Left(open(address).await?), unread: Vec::new() })
     }
 
     /// The same over TLS.

@@ -88,10 +88,7 @@ impl Resp {
         let Some((kind, rest)) = line.split_at_checked(1) else {
             return Err(invalid("an empty line"));
         };
-        let number = || {
-            rest.parse::<i64>()
-                .map_err(|_| invalid("a number that is none"))
-        };
+        let number = || rest.parse::<i64>().map_err(|_| invalid("a number that is none"));
         Ok(match kind {
             "+" => Some((Self::Simple(rest.to_owned()), body)),
             "-" => Some((Self::Error(rest.to_owned()), body)),

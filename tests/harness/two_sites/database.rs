@@ -38,9 +38,7 @@ impl TwoSites {
             RedisServer::start(options)
         };
         let nodes = join_all(sites.iter().map(start)).await;
-        let placements = nodes
-            .iter()
-            .zip(sites.iter().map(|it| json!({"site": it.code()})));
+        let placements = nodes.iter().zip(sites.iter().map(|it| json!({"site": it.code()})));
         let mut request = ManagedCluster::request(&nodes, 2);
         request["name"] = json!(name);
         let mut client = ClusterClient::of(&nodes);
@@ -49,11 +47,7 @@ impl TwoSites {
             self.portolan.create_from(&request).await;
             for (node, placement) in placements {
                 let path = format!("{CLUSTERS}/{name}/nodes/{}", node.id().await);
-                let reply = self
-                    .portolan
-                    .client()
-                    .send_json("PATCH", &path, &placement)
-                    .await;
+                let reply = self.portolan.client().send_json("PATCH", &path, &placement).await;
                 assert_eq!(reply.status, 200, "{}", reply.complaint());
             }
         } else {
@@ -61,12 +55,7 @@ impl TwoSites {
             self.portolan.create_from(&request).await;
             client = client.through(&self.portolan.group.sentinel_addresses(), name);
         }
-        Database {
-            name: name.to_owned(),
-            nodes,
-            sites,
-            client,
-        }
+        Database { name: name.to_owned(), nodes, sites, client }
     }
 
     /// The sharded clusters `valkey` and `kvrocks` with masters at these sites, and the replica sets `valkey-set` and
@@ -97,11 +86,7 @@ impl Database {
 
     /// The running nodes that say that they are masters, with their sites.
     pub async fn masters(&self) -> Vec<(String, Site)> {
-        let running = self
-            .nodes
-            .iter()
-            .zip(&self.sites)
-            .filter(|(node, _)| node.is_running());
+        let running = self.nodes.iter().zip(&self.sites).filter(|(node, _)| node.is_running());
         let asked = running
             .map(async |(node, site)| node.follows().await.is_none().then(|| (node.addr(), *site)));
         join_all(asked).await.into_iter().flatten().collect()
@@ -110,13 +95,10 @@ impl Database {
     /// Waits until each shard has one master, at this site.
     pub async fn is_at(&self, site: Site) {
         let wanted = vec![site; self.nodes.len() / 2];
-        eventually(
-            &format!("the masters of {} are at {site:?}", self.name),
-            async || {
-                let (addrs, sites): (Vec<_>, Vec<_>) = self.masters().await.into_iter().unzip();
-                (sites == wanted).then_some(()).ok_or(addrs.join(" "))
-            },
-        )
+        eventually(&format!("the masters of {} are at {site:?}", self.name), async || {
+            let (addrs, sites): (Vec<_>, Vec<_>) = self.masters().await.into_iter().unzip();
+            (sites == wanted).then_some(()).ok_or(addrs.join(" "))
+        })
         .await;
     }
 
@@ -135,26 +117,16 @@ impl Writers {
     /// Starts them, with this time between two writes of one writer, and waits until all are served.
     pub async fn start(databases: &[Database], interval: Duration) -> Self {
         let mut writers = Self(vec![]);
-        for Database {
-            name,
-            nodes,
-            client,
-            ..
-        } in databases
-        {
+        for Database { name, nodes, client, .. } in databases {
             let ranges = eventually(&format!("clients know all shards of {name}"), async || {
                 let ranges = client.another().slots().await;
                 let found = format!("{ranges:?}");
-                (ranges.len() == nodes.len() / 2)
-                    .then_some(ranges)
-                    .ok_or(found)
+                (ranges.len() == nodes.len() / 2).then_some(ranges).ok_or(found)
             })
             .await;
             for (shard, slots) in ranges.into_iter().enumerate() {
                 let load = ClusterLoad::start_in(slots, client, interval);
-                writers
-                    .0
-                    .push((format!("{name}/{shard}"), client.another(), load));
+                writers.0.push((format!("{name}/{shard}"), client.another(), load));
             }
         }
         writers.are_served().await;
@@ -176,11 +148,7 @@ impl Writers {
             let report = load.stop().await;
             assert!(report.errors.is_empty(), "{shard}: {:?}", report.errors);
             let losses = report.verify_with(client).await;
-            assert!(
-                losses.is_empty(),
-                "{shard}, of {} writes: {losses:?}",
-                report.acknowledged
-            );
+            assert!(losses.is_empty(), "{shard}, of {} writes: {losses:?}", report.acknowledged);
             (shard, report)
         }))
         .await

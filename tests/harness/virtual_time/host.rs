@@ -33,11 +33,7 @@ impl Host {
                 std::mem::forget(dispatcher::set_default(&shared));
             })
             .build();
-        Self {
-            runtime: runtime.expect("start a runtime"),
-            log,
-            missed: Duration::ZERO,
-        }
+        Self { runtime: runtime.expect("start a runtime"), log, missed: Duration::ZERO }
     }
 
     pub(super) fn runtime(&self) -> &Runtime {

@@ -114,19 +114,10 @@ impl VirtualProcess {
             is_paused: false,
             status: None,
         };
-        let running = Arc::new(Running {
-            address,
-            data: data.to_owned(),
-            state: Mutex::new(state),
-        });
+        let running =
+            Arc::new(Running { address, data: data.to_owned(), state: Mutex::new(state) });
         world.daemons.lock().push(Arc::downgrade(&running));
-        Self {
-            name: name.to_owned(),
-            log: log.to_owned(),
-            running,
-            stop,
-            world,
-        }
+        Self { name: name.to_owned(), log: log.to_owned(), running, stop, world }
     }
 
     pub(crate) fn ended(&self) -> Option<ExitStatus> {

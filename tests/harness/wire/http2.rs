@@ -22,15 +22,7 @@ pub(crate) fn grpc_call(path: &str, message: &[u8]) -> Vec<u8> {
     const UNCOMPRESSED: &[u8] = &[0];
     let length = u32::try_from(message.len()).expect("a message is less than 4 GiB");
     let length = length.to_be_bytes();
-    [
-        b"POST\n",
-        path.as_bytes(),
-        b"\n",
-        UNCOMPRESSED,
-        &length,
-        message,
-    ]
-    .concat()
+    [b"POST\n", path.as_bytes(), b"\n", UNCOMPRESSED, &length, message].concat()
 }
 
 /// A handle to a connection. Its clones share the connection, which ends with the last of them.

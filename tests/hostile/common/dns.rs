@@ -154,12 +154,8 @@ impl Chain {
     fn of(request: &[u8]) -> Self {
         let signed = request.len() > TSIG && request[11] == 1;
         let end = request.len() - 6;
-        let mut chain = Self {
-            mac: Vec::new(),
-            unsigned: Vec::new(),
-            time: Vec::new(),
-            first: true,
-        };
+        let mut chain =
+            Self { mac: Vec::new(), unsigned: Vec::new(), time: Vec::new(), first: true };
         if signed {
             chain.mac = request[end - 32..end].to_vec();
             chain.time = request[end - 42..end - 36].to_vec();
@@ -168,11 +164,7 @@ impl Chain {
             let mut mac = begin();
             mac.update(&plain);
             mac.update(&variables(&chain.time));
-            assert_eq!(
-                mac.finalize().into_bytes().to_vec(),
-                chain.mac,
-                "the request's MAC"
-            );
+            assert_eq!(mac.finalize().into_bytes().to_vec(), chain.mac, "the request's MAC");
         }
         chain
     }
@@ -208,14 +200,7 @@ fn begin() -> Hmac<Sha256> {
 }
 
 fn variables(time: &[u8]) -> Vec<u8> {
-    [
-        KEY_NAME,
-        &[0, 255, 0, 0, 0, 0],
-        ALGORITHM,
-        time,
-        &[1, 44, 0, 0, 0, 0],
-    ]
-    .concat()
+    [KEY_NAME, &[0, 255, 0, 0, 0, 0], ALGORITHM, time, &[1, 44, 0, 0, 0, 0]].concat()
 }
 
 fn sealed(message: &[u8], error: u8, mac: &[u8]) -> Vec<u8> {

@@ -48,10 +48,7 @@ impl Stub {
 
     async fn bind() -> (Self, TcpListener) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let stub = Self {
-            address: listener.local_addr().unwrap(),
-            received: Arc::default(),
-        };
+        let stub = Self { address: listener.local_addr().unwrap(), received: Arc::default() };
         (stub, listener)
     }
 
@@ -86,12 +83,7 @@ async fn serve(
     }
     let length = head
         .lines()
-        .filter_map(|line| {
-            line.to_ascii_lowercase()
-                .strip_prefix("content-length: ")?
-                .parse()
-                .ok()
-        })
+        .filter_map(|line| line.to_ascii_lowercase().strip_prefix("content-length: ")?.parse().ok())
         .next()
         .unwrap_or(0);
     let mut body = vec![0; length];
@@ -106,40 +98,16 @@ async fn serve(
         "/echo" => {
             // Echo again in base64 and in a header, as careless servers do.
             use base64::{Engine, engine::general_purpose::STANDARD};
-            let key = head
-                .lines()
-                .find_map(|line| line.strip_prefix("x-api-key: "))
-                .unwrap_or("none");
-            let body = format!(
-                "{request}\nbase64: {}",
-                STANDARD.encode(format!("user:{key}"))
-            );
+            let key =
+                head.lines().find_map(|line| line.strip_prefix("x-api-key: ")).unwrap_or("none");
+            let body = format!("{request}\nbase64: {}", STANDARD.encode(format!("user:{key}")));
             reply(stream, "200 OK", &format!("x-echo: {key}\r\n"), &body).await
         }
-        "/redirect" => {
-            reply(
-                stream,
-                "307 Temporary",
-                &format!("location: {query}\r\n"),
-                "",
-            )
-            .await
-        }
-        "/see-other" => {
-            reply(
-                stream,
-                "303 See Other",
-                &format!("location: {query}\r\n"),
-                "",
-            )
-            .await
-        }
+        "/redirect" => reply(stream, "307 Temporary", &format!("location: {query}\r\n"), "").await,
+        "/see-other" => reply(stream, "303 See Other", &format!("location: {query}\r\n"), "").await,
         "/circle" => reply(stream, "302 Found", "location: /circle\r\n", "").await,
         "/bomb" => {
-            stream
-                .write_all(b"HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n")
-                .await
-                .ok()?;
+            stream.write_all(b"HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n").await.ok()?;
             while stream.write_all(&[b'x'; 64 << 10]).await.is_ok() {}
             None
         }
@@ -170,10 +138,7 @@ async fn serve(
             let mut gzip = tokio::process::Command::new("sh");
             gzip.args(["-c", "head -c 1000000 /dev/zero | gzip"]);
             let bomb = gzip.output().await.ok()?.stdout.repeat(100);
-            stream
-                .write_all(b"HTTP/1.1 200 OK\r\ncontent-encoding: gzip\r\n\r\n")
-                .await
-                .ok()?;
+            stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-encoding: gzip\r\n\r\n").await.ok()?;
             stream.write_all(&bomb).await.ok()
         }
         "/drip" => {
@@ -185,10 +150,9 @@ async fn serve(
         }
         "/silent" => std::future::pending().await,
         "/hangup" => None,
-        "/cut" => stream
-            .write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\nhalf")
-            .await
-            .ok(),
+        "/cut" => {
+            stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\nhalf").await.ok()
+        }
         _ => reply(stream, "404 Not Found", "", "no such path").await,
     }
 }

@@ -107,11 +107,7 @@ impl Stub {
                 });
             }
         });
-        Self {
-            address,
-            asked,
-            task,
-        }
+        Self { address, asked, task }
     }
 
     /// The URL of the server.

@@ -127,10 +127,7 @@ impl AliStub {
             nonces: HashSet::new(),
             is_verbatim: false,
         };
-        let service = Ali {
-            zone: state.zones[0].clone(),
-            state: Mutex::new(state),
-        };
+        let service = Ali { zone: state.zones[0].clone(), state: Mutex::new(state) };
         Self::open(address, service).await
     }
 
@@ -208,10 +205,8 @@ impl Ali {
 impl Vendor for AliStub {
     fn binding(&self) -> Binding {
         let state = self.state();
-        let credentials = [
-            ("access-key-id", &*state.access_key_id),
-            ("access-key-secret", &*state.secret),
-        ];
+        let credentials =
+            [("access-key-id", &*state.access_key_id), ("access-key-secret", &*state.secret)];
         Binding::at(&self.url(), "alidns", &credentials)
     }
 
@@ -237,10 +232,7 @@ impl Vendor for AliStub {
 
     async fn extras(&self, name: &str) -> String {
         let remarks = self.standing(name).map(|record| record.remark);
-        remarks
-            .map(Option::unwrap_or_default)
-            .collect::<Vec<_>>()
-            .join("\n")
+        remarks.map(Option::unwrap_or_default).collect::<Vec<_>>().join("\n")
     }
 
     fn line(&self) -> Option<&'static str> {

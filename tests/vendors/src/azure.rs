@@ -28,11 +28,8 @@ const SETS_PER_PAGE: usize = 100;
 /// Small, so that every list of zones has pages.
 const ZONES_PER_PAGE: usize = 2;
 /// Resource group and name. Tests change the last.
-const ZONES: [(&str, &str); 3] = [
-    ("old", "example.net"),
-    ("new", "example.net"),
-    ("dns", "example.com"),
-];
+const ZONES: [(&str, &str); 3] =
+    [("old", "example.net"), ("new", "example.net"), ("dns", "example.com")];
 
 /// The zone's place in [`ZONES`], the relative name, the type.
 type Key = (usize, String, String);
@@ -93,23 +90,11 @@ impl Azure {
         let (status, code, description) = if call.path != format!("/{TENANT}/oauth2/v2.0/token") {
             (400, "invalid_request", "AADSTS90002: Tenant not found.")
         } else if !is_form || field("grant_type") != "client_credentials" {
-            (
-                400,
-                "unsupported_grant_type",
-                "AADSTS70003: Unsupported grant type.",
-            )
+            (400, "unsupported_grant_type", "AADSTS70003: Unsupported grant type.")
         } else if (field("client_id"), field("client_secret")) != (CLIENT, SECRET) {
-            (
-                401,
-                "invalid_client",
-                "AADSTS7000215: Invalid client secret provided.",
-            )
+            (401, "invalid_client", "AADSTS7000215: Invalid client secret provided.")
         } else if field("scope") != "https://management.azure.com/.default" {
-            (
-                400,
-                "invalid_resource",
-                "AADSTS500011: The resource principal was not found.",
-            )
+            (400, "invalid_resource", "AADSTS500011: The resource principal was not found.")
         } else {
             let token = self.tokens.issue("eyJ0eXAi.");
             return Answer::json(
@@ -117,40 +102,22 @@ impl Azure {
                 &json!({"token_type": "Bearer", "expires_in": 3599, "access_token": token}),
             );
         };
-        Answer::json(
-            status,
-            &json!({"error": code, "error_description": description}),
-        )
+        Answer::json(status, &json!({"error": code, "error_description": description}))
     }
 
     fn manage(&self, authority: &str, call: &Call) -> Answer {
         if !self.tokens.admit(call) {
-            return of_manager(
-                401,
-                "InvalidAuthenticationToken",
-                "The access token is invalid.",
-            );
+            return of_manager(401, "InvalidAuthenticationToken", "The access token is invalid.");
         }
-        if parameters(&call.query)
-            .get("api-version")
-            .is_none_or(|it| it != "2018-05-01")
-        {
-            return of_manager(
-                400,
-                "InvalidApiVersionParameter",
-                "The api-version is invalid.",
-            );
+        if parameters(&call.query).get("api-version").is_none_or(|it| it != "2018-05-01") {
+            return of_manager(400, "InvalidApiVersionParameter", "The api-version is invalid.");
         }
         let segments: Vec<String> = call.path.split('/').skip(1).map(unescape).collect();
         let segments: Vec<&str> = segments.iter().map(String::as_str).collect();
         let (group, rest) = match segments.as_slice() {
-            [
-                "subscriptions",
-                SUBSCRIPTION,
-                "providers",
-                "Microsoft.Network",
-                "dnszones",
-            ] => (None, &[][..]),
+            ["subscriptions", SUBSCRIPTION, "providers", "Microsoft.Network", "dnszones"] => {
+                (None, &[][..])
+            }
             [
                 "subscriptions",
                 SUBSCRIPTION,
@@ -178,21 +145,14 @@ impl Azure {
             (Some(zone), ["recordsets"]) => {
                 let sets = lock(&self.sets);
                 let sets = sets.iter().filter(|(key, _)| key.0 == zone);
-                page(
-                    authority,
-                    call,
-                    sets.map(|(_, set)| set.clone()),
-                    SETS_PER_PAGE,
-                )
+                page(authority, call, sets.map(|(_, set)| set.clone()), SETS_PER_PAGE)
             }
             (Some(zone), [rtype, name]) => {
                 self.record_set(call, (zone, (*name).into(), (*rtype).into()))
             }
-            _ => of_manager(
-                404,
-                "ParentResourceNotFound",
-                "The parent resource could not be found.",
-            ),
+            _ => {
+                of_manager(404, "ParentResourceNotFound", "The parent resource could not be found.")
+            }
         }
     }
 
@@ -206,11 +166,7 @@ impl Azure {
         if (!expected.is_empty() && Some(expected) != etag)
             || (call.header("if-none-match") == "*" && etag.is_some())
         {
-            return of_service(
-                412,
-                "PreconditionFailed",
-                "The record set has been modified.",
-            );
+            return of_service(412, "PreconditionFailed", "The record set has been modified.");
         }
         match (&call.method, existing) {
             (&Method::GET, Some(set)) => Answer::json(200, &set),
@@ -258,17 +214,8 @@ fn id_of(zone: usize) -> String {
 fn is_valid(rtype: &str, properties: &Value) -> bool {
     let records = match rtype {
         "CNAME" => vec![properties["CNAMERecord"].clone()],
-        "CAA" => Vec::from_iter(
-            properties["caaRecords"]
-                .as_array()
-                .into_iter()
-                .flatten()
-                .cloned(),
-        ),
-        _ => properties[format!("{rtype}Records")]
-            .as_array()
-            .cloned()
-            .unwrap_or_default(),
+        "CAA" => Vec::from_iter(properties["caaRecords"].as_array().into_iter().flatten().cloned()),
+        _ => properties[format!("{rtype}Records")].as_array().cloned().unwrap_or_default(),
     };
     let fits = |record: &Value| {
         let has = |numbers: &[&str], texts: &[&str]| {
@@ -276,9 +223,7 @@ fn is_valid(rtype: &str, properties: &Value) -> bool {
                 && texts.iter().all(|it| record[it].is_string())
         };
         match rtype {
-            "A" => record["ipv4Address"]
-                .as_str()
-                .is_some_and(|it| it.parse::<Ipv4Addr>().is_ok()),
+            "A" => record["ipv4Address"].as_str().is_some_and(|it| it.parse::<Ipv4Addr>().is_ok()),
             "AAAA" => has(&[], &["ipv6Address"]),
             "CAA" => has(&["flags"], &["tag", "value"]),
             "CNAME" => has(&[], &["cname"]),
@@ -295,28 +240,21 @@ fn is_valid(rtype: &str, properties: &Value) -> bool {
 
 fn page(authority: &str, call: &Call, items: impl Iterator<Item = Value>, size: usize) -> Answer {
     let query = parameters(&call.query);
-    let start = query
-        .get("$skipToken")
-        .map_or(0, |it| it.trim_end_matches('=').parse().unwrap());
+    let start = query.get("$skipToken").map_or(0, |it| it.trim_end_matches('=').parse().unwrap());
     let mut items = items.skip(start);
     let mut reply = json!({"value": Vec::from_iter(items.by_ref().take(size))});
     if items.next().is_some() {
         let token = escape(&format!("{}==", start + size));
-        reply["nextLink"] = format!(
-            "http://{authority}{}?api-version=2018-05-01&$skipToken={token}",
-            call.path
-        )
-        .into();
+        reply["nextLink"] =
+            format!("http://{authority}{}?api-version=2018-05-01&$skipToken={token}", call.path)
+                .into();
     }
     Answer::json(200, &reply)
 }
 
 /// An error of the Resource Manager.
 fn of_manager(status: u16, code: &str, message: &str) -> Answer {
-    Answer::json(
-        status,
-        &json!({"error": {"code": code, "message": message}}),
-    )
+    Answer::json(status, &json!({"error": {"code": code, "message": message}}))
 }
 
 /// An error of the DNS service behind it.
@@ -368,8 +306,7 @@ impl Vendor for Front<Azure> {
     }
 
     fn wrong_binding(&self) -> Binding {
-        self.binding()
-            .with_credential("client-secret", "Ab8Q~another-secret")
+        self.binding().with_credential("client-secret", "Ab8Q~another-secret")
     }
 
     fn zone(&self) -> &str {
@@ -382,11 +319,7 @@ impl Vendor for Front<Azure> {
 
     async fn insert_with_extras(&self, name: &str, address: &str) -> bool {
         let records = json!([{"ipv4Address": address}]);
-        self.put(
-            name,
-            "A",
-            json!({"TTL": 300, "ARecords": records, "metadata": {"owner": "web"}}),
-        );
+        self.put(name, "A", json!({"TTL": 300, "ARecords": records, "metadata": {"owner": "web"}}));
         true
     }
 
@@ -402,10 +335,6 @@ impl Vendor for Front<Azure> {
 
     async fn meddle(&self, name: &str, rtype: &str, content: &str) {
         assert_eq!(rtype, "A", "only addresses can be meddled with here");
-        self.put(
-            name,
-            rtype,
-            json!({"TTL": 300, "ARecords": [{"ipv4Address": content}]}),
-        );
+        self.put(name, rtype, json!({"TTL": 300, "ARecords": [{"ipv4Address": content}]}));
     }
 }

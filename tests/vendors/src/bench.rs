@@ -30,12 +30,7 @@ pub struct Bench<V, P> {
 impl<V, P: Provider> Bench<V, P> {
     /// Binds a provider to a service with this zone.
     pub fn bound(vendor: V, zone: &str, binding: &Binding) -> Self {
-        Self {
-            vendor,
-            provider: provider(binding),
-            host: host(binding),
-            zone: zone.to_owned(),
-        }
+        Self { vendor, provider: provider(binding), host: host(binding), zone: zone.to_owned() }
     }
 
     /// The same service, otherwise bound.
@@ -93,9 +88,7 @@ impl<V, P: Provider> Bench<V, P> {
 
     /// How a set will read back, or why the service cannot store it.
     pub fn normalize(&self, wanted: RecordSet) -> Result<RecordSet, Error> {
-        let answers = self
-            .provider
-            .normalize(&self.host, &self.zone, vec![wanted]);
+        let answers = self.provider.normalize(&self.host, &self.zone, vec![wanted]);
         answers.unwrap().remove(0)
     }
 
@@ -175,9 +168,7 @@ fn provider<P: Provider>(binding: &Binding) -> P {
 /// A host with the credentials of a binding. It sends to loopback.
 pub fn host(binding: &Binding) -> TestHost {
     let credentials = binding.credentials.iter();
-    credentials.fold(TestHost::on_loopback(), |host, (name, value)| {
-        host.credential(name, value)
-    })
+    credentials.fold(TestHost::on_loopback(), |host, (name, value)| host.credential(name, value))
 }
 
 /// A record set on a line. A `-` before a content means that the value is disabled.

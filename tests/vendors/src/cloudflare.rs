@@ -176,10 +176,7 @@ impl Cloudflare {
             .find(|zone| record.name == zone.name || record.name.ends_with(&below(zone)));
         zone.expect("a zone for the name")
             .records
-            .push(CloudflareRecord {
-                id: id.clone(),
-                ..record
-            });
+            .push(CloudflareRecord { id: id.clone(), ..record });
         id
     }
 
@@ -268,13 +265,7 @@ impl Vendor for CloudflareStub {
 
     async fn extras(&self, name: &str) -> String {
         let shown = |record: CloudflareRecord| {
-            let CloudflareRecord {
-                proxied,
-                comment,
-                tags,
-                settings,
-                ..
-            } = record;
+            let CloudflareRecord { proxied, comment, tags, settings, .. } = record;
             format!("{proxied} {comment:?} {tags:?} {settings}")
         };
         let records = self.standing(name).into_iter().map(shown);

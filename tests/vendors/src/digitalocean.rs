@@ -222,10 +222,7 @@ impl State {
         if self.shares_ttl {
             let ttl = record.ttl;
             let alike = |other: &&mut DoRecord| other.is_beside(&record);
-            self.records
-                .iter_mut()
-                .filter(alike)
-                .for_each(|other| other.ttl = ttl);
+            self.records.iter_mut().filter(alike).for_each(|other| other.ttl = ttl);
         }
         match self.records.iter_mut().find(|known| known.id == record.id) {
             None => Ok(self.add(record)),
@@ -264,10 +261,7 @@ impl State {
         let size = number("per_page", PAGE)?.min(self.largest_page);
         let last = items.len().div_ceil(size).max(1);
         let link = |page: usize| {
-            let mut link = format!(
-                "http://{authority}{}?page={page}&per_page={size}",
-                call.path
-            );
+            let mut link = format!("http://{authority}{}?page={page}&per_page={size}", call.path);
             for (name, value) in &query {
                 if name != "page" && name != "per_page" {
                     link.push_str(&format!("&{name}={}", escape(value)));
@@ -313,11 +307,7 @@ fn refused((status, id, message): Refusal) -> Answer {
 impl Service for DigitalOcean {
     async fn answer(&self, authority: &str, call: &Call) -> Answer {
         match self.reply(authority, call) {
-            Ok((204, _)) => Answer {
-                status: 204,
-                headers: Vec::new(),
-                body: Default::default(),
-            },
+            Ok((204, _)) => Answer { status: 204, headers: Vec::new(), body: Default::default() },
             Ok((status, body)) => Answer::json(status, &body),
             Err(refusal) => refused(refusal),
         }
@@ -367,9 +357,7 @@ impl Vendor for Front<DigitalOcean> {
         let of_set = |record: &DoRecord| record.absolute() == name && record.rtype == rtype;
         let mut ids = state.records.iter().filter(|r| of_set(r)).map(|r| r.id);
         let first = ids.next().expect("a record of this name and type");
-        state
-            .records
-            .retain(|record| record.id == first || !of_set(record));
+        state.records.retain(|record| record.id == first || !of_set(record));
         let mut records = state.records.iter_mut();
         let record = records.find(|record| record.id == first);
         record.expect("it was kept").set_content(content);

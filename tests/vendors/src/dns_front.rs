@@ -25,9 +25,8 @@ pub struct DnsFront {
 impl DnsFront {
     /// Starts it before the server at `upstream`.
     pub async fn before(upstream: SocketAddr) -> Self {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
-            .await
-            .expect("a free port of loopback");
+        let listener =
+            TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a free port of loopback");
         let address = listener.local_addr().expect("a bound socket's address");
         let ledger = Ledger::new();
         let shared = ledger.clone();
@@ -37,11 +36,7 @@ impl DnsFront {
                 tokio::spawn(pass(client, upstream, shared.clone()));
             }
         });
-        Self {
-            address,
-            ledger,
-            accepting,
-        }
+        Self { address, ledger, accepting }
     }
 
     /// Where it listens.
@@ -87,12 +82,7 @@ async fn pass(client: TcpStream, upstream: SocketAddr, ledger: Ledger<Trouble>) 
             let message = read(&mut from_client).await?;
             let (name, is_write) = (name(&message), is_update(&message));
             let trouble = ledger.due(name, is_write);
-            ledger.note(Seen {
-                name: name.to_owned(),
-                is_write,
-                sent: message.len(),
-                received: 0,
-            });
+            ledger.note(Seen { name: name.to_owned(), is_write, sent: message.len(), received: 0 });
             if trouble.is_some() {
                 *lock(&due) = trouble;
             }
@@ -122,9 +112,7 @@ async fn answer(
             None => write(&mut to_client, &message).await?,
             Some(Trouble::Silence | Trouble::Throttled(_)) => return Ok(()),
             Some(Trouble::Cut) => {
-                to_client
-                    .write_all(&framed(&message)[..message.len() / 2])
-                    .await?;
+                to_client.write_all(&framed(&message)[..message.len() / 2]).await?;
                 return to_client.shutdown().await;
             }
             Some(Trouble::Nonsense) => {

@@ -216,10 +216,7 @@ impl Dnspod {
 impl Vendor for DnspodStub {
     fn binding(&self) -> Binding {
         let state = self.state();
-        let credentials = [
-            ("secret-id", &*state.secret_id),
-            ("secret-key", &*state.secret_key),
-        ];
+        let credentials = [("secret-id", &*state.secret_id), ("secret-key", &*state.secret_key)];
         Binding::at(&self.url(), "dnspod", &credentials)
     }
 

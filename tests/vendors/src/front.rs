@@ -40,9 +40,7 @@ impl Call {
     /// The value of a header; empty where it is missing.
     pub fn header(&self, name: &str) -> &str {
         let value = self.headers.get(name);
-        value
-            .and_then(|value| value.to_str().ok())
-            .unwrap_or_default()
+        value.and_then(|value| value.to_str().ok()).unwrap_or_default()
     }
 }
 
@@ -127,10 +125,7 @@ pub struct Relay {
 impl Relay {
     /// A relay to the HTTP server at `host:port`.
     pub fn to(upstream: impl Into<String>) -> Self {
-        Self {
-            upstream: upstream.into(),
-            throttled: too_many_requests(),
-        }
+        Self { upstream: upstream.into(), throttled: too_many_requests() }
     }
 
     /// The same, with the service's own answer to too many requests.
@@ -152,13 +147,8 @@ impl Relay {
         if let Some(headers) = request.headers_mut() {
             *headers = call.headers.clone();
         }
-        let request = request
-            .body(Full::new(call.body.clone()))
-            .map_err(io::Error::other)?;
-        let response = sender
-            .send_request(request)
-            .await
-            .map_err(io::Error::other)?;
+        let request = request.body(Full::new(call.body.clone())).map_err(io::Error::other)?;
+        let response = sender.send_request(request).await.map_err(io::Error::other)?;
         let (head, body) = response.into_parts();
         let body = body.collect().await.map_err(io::Error::other)?.to_bytes();
         connection.abort();
@@ -167,11 +157,7 @@ impl Relay {
             let value = value.to_str().ok()?;
             kept(name.as_str()).then(|| (name.to_string(), value.to_owned()))
         });
-        Ok(Answer {
-            status: head.status.as_u16(),
-            headers: headers.collect(),
-            body,
-        })
+        Ok(Answer { status: head.status.as_u16(), headers: headers.collect(), body })
     }
 }
 
@@ -218,13 +204,8 @@ impl<S: Service> Front<S> {
 
     /// The same on another of this host's addresses.
     pub async fn start_on(address: Ipv4Addr, service: S) -> Self {
-        let listener = TcpListener::bind((address, 0))
-            .await
-            .expect("a free port on the address");
-        let authority = listener
-            .local_addr()
-            .expect("a bound socket has an address")
-            .to_string();
+        let listener = TcpListener::bind((address, 0)).await.expect("a free port on the address");
+        let authority = listener.local_addr().expect("a bound socket has an address").to_string();
         let desk = Desk {
             service: Arc::new(service),
             ledger: Ledger::new(),
@@ -314,9 +295,7 @@ async fn serve<S: Service>(listener: TcpListener, desk: Desk<S>) {
             let service = service_fn(move |request| desk.clone().take(request));
             let connection = hyper::server::conn::http1::Builder::new();
             // A connection that the client closes, or that we break, ends here.
-            let _ = connection
-                .serve_connection(TokioIo::new(stream), service)
-                .await;
+            let _ = connection.serve_connection(TokioIo::new(stream), service).await;
         });
     }
 }
@@ -363,9 +342,8 @@ impl<S: Service> Desk<S> {
 }
 
 fn respond(answer: &Answer, body: Body) -> Response<Body> {
-    let mut response = Response::builder()
-        .status(answer.status)
-        .header("content-length", answer.body.len());
+    let mut response =
+        Response::builder().status(answer.status).header("content-length", answer.body.len());
     for (name, value) in &answer.headers {
         response = response.header(name, value);
     }
@@ -379,9 +357,7 @@ fn whole(body: &Bytes) -> Body {
 
 fn cut(body: &Bytes) -> Body {
     let half = body.slice(..body.len() / 2);
-    let frames = [
-        Ok(Frame::data(half)),
-        Err(io::Error::other("the answer breaks off, as the test asked")),
-    ];
+    let frames =
+        [Ok(Frame::data(half)), Err(io::Error::other("the answer breaks off, as the test asked"))];
     StreamBody::new(stream::iter(frames)).boxed()
 }

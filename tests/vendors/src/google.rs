@@ -81,25 +81,15 @@ impl Google {
     /// Puts a record set into the public zone `example.com`, without the API and unchecked.
     pub fn put(&self, rrset: Value) {
         let mut zones = lock(&self.zones);
-        zones
-            .entry("outer")
-            .or_default()
-            .insert(key_of(&rrset), rrset);
+        zones.entry("outer").or_default().insert(key_of(&rrset), rrset);
     }
 
     fn log_in(&self, call: &Call) -> Answer {
         let is_form = call.header("content-type") == "application/x-www-form-urlencoded";
-        let form = parameters(
-            str::from_utf8(&call.body)
-                .ok()
-                .filter(|_| is_form)
-                .unwrap_or_default(),
-        );
+        let form =
+            parameters(str::from_utf8(&call.body).ok().filter(|_| is_form).unwrap_or_default());
         if let Err((code, description)) = login::check(&form, &self.key) {
-            return Answer::json(
-                400,
-                &json!({"error": code, "error_description": description}),
-            );
+            return Answer::json(400, &json!({"error": code, "error_description": description}));
         }
         lock(&self.last_assertion).clone_from(&form["assertion"]);
         let token = self.tokens.issue("ya29.c.");
@@ -113,9 +103,7 @@ impl Google {
         if !self.tokens.admit(call) {
             return Err((401, "authError", "Invalid Credentials".into()));
         }
-        let rest = call
-            .path
-            .strip_prefix("/dns/v1/projects/acme-dns/managedZones");
+        let rest = call.path.strip_prefix("/dns/v1/projects/acme-dns/managedZones");
         let rest = rest.ok_or((403, "forbidden", "Forbidden".to_owned()))?;
         let query = parameters(&call.query);
         let passes = |filter: &str, value: &str| query.get(filter).is_none_or(|it| it == value);
@@ -142,13 +130,7 @@ impl Google {
             (&Method::GET, "rrsets") => {
                 let found = sets.iter().filter(|((name, _), _)| passes("name", name));
                 let found = found.map(|(_, rrset)| rrset.clone()).collect();
-                Ok(page(
-                    "resourceRecordSets",
-                    "rrsets",
-                    found,
-                    SETS_PER_PAGE,
-                    &query,
-                ))
+                Ok(page("resourceRecordSets", "rrsets", found, SETS_PER_PAGE, &query))
             }
             (&Method::POST, "changes") => {
                 let mut change: Value = serde_json::from_slice(&call.body).unwrap();
@@ -169,9 +151,7 @@ impl Default for Google {
 }
 
 fn key_of(rrset: &Value) -> (String, String) {
-    ["name", "type"]
-        .map(|it| rrset[it].as_str().unwrap_or_default().to_owned())
-        .into()
+    ["name", "type"].map(|it| rrset[it].as_str().unwrap_or_default().to_owned()).into()
 }
 
 /// The official client writes it as a string.
@@ -200,18 +180,10 @@ fn changed(mut sets: Sets, zone: &str, change: &Value) -> Result<Sets, Refusal> 
     for (index, rrset) in all("deletions") {
         let place = format!("'entity.change.deletions[{index}]'");
         let Some(old) = sets.remove(&key_of(rrset)) else {
-            return Err((
-                404,
-                "notFound",
-                format!("The {place} resource does not exist."),
-            ));
+            return Err((404, "notFound", format!("The {place} resource does not exist.")));
         };
         if ttl_of(&old) != ttl_of(rrset) || sorted(values_of(&old)) != sorted(values_of(rrset)) {
-            return Err((
-                412,
-                "conditionNotMet",
-                format!("Precondition not met for {place}"),
-            ));
+            return Err((412, "conditionNotMet", format!("Precondition not met for {place}")));
         }
     }
     for (index, rrset) in all("additions") {
@@ -234,17 +206,9 @@ fn changed(mut sets: Sets, zone: &str, change: &Value) -> Result<Sets, Refusal> 
             "kind": "dns#resourceRecordSet", "name": name, "type": rtype, "ttl": ttl_of(rrset), "rrdatas": values,
         });
         if sets.insert(key_of(rrset), stored).is_some() {
-            return Err((
-                409,
-                "alreadyExists",
-                format!("The resource {place} already exists"),
-            ));
+            return Err((409, "alreadyExists", format!("The resource {place} already exists")));
         }
-        let types: Vec<&str> = sets
-            .keys()
-            .filter(|key| key.0 == name)
-            .map(|key| &*key.1)
-            .collect();
+        let types: Vec<&str> = sets.keys().filter(|key| key.0 == name).map(|key| &*key.1).collect();
         if types.len() > 1 && types.contains(&"CNAME") {
             let message = format!("{place} is invalid: a name has either one CNAME or other types");
             return Err((400, "cnameResourceRecordSetConflict", message));
@@ -255,10 +219,7 @@ fn changed(mut sets: Sets, zone: &str, change: &Value) -> Result<Sets, Refusal> 
 
 fn refused((status, reason, message): Refusal) -> Answer {
     let errors = json!([{"message": message, "domain": "global", "reason": reason}]);
-    Answer::json(
-        status,
-        &json!({"error": {"code": status, "message": message, "errors": errors}}),
-    )
+    Answer::json(status, &json!({"error": {"code": status, "message": message, "errors": errors}}))
 }
 
 #[async_trait]
@@ -267,8 +228,7 @@ impl Service for Google {
         if call.path == "/token" {
             return self.log_in(call);
         }
-        self.reply(call)
-            .map_or_else(refused, |body| Answer::json(200, &body))
+        self.reply(call).map_or_else(refused, |body| Answer::json(200, &body))
     }
 
     fn is_write(&self, call: &Call) -> bool {
@@ -317,12 +277,7 @@ impl Vendor for Front<Google> {
 
     async fn addresses(&self, name: &str, _: &str) -> Vec<String> {
         let key = (format!("{name}."), "A".to_owned());
-        sorted(
-            lock(&self.zones)["outer"]
-                .get(&key)
-                .map(values_of)
-                .unwrap_or_default(),
-        )
+        sorted(lock(&self.zones)["outer"].get(&key).map(values_of).unwrap_or_default())
     }
 
     async fn meddle(&self, name: &str, rtype: &str, content: &str) {

@@ -44,9 +44,7 @@ impl Hetzner {
         state.add_zone(ZONE, "primary");
         state.add_zone("example.net", "primary");
         state.add_zone("copied.example", "secondary");
-        Self {
-            state: Mutex::new(state),
-        }
+        Self { state: Mutex::new(state) }
     }
 
     /// The token that may do everything.
@@ -87,11 +85,7 @@ impl Hetzner {
     /// One record set of `example.com`.
     pub fn rrset(&self, name: &str, rtype: &str) -> Option<HetznerRrSet> {
         let mut state = self.state();
-        state
-            .zone(ZONE)
-            .rrsets
-            .get(&state::id(name, rtype))
-            .cloned()
+        state.zone(ZONE).rrsets.get(&state::id(name, rtype)).cloned()
     }
 
     /// Puts a record set into `example.com` without the API, and replaces the existing one.
@@ -103,19 +97,12 @@ impl Hetzner {
     pub fn edit(&self, name: &str, rtype: &str, edit: impl FnOnce(&mut HetznerRrSet)) {
         let mut state = self.state();
         let zone = state.zone(ZONE);
-        edit(
-            zone.rrsets
-                .get_mut(&state::id(name, rtype))
-                .expect("such a record set"),
-        );
+        edit(zone.rrsets.get_mut(&state::id(name, rtype)).expect("such a record set"));
     }
 
     /// Removes a record set of `example.com` without the API.
     pub fn remove(&self, name: &str, rtype: &str) {
-        self.state()
-            .zone(ZONE)
-            .rrsets
-            .remove(&state::id(name, rtype));
+        self.state().zone(ZONE).rrsets.remove(&state::id(name, rtype));
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

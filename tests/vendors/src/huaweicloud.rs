@@ -39,9 +39,7 @@ impl Huawei {
         state.add_zone(ZONE, "public");
         state.add_zone("example.net", "public");
         state.add_zone("example.org", "private");
-        Self {
-            state: Mutex::new(state),
-        }
+        Self { state: Mutex::new(state) }
     }
 
     /// Adds a public zone.
@@ -126,11 +124,9 @@ impl Service for Huawei {
         };
         let answer = match answered {
             Ok((status, body)) => Answer::json(status, &body),
-            Err(Refusal {
-                status,
-                code,
-                message,
-            }) => Answer::json(status, &json!({ "code": code, "message": message })),
+            Err(Refusal { status, code, message }) => {
+                Answer::json(status, &json!({ "code": code, "message": message }))
+            }
         };
         answer.header("x-request-id", &request)
     }

@@ -60,9 +60,7 @@ impl Moto {
         let said = server.stdout.take().expect("its output is piped");
         let server = Server(server);
         let mut line = String::new();
-        BufReader::new(said)
-            .read_line(&mut line)
-            .expect("read what moto says");
+        BufReader::new(said).read_line(&mut line).expect("read what moto says");
         let said: Value = serde_json::from_str(&line).expect("moto says where it listens");
         let text = |value: &Value| value.as_str().expect("text").to_owned();
         let upstream = format!("127.0.0.1:{}", said["port"]);
@@ -72,10 +70,7 @@ impl Moto {
             server,
             access_key_id: text(&said["access_key_id"]),
             secret: text(&said["secret"]),
-            reader: (
-                text(&said["reader"]["access_key_id"]),
-                text(&said["reader"]["secret"]),
-            ),
+            reader: (text(&said["reader"]["access_key_id"]), text(&said["reader"]["secret"])),
         }
     }
 
@@ -99,15 +94,12 @@ impl Moto {
 
     /// Removes the sets of this name and type.
     pub async fn remove(&self, zone: &str, name: &str, rtype: &str) {
-        self.order(&json!({ "zone": zone, "remove": [name, rtype] }))
-            .await;
+        self.order(&json!({ "zone": zone, "remove": [name, rtype] })).await;
     }
 
     /// Makes more hosted zones and returns the ids of all.
     pub async fn create_zones(&self, names: &[&str], private: bool) -> Vec<String> {
-        let ids = self
-            .order(&json!({ "zones": names, "private": private }))
-            .await;
+        let ids = self.order(&json!({ "zones": names, "private": private })).await;
         let text = |id: &Value| id.as_str().expect("an id").to_owned();
         ids.iter().map(text).collect()
     }
@@ -163,16 +155,13 @@ fn throttled() -> Answer {
 #[async_trait]
 impl Vendor for Moto {
     fn binding(&self) -> Binding {
-        let credentials = [
-            ("access-key-id", &*self.access_key_id),
-            ("secret-access-key", &*self.secret),
-        ];
+        let credentials =
+            [("access-key-id", &*self.access_key_id), ("secret-access-key", &*self.secret)];
         Binding::at(&self.front.url(), "route53", &credentials)
     }
 
     fn wrong_binding(&self) -> Binding {
-        self.binding()
-            .with_credential("secret-access-key", "not-the-secret")
+        self.binding().with_credential("secret-access-key", "not-the-secret")
     }
 
     fn zone(&self) -> &str {

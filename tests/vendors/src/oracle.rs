@@ -67,17 +67,13 @@ impl Vector {
     /// The query's names and values, in reverse order: whoever signs has to sort them.
     pub fn query(&self) -> Vec<(&str, String)> {
         let pairs = self.query.iter().rev();
-        pairs
-            .map(|(name, value)| (&**name, value.clone()))
-            .collect()
+        pairs.map(|(name, value)| (&**name, value.clone())).collect()
     }
 
     /// The signed headers, in reverse order too.
     pub fn signed_headers(&self) -> Vec<(&str, String)> {
         let headers = self.headers.iter().rev();
-        headers
-            .map(|(name, value)| (&**name, value.clone()))
-            .collect()
+        headers.map(|(name, value)| (&**name, value.clone())).collect()
     }
 
     /// The signed headers as a plugin has them, with a placeholder for the session token in `header`, and a host that

@@ -70,11 +70,7 @@ impl RecordService {
             zone(ZONE_ID, ZONE, false),
             zone(104, "中文.example", false),
         ];
-        Self {
-            api,
-            store: Mutex::new(Store::new(zones)),
-            calls: Mutex::default(),
-        }
+        Self { api, store: Mutex::new(Store::new(zones)), calls: Mutex::default() }
     }
 
     /// The records of all zones, oldest first.
@@ -135,8 +131,7 @@ impl Vendor for Front<RecordService> {
     }
 
     fn wrong_binding(&self) -> Binding {
-        self.binding()
-            .with_credential("secret-access-key", "not-the-secret")
+        self.binding().with_credential("secret-access-key", "not-the-secret")
     }
 
     fn zone(&self) -> &str {

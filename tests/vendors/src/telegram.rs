@@ -81,10 +81,7 @@ impl Service for Telegram {
             text: text.to_owned(),
             is_inert: body["entities"] == block && body["parse_mode"].is_null(),
         });
-        Answer::json(
-            200,
-            &json!({"ok": true, "result": {"message_id": 1, "text": text}}),
-        )
+        Answer::json(200, &json!({"ok": true, "result": {"message_id": 1, "text": text}}))
     }
 
     /// Quoted.

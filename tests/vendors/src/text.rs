@@ -28,9 +28,8 @@ pub(crate) fn unescape(text: &str) -> String {
         match (first, after) {
             (b'%', [high, low, after @ ..]) => {
                 let digits = [*high, *low];
-                let digits = std::str::from_utf8(&digits)
-                    .ok()
-                    .and_then(|d| u8::from_str_radix(d, 16).ok());
+                let digits =
+                    std::str::from_utf8(&digits).ok().and_then(|d| u8::from_str_radix(d, 16).ok());
                 bytes.push(digits.unwrap_or(b'%'));
                 rest = after;
             }
@@ -46,13 +45,11 @@ pub(crate) fn escape(text: &str) -> String {
     let unreserved =
         |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.' | b'~');
     text.bytes()
-        .map(|byte| {
-            if unreserved(byte) {
-                char::from(byte).to_string()
-            } else {
-                format!("%{byte:02X}")
-            }
-        })
+        .map(
+            |byte| {
+                if unreserved(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") }
+            },
+        )
         .collect()
 }
 
@@ -76,9 +73,7 @@ pub(crate) fn sorted(texts: impl IntoIterator<Item = String>) -> Vec<String> {
 pub(crate) fn in_unicode(text: &str) -> String {
     let label = |part: &str| {
         let label = part.trim_end_matches(['.', ' ']);
-        let decoded = label
-            .strip_prefix("xn--")
-            .and_then(idna::punycode::decode_to_string);
+        let decoded = label.strip_prefix("xn--").and_then(idna::punycode::decode_to_string);
         decoded.map_or_else(|| part.to_owned(), |decoded| decoded + &part[label.len()..])
     };
     text.split_inclusive(['.', ' ']).map(label).collect()

@@ -79,10 +79,7 @@ struct Entries<F> {
 
 impl<F> Ledger<F> {
     pub(crate) fn new() -> Self {
-        Self(Arc::new(Mutex::new(Entries {
-            seen: Vec::new(),
-            faults: Vec::new(),
-        })))
+        Self(Arc::new(Mutex::new(Entries { seen: Vec::new(), faults: Vec::new() })))
     }
 
     /// Makes this fault hit the next matching request, after the faults that were added before.

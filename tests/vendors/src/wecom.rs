@@ -56,15 +56,8 @@ impl Service for Wecom {
         // Documented: both lists, and `<@userid>` in the content.
         let lists =
             ["mentioned_list", "mentioned_mobile_list"].map(|it| body["text"][it].as_array());
-        let listed = lists
-            .into_iter()
-            .flatten()
-            .flatten()
-            .filter_map(Value::as_str);
-        let inline = content
-            .split("<@")
-            .skip(1)
-            .filter_map(|it| Some(it.split_once('>')?.0));
+        let listed = lists.into_iter().flatten().flatten().filter_map(Value::as_str);
+        let inline = content.split("<@").skip(1).filter_map(|it| Some(it.split_once('>')?.0));
         self.0.lock().unwrap().push(WecomMessage {
             content: content.to_owned(),
             mentions: listed.chain(inline).map(str::to_owned).collect(),

@@ -68,10 +68,7 @@ impl Form {
             GBK.decode(&bytes).0.into_owned()
         };
         let is_form = call.header("content-type") == "application/x-www-form-urlencoded";
-        let pairs = str::from_utf8(&call.body)
-            .unwrap()
-            .split('&')
-            .filter(|_| is_form);
+        let pairs = str::from_utf8(&call.body).unwrap().split('&').filter(|_| is_form);
         let pairs = pairs.filter_map(|pair| pair.split_once('='));
         let mut all = parameters(&call.query);
         all.extend(pairs.map(|(name, value)| (name.to_owned(), decoded(value))));
@@ -88,10 +85,7 @@ impl Form {
 
     fn authenticate(&self) -> Result<(), &'static str> {
         let [username, time, token] = ["username", "time", "token"].map(|it| self.text(it));
-        let now = SystemTime::now()
-            .duration_since(UNIX_EPOCH)
-            .unwrap()
-            .as_millis();
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis();
         let is_fresh = time.parse().is_ok_and(|time| now.abs_diff(time) < VALID_MS);
         if [username, time, token].contains(&"") {
             Err("username,time,token必传")
@@ -107,15 +101,9 @@ impl Form {
     }
 
     fn page<T: Serialize>(&self, parameter: &str, items: Vec<T>) -> Value {
-        let (number, limit) = (
-            self.number(parameter, 1) as usize,
-            self.number("limit", 20) as usize,
-        );
-        let found: Vec<&T> = items
-            .iter()
-            .skip((number - 1) * limit)
-            .take(limit)
-            .collect();
+        let (number, limit) =
+            (self.number(parameter, 1) as usize, self.number("limit", 20) as usize);
+        let found: Vec<&T> = items.iter().skip((number - 1) * limit).take(limit).collect();
         json!({
             "pageno": number, "limit": limit, "total": items.len(), "totalpages": items.len().div_ceil(limit),
             "items": found,
@@ -144,15 +132,10 @@ impl Form {
         if !is_valid {
             Err("参数错误")
         } else if new == *old
-            || beside
-                .iter()
-                .any(|it| it.rtype == new.rtype && it.value == new.value)
+            || beside.iter().any(|it| it.rtype == new.rtype && it.value == new.value)
         {
             Err("解析记录已存在")
-        } else if beside
-            .iter()
-            .any(|it| it.rtype == "CNAME" || new.rtype == "CNAME")
-        {
+        } else if beside.iter().any(|it| it.rtype == "CNAME" || new.rtype == "CNAME") {
             Err("解析记录冲突")
         } else {
             Ok(new)
@@ -183,9 +166,7 @@ impl WestCn {
     fn reply(&self, form: &Form) -> Result<Value, &'static str> {
         form.authenticate()?;
         if form.text("act") == "getdomains" {
-            let names = (0..150)
-                .map(|it| format!("example-{it}.test"))
-                .chain([ZONE.to_owned()]);
+            let names = (0..150).map(|it| format!("example-{it}.test")).chain([ZONE.to_owned()]);
             return Ok(form.page("page", names.map(|it| json!({"domain": it})).collect()));
         }
         if form.text("domain") != ZONE {
@@ -196,9 +177,7 @@ impl WestCn {
         let place = place.ok_or("解析记录不存在");
         match form.text("act") {
             "getdnsrecord" => {
-                let found = records
-                    .iter()
-                    .filter(|it| it.item.contains(form.text("host")));
+                let found = records.iter().filter(|it| it.item.contains(form.text("host")));
                 return Ok(form.page("pageno", found.collect()));
             }
             "adddnsrecord" => {
@@ -251,8 +230,7 @@ impl Vendor for Front<WestCn> {
     }
 
     fn wrong_binding(&self) -> Binding {
-        self.binding()
-            .with_credential("api-password", "the-login-password")
+        self.binding().with_credential("api-password", "the-login-password")
     }
 
     fn zone(&self) -> &str {

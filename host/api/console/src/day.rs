@@ -49,11 +49,7 @@ struct Band {
 
 /// `day_chart(cell, now_ms, highest_ms)` in a template. The cells of a line share `highest_ms`, so they compare.
 pub(crate) fn chart(day: &Value, now_ms: u64, highest_ms: u64) -> Result<Value, Error> {
-    Ok(Value::from_serialize(draw(
-        &typed(day)?,
-        now_ms,
-        highest_ms,
-    )))
+    Ok(Value::from_serialize(draw(&typed(day)?, now_ms, highest_ms)))
 }
 
 fn draw(day: &Day, now_ms: u64, highest_ms: u64) -> Chart {
@@ -62,11 +58,7 @@ fn draw(day: &Day, now_ms: u64, highest_ms: u64) -> Chart {
     for step in &day.latencies {
         let y = BOTTOM - (step.latency_ms * TOP / highest_ms.max(1)).min(TOP);
         let (left, until_ms) = (x(step.from_ms), step.from_ms + STEP_MS);
-        let verb = if ended_ms == Some(step.from_ms) {
-            'L'
-        } else {
-            'M'
-        };
+        let verb = if ended_ms == Some(step.from_ms) { 'L' } else { 'M' };
         path += &format!("{verb}{left} {y}H{}", x(until_ms));
         ended_ms = Some(until_ms);
     }
@@ -74,9 +66,7 @@ fn draw(day: &Day, now_ms: u64, highest_ms: u64) -> Chart {
         let left = x(outage.from_ms).min(DAY_MINUTES - 1);
         Band {
             x: left,
-            width: x(outage.until_ms.unwrap_or(now_ms))
-                .saturating_sub(left)
-                .max(1),
+            width: x(outage.until_ms.unwrap_or(now_ms)).saturating_sub(left).max(1),
             partial: outage.partial,
         }
     });

@@ -50,10 +50,7 @@ impl Failure {
     }
 
     pub(crate) fn field(field: &str, reason: impl ToString) -> Self {
-        Self::Field {
-            field: field.to_owned(),
-            reason: reason.to_string(),
-        }
+        Self::Field { field: field.to_owned(), reason: reason.to_string() }
     }
 
     pub(crate) fn status(&self) -> StatusCode {

@@ -110,16 +110,8 @@ pub(crate) static ASSETS: &[(&str, &str, &str)] = &[
             include_str!("../assets/maps.css")
         ),
     ),
-    (
-        "console.js",
-        "text/javascript; charset=utf-8",
-        include_str!("../assets/console.js"),
-    ),
-    (
-        "icon.svg",
-        "image/svg+xml",
-        include_str!("../assets/icon.svg"),
-    ),
+    ("console.js", "text/javascript; charset=utf-8", include_str!("../assets/console.js")),
+    ("icon.svg", "image/svg+xml", include_str!("../assets/icon.svg")),
 ];
 
 /// Lines of the form `English => Chinese`.

@@ -45,13 +45,8 @@ const LONGEST_NAME: usize = 512;
 const DEEPEST: usize = 12;
 
 /// The headers that a form may set. The guard decides by none of them.
-const HEADERS: [&str; 5] = [
-    "content-type",
-    "if-match",
-    "if-none-match",
-    "last-event-id",
-    "portolan-signature",
-];
+const HEADERS: [&str; 5] =
+    ["content-type", "if-match", "if-none-match", "last-event-id", "portolan-signature"];
 
 #[derive(Default)]
 pub(crate) struct Form {
@@ -214,9 +209,7 @@ impl Form {
         let mut request = visitor.request(method.parse().map_err(|_| wrong())?, &path)?;
         if let Some((media_type, body)) = self.body(document) {
             let media_type = HeaderValue::from_static(media_type);
-            request
-                .headers_mut()
-                .insert(header::CONTENT_TYPE, media_type);
+            request.headers_mut().insert(header::CONTENT_TYPE, media_type);
             *request.body_mut() = body;
         }
         for name in HEADERS {

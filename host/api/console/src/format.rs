@@ -85,10 +85,7 @@ mod tests {
     fn times_are_chinese_too() {
         let at_ms = 1_767_297_845_000;
         assert_eq!(clock(at_ms, Language::English), "2026-01-01 20:04:05Z");
-        assert_eq!(
-            clock(at_ms, Language::Chinese),
-            "2026年1月2日 04:04:05（北京时间）"
-        );
+        assert_eq!(clock(at_ms, Language::Chinese), "2026年1月2日 04:04:05（北京时间）");
         assert_eq!(duration(180e3, Language::Chinese), "3 分钟");
     }
 }

@@ -59,12 +59,10 @@ impl Language {
 pub(crate) fn register(templates: &mut Environment<'static>) {
     templates.add_function("t", translate);
     templates.add_filter("say", sentences::say);
-    templates.add_filter("duration", |state: &State, ms: f64| {
-        format::duration(ms, Language::of(state))
-    });
-    templates.add_filter("clock", |state: &State, at_ms: u64| {
-        format::clock(at_ms, Language::of(state))
-    });
+    templates
+        .add_filter("duration", |state: &State, ms: f64| format::duration(ms, Language::of(state)));
+    templates
+        .add_filter("clock", |state: &State, at_ms: u64| format::clock(at_ms, Language::of(state)));
 }
 
 /// `t("Shard {number}", number=1)` in a template.
@@ -112,9 +110,7 @@ mod tests {
 
     #[test]
     fn the_texts_are_in_order_and_none_is_there_twice() {
-        let english = files::CHINESE
-            .lines()
-            .map(|line| line.split_once(" => ").unwrap().0);
+        let english = files::CHINESE.lines().map(|line| line.split_once(" => ").unwrap().0);
         let keys = Vec::from_iter(english.map(|text| (text.to_lowercase(), text)));
         for pair in keys.windows(2) {
             assert!(pair[0] < pair[1], "{:?} is out of place", pair[1].1);

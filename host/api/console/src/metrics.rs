@@ -6,19 +6,13 @@ use minijinja::Value;
 /// labels are names, which need no escapes.
 pub(crate) fn samples(text: Option<&str>, metric: &str) -> Vec<Value> {
     let sample = |line: &str| {
-        let (labels, value) = line
-            .strip_prefix(metric)?
-            .strip_prefix('{')?
-            .rsplit_once("} ")?;
+        let (labels, value) = line.strip_prefix(metric)?.strip_prefix('{')?.rsplit_once("} ")?;
         let value = Value::from(value.parse::<f64>().ok()?);
         let labels = labels.split(',').filter_map(|label| label.split_once('='));
         let labels = labels.map(|(name, text)| (name, Value::from(text.trim_matches('"'))));
         Some(labels.chain([("value", value)]).collect())
     };
-    text.unwrap_or_default()
-        .lines()
-        .filter_map(sample)
-        .collect()
+    text.unwrap_or_default().lines().filter_map(sample).collect()
 }
 
 #[cfg(test)]

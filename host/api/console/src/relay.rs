@@ -31,9 +31,7 @@ pub(crate) async fn value(State(api): Shared, visitor: Visitor) -> Response {
     let mut response = relay(&api, &visitor, "/api/v1/kv/{key}", None).await;
     if response.status().is_success() {
         let as_file = HeaderValue::from_static("attachment");
-        response
-            .headers_mut()
-            .insert(header::CONTENT_DISPOSITION, as_file);
+        response.headers_mut().insert(header::CONTENT_DISPOSITION, as_file);
     }
     response
 }
@@ -69,12 +67,7 @@ fn request(
         }
         None => visitor.request(Method::GET, &path)?,
     };
-    for name in [
-        "content-length",
-        "content-type",
-        "last-event-id",
-        "portolan-signature",
-    ] {
+    for name in ["content-length", "content-type", "last-event-id", "portolan-signature"] {
         if let Some(value) = visitor.header(name).and_then(|value| value.parse().ok()) {
             request.headers_mut().insert(name, value);
         }

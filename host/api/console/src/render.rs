@@ -42,10 +42,7 @@ pub(crate) async fn render(
         Ok(Err(error)) => {
             let outermost: &dyn std::error::Error = &error;
             let causes = std::iter::successors(Some(outermost), |error| error.source());
-            causes
-                .map(ToString::to_string)
-                .collect::<Vec<_>>()
-                .join(": ")
+            causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
         }
         Err(error) => error.to_string(),
     };
@@ -72,18 +69,13 @@ fn environment() -> Environment<'static> {
     files::ASSETS.hash(&mut hasher);
     templates.add_global("assets_version", hasher.finish());
     let notices = TroubleKind::ALL.iter().filter(|it| it.is_notice());
-    templates.add_global(
-        "notice_kinds",
-        Value::from_iter(notices.map(|it| it.name())),
-    );
+    templates.add_global("notice_kinds", Value::from_iter(notices.map(|it| it.name())));
     language::register(&mut templates);
     templates.add_function("link", lists::link);
     templates.add_function("window", lists::window);
     templates.add_filter("matching", lists::matching);
     templates.add_filter("unfolded", lists::unfolded);
-    templates.add_filter("own_script", |name: String| {
-        portolan_dns::unicode_name(&name)
-    });
+    templates.add_filter("own_script", |name: String| portolan_dns::unicode_name(&name));
     templates.add_filter("labelled", lists::labelled);
     crate::form::register(&mut templates);
     templates.add_function("may", rights::may);
@@ -103,9 +95,7 @@ fn environment() -> Environment<'static> {
 
 /// `items|keyed("name")` in a template: a map of the items, by one of their members.
 fn keyed(items: &Value, member: &str) -> Result<Value, Error> {
-    let pairs = items
-        .try_iter()?
-        .map(|item| Ok((item.get_attr(member)?, item)));
+    let pairs = items.try_iter()?.map(|item| Ok((item.get_attr(member)?, item)));
     pairs.collect()
 }
 
@@ -135,10 +125,7 @@ mod tests {
             TEMPLATES.get_template(name).unwrap();
             let source = source.replace(' ', "");
             assert!(name.ends_with(".html"), "{name}");
-            assert!(
-                !source.contains("|safe") && !source.contains("autoescape"),
-                "{name}"
-            );
+            assert!(!source.contains("|safe") && !source.contains("autoescape"), "{name}");
         }
     }
 
@@ -146,11 +133,7 @@ mod tests {
     fn what_a_plugin_logs_is_only_text() {
         let line = json!({"member": 2, "at_us": 60_000_001, "level": "warn", "text": "<script>"});
         let context = json!({"plugin": {}, "log": {"lines": [line], "silent": [3]}});
-        let html = TEMPLATES
-            .get_template("plugin.html")
-            .unwrap()
-            .render(context)
-            .unwrap();
+        let html = TEMPLATES.get_template("plugin.html").unwrap().render(context).unwrap();
         for part in ["1970-01-01 00:01:00Z", "&lt;script&gt;", "do not answer: 3"] {
             assert!(html.contains(part), "{part}");
         }
@@ -160,10 +143,7 @@ mod tests {
     fn survivor_mode_is_shown_without_a_quorum() {
         let zones = json!([{"quorum": "lost", "held": ["shop CT"]}]);
         let context = json!({"missing": {"status": 503}, "survivor": {"zones": zones}});
-        let html = TEMPLATES
-            .get_template("dns/lines.html")
-            .unwrap()
-            .render(context);
+        let html = TEMPLATES.get_template("dns/lines.html").unwrap().render(context);
         assert!(html.unwrap().contains("shop CT"));
     }
 
@@ -172,10 +152,7 @@ mod tests {
         let missing = json!({"status": 503, "message": "no leader"});
         let context = json!({"me": {"rules": []}, "missing": missing, "here": "/ui/", "now_ms": 0});
         for page in pages::all() {
-            let html = TEMPLATES
-                .get_template(page.template)
-                .unwrap()
-                .render(&context);
+            let html = TEMPLATES.get_template(page.template).unwrap().render(&context);
             assert!(html.unwrap().contains("no leader"), "{}", page.path);
         }
     }

@@ -48,10 +48,7 @@ mod tests {
 
     #[test]
     fn a_rule_with_names_covers_only_those() {
-        let rule = Rule {
-            verbs: vec!["read".into()],
-            only: vec!["shop/*".into(), "one".into()],
-        };
+        let rule = Rule { verbs: vec!["read".into()], only: vec!["shop/*".into(), "one".into()] };
         assert!(rule.allows("read", Some("shop/cart")) && rule.allows("read", Some("one")));
         assert!(!rule.allows("read", Some("ones")) && !rule.allows("read", None));
         assert!(!rule.allows("write", Some("one")));

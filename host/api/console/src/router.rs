@@ -55,15 +55,10 @@ pub fn router(api: Router) -> Router {
         router = router.route(page.path, get(show).post(submit));
     }
     for &(name, kind, content) in files::ASSETS.iter() {
-        let headers = [
-            (header::CONTENT_TYPE, kind),
-            (header::CACHE_CONTROL, FOR_EVER),
-        ];
+        let headers = [(header::CONTENT_TYPE, kind), (header::CACHE_CONTROL, FOR_EVER)];
         router = router.route(&format!("/ui/assets/{name}"), get((headers, content)));
     }
-    router
-        .route_layer(map_response(protect))
-        .with_state(Arc::new(Api(api)))
+    router.route_layer(map_response(protect)).with_state(Arc::new(Api(api)))
 }
 
 async fn protect(mut response: Response) -> Response {
@@ -103,11 +98,7 @@ mod tests {
             .route("/api/v1/kv/{*key}", get(echo))
             .fallback("nothing");
         let request = request.extension(Remote("afar")).body(Body::from(form));
-        router(api.clone())
-            .merge(api)
-            .oneshot(request.unwrap())
-            .await
-            .unwrap()
+        router(api.clone()).merge(api).oneshot(request.unwrap()).await.unwrap()
     }
 
     #[tokio::test]
@@ -116,10 +107,7 @@ mod tests {
         let request = Request::get("https://member:1/ui/kv/key?key=greeting")
             .header("cookie", "portolan-token-2=other")
             .header("cookie", "portolan-token-1=own%3B");
-        let page = crate::api::read(send(request, "").await)
-            .await
-            .unwrap()
-            .body;
+        let page = crate::api::read(send(request, "").await).await.unwrap().body;
         let expected = "greeting from afar at member:1 with Bearer own;";
         assert!(page.as_str().unwrap().contains(expected), "{page}");
     }

@@ -47,10 +47,7 @@ static PATTERNS: LazyLock<HashMap<&str, Vec<Pattern>>> = LazyLock::new(|| {
     for (english, chinese) in entries(&OF_SOURCES).chain(entries(&[COMBINED])) {
         if chinese != NOT_TRANSLATED {
             let pattern = Pattern::new(english, chinese);
-            patterns
-                .entry(pattern.longest_word())
-                .or_default()
-                .push(pattern);
+            patterns.entry(pattern.longest_word()).or_default().push(pattern);
         }
     }
     patterns
@@ -66,10 +63,7 @@ fn patterns_for(text: &str) -> Vec<&'static Pattern> {
     let mut all = Vec::from_iter(words(text));
     all.sort_unstable();
     all.dedup();
-    let found = all
-        .into_iter()
-        .filter_map(|word| PATTERNS.get(word))
-        .flatten();
+    let found = all.into_iter().filter_map(|word| PATTERNS.get(word)).flatten();
     let mut found = Vec::from_iter(found.filter(|it| it.may_occur_in(text)));
     found.sort_by_key(|it| std::cmp::Reverse(it.length));
     found
@@ -83,10 +77,7 @@ pub(crate) fn say(state: &State, text: &Value) -> Value {
     };
     let pieces = match Language::of(state) {
         Language::Chinese => translate(&text, &patterns_for(&text)),
-        Language::English => vec![Piece {
-            text,
-            is_foreign: false,
-        }],
+        Language::English => vec![Piece { text, is_foreign: false }],
     };
     Value::from_safe_string(html(&pieces))
 }

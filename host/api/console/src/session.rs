@@ -19,10 +19,8 @@ const FOR_A_YEAR: &str = "; Max-Age=31536000";
 const FOR_THE_SESSION: &str = "";
 const NO_LONGER: &str = "; Max-Age=0";
 
-const PREFERENCES: [(&str, &[&str]); 2] = [
-    ("language", &["en", "zh"]),
-    ("theme", &["auto", "light", "dark"]),
-];
+const PREFERENCES: [(&str, &[&str]); 2] =
+    [("language", &["en", "zh"]), ("theme", &["auto", "light", "dark"])];
 
 /// `GET /ui/session`
 pub(crate) async fn show(visitor: Visitor) -> Response {
@@ -74,9 +72,7 @@ pub(crate) async fn refuse(visitor: &Visitor, failure: &Failure, next: &str) -> 
     }
     let mut response = render(visitor, status, "sign-in.html", context).await;
     let scheme = HeaderValue::from_static("Bearer");
-    response
-        .headers_mut()
-        .insert(header::WWW_AUTHENTICATE, scheme);
+    response.headers_mut().insert(header::WWW_AUTHENTICATE, scheme);
     if visitor.token.is_some() {
         // Each further use of the token would count as a guess.
         let cookie = visitor.token_cookie();
@@ -88,11 +84,7 @@ pub(crate) async fn refuse(visitor: &Visitor, failure: &Failure, next: &str) -> 
 fn set(response: &mut Response, visitor: &Visitor, name: &str, value: &str, lifetime: &str) {
     // The origin is right also where a proxy ends TLS.
     let origin = visitor.header("origin").unwrap_or_default();
-    let secure = if origin.starts_with("https:") {
-        "; Secure"
-    } else {
-        ""
-    };
+    let secure = if origin.starts_with("https:") { "; Secure" } else { "" };
     let value = url::encode(value);
     // With the path `/`, each request to another program on this host would carry the token.
     for path in ["/ui", "/docs"] {

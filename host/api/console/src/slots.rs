@@ -64,11 +64,7 @@ fn bars(shards: &[Shard], moves: &[Move], is_after: bool) -> Vec<Vec<Bar>> {
     for run in slots.chunk_by(PartialEq::eq) {
         let ((owner, moves), count) = (run[0], run.len());
         if let Some(row) = owner.and_then(|index| bars.get_mut(index)) {
-            row.push(Bar {
-                first,
-                count,
-                moves,
-            });
+            row.push(Bar { first, count, moves });
         }
         first += count;
     }
@@ -96,11 +92,7 @@ mod tests {
         ]);
         let shards: Vec<Shard> = from_value(shards).unwrap();
         let moves: Vec<Move> = from_value(moves).unwrap();
-        let bar = |first, count, moves| Bar {
-            first,
-            count,
-            moves,
-        };
+        let bar = |first, count, moves| Bar { first, count, moves };
         let before = [vec![bar(0, 2, true), bar(2, 16_382, false)], vec![]];
         assert_eq!(bars(&shards, &moves, false), before);
         let after = [[bar(2, 16_382, false)], [bar(0, 2, true)]];

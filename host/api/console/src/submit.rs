@@ -82,9 +82,7 @@ async fn confirm(
     mut context: Value,
 ) -> Response {
     let sources = form.filled("source").into_iter().take(MOST_SOURCES);
-    let sources: Vec<_> = sources
-        .map(|(name, path)| (name.to_owned(), path.to_owned()))
-        .collect();
+    let sources: Vec<_> = sources.map(|(name, path)| (name.to_owned(), path.to_owned())).collect();
     for (name, answer) in fetch(api, page.patience, visitor, sources).await {
         match answer {
             Ok(answer) => context["details"][&name] = answer.body,

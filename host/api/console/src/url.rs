@@ -72,14 +72,7 @@ mod tests {
     #[test]
     fn no_browser_is_sent_elsewhere() {
         assert_eq!(local("/ui/dns/zone?zone=a.b"), "/ui/dns/zone?zone=a.b");
-        for foreign in [
-            "//evil",
-            "https://evil/ui/",
-            "/ui/../api",
-            "/ui/%2e%2e/",
-            "/ui/\n",
-            "",
-        ] {
+        for foreign in ["//evil", "https://evil/ui/", "/ui/../api", "/ui/%2e%2e/", "/ui/\n", ""] {
             assert_eq!(local(foreign), HOME, "{foreign}");
         }
     }

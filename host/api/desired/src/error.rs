@@ -28,11 +28,7 @@ pub enum DesiredError {
     Outdated,
     /// A step has failed after others were taken.
     #[error("{cause}; {done} of {total} changes were made, and the same apply makes the rest")]
-    Interrupted {
-        done: usize,
-        total: usize,
-        cause: Box<DesiredError>,
-    },
+    Interrupted { done: usize, total: usize, cause: Box<DesiredError> },
     #[error(transparent)]
     Access(#[from] AccessError),
     #[error(transparent)]

@@ -35,11 +35,7 @@ pub(crate) async fn export(context: &Context<'_>) -> Result<StateExport, Desired
         }
         state.insert(info.key.to_owned(), entries.into());
     }
-    Ok(StateExport {
-        state,
-        left_out,
-        unserved,
-    })
+    Ok(StateExport { state, left_out, unserved })
 }
 
 /// Gives each zone that a provider serves an entry with its record sets. Returns the other zones that have some.
@@ -63,9 +59,8 @@ async fn add_records(
         let gateways = GatewaySets::among(&sets);
         let own = sets.into_iter().filter(|set| !gateways.has(set));
         let entry = zones.entry(zone.as_str());
-        entry.or_insert_with(|| json!({"dnssec": false}))["records"] = own
-            .map(|set| Value::from(record_fields(set, zone)))
-            .collect();
+        entry.or_insert_with(|| json!({"dnssec": false}))["records"] =
+            own.map(|set| Value::from(record_fields(set, zone))).collect();
     }
     Ok(unserved)
 }

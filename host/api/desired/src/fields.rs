@@ -49,10 +49,7 @@ pub(crate) fn defaults_of<T: Serialize + DeserializeOwned>(required: &Value) -> 
 /// Refuses the field that would repeat the key of the entry.
 pub(crate) fn refuse_name(fields: &Fields, field: &str) -> Result<(), InvalidField> {
     match fields.contains_key(field) {
-        true => Err(InvalidField::new(
-            field,
-            "is the key of the entry; leave it out",
-        )),
+        true => Err(InvalidField::new(field, "is the key of the entry; leave it out")),
         false => Ok(()),
     }
 }

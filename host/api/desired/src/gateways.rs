@@ -45,10 +45,7 @@ fn is_claim(set: &Desired) -> bool {
 fn claimed(claim: &RecordKey) -> Vec<(String, String)> {
     let pair = |rtype: &str, name: &str| {
         let wildcard = name.strip_prefix("_any.").map(|rest| format!("*.{rest}"));
-        (
-            wildcard.unwrap_or_else(|| name.to_owned()),
-            rtype.to_ascii_uppercase(),
-        )
+        (wildcard.unwrap_or_else(|| name.to_owned()), rtype.to_ascii_uppercase())
     };
     let name = without_line(claim);
     if let Some((rtype, name)) = name.strip_prefix(OWNER).and_then(|it| it.split_once('.')) {

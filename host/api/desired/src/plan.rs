@@ -126,22 +126,13 @@ impl Planner<'_> {
             unlisted.total += usize::from(before.is_some());
             let named = SectionEntry::default();
             let named = Some(&named).filter(|_| info.rights == Rights::ByName);
-            let own = named
-                .or(entry.as_ref())
-                .and_then(|it| unreadable(&name, it));
+            let own = named.or(entry.as_ref()).and_then(|it| unreadable(&name, it));
             // The refusal would name the other zone.
             let other = before.as_ref().and_then(|it| unreadable(&name, it));
-            let other = other.map(|_| {
-                format!(
-                    "a {} of another zone has this name; choose another",
-                    info.noun
-                )
-            });
+            let other = other
+                .map(|_| format!("a {} of another zone has this name; choose another", info.noun));
             if let Some(why) = own.or(other) {
-                self.plan
-                    .diff
-                    .problems
-                    .push(StateProblem::denied(&path, "", why));
+                self.plan.diff.problems.push(StateProblem::denied(&path, "", why));
                 continue;
             }
             let Some(mut after) = entry else { continue };
@@ -221,9 +212,7 @@ impl Planner<'_> {
                     "the secrets of the {noun} {name} are not compared: that needs the right to change it"
                 );
                 self.plan.diff.notes.push(note);
-                after
-                    .secrets
-                    .retain(|path, _| !before.secrets.contains_key(path));
+                after.secrets.retain(|path, _| !before.secrets.contains_key(path));
             }
             let given = after.secrets.iter();
             let other =
@@ -332,10 +321,7 @@ impl Planner<'_> {
         digest(&mut fingerprint, &diff.outcome);
         // Without secrets, so that it tells nothing about them, and a diff that was made without them fits.
         for change in diff.changes.iter().filter(|it| it.before != it.after) {
-            digest(
-                &mut fingerprint,
-                &(&change.kind, &change.name, &change.before),
-            );
+            digest(&mut fingerprint, &(&change.kind, &change.name, &change.before));
         }
         diff.fingerprint = short(fingerprint);
         plan
@@ -358,11 +344,7 @@ fn is_same_secret(path: &str, given: &SecretString, stored: Option<&SecretString
     let canonical = |secret: &SecretString| {
         let text = secret.expose_secret();
         // The same key may be saved with other line ends, or beside its certificate.
-        if let Some(key) = text
-            .split("PRIVATE KEY-----")
-            .nth(1)
-            .filter(|_| path == TLS_KEY)
-        {
+        if let Some(key) = text.split("PRIVATE KEY-----").nth(1).filter(|_| path == TLS_KEY) {
             return SecretString::from(String::from_iter(key.split_whitespace()));
         }
         let url = Url::parse(text).ok().filter(|_| path == "url");
@@ -370,10 +352,7 @@ fn is_same_secret(path: &str, given: &SecretString, stored: Option<&SecretString
     };
     stored.is_some_and(|stored| {
         let (given, stored) = (canonical(given), canonical(stored));
-        let same = given
-            .expose_secret()
-            .as_bytes()
-            .ct_eq(stored.expose_secret().as_bytes());
+        let same = given.expose_secret().as_bytes().ct_eq(stored.expose_secret().as_bytes());
         same.into()
     })
 }

@@ -43,10 +43,7 @@ impl WantedRecords {
         });
         let ignored = ignore.map(|it| names(&it, zone).map_err(|error| refuse("ignore", error)));
         let Value::Array(list) = list? else {
-            refuse(
-                "records",
-                InvalidField::new("", "expected a list of record sets"),
-            );
+            refuse("records", InvalidField::new("", "expected a list of record sets"));
             return None;
         };
         let mut wanted = Self {
@@ -77,23 +74,17 @@ impl WantedRecords {
             }
             Entry::Occupied(first) => {
                 let message = format!("{} is defined twice; join the values", set.key);
-                Err(StateProblem::twice(
-                    &path(index),
-                    path(first.get().0),
-                    message,
-                ))
+                Err(StateProblem::twice(&path(index), path(first.get().0), message))
             }
         }
     }
 
     /// Whether `ignore` leaves a name to others.
     pub(crate) fn ignores(&self, name: &DomainName) -> bool {
-        self.ignored
-            .iter()
-            .any(|it| match it.as_str().strip_prefix('*') {
-                Some(parent) => name.as_str().ends_with(parent),
-                None => it == name,
-            })
+        self.ignored.iter().any(|it| match it.as_str().strip_prefix('*') {
+            Some(parent) => name.as_str().ends_with(parent),
+            None => it == name,
+        })
     }
 }
 
@@ -118,11 +109,7 @@ pub(crate) fn record_fields(set: Desired, zone: &ZoneName) -> Fields {
         _ => true,
     });
     let values = fields.get_mut("values").and_then(Value::as_array_mut);
-    for value in values
-        .into_iter()
-        .flatten()
-        .filter_map(Value::as_object_mut)
-    {
+    for value in values.into_iter().flatten().filter_map(Value::as_object_mut) {
         value.retain(|key, value| key != "enabled" || *value != true);
     }
     fields

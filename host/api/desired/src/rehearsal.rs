@@ -84,8 +84,7 @@ impl Rehearsal<'_> {
         let mut refusal = match change.section.write(self.context, change).await {
             Ok(()) => return Ok(true),
             Err(DesiredError::Denied(it)) => {
-                self.problems
-                    .push(StateProblem::denied(&change.path, &it.at, it.message));
+                self.problems.push(StateProblem::denied(&change.path, &it.at, it.message));
                 return Ok(false);
             }
             Err(error) => error.into_refusal()?,
@@ -96,8 +95,7 @@ impl Rehearsal<'_> {
             self.refuse(&change.path, refusal, None);
             return Ok(false);
         };
-        self.zones_in_doubt
-            .extend(zones_in(after.fields.get("zones")));
+        self.zones_in_doubt.extend(zones_in(after.fields.get("zones")));
         let domain = domain_of(after);
         let zone = domain.as_ref().map(|it| it.0.clone());
         let zone = zone.or_else(|| ZoneName::parse(&change.name).ok());
@@ -115,12 +113,7 @@ impl Rehearsal<'_> {
         mut sets: Vec<&SetDiff>,
     ) -> Result<bool, DesiredError> {
         let (zone, path, count) = (&changes.zone, &changes.path, sets.len());
-        let at = |set: &SetDiff| {
-            set.after
-                .as_ref()
-                .map(|it| it.0.to_string())
-                .unwrap_or_default()
-        };
+        let at = |set: &SetDiff| set.after.as_ref().map(|it| it.0.to_string()).unwrap_or_default();
         let written = Vec::from_iter(sets.iter().filter_map(|set| Some(set.after.clone()?.1)));
         let unheld = self.context.catalogue.records.unheld(zone, &written).await;
         let unheld = match unheld {
@@ -139,21 +132,14 @@ impl Rehearsal<'_> {
             if self.is_unserved(zone, path, "", &refusal) {
                 break;
             }
-            let index = refusal
-                .at
-                .strip_prefix("edits[")
-                .and_then(|it| it.split_once(']'));
+            let index = refusal.at.strip_prefix("edits[").and_then(|it| it.split_once(']'));
             let index = index.and_then(|(index, _)| index.parse::<usize>().ok());
             let Some(index) = index.filter(|index| *index < sets.len()) else {
                 self.refuse(path, InvalidField::new("", refusal.message), None);
                 break;
             };
             let set = sets.remove(index);
-            self.refuse(
-                path,
-                InvalidField::new(at(set), refusal.message),
-                Some(&set.key.name),
-            );
+            self.refuse(path, InvalidField::new(at(set), refusal.message), Some(&set.key.name));
         }
         Ok(false)
     }
@@ -201,8 +187,7 @@ impl Rehearsal<'_> {
         if message.contains("?force=true") {
             message.push_str(" (`apply` forces nothing)");
         }
-        self.problems
-            .push(StateProblem::new(path, &refusal.at, message));
+        self.problems.push(StateProblem::new(path, &refusal.at, message));
     }
 
     /// The problems, without those that only say that a site is missing which is wrong itself.
@@ -215,8 +200,7 @@ impl Rehearsal<'_> {
             _ => None,
         });
         let missing: BTreeSet<String> = missing.collect();
-        self.problems
-            .retain(|it| !missing.iter().any(|start| it.message.starts_with(start)));
+        self.problems.retain(|it| !missing.iter().any(|start| it.message.starts_with(start)));
         self.problems.dedup();
         self.problems
     }

@@ -218,10 +218,7 @@ impl EntryChange {
 
     /// The revision that the document must still have. A rehearsal has no races.
     pub(crate) fn expected(&self, context: &Context<'_>) -> Option<Revision> {
-        let revision = self
-            .before
-            .as_ref()
-            .map_or(Some(Revision::ZERO), |it| it.revision);
+        let revision = self.before.as_ref().map_or(Some(Revision::ZERO), |it| it.revision);
         revision.filter(|_| !context.is_rehearsal)
     }
 }

@@ -56,9 +56,7 @@ impl Context<'_> {
     /// A zone's desired record sets, by key.
     pub(crate) async fn stored_sets(&self, zone: &ZoneName) -> Result<Vec<Desired>, DesiredError> {
         let store = &self.state.steering.store;
-        let names = store
-            .at_names::<DesiredSets>(zone, &Names::Zone, Stale)
-            .await?;
+        let names = store.at_names::<DesiredSets>(zone, &Names::Zone, Stale).await?;
         Ok(names.into_documents().flat_map(|it| it.records).collect())
     }
 
@@ -72,9 +70,7 @@ impl Context<'_> {
         }
         for zone in wanted.records.keys() {
             if self.may(Scope::Dns, Verb::Read, Target::One(zone.as_str())) {
-                stored
-                    .records
-                    .insert(zone.clone(), self.stored_sets(zone).await?);
+                stored.records.insert(zone.clone(), self.stored_sets(zone).await?);
             }
         }
         Ok(stored)
@@ -117,11 +113,7 @@ impl<'a> DesiredState<'a> {
         request: StateRequest,
         applies: bool,
     ) -> Result<StateDiff, DesiredError> {
-        let StateRequest {
-            state,
-            prune,
-            expect,
-        } = request;
+        let StateRequest { state, prune, expect } = request;
         let wanted = tokio::task::spawn_blocking(|| Wanted::parse(state)).await;
         let wanted = wanted.map_err(|error| SteeringError::Unavailable(error.to_string()))?;
         let awaited = self.awaited_source(&wanted).await?;
@@ -131,10 +123,8 @@ impl<'a> DesiredState<'a> {
         let stored = draft.run(reader.load(&wanted)).await?;
         let mut plan = compare(wanted, stored, prune, who);
         plan.diff.notes.extend(refused);
-        let reach = Reach {
-            remote: plan.diff.obstacles.is_empty(),
-            local_lines: awaited.is_none(),
-        };
+        let reach =
+            Reach { remote: plan.diff.obstacles.is_empty(), local_lines: awaited.is_none() };
         if let Some(source) = awaited.filter(|_| !plan.diff.changes.is_empty()) {
             let note = format!(
                 "the line source {source} has no networks yet, so any line of the embedded DNS server is accepted"
@@ -150,10 +140,7 @@ impl<'a> DesiredState<'a> {
         }
         if !problems.is_empty() {
             problems.truncate(MOST_PROBLEMS);
-            return Ok(StateDiff {
-                problems,
-                ..StateDiff::default()
-            });
+            return Ok(StateDiff { problems, ..StateDiff::default() });
         }
         if expect.is_some_and(|it| it != plan.diff.fingerprint) {
             return Err(DesiredError::Outdated);
@@ -169,9 +156,7 @@ impl<'a> DesiredState<'a> {
     }
 
     async fn draft(self) -> Result<StoreDraft, DesiredError> {
-        Ok(StoreDraft::new(
-            self.steering.member().state(Linearizable).await?,
-        ))
+        Ok(StoreDraft::new(self.steering.member().state(Linearizable).await?))
     }
 
     fn context(
@@ -211,19 +196,12 @@ impl<'a> DesiredState<'a> {
 
     /// A line source of the request whose lines are not known, because its networks are still to come.
     async fn awaited_source(self, wanted: &Wanted) -> Result<Option<String>, DesiredError> {
-        let Some(sources) = wanted
-            .sections
-            .get(LINE_SOURCES)
-            .filter(|it| !it.is_empty())
-        else {
+        let Some(sources) = wanted.sections.get(LINE_SOURCES).filter(|it| !it.is_empty()) else {
             return Ok(None);
         };
         let stored = self.steering.line_data.list().await?;
-        let has_data = |name: &str| {
-            stored
-                .iter()
-                .any(|it| it.name == name && it.status.data.is_some())
-        };
+        let has_data =
+            |name: &str| stored.iter().any(|it| it.name == name && it.status.data.is_some());
         Ok(sources.keys().find(|name| !has_data(name)).cloned())
     }
 }

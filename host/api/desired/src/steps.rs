@@ -65,10 +65,7 @@ pub(crate) fn steps(plan: &Plan) -> Vec<ActionGroup<'_>> {
     let (mut steps, mut deletions) = (Vec::new(), Vec::new());
     for section in SECTIONS {
         let key = section.info().key;
-        let changes = plan
-            .entries
-            .iter()
-            .filter(|it| it.section.info().key == key);
+        let changes = plan.entries.iter().filter(|it| it.section.info().key == key);
         if key == SERVICES {
             steps.extend(steps_of_names(changes.collect(), &plan.zones));
             continue;
@@ -96,10 +93,7 @@ fn steps_of_names<'a>(
     let mut records = Vec::new();
     for zone in zones {
         let mut names: Vec<&[SetDiff]> = Vec::new();
-        for sets in zone
-            .sets
-            .chunk_by(|one, other| one.key.name == other.key.name)
-        {
+        for sets in zone.sets.chunk_by(|one, other| one.key.name == other.key.name) {
             let name = (zone.zone.clone(), sets[0].key.name.clone());
             let Some(group) = groups.of(&name) else {
                 names.push(sets);
@@ -127,13 +121,8 @@ fn steps_of_names<'a>(
 
 /// Steps for the record sets of these names. Those of one name stay together.
 fn in_portions<'a>(zone: &'a ZoneChanges, names: &[&'a [SetDiff]]) -> Vec<ActionGroup<'a>> {
-    let size = |set: &Desired| {
-        200 + set
-            .values
-            .iter()
-            .map(|it| 50 + it.content.len())
-            .sum::<usize>()
-    };
+    let size =
+        |set: &Desired| 200 + set.values.iter().map(|it| 50 + it.content.len()).sum::<usize>();
     let (mut portions, mut bytes) = (Vec::<Vec<&SetDiff>>::new(), 0);
     for sets in names {
         match portions.last_mut() {
@@ -148,9 +137,7 @@ fn in_portions<'a>(zone: &'a ZoneChanges, names: &[&'a [SetDiff]]) -> Vec<Action
             bytes += versions.map(size).sum::<usize>();
         }
     }
-    let steps = portions
-        .into_iter()
-        .map(|sets| ActionGroup(vec![Action::Sets(zone, sets)]));
+    let steps = portions.into_iter().map(|sets| ActionGroup(vec![Action::Sets(zone, sets)]));
     steps.collect()
 }
 
@@ -176,12 +163,7 @@ impl<'a> Groups<'a> {
         let own = self.actions.len();
         self.heirs.push(own);
         let mut actions = Vec::new();
-        for name in service
-            .before
-            .iter()
-            .chain(&service.after)
-            .filter_map(domain_of)
-        {
+        for name in service.before.iter().chain(&service.after).filter_map(domain_of) {
             if let Some(other) = self.of(&name).filter(|it| *it != own) {
                 actions.append(&mut self.actions[other]);
                 self.heirs[other] = own;

@@ -17,9 +17,7 @@ fn stored(state: &Value) -> Stored {
     let (wanted, mut stored) = (wanted(state), Stored::default());
     assert_eq!(wanted.problems, []);
     for (key, entries) in wanted.sections {
-        let entries = entries
-            .into_iter()
-            .filter_map(|(name, it)| Some((name, it.entry?)));
+        let entries = entries.into_iter().filter_map(|(name, it)| Some((name, it.entry?)));
         stored.sections.insert(key, entries.collect());
     }
     for (zone, records) in wanted.records {
@@ -49,18 +47,12 @@ fn set(name: &str, rtype: &str, value: &str) -> Value {
 
 #[test]
 fn the_published_schema_is_current() {
-    let copy = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../../docs/desired-state.schema.json"
-    );
+    let copy = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/desired-state.schema.json");
     let text = format!("{:#}\n", schema());
     if env::var_os("PORTOLAN_OPENAPI").is_some() {
         fs::write(copy, &text).unwrap();
     }
-    assert!(
-        fs::read_to_string(copy).unwrap() == text,
-        "run `make openapi`"
-    );
+    assert!(fs::read_to_string(copy).unwrap() == text, "run `make openapi`");
 }
 
 #[test]
@@ -115,10 +107,7 @@ fn all_problems_are_found_and_none_quotes_a_secret() {
         "zones/A.cn/records/2",
         "zones/a.cn",
     ];
-    assert_eq!(
-        Vec::from_iter(problems.iter().map(|it| it.path.join("/"))),
-        expected
-    );
+    assert_eq!(Vec::from_iter(problems.iter().map(|it| it.path.join("/"))), expected);
     assert!(!json!(problems).to_string().contains("s3cret"));
 }
 
@@ -139,10 +128,7 @@ fn pruning_stays_within_what_the_files_name_and_spares_gateways() {
         ]}},
     });
     let after = json!({"services": {}, "zones": {"a.cn": {"records": [], "ignore": ["*.k8s"]}}});
-    assert_eq!(
-        names(&planned(&before, &after, true).diff),
-        ["ours", "*.app.a.cn TXT"]
-    );
+    assert_eq!(names(&planned(&before, &after, true).diff), ["ours", "*.app.a.cn TXT"]);
     let kept = planned(&before, &after, false).diff;
     assert_eq!((kept.changes.len(), kept.unlisted.len()), (0, 2));
 }
@@ -159,26 +145,16 @@ fn a_changed_secret_is_named_but_only_to_who_may_replace_it() {
     let unseen = planned_for(&reader, &state("old"), &state("s3cret"), false).diff;
     assert_eq!((unseen.changes.len(), unseen.notes.len()), (0, 1));
     assert_eq!(unseen.fingerprint, changed.fingerprint);
-    assert_eq!(
-        planned(&json!({}), &state("set"), false)
-            .diff
-            .obstacles
-            .len(),
-        1
-    );
+    assert_eq!(planned(&json!({}), &state("set"), false).diff.obstacles.len(), 1);
 }
 
 #[test]
 fn the_outcome_stays_while_changes_are_made_and_the_fingerprint_does_not() {
     let state = |a: u32, b: u32, c: u32| json!({"sites": {"a": {"weight": a}, "b": {"weight": b}, "c": {"weight": c}}});
     let files = json!({"sites": {"a": {"weight": 2}, "b": {"weight": 2}}});
-    let [first, half_done, edited, beside] = [
-        state(1, 1, 1),
-        state(2, 1, 1),
-        state(3, 1, 1),
-        state(1, 1, 3),
-    ]
-    .map(|it| planned(&it, &files, false).diff);
+    let [first, half_done, edited, beside] =
+        [state(1, 1, 1), state(2, 1, 1), state(3, 1, 1), state(1, 1, 3)]
+            .map(|it| planned(&it, &files, false).diff);
     assert!(first.outcome == half_done.outcome && first.outcome != beside.outcome);
     for other in [half_done, edited, beside] {
         assert_ne!(first.fingerprint, other.fingerprint);
@@ -204,15 +180,7 @@ fn all_that_changes_at_the_name_of_a_service_is_one_step() {
         Action::Sets(_, sets) => sets[0].key.to_string(),
     };
     let steps = steps(&plan);
-    let steps = steps
-        .iter()
-        .map(|step| Vec::from_iter(step.0.iter().map(name)).join(", "));
-    let expected = [
-        "new",
-        "y.a.cn A, moves, heir",
-        "link.a.cn CNAME",
-        "gone",
-        "old",
-    ];
+    let steps = steps.iter().map(|step| Vec::from_iter(step.0.iter().map(name)).join(", "));
+    let expected = ["new", "y.a.cn A, moves, heir", "link.a.cn CNAME", "gone", "old"];
     assert_eq!(Vec::from_iter(steps), expected);
 }

@@ -31,11 +31,7 @@ pub(crate) struct TrialProviders {
 
 impl TrialProviders {
     pub(crate) fn new(installed: Arc<dyn Providers>, reach: Reach) -> Arc<Self> {
-        Arc::new(Self {
-            installed,
-            reach,
-            versions: Mutex::default(),
-        })
+        Arc::new(Self { installed, reach, versions: Mutex::default() })
     }
 
     pub(crate) fn use_version(&self, plugin: &str, version: Plugin) {
@@ -54,11 +50,7 @@ impl Providers for TrialProviders {
             Some(version) => connect_to(&version, binding)?,
             None => self.installed.connect(binding)?,
         };
-        Ok(Arc::new(TrialProvider {
-            provider,
-            reach: self.reach,
-            lines: Mutex::default(),
-        }))
+        Ok(Arc::new(TrialProvider { provider, reach: self.reach, lines: Mutex::default() }))
     }
 
     async fn prepare(&self, plugin: &str) {

@@ -76,9 +76,7 @@ impl Wanted {
             (Ok(name), Value::Object(fields)) => (name, fields),
             (Ok(name), Value::Null) => (name, Fields::new()),
             (name, _) => {
-                let message = name
-                    .err()
-                    .unwrap_or_else(|| "expected its fields".to_owned());
+                let message = name.err().unwrap_or_else(|| "expected its fields".to_owned());
                 return self.problems.push(StateProblem::new(&path, "", message));
             }
         };
@@ -138,9 +136,7 @@ fn read(
             Err(error) => error,
         };
         // Other errors may only follow from the field that is now missing.
-        let stands_alone = ["unknown ", "invalid "]
-            .iter()
-            .any(|it| error.message.starts_with(it));
+        let stands_alone = ["unknown ", "invalid "].iter().any(|it| error.message.starts_with(it));
         if !errors.is_empty() && !stands_alone {
             return Err(errors);
         }

@@ -77,17 +77,11 @@ impl StateProblem {
     }
 
     pub(crate) fn denied(path: &[String], at: &str, message: String) -> Self {
-        Self {
-            denied: true,
-            ..Self::new(path, at, message)
-        }
+        Self { denied: true, ..Self::new(path, at, message) }
     }
 
     pub(crate) fn twice(path: &[String], first: Vec<String>, message: String) -> Self {
-        Self {
-            other: Some(first),
-            ..Self::new(path, "", message)
-        }
+        Self { other: Some(first), ..Self::new(path, "", message) }
     }
 }
 
@@ -125,13 +119,7 @@ pub struct UnlistedEntries {
 
 impl UnlistedEntries {
     pub(crate) fn new(kind: &str, zone: Option<String>, total: usize) -> Self {
-        Self {
-            kind: kind.to_owned(),
-            zone,
-            count: 0,
-            total,
-            first: Vec::new(),
-        }
+        Self { kind: kind.to_owned(), zone, count: 0, total, first: Vec::new() }
     }
 
     pub(crate) fn add(&mut self, name: &dyn ToString) {

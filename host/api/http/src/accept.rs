@@ -40,9 +40,6 @@ impl<'a> Accept<'a> {
     }
 
     fn find(&self, name: &str) -> Option<f32> {
-        self.0
-            .iter()
-            .find(|(range, _)| range.eq_ignore_ascii_case(name))
-            .map(|(_, q)| *q)
+        self.0.iter().find(|(range, _)| range.eq_ignore_ascii_case(name)).map(|(_, q)| *q)
     }
 }

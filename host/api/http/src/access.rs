@@ -50,10 +50,7 @@ pub(crate) async fn create_token(
     let by = client.identity.name();
     let (view, token) = state.access.create_token(new, by).await?;
     let note = Note(format!("token {} with the role {}", view.name, view.role));
-    let created = CreatedToken {
-        view,
-        token: token.map(|token| token.expose().to_owned().into()),
-    };
+    let created = CreatedToken { view, token: token.map(|token| token.expose().to_owned().into()) };
     let mut response = json::answer(StatusCode::CREATED, &created);
     let never = HeaderValue::from_static("no-store");
     response.headers_mut().insert(header::CACHE_CONTROL, never);

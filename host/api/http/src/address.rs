@@ -7,29 +7,20 @@ use std::net::IpAddr;
 /// The host is a name, an IPv4 address, or an IPv6 address in brackets. Port 0 and the unspecified addresses
 /// (`0.0.0.0`, `[::]`) are refused.
 pub fn check_address(text: &str) -> Result<(), AddressError> {
-    let error = |reason| AddressError {
-        address: text.to_owned(),
-        reason,
-    };
+    let error = |reason| AddressError { address: text.to_owned(), reason };
     if text.contains('/') {
         return Err(error("it is a URL: leave out the scheme and the path"));
     }
-    let (host, port) = text
-        .rsplit_once(':')
-        .ok_or_else(|| error("the port is missing"))?;
+    let (host, port) = text.rsplit_once(':').ok_or_else(|| error("the port is missing"))?;
     match port.parse::<u16>() {
         Ok(0) => return Err(error("port 0 cannot be dialled")),
         Ok(_) => {}
         Err(_) => return Err(error("the port is not a number from 1 to 65535")),
     }
-    let ip = match host
-        .strip_prefix('[')
-        .and_then(|host| host.strip_suffix(']'))
-    {
+    let ip = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
         Some(v6) => {
-            let ip = v6
-                .parse()
-                .map_err(|_| error("the text in brackets is not an IPv6 address"))?;
+            let ip =
+                v6.parse().map_err(|_| error("the text in brackets is not an IPv6 address"))?;
             Some(IpAddr::V6(ip))
         }
         None if host.contains(':') => {
@@ -61,12 +52,7 @@ mod tests {
 
     #[test]
     fn what_can_be_dialled_is_an_address() {
-        for good in [
-            "127.0.0.1:8420",
-            "[::1]:8420",
-            "m1.example.com:80",
-            "localhost:65535",
-        ] {
+        for good in ["127.0.0.1:8420", "[::1]:8420", "m1.example.com:80", "localhost:65535"] {
             assert_eq!(check_address(good), Ok(()));
         }
         for (bad, reason) in [

@@ -78,20 +78,13 @@ impl Audited {
             ..AuditEntry::default()
         };
         let via = request.headers().get(Via::HEADER);
-        Self {
-            entry,
-            is_export: false,
-            via: via.and_then(|name| Via::parse(name.as_bytes())),
-        }
+        Self { entry, is_export: false, via: via.and_then(|name| Via::parse(name.as_bytes())) }
     }
 
     /// Tells the audit how the request ended.
     pub(crate) fn close(self, access: &Access, status: StatusCode, code: Option<&str>) {
-        let entry = AuditEntry {
-            status: status.as_u16(),
-            code: code.map(str::to_owned),
-            ..self.entry
-        };
+        let entry =
+            AuditEntry { status: status.as_u16(), code: code.map(str::to_owned), ..self.entry };
         match self.is_export {
             true => access.record_export(entry),
             false => access.record(entry),
@@ -136,8 +129,6 @@ fn query(uri: &Uri) -> Option<String> {
     let all = pairs.len();
     pairs.retain(|(name, _)| OPTIONS.contains(&name.as_str()));
     let others = (pairs.len() < all).then(|| "***".to_owned());
-    let known = pairs
-        .iter()
-        .map(|(name, value)| format!("{name}={}", value.escape_debug()));
+    let known = pairs.iter().map(|(name, value)| format!("{name}={}", value.escape_debug()));
     (all > 0).then(|| known.chain(others).collect::<Vec<_>>().join("&"))
 }

@@ -35,6 +35,5 @@ pub(crate) async fn encoded<T: Send + 'static>(
         })
         .await
     }));
-    task.await
-        .map_err(|error| ApiError::internal(error.to_string()))?
+    task.await.map_err(|error| ApiError::internal(error.to_string()))?
 }

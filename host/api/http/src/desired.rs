@@ -26,18 +26,13 @@ const NAMED: usize = 20;
 pub(crate) fn routes() -> Vec<Route> {
     let at = |path: &str| route(format!("{PATH}{path}"), Scope::Own);
     vec![
-        at("")
-            .get(export, "Export the desired state")
-            .that_downloads(Download::Export),
+        at("").get(export, "Export the desired state").that_downloads(Download::Export),
         at("/diff")
             .post(diff, "Compare a desired state")
             .that_reads()
             .also(describe)
             .example(example()),
-        at("/apply")
-            .post(apply, "Apply a desired state")
-            .also(describe)
-            .example(example()),
+        at("/apply").post(apply, "Apply a desired state").also(describe).example(example()),
     ]
 }
 
@@ -97,16 +92,8 @@ async fn apply(
     let request = read(&client, Verb::Write, request).await?;
     client.came_via(Via::Apply);
     let applied = desired(&state).apply(&client.identity, request).await?;
-    for change in applied
-        .changes
-        .iter()
-        .filter(|it| REPORTED.contains(&it.kind.as_str()))
-    {
-        client.changed(
-            &format!("{}/{}", change.kind, change.name),
-            &change.before,
-            &change.after,
-        );
+    for change in applied.changes.iter().filter(|it| REPORTED.contains(&it.kind.as_str())) {
+        client.changed(&format!("{}/{}", change.kind, change.name), &change.before, &change.after);
     }
     // The fields of a few entries fill the audit's summary.
     let first = applied.changes.iter().take(NAMED);

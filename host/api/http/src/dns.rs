@@ -59,9 +59,7 @@ pub(crate) async fn provider_test(
     State(state): Shared,
     Names(name): Names,
 ) -> Result<Json<ProviderTest>, ApiError> {
-    Ok(Json(
-        state.steering.catalogue.bindings.last_test(&name).await?,
-    ))
+    Ok(Json(state.steering.catalogue.bindings.last_test(&name).await?))
 }
 
 /// `DELETE /api/v1/dns/providers/{name}/test`
@@ -69,9 +67,7 @@ pub(crate) async fn stop_provider_test(
     State(state): Shared,
     Names(name): Names,
 ) -> Result<Json<ProviderTest>, ApiError> {
-    Ok(Json(
-        state.steering.catalogue.bindings.stop_test(&name).await?,
-    ))
+    Ok(Json(state.steering.catalogue.bindings.stop_test(&name).await?))
 }
 
 /// `GET /api/v1/dns/zones/{zone}/records`
@@ -129,12 +125,7 @@ pub(crate) async fn remove_zone(
     State(state): Shared,
     Names(zone): Names,
 ) -> Result<NoContent, ApiError> {
-    let (zone, provider) = state
-        .steering
-        .catalogue
-        .bindings
-        .serving(&zone, PLUGIN)
-        .await?;
+    let (zone, provider) = state.steering.catalogue.bindings.serving(&zone, PLUGIN).await?;
     if let Some(provider) = provider {
         let text = format!(
             "the provider {provider} serves {zone}; remove the zone from that provider first"
@@ -174,11 +165,7 @@ pub(crate) async fn apply(
     State(state): Shared,
     Params(OneZone { zone, provider }): Params<OneZone>,
 ) -> Result<Accepted<ZonePlans>, ApiError> {
-    let zones = state
-        .steering
-        .reconciler
-        .apply(zone.as_deref(), provider.as_deref())
-        .await?;
+    let zones = state.steering.reconciler.apply(zone.as_deref(), provider.as_deref()).await?;
     Ok(Accepted(ZonePlans { zones }))
 }
 
@@ -187,11 +174,7 @@ pub(crate) async fn plan(
     State(state): Shared,
     Params(OneZone { zone, provider }): Params<OneZone>,
 ) -> Result<Streamed<ZonePlans>, ApiError> {
-    let zones = state
-        .steering
-        .reconciler
-        .plans(zone.as_deref(), provider.as_deref())
-        .await?;
+    let zones = state.steering.reconciler.plans(zone.as_deref(), provider.as_deref()).await?;
     Ok(Streamed::list("zones", zones))
 }
 
@@ -210,11 +193,7 @@ pub(crate) async fn status(
 /// `GET /api/v1/dns/verify`: reads the provider and asks the name servers. Changes nothing.
 pub(crate) async fn verify(
     State(state): Shared,
-    Params(ServiceFilter {
-        zone,
-        name,
-        provider,
-    }): Params<ServiceFilter>,
+    Params(ServiceFilter { zone, name, provider }): Params<ServiceFilter>,
 ) -> Result<Json<Verifications>, ApiError> {
     let verifier = &state.steering.verifier;
     let zones = verifier.verify(zone.as_deref(), name.as_deref(), provider.as_deref());

@@ -22,24 +22,15 @@ use crate::{ApiError, Shared};
 /// The protocol's two paths.
 #[inline]
 pub(crate) fn routes() -> [Route; 2] {
-    let paths = [
-        ("/nic/update", "Push addresses"),
-        ("/v3/update", "Push addresses under v3"),
-    ];
+    let paths = [("/nic/update", "Push addresses"), ("/v3/update", "Push addresses under v3")];
     paths.map(|(path, summary)| {
-        route(path, Scope::Push)
-            .get(update, summary)
-            .that_writes()
-            .also(describe)
+        route(path, Scope::Push).get(update, summary).that_writes().also(describe)
     })
 }
 
 /// The query, for the description of the API.
 #[derive(JsonSchema)]
-#[expect(
-    dead_code,
-    reason = "`DyndnsUpdate` reads it, because options may be repeated"
-)]
+#[expect(dead_code, reason = "`DyndnsUpdate` reads it, because options may be repeated")]
 struct UpdateOptions {
     /// Names that begin with the site's code and a dot, or those of services at the site; up to 20, with commas.
     hostname: Option<String>,
@@ -59,10 +50,7 @@ fn describe(operation: &mut Operation<'_>) {
 async fn update(State(state): Shared, client: Client, uri: Uri) -> Response {
     let site = client.identity.role().site();
     let Some(code) = site.and_then(|code| SiteCode::parse(code).ok()) else {
-        return refusal(
-            "nohost",
-            &ApiError::not_found("the token belongs to no site"),
-        );
+        return refusal("nohost", &ApiError::not_found("the token belongs to no site"));
     };
     let update = match DyndnsUpdate::parse(uri.query().unwrap_or_default(), client.address) {
         Ok(update) => update,
@@ -75,10 +63,7 @@ async fn update(State(state): Shared, client: Client, uri: Uri) -> Response {
         Ok(outcome) => outcome,
         Err(error) => return failed(&error.into()),
     };
-    let lines = update
-        .hostnames
-        .iter()
-        .map(|name| line(name.as_ref(), &outcome));
+    let lines = update.hostnames.iter().map(|name| line(name.as_ref(), &outcome));
     let lines = Vec::from_iter(lines).join("\n");
     if outcome.hostnames.is_empty() {
         let reason = format!(
@@ -115,9 +100,7 @@ pub(crate) fn failed(error: &ApiError) -> Response {
     let mut response = refusal("badauth", error);
     *response.status_mut() = StatusCode::UNAUTHORIZED;
     let challenge = HeaderValue::from_static("Basic realm=\"Portolan\"");
-    response
-        .headers_mut()
-        .insert(header::WWW_AUTHENTICATE, challenge);
+    response.headers_mut().insert(header::WWW_AUTHENTICATE, challenge);
     response
 }
 

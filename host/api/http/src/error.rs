@@ -159,10 +159,7 @@ mod tests {
     #[test]
     fn reasons_survive_as_header_values() {
         assert_eq!(header_safe("no leader, try again"), "no leader, try again");
-        assert_eq!(
-            header_safe("key \"é\"\r\nset-cookie: a"),
-            "key \"\\u{e9}\"\\r\\nset-cookie: a"
-        );
+        assert_eq!(header_safe("key \"é\"\r\nset-cookie: a"), "key \"\\u{e9}\"\\r\\nset-cookie: a");
         let long = header_safe(&"x".repeat(5000));
         assert_eq!(long.len(), 1024 + 3);
     }
@@ -171,14 +168,8 @@ mod tests {
     fn what_may_have_happened_is_never_told_as_if_it_had_not() {
         let what = || "the write".to_owned();
         for error in [
-            StoreError::Interrupted {
-                what: what(),
-                reason: "this member is shutting down".into(),
-            },
-            StoreError::UnknownOutcome {
-                what: what(),
-                waited_ms: 9,
-            },
+            StoreError::Interrupted { what: what(), reason: "this member is shutting down".into() },
+            StoreError::UnknownOutcome { what: what(), waited_ms: 9 },
         ] {
             let told = ApiError::from(error);
             assert_eq!((told.status.as_u16(), told.code), (504, "unknown_outcome"));

@@ -118,8 +118,7 @@ impl Guard {
                 supervisor: None,
             });
         }
-        self.refuse_browsers(request)
-            .map_err(|error| Refused::boxed(error, None))?;
+        self.refuse_browsers(request).map_err(|error| Refused::boxed(error, None))?;
         if self.scope == Scope::Peers {
             // Its handler serves it in clear only where clients need no credentials. Elsewhere members prove
             // by certificates who they are.
@@ -151,10 +150,7 @@ impl Guard {
         if let Err(refusal) = identity.may(self.scope, verb, target) {
             let named = (target == Target::Unread)
                 .then(|| subject::refusal(&identity, self.scope, verb, request));
-            return Err(Refused::boxed(
-                named.flatten().unwrap_or(refusal).into(),
-                record,
-            ));
+            return Err(Refused::boxed(named.flatten().unwrap_or(refusal).into(), record));
         }
         let permit = match self.access.enter(&identity, address) {
             Ok(permit) => permit,
@@ -166,12 +162,7 @@ impl Guard {
             ..Client::new(identity.clone(), address, Some(&permit))
         };
         request.extensions_mut().insert(client);
-        Ok(Admitted {
-            permit: Some(permit),
-            identity,
-            is_change: verb == Verb::Write,
-            supervisor,
-        })
+        Ok(Admitted { permit: Some(permit), identity, is_change: verb == Verb::Write, supervisor })
     }
 
     /// Changes and backups are checked by the leader; other reads by this member's copy of the tokens alone.
@@ -279,10 +270,7 @@ impl Guard {
             Some(Download::Export) if omits_values(request.uri()) => return None,
             Some(Download::Export) => true,
         };
-        Some(Audited {
-            is_export,
-            ..Audited::new(request, address, identity)
-        })
+        Some(Audited { is_export, ..Audited::new(request, address, identity) })
     }
 
     /// Tells the audit how a request ended.
@@ -313,11 +301,7 @@ impl Guard {
 impl Refused {
     /// A refusal that no wrong credential has caused.
     fn boxed(error: ApiError, record: Option<Audited>) -> Box<Self> {
-        Box::new(Self {
-            error,
-            guessed_from: None,
-            record,
-        })
+        Box::new(Self { error, guessed_from: None, record })
     }
 }
 

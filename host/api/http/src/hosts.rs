@@ -73,9 +73,7 @@ impl Hosts {
 
 /// Whether a member's address has this host.
 fn is_member(known: &str, asked: &HostName) -> bool {
-    known
-        .parse()
-        .is_ok_and(|known: HostName| known.host == asked.host)
+    known.parse().is_ok_and(|known: HostName| known.host == asked.host)
 }
 
 /// An IP address or a name, with an optional port, as in a `Host` header.
@@ -126,9 +124,7 @@ impl FromStr for HostName {
             "" => None,
             port => Some(port.parse().map_err(|_| wrong())?),
         };
-        let bracketed = host
-            .strip_prefix('[')
-            .and_then(|host| host.strip_suffix(']'));
+        let bracketed = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
         let host = match bracketed {
             Some(v6) => {
                 // A zone (`%eth0`) only has a meaning on the client's machine (RFC 6874).
@@ -179,11 +175,7 @@ impl Origin {
             _ => return None,
         };
         let site = site.parse().ok()?;
-        Some(Self {
-            scheme,
-            standard_port,
-            site,
-        })
+        Some(Self { scheme, standard_port, site })
     }
 
     fn port(&self) -> u16 {
@@ -220,12 +212,7 @@ fn asked(request: &Request) -> Result<Vec<HostName>, ApiError> {
     }
     let host = host.map(text);
     let named = host.into_iter().chain(target.map(Cow::Borrowed));
-    named
-        .map(|name| {
-            name.parse()
-                .map_err(|error: NoHost| bad_host(error.to_string()))
-        })
-        .collect()
+    named.map(|name| name.parse().map_err(|error: NoHost| bad_host(error.to_string()))).collect()
 }
 
 /// The origin of the page that sends the request, if a page does.
@@ -295,9 +282,9 @@ mod tests {
             assert_eq!(host(text), host(same), "{text}");
             assert_eq!(host(text).to_string(), host(same).to_string());
         }
-        for wrong in [
-            "", ":80", "a:b", "a:70000", "::1", "[a]:1", "u@a", "a/b", "a b", "é", ".", "*",
-        ] {
+        for wrong in
+            ["", ":80", "a:b", "a:70000", "::1", "[a]:1", "u@a", "a/b", "a b", "é", ".", "*"]
+        {
             assert!(wrong.parse::<HostName>().is_err(), "{wrong}");
         }
     }

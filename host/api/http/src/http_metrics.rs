@@ -68,24 +68,18 @@ struct MethodMetrics {
 
 impl RouteMetrics {
     pub(crate) fn record(&self, method: &Method, status: StatusCode, took: Duration) {
-        let index = METHODS
-            .iter()
-            .position(|name| *name == method.as_str())
-            .unwrap_or(METHODS.len() - 1);
+        let index =
+            METHODS.iter().position(|name| *name == method.as_str()).unwrap_or(METHODS.len() - 1);
         let name = METHODS[index];
         let metrics = self.methods[index].get_or_init(|| MethodMetrics {
-            ok: self
-                .requests
-                .with_label_values(&[name, &self.template, "200"]),
+            ok: self.requests.with_label_values(&[name, &self.template, "200"]),
             seconds: self.seconds.with_label_values(&[name, &self.template]),
         });
         metrics.seconds.observe(took.as_secs_f64());
         if status == StatusCode::OK {
             metrics.ok.inc();
         } else {
-            self.requests
-                .with_label_values(&[name, &self.template, status.as_str()])
-                .inc();
+            self.requests.with_label_values(&[name, &self.template, status.as_str()]).inc();
         }
     }
 }
@@ -99,36 +93,23 @@ mod tests {
     #[test]
     fn requests_are_counted_by_route_method_and_status() {
         let registry = Registry::new();
-        let route = HttpMetrics::register(&registry)
-            .unwrap()
-            .route("/things/{name}");
+        let route = HttpMetrics::register(&registry).unwrap().route("/things/{name}");
         let took = Duration::from_millis(3);
         route.record(&Method::GET, StatusCode::OK, took);
         route.record(&Method::GET, StatusCode::OK, took);
         route.record(&Method::GET, StatusCode::NOT_FOUND, took);
         route.record(&Method::TRACE, StatusCode::METHOD_NOT_ALLOWED, took);
 
-        let text = TextEncoder::new()
-            .encode_to_string(&registry.gather())
-            .unwrap();
+        let text = TextEncoder::new().encode_to_string(&registry.gather()).unwrap();
         let counted = |method: &str, status: u16| {
             format!(
                 "portolan_http_requests_total{{method=\"{method}\",route=\"/things/{{name}}\",\
                  status=\"{status}\"}}"
             )
         };
-        assert!(
-            text.contains(&format!("{} 2\n", counted("GET", 200))),
-            "{text}"
-        );
-        assert!(
-            text.contains(&format!("{} 1\n", counted("GET", 404))),
-            "{text}"
-        );
-        assert!(
-            text.contains(&format!("{} 1\n", counted("other", 405))),
-            "{text}"
-        );
+        assert!(text.contains(&format!("{} 2\n", counted("GET", 200))), "{text}");
+        assert!(text.contains(&format!("{} 1\n", counted("GET", 404))), "{text}");
+        assert!(text.contains(&format!("{} 1\n", counted("other", 405))), "{text}");
         assert!(
             text.contains("le=\"0.0025\"} 0\n") && text.contains("le=\"0.005\"} 3\n"),
             "{text}"

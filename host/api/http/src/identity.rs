@@ -68,18 +68,11 @@ impl Client {
     pub(crate) async fn reserve_for_file(&self, file: &[u8]) -> Result<(), ApiError> {
         const GROWTH: usize = 128;
         // The rest is for the client's other requests.
-        let share = self
-            .memory
-            .as_ref()
-            .map_or(0, |it| it.share(MemoryUse::Built) / 4 * 3);
+        let share = self.memory.as_ref().map_or(0, |it| it.share(MemoryUse::Built) / 4 * 3);
         let is_packed = matches!(file, [b'P', b'K', ..] | [0x1f, 0x8b, ..])
             // A zone file with `$GENERATE`, in any case and encoding.
             || file.split(|it| *it == b'$').skip(1).any(|after| after.iter().find(|it| **it != 0).is_some_and(|it| it.eq_ignore_ascii_case(&b'g')));
-        let bytes = if is_packed {
-            share
-        } else {
-            share.min(GROWTH * file.len())
-        };
+        let bytes = if is_packed { share } else { share.min(GROWTH * file.len()) };
         self.reserve(bytes).await
     }
 
@@ -119,10 +112,7 @@ impl<S: Sync> FromRequestParts<S> for Client {
 pub(crate) fn identify(access: &Access, request: &Request) -> Result<Identity, LoginError> {
     let connection = request.extensions().get::<Connection>();
     let certificate = connection.and_then(|it| it.certificate.as_deref());
-    let identity = access.identify(Credentials {
-        token: token(request)?,
-        certificate,
-    });
+    let identity = access.identify(Credentials { token: token(request)?, certificate });
     match identity {
         // The client has tried, and needs to know what is wrong with its header.
         Err(LoginError::Missing) if request.headers().contains_key(header::AUTHORIZATION) => {
@@ -143,15 +133,10 @@ pub(crate) fn identify_router(access: &Access, request: &Request) -> Result<Iden
         let is_known = identity.kind() != IdentityKind::Anonymous;
         return is_known.then_some(identity).ok_or(LoginError::Missing);
     };
-    let pair = STANDARD
-        .decode(encoded.trim())
-        .or(Err(LoginError::Malformed))?;
+    let pair = STANDARD.decode(encoded.trim()).or(Err(LoginError::Malformed))?;
     let pair = String::from_utf8_lossy(&pair);
     let (_, password) = pair.rsplit_once(':').ok_or(LoginError::Malformed)?;
-    access.identify(Credentials {
-        token: Some(password.trim()),
-        certificate: None,
-    })
+    access.identify(Credentials { token: Some(password.trim()), certificate: None })
 }
 
 /// The token in `Authorization: Bearer …` (RFC 6750, 2.1). Credentials of other schemes are meant for a proxy in
@@ -159,10 +144,7 @@ pub(crate) fn identify_router(access: &Access, request: &Request) -> Result<Iden
 fn token(request: &Request) -> Result<Option<&str>, LoginError> {
     let mut token = None;
     for value in request.headers().get_all(header::AUTHORIZATION) {
-        let mut words = value
-            .as_bytes()
-            .trim_ascii()
-            .splitn(2, u8::is_ascii_whitespace);
+        let mut words = value.as_bytes().trim_ascii().splitn(2, u8::is_ascii_whitespace);
         let scheme = words.next().unwrap_or_default();
         if scheme.eq_ignore_ascii_case(b"bearer") {
             let shown = words.next().and_then(|it| str::from_utf8(it).ok());

@@ -114,10 +114,7 @@ fn read_as(
         if is_json {
             received = as_utf8(received);
         }
-        if let Some(client) = client
-            .as_ref()
-            .filter(|_| is_json && received.len() > UNWEIGHED)
-        {
+        if let Some(client) = client.as_ref().filter(|_| is_json && received.len() > UNWEIGHED) {
             client.reserve(tree_bytes(&received)).await?;
         }
         // Otherwise a client could hold the end of its body back until its token is revoked.
@@ -156,10 +153,7 @@ pub(crate) fn parse_naming_field<T: DeserializeOwned>(body: &[u8]) -> Result<T, 
     parsed.map_err(|unexpected| {
         let (error, path) = (refusal(body, "", &unexpected), track.path().to_string());
         let is_in_field = error.status == StatusCode::UNPROCESSABLE_ENTITY && path != ".";
-        ApiError {
-            field: is_in_field.then_some(path),
-            ..error
-        }
+        ApiError { field: is_in_field.then_some(path), ..error }
     })
 }
 
@@ -217,11 +211,7 @@ mod tests {
             assert_eq!(error.status, StatusCode::BAD_REQUEST, "{body:?}");
             assert_eq!(error.code, "malformed_json", "{body:?}");
             assert_eq!(error.at.as_deref(), Some(at), "{body:?}");
-            assert!(
-                !error.message.contains("column"),
-                "the place stands once: {}",
-                error.message
-            );
+            assert!(!error.message.contains("column"), "the place stands once: {}", error.message);
         }
     }
 
@@ -235,11 +225,7 @@ mod tests {
             "unexpected JSON: invalid type: string \"1\", expected u8; expected {\"x\":0..255}"
         );
         assert!(error("{\"x\":256}").message.contains("expected u8"));
-        assert!(
-            error("{\"y\":1}")
-                .message
-                .contains("unknown field `y`, expected `x`")
-        );
+        assert!(error("{\"y\":1}").message.contains("unknown field `y`, expected `x`"));
         assert!(error("{}").message.contains("missing field `x`"));
     }
 
@@ -257,11 +243,7 @@ mod tests {
     fn a_list_of_its_fields_is_no_object() {
         let wrong = error("[1]");
         assert_eq!(wrong.status, StatusCode::UNPROCESSABLE_ENTITY);
-        assert!(
-            wrong.message.contains("invalid type: sequence"),
-            "{}",
-            wrong.message
-        );
+        assert!(wrong.message.contains("invalid type: sequence"), "{}", wrong.message);
         assert!(parse::<(u8, Point)>(b"[1, {\"x\": 2}]", "").is_ok());
         assert!(parse::<(u8, Point)>(b"[1, [2]]", "").is_err());
     }

@@ -89,9 +89,7 @@ pub(crate) async fn list(
     let page = state.kv.list(listing).await?;
     let sent =
         |it: &portolan_kv::Item| it.key.len() + if query.keys_only { 0 } else { it.value.len() };
-    client
-        .reserve(ENCODED * page.items.iter().map(sent).sum::<usize>())
-        .await?;
+    client.reserve(ENCODED * page.items.iter().map(sent).sum::<usize>()).await?;
     let items = page.items.into_iter();
     Ok(Json(Page {
         revision: page.revision,
@@ -111,10 +109,7 @@ pub(crate) async fn get(
 ) -> Result<Response, ApiError> {
     client.may(Scope::Keys, Verb::Read, Target::One(&key))?;
     let mut item = state.kv.get(&key, consistency).await?;
-    if let Some(length) = item
-        .take_if(|it| it.value.len() > SHORT)
-        .map(|it| it.value.len())
-    {
+    if let Some(length) = item.take_if(|it| it.value.len() > SHORT).map(|it| it.value.len()) {
         // It does not keep a value alive while it waits.
         client.reserve(length).await?;
         item = state.kv.get(&key, Consistency::Stale).await?;
@@ -126,10 +121,7 @@ pub(crate) async fn get(
     };
     let media_type = str::from_utf8(&item.value).map_or(BINARY, |_| TEXT);
     // A browser must never run a value as a page or a script of the console's origin.
-    let headers = [
-        (header::CONTENT_TYPE, media_type),
-        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-    ];
+    let headers = [(header::CONTENT_TYPE, media_type), (header::X_CONTENT_TYPE_OPTIONS, "nosniff")];
     let mut response = match conditions.is_cached(item.revision)? {
         true => StatusCode::NOT_MODIFIED.into_response(),
         false => (headers, item.value).into_response(),
@@ -220,9 +212,5 @@ async fn change_at(
         _ => "does not exist".to_owned(),
     };
     let text = format!("the key {key:?} {found}; nothing was changed");
-    Err(ApiError::new(
-        StatusCode::PRECONDITION_FAILED,
-        "changed_meanwhile",
-        text,
-    ))
+    Err(ApiError::new(StatusCode::PRECONDITION_FAILED, "changed_meanwhile", text))
 }

@@ -99,10 +99,7 @@ pub(crate) async fn read(State(state): Shared, request: Request) -> Result<Respo
     let encode = move || {
         let mut answer = Vec::with_capacity(length + 16);
         answer.extend_from_slice(br#"{"OK":"#);
-        write_text(
-            &mut answer,
-            &record.as_ref().map_or_else(Cow::default, text),
-        );
+        write_text(&mut answer, &record.as_ref().map_or_else(Cow::default, text));
         answer.push(b'}');
         answer
     };
@@ -122,10 +119,7 @@ pub(crate) async fn read_all(
     let pieces = JsonChunks::new(state.member.state(consistency).await?, client.identity);
     // A piece can have a value of any length.
     let pieces = stream::try_unfold(pieces, async |mut pieces| {
-        let next = encoded(usize::MAX, move || {
-            pieces.next().map(|piece| (piece, pieces))
-        })
-        .await;
+        let next = encoded(usize::MAX, move || pieces.next().map(|piece| (piece, pieces))).await;
         next.map_err(|error| std::io::Error::other(error.message))
     });
     let body = Body::from_stream(pieces);
@@ -177,12 +171,7 @@ enum Cursor {
 
 impl JsonChunks {
     fn new(keys: Keys, reader: Identity) -> Self {
-        Self {
-            keys,
-            reader,
-            at: Cursor::Start,
-            separator: "",
-        }
+        Self { keys, reader, at: Cursor::Start, separator: "" }
     }
 }
 
@@ -306,14 +295,7 @@ mod tests {
     fn item(key: &str, value: &str) -> (Key, Record) {
         let revision = Revision(1);
         let value = Bytes::copy_from_slice(value.as_bytes());
-        (
-            key.into(),
-            Record {
-                value,
-                created: revision,
-                modified: revision,
-            },
-        )
+        (key.into(), Record { value, created: revision, modified: revision })
     }
 
     #[test]
@@ -324,9 +306,7 @@ mod tests {
             r#"{"OK":[{"k":"a","v":"1"},{"k":"b\"","v":"é\n"}]}"#.as_bytes()
         );
 
-        let many: Vec<_> = (0..5000)
-            .map(|n| item(&format!("{n:04}"), &"v".repeat(100)))
-            .collect();
+        let many: Vec<_> = (0..5000).map(|n| item(&format!("{n:04}"), &"v".repeat(100))).collect();
         let pieces = pieces(many);
         assert!(pieces.len() > 5, "{} pieces", pieces.len());
         assert!(pieces.iter().all(|piece| piece.len() < CHUNK + 1024));
@@ -345,17 +325,11 @@ mod tests {
     #[test]
     fn plain_text_is_borrowed_from_the_body() {
         let body = br#"{"Put":{"key":"k","value":"plain"}}"#;
-        let Ok(Write::Put(put)) = json::parse(body, WRITE_EXAMPLE) else {
-            panic!("not a put")
-        };
+        let Ok(Write::Put(put)) = json::parse(body, WRITE_EXAMPLE) else { panic!("not a put") };
         assert!(matches!(put.value, Cow::Borrowed("plain")));
-        let Ok(Text(key)) = json::parse(br#""k""#, READ_EXAMPLE) else {
-            panic!("not a text")
-        };
+        let Ok(Text(key)) = json::parse(br#""k""#, READ_EXAMPLE) else { panic!("not a text") };
         assert!(matches!(key, Cow::Borrowed("k")));
-        let Ok(Text(key)) = json::parse(br#""\u006b""#, READ_EXAMPLE) else {
-            panic!("not a text")
-        };
+        let Ok(Text(key)) = json::parse(br#""\u006b""#, READ_EXAMPLE) else { panic!("not a text") };
         assert_eq!(key, "k");
     }
 
@@ -363,14 +337,8 @@ mod tests {
     fn only_the_two_words_are_a_consistency() {
         let of = |query: &str| consistency(&format!("/read{query}").parse().unwrap());
         assert_eq!(of("").unwrap(), Consistency::Linearizable);
-        assert_eq!(
-            of("?consistency=linearizable").unwrap(),
-            Consistency::Linearizable
-        );
+        assert_eq!(of("?consistency=linearizable").unwrap(), Consistency::Linearizable);
         assert_eq!(of("?a=b&consistency=stale").unwrap(), Consistency::Stale);
-        assert_eq!(
-            of("?consistency=eventual").unwrap_err().status,
-            StatusCode::BAD_REQUEST
-        );
+        assert_eq!(of("?consistency=eventual").unwrap_err().status, StatusCode::BAD_REQUEST);
     }
 }

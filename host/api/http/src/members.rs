@@ -15,11 +15,7 @@ use crate::{ApiError, Shared, check_address};
 /// `GET /api/v1/members`
 pub(crate) async fn list(State(state): Shared) -> Json<Members> {
     let group = state.monitor.group().await;
-    Json(Members {
-        leader: group.leader,
-        features: group.features,
-        members: group.members,
-    })
+    Json(Members { leader: group.leader, features: group.features, members: group.members })
 }
 
 /// `POST /api/v1/members`: adds a standby as a learner.
@@ -135,11 +131,7 @@ fn changed(
         return Err(no_such_member(member, id));
     };
     let leads = member.leadership().borrow().leader == Some(id);
-    Ok(Json(ChangedMember {
-        id,
-        address: address.to_owned(),
-        role: MemberRole::of(leads, votes),
-    }))
+    Ok(Json(ChangedMember { id, address: address.to_owned(), role: MemberRole::of(leads, votes) }))
 }
 
 /// The group's contracts name the ids of a list that are unknown; here the path names one.
@@ -153,7 +145,5 @@ fn refused(member: &Member, error: StoreError) -> ApiError {
 /// The error for an id that no member has.
 pub(crate) fn no_such_member(member: &Member, id: MemberId) -> ApiError {
     let members: Vec<MemberId> = member.addresses().into_keys().collect();
-    ApiError::not_found(format!(
-        "member {id} is not in the group, whose members are {members:?}"
-    ))
+    ApiError::not_found(format!("member {id} is not in the group, whose members are {members:?}"))
 }

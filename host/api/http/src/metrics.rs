@@ -28,11 +28,7 @@ pub(crate) async fn by_accept(
     request: Request,
 ) -> Result<Response, ApiError> {
     let wants_json = prefers_json(request.headers()) || carries_json(request).await;
-    if wants_json {
-        Ok(raft_json(&state.member))
-    } else {
-        prometheus_text(&state.registry)
-    }
+    if wants_json { Ok(raft_json(&state.member)) } else { prometheus_text(&state.registry) }
 }
 
 /// `GET /raft/metrics`: always the JSON.
@@ -74,11 +70,7 @@ fn raft_json(member: &Member) -> Response {
         replication: Replication,
     }
     let view = member.metrics();
-    let answer = Answer {
-        ok: &view,
-        heartbeat: view.heartbeat(),
-        replication: view.replication(),
-    };
+    let answer = Answer { ok: &view, heartbeat: view.heartbeat(), replication: view.replication() };
     json::exact(StatusCode::OK, &answer)
 }
 
@@ -108,9 +100,7 @@ pub fn register_process(registry: &Registry) -> Result<(), prometheus::Error> {
     build.set(1);
     registry.register(Box::new(build))?;
     #[cfg(target_os = "linux")]
-    registry.register(Box::new(
-        prometheus::process_collector::ProcessCollector::for_self(),
-    ))?;
+    registry.register(Box::new(prometheus::process_collector::ProcessCollector::for_self()))?;
     Ok(())
 }
 
@@ -138,49 +128,21 @@ mod tests {
             (Some("application/json;q=0.5, text/plain"), None, "", false),
             (Some("application/json;q=0.9, */*;q=0.1"), None, "", true),
             (Some("application/json;q=0"), None, "", false),
-            (
-                Some("text/html,application/xhtml+xml,*/*;q=0.8"),
-                None,
-                "",
-                false,
-            ),
+            (Some("text/html,application/xhtml+xml,*/*;q=0.8"), None, "", false),
             (Some("*/*"), Some("application/json"), "", true),
-            (
-                Some("*/*"),
-                Some("application/json; charset=utf-8"),
-                "null",
-                true,
-            ),
-            (
-                Some("*/*"),
-                Some("application/x-www-form-urlencoded"),
-                "null",
-                true,
-            ),
-            (
-                Some("*/*"),
-                Some("application/x-www-form-urlencoded"),
-                "a=b",
-                false,
-            ),
+            (Some("*/*"), Some("application/json; charset=utf-8"), "null", true),
+            (Some("*/*"), Some("application/x-www-form-urlencoded"), "null", true),
+            (Some("*/*"), Some("application/x-www-form-urlencoded"), "a=b", false),
             (None, None, "null", true),
         ] {
             let mut request = Request::new(Body::from(body));
-            for (name, value) in [
-                (header::ACCEPT, accept),
-                (header::CONTENT_TYPE, content_type),
-            ] {
+            for (name, value) in [(header::ACCEPT, accept), (header::CONTENT_TYPE, content_type)] {
                 if let Some(value) = value {
-                    request
-                        .headers_mut()
-                        .insert(name, HeaderValue::from_static(value));
+                    request.headers_mut().insert(name, HeaderValue::from_static(value));
                 }
             }
             let wants = prefers_json(request.headers()) || carries_json(request).await;
-            assert_eq!(
-                wants, json,
-                "accept {accept:?}, type {content_type:?}, body {body:?}"
-            );
+            assert_eq!(wants, json, "accept {accept:?}, type {content_type:?}, body {body:?}");
         }
     }
 
@@ -188,18 +150,9 @@ mod tests {
     fn the_process_describes_itself() {
         let registry = Registry::new();
         register_process(&registry).unwrap();
-        let text = TextEncoder::new()
-            .encode_to_string(&registry.gather())
-            .unwrap();
-        for family in [
-            "portolan_build_info",
-            "process_resident_memory_bytes",
-            "process_open_fds",
-        ] {
-            assert!(
-                text.contains(&format!("# HELP {family} ")),
-                "{family} in {text}"
-            );
+        let text = TextEncoder::new().encode_to_string(&registry.gather()).unwrap();
+        for family in ["portolan_build_info", "process_resident_memory_bytes", "process_open_fds"] {
+            assert!(text.contains(&format!("# HELP {family} ")), "{family} in {text}");
         }
     }
 }

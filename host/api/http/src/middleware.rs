@@ -97,8 +97,7 @@ impl Route {
     ) -> Response {
         let response = answer.unwrap_or_else(|error| self.form.respond(error));
         self.guard.close(record, &response);
-        self.metrics
-            .record(&method, response.status(), began.elapsed());
+        self.metrics.record(&method, response.status(), began.elapsed());
         response
     }
 
@@ -168,16 +167,9 @@ impl Handler<Middleware, Arc<ApiState>> for Middleware {
 
 /// The answer, or the fuller error that this client may know.
 fn told_to(client: &Identity, mut answer: Response) -> Result<Response, ApiError> {
-    let may_read = |it: &FullerError| {
-        client
-            .may(Scope::Shards, Verb::Read, Target::One(&it.cluster))
-            .is_ok()
-    };
-    match answer
-        .extensions_mut()
-        .remove::<FullerError>()
-        .filter(may_read)
-    {
+    let may_read =
+        |it: &FullerError| client.may(Scope::Shards, Verb::Read, Target::One(&it.cluster)).is_ok();
+    match answer.extensions_mut().remove::<FullerError>().filter(may_read) {
         Some(fuller) => Err(fuller.error),
         None => Ok(answer),
     }

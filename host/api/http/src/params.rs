@@ -99,9 +99,7 @@ mod tests {
         let error = parse("/x?forse=true").await.unwrap_err();
         assert_eq!(error.status, StatusCode::BAD_REQUEST);
         assert!(
-            error
-                .message
-                .contains("unknown field `forse`, expected `force`"),
+            error.message.contains("unknown field `forse`, expected `force`"),
             "{}",
             error.message
         );

@@ -78,10 +78,7 @@ fn serve(member: &Member, connection: Upgraded, slot: Option<Arc<Slot>>) -> BoxF
 }
 
 fn switching_to_peer(response: impl IntoResponse) -> Response {
-    let headers = [
-        (header::CONNECTION, "upgrade"),
-        (header::UPGRADE, PEER_PROTOCOL),
-    ];
+    let headers = [(header::CONNECTION, "upgrade"), (header::UPGRADE, PEER_PROTOCOL)];
     (headers, response).into_response()
 }
 

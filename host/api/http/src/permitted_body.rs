@@ -36,13 +36,7 @@ pub(crate) fn hold(
         is_admitted: Box::new(is_admitted),
         checks: interval_at(Instant::now() + KEEP_ALIVE, KEEP_ALIVE),
     });
-    Ok(response.map(|body| {
-        Body::new(PermittedBody {
-            body,
-            right,
-            _permit: permit,
-        })
-    }))
+    Ok(response.map(|body| Body::new(PermittedBody { body, right, _permit: permit })))
 }
 
 /// The length of an answer that is in memory, if it is too long to go uncounted.
@@ -65,13 +59,7 @@ pub(crate) async fn count(
     let sending = built.successor();
     if is_change || built.has(MemoryUse::Built) {
         let taken = memory::take(Some(&sending), MemoryUse::Answer, length).await;
-        taken.map_err(|error| {
-            if is_change {
-                unsent(response.status())
-            } else {
-                error
-            }
-        })?;
+        taken.map_err(|error| if is_change { unsent(response.status()) } else { error })?;
     } else if !sending.try_take(MemoryUse::Answer, length) {
         return Err(memory::crowded());
     }
@@ -117,9 +105,7 @@ impl HttpBody for CountedBody {
     ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
         let _held = Arc::clone(&self.held);
         let count = |bytes| Bytes::from_owner(CountedBytes { bytes, _held });
-        Pin::new(&mut self.body)
-            .poll_frame(cx)
-            .map_ok(|frame| frame.map_data(count))
+        Pin::new(&mut self.body).poll_frame(cx).map_ok(|frame| frame.map_data(count))
     }
 
     fn is_end_stream(&self) -> bool {

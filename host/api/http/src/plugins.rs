@@ -50,12 +50,8 @@ pub(crate) struct Choice {
 pub(crate) async fn list(State(state): Shared) -> Json<PluginList> {
     let (plugins, reports) = tokio::join!(state.plugins.list(), state.monitor.reports());
     let users = state.plugins.all_users().await.ok();
-    let views = plugins
-        .into_iter()
-        .map(|it| view(&state, &reports, users.as_ref(), it));
-    Json(PluginList {
-        plugins: join_all(views).await,
-    })
+    let views = plugins.into_iter().map(|it| view(&state, &reports, users.as_ref(), it));
+    Json(PluginList { plugins: join_all(views).await })
 }
 
 /// `GET /api/v1/plugins/{name}`: the version that runs, if one does.
@@ -78,9 +74,7 @@ pub(crate) async fn log(
     Names(name): Names,
     Params(After { after }): Params<After>,
 ) -> Result<Json<Log>, ApiError> {
-    let after = after
-        .parse()
-        .map_err(|InvalidValue(text)| ApiError::invalid(text).at("after"))?;
+    let after = after.parse().map_err(|InvalidValue(text)| ApiError::invalid(text).at("after"))?;
     let log = state.plugins.log(&name, after).await;
     if log.lines.is_empty() && state.plugins.list().await.iter().all(|it| it.name != name) {
         return Err(unknown(&name));
@@ -134,14 +128,8 @@ pub(crate) async fn install(
     let received = json::read_exactly(request, state.plugins.component_bytes()).await?;
     // Other bodies may need its room while it is compiled.
     client.reserve(received.len()).await?;
-    client
-        .memory
-        .iter()
-        .for_each(|it| it.release(MemoryUse::Body));
-    let package = Package {
-        component: received.into(),
-        signature,
-    };
+    client.memory.iter().for_each(|it| it.release(MemoryUse::Body));
+    let package = Package { component: received.into(), signature };
     let by = client.identity.name();
     let accepted = state.plugins.install(&name, package, by, force).await?;
     Ok(AcceptedReply(accepted))

@@ -40,9 +40,7 @@ impl Tags {
     /// Reads all lines of a header.
     fn of(headers: &HeaderMap, name: HeaderName) -> Result<Option<Self>, ApiError> {
         let lines = headers.get_all(&name).iter();
-        let lines: Vec<_> = lines
-            .map(|line| String::from_utf8_lossy(line.as_bytes()))
-            .collect();
+        let lines: Vec<_> = lines.map(|line| String::from_utf8_lossy(line.as_bytes())).collect();
         if lines.is_empty() {
             return Ok(None);
         }
@@ -120,19 +118,13 @@ impl Preconditions {
                 None => Some(self.check(current().await?)?),
             };
             match change(expected).await.map_err(Into::into) {
-                Err(ApiError {
-                    status: StatusCode::PRECONDITION_FAILED,
-                    ..
-                }) if exactly.is_none() => {}
+                Err(ApiError { status: StatusCode::PRECONDITION_FAILED, .. })
+                    if exactly.is_none() => {}
                 settled => return settled,
             }
             if !contention.may_retry().await {
                 let text = "others keep changing it; nothing was changed: try again";
-                return Err(ApiError::new(
-                    StatusCode::CONFLICT,
-                    "changed_meanwhile",
-                    text,
-                ));
+                return Err(ApiError::new(StatusCode::CONFLICT, "changed_meanwhile", text));
             }
         }
     }

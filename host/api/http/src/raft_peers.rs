@@ -60,10 +60,7 @@ pub(crate) async fn change(
         Operation::Add => {
             check_address(&change.peer)
                 .map_err(|error| ApiError::invalid(error.to_string()).at("peer"))?;
-            member
-                .membership()
-                .add_learner(change.id, change.peer)
-                .await?;
+            member.membership().add_learner(change.id, change.peer).await?;
             member.membership().promote(change.id).await?;
         }
         Operation::Remove => match member.membership().remove_member(change.id).await {

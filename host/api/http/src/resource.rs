@@ -99,9 +99,7 @@ pub(crate) fn routes_at<R: Served>(path: &str, suffix: &str) -> [Route; 2] {
 
 async fn list<R: Served>(State(state): Shared, client: Client) -> Result<Json<R::List>, ApiError> {
     let all = R::load_all(&state).await?.into_iter();
-    Ok(Json(
-        Vec::from_iter(all.filter_map(|view| R::shown(&client, view))).into(),
-    ))
+    Ok(Json(Vec::from_iter(all.filter_map(|view| R::shown(&client, view))).into()))
 }
 
 async fn get<R: Served>(
@@ -116,9 +114,7 @@ async fn get<R: Served>(
 
 /// The error for one that a client may not see.
 pub(crate) fn hidden(noun: &str, name: &str) -> ApiError {
-    ApiError::not_found(format!(
-        "no {noun} of the zones that this role may read is called {name}"
-    ))
+    ApiError::not_found(format!("no {noun} of the zones that this role may read is called {name}"))
 }
 
 async fn put<R: Served>(
@@ -162,12 +158,7 @@ async fn delete<R: Served>(
 
 impl<'a> WriteRequest<'a> {
     pub(crate) fn new(state: &'a ApiState, client: &'a Client, name: &'a str) -> Self {
-        Self {
-            state,
-            client,
-            name,
-            revision: None,
-        }
+        Self { state, client, name, revision: None }
     }
 
     /// The revision that the document has now; none if it does not exist.

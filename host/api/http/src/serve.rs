@@ -193,12 +193,8 @@ impl Server {
         let (Ok(local), Ok(remote)) = (stream.local_addr(), stream.peer_addr()) else {
             return;
         };
-        let reached = Connection {
-            local: local.ip(),
-            remote: remote.ip(),
-            is_tls: false,
-            certificate: None,
-        };
+        let reached =
+            Connection { local: local.ip(), remote: remote.ip(), is_tls: false, certificate: None };
         let place = self.security.connected.admit(reached.remote);
         if place.is_none() && !self.security.is_open {
             let reason = "more connections than four times access.limits.handshakes";
@@ -263,11 +259,8 @@ impl Server {
         match caller {
             Caller::Client(stream) => {
                 let is_http2 = is_http2(&stream);
-                let reached = Connection {
-                    is_tls: true,
-                    certificate: common_name(&stream),
-                    ..reached
-                };
+                let reached =
+                    Connection { is_tls: true, certificate: common_name(&stream), ..reached };
                 self.answer(stream, reached, is_http2).await;
             }
             // Not a part of this task, for which the shutdown waits. While the daemon starts, the other member
@@ -292,11 +285,7 @@ impl Server {
         reached: Connection,
         is_http2: bool,
     ) {
-        let (gate, slot, pacer) = (
-            self.gate.clone(),
-            Arc::clone(&self.slot),
-            self.pacer.clone(),
-        );
+        let (gate, slot, pacer) = (self.gate.clone(), Arc::clone(&self.slot), self.pacer.clone());
         let service = service_fn(move |mut request: Request<Incoming>| {
             request.extensions_mut().insert(reached.clone());
             gate.pass(request, Arc::clone(&slot), pacer.clone())

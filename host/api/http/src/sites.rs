@@ -36,9 +36,7 @@ pub(crate) async fn check(
     Names(site): Names,
     Params(options): Params<CheckOptions>,
 ) -> Result<Json<Forecast>, ApiError> {
-    let forecasts = state
-        .sites
-        .check(Some(&site), options.providers.unwrap_or(true));
+    let forecasts = state.sites.check(Some(&site), options.providers.unwrap_or(true));
     let forecast = forecasts.await?.pop().map(Json);
     forecast.ok_or_else(|| ApiError::not_found(format!("there is no site {site}")))
 }
@@ -94,42 +92,24 @@ pub(crate) async fn act(
     let plans = &state.sites.plans;
     // The audit names the step that a person has decided on, so the action must hold for that one alone.
     if step.is_none()
-        && matches!(
-            action,
-            PlanAction::Skip | PlanAction::Approve | PlanAction::Reject
-        )
+        && matches!(action, PlanAction::Skip | PlanAction::Approve | PlanAction::Reject)
     {
         step = plans.show(id).await?.plan.current().map(|(index, _)| index);
     }
     let view = plans.act(id, action, step).await?;
     let plan = &view.plan;
-    client.note(
-        match step
-            .and_then(|it| plan.steps.get(it))
-            .filter(|_| plan.id == id)
-        {
-            Some(step) => format!("step {} of {}", step.name(), summary(plan)),
-            None => summary(plan),
-        },
-    );
+    client.note(match step.and_then(|it| plan.steps.get(it)).filter(|_| plan.id == id) {
+        Some(step) => format!("step {} of {}", step.name(), summary(plan)),
+        None => summary(plan),
+    });
     Ok(Json(view))
 }
 
 /// For the audit: `plan 3 (evacuation of sh to bj, traffic-first, forced): running`.
 fn summary(plan: &Plan) -> String {
-    let Plan {
-        id,
-        scenario,
-        order,
-        state,
-        ..
-    } = plan;
+    let Plan { id, scenario, order, state, .. } = plan;
     let (change, site) = (scenario.change, &scenario.site);
-    let to = scenario
-        .to
-        .as_ref()
-        .map(|to| format!(" to {to}"))
-        .unwrap_or_default();
+    let to = scenario.to.as_ref().map(|to| format!(" to {to}")).unwrap_or_default();
     let forced = if plan.force { ", forced" } else { "" };
     format!("plan {id} ({change} of {site}{to}, {order}{forced}): {state}")
 }

@@ -32,9 +32,7 @@ pub(crate) fn flag<'de, D: Deserializer<'de>>(value: D) -> Result<bool, D::Error
     match String::deserialize(value)?.as_str() {
         "" | "true" => Ok(true),
         "false" => Ok(false),
-        other => Err(D::Error::custom(format!(
-            "expected true or false, not {other:?}"
-        ))),
+        other => Err(D::Error::custom(format!("expected true or false, not {other:?}"))),
     }
 }
 
@@ -65,9 +63,7 @@ impl<L: Serialize, E: Serialize + 'static> Journal<L, E> {
 
 /// The id and the type of an event of clusters or sites.
 pub(crate) fn head<K: Kind + ToString>(event: &JournalEvent<K>) -> Event {
-    Event::default()
-        .id(event.number.to_string())
-        .event(event.kind.to_string())
+    Event::default().id(event.number.to_string()).event(event.kind.to_string())
 }
 
 impl<L, E> IntoResponse for Journal<L, E> {

@@ -46,10 +46,7 @@ pub(crate) async fn receive(
         Err(_) => Err(ApiError::new(
             StatusCode::REQUEST_TIMEOUT,
             "slow_body",
-            format!(
-                "the request's body did not arrive within {} s",
-                ARRIVES_WITHIN.as_secs()
-            ),
+            format!("the request's body did not arrive within {} s", ARRIVES_WITHIN.as_secs()),
         )),
     }
 }
@@ -91,11 +88,7 @@ async fn collect(
         }
         more.extend_from_slice(&data);
     }
-    Ok(if more.is_empty() {
-        bytes
-    } else {
-        more.freeze()
-    })
+    Ok(if more.is_empty() { bytes } else { more.freeze() })
 }
 
 async fn room_for(length: usize, memory: Option<&RequestMemory>) -> Result<usize, ApiError> {
@@ -135,10 +128,7 @@ impl Upload {
         let guard = answered.clone().map(CancellationToken::drop_guard);
         let wrap = |body: Incoming| match body.is_end_stream() {
             true => Body::empty(),
-            false => Body::new(Self {
-                body: Some(body),
-                answered,
-            }),
+            false => Body::new(Self { body: Some(body), answered }),
         };
         (request.map(wrap), guard)
     }
@@ -167,9 +157,7 @@ impl HttpBody for Upload {
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.body
-            .as_ref()
-            .map_or_else(SizeHint::default, Incoming::size_hint)
+        self.body.as_ref().map_or_else(SizeHint::default, Incoming::size_hint)
     }
 }
 
@@ -196,10 +184,7 @@ mod tests {
     use super::*;
 
     fn chunked(pieces: &[&'static str]) -> Body {
-        let pieces: Vec<_> = pieces
-            .iter()
-            .map(|piece| Ok::<_, std::io::Error>(*piece))
-            .collect();
+        let pieces: Vec<_> = pieces.iter().map(|piece| Ok::<_, std::io::Error>(*piece)).collect();
         Body::from_stream(stream::iter(pieces))
     }
 
@@ -210,18 +195,14 @@ mod tests {
         }
         let told = receive(Body::from(vec![b' '; 10]), 10, None).await.unwrap();
         assert_eq!(told.len(), 10);
-        let pieces = receive(chunked(&["1234", "", "567", "890"]), 10, None)
-            .await
-            .unwrap();
+        let pieces = receive(chunked(&["1234", "", "567", "890"]), 10, None).await.unwrap();
         assert_eq!(&*pieces, b"1234567890");
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_body_that_does_not_come_ends_in_408() {
         let silent = stream::pending::<Result<Bytes, std::io::Error>>();
-        let error = receive(Body::from_stream(silent), 10, None)
-            .await
-            .unwrap_err();
+        let error = receive(Body::from_stream(silent), 10, None).await.unwrap_err();
         assert_eq!(error.status, StatusCode::REQUEST_TIMEOUT);
     }
 }

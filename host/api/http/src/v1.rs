@@ -60,10 +60,7 @@ async fn answer_info(state: &ApiState, request: Request) -> Result<NodeAnswer, A
         cocoa_basic.echo_secret(&call.cocoa_secret);
         code = NodeAnswer::WAITING;
     }
-    Ok(NodeAnswer {
-        cocoa_basic,
-        ..NodeAnswer::new(code)
-    })
+    Ok(NodeAnswer { cocoa_basic, ..NodeAnswer::new(code) })
 }
 
 /// `POST /v1/updateClusterInfo`: takes over nodes, services and platforms. A [`DeploymentRole::Leader`] refuses, as a
@@ -165,10 +162,6 @@ pub(crate) async fn badge(State(state): Shared) -> Result<Response, ApiError> {
 /// `GET /v1/status`: the state of sites and services, as a page for people.
 pub(crate) async fn status(State(state): Shared) -> Result<Html<String>, ApiError> {
     let overview = portolan_cocoa::overview(&state.steering).await?;
-    let part = if is_leader(&state) {
-        "leader"
-    } else {
-        "follower"
-    };
+    let part = if is_leader(&state) { "leader" } else { "follower" };
     Ok(Html(page::write(&overview, part)))
 }

@@ -64,10 +64,7 @@ fn check_grants(
     let granted = before.map(|it| &it.hosts[..]).unwrap_or_default();
     let mut hosts = body["hosts"].as_array().into_iter().flatten();
     let is_new = hosts.any(|host| granted.iter().all(|it| json!(it) != *host));
-    match is_new
-        .then_some("hosts")
-        .or(changed_grant(&json!(before), body))
-    {
+    match is_new.then_some("hosts").or(changed_grant(&json!(before), body)) {
         None => Ok(write.revision.or(found)),
         Some(field) => Err(refusal.at(field)),
     }

@@ -36,11 +36,7 @@ impl Certificates {
         let pem = files.read()?;
         let config = configure(&group, &pem.clients)?;
         group.use_operators(pem.members.parse()?)?;
-        Ok(Self {
-            group,
-            files,
-            loaded: RwLock::new(LoadedConfig { pem, config }),
-        })
+        Ok(Self { group, files, loaded: RwLock::new(LoadedConfig { pem, config }) })
     }
 
     /// For clients of the API.

@@ -67,33 +67,24 @@ pub async fn shake(
     stream: TcpStream,
     certificates: &Certificates,
 ) -> Result<Caller, HandshakeError> {
-    let of_client = |error| HandshakeError {
-        as_member: None,
-        error,
-    };
+    let of_client = |error| HandshakeError { as_member: None, error };
     let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await;
     let start = start.map_err(of_client)?;
     let hello = start.client_hello();
-    let is_member = hello
-        .alpn()
-        .is_some_and(|mut protocols| protocols.any(|protocol| protocol == MEMBER_ALPN));
+    let is_member =
+        hello.alpn().is_some_and(|mut protocols| protocols.any(|protocol| protocol == MEMBER_ALPN));
     if !is_member {
         let accepted = start.into_stream(certificates.for_clients()).await;
         return accepted.map(Caller::Client).map_err(of_client);
     }
     let wanted = hello.server_name().unwrap_or("any member").to_owned();
-    let of_member = |error| HandshakeError {
-        as_member: Some(wanted),
-        error,
-    };
+    let of_member = |error| HandshakeError { as_member: Some(wanted), error };
     match certificates.for_members() {
         Some(config) => {
             let accepted = start.into_stream(config).await;
             accepted.map(Caller::Member).map_err(of_member)
         }
-        None => Err(of_member(io::Error::other(
-            "this daemon has no certificate of a group yet",
-        ))),
+        None => Err(of_member(io::Error::other("this daemon has no certificate of a group yet"))),
     }
 }
 
@@ -134,10 +125,7 @@ struct NetworkCounts {
 impl NetworkLimiter {
     /// Allows so many for each network.
     pub fn new(limit: usize) -> Self {
-        Self {
-            limit,
-            networks: Arc::default(),
-        }
+        Self { limit, networks: Arc::default() }
     }
 
     /// A permit for one more connection from this address, until it is dropped; none if there are too many.
@@ -153,10 +141,7 @@ impl NetworkLimiter {
         }
         network.all += 1;
         network.by_address.insert(from, own + 1);
-        Some(ConnectionPermit {
-            waiting: self.clone(),
-            from,
-        })
+        Some(ConnectionPermit { waiting: self.clone(), from })
     }
 }
 

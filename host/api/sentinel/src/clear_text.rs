@@ -34,10 +34,7 @@ impl ClearText {
         let Some(path) = &options.password_file else {
             return Ok(None);
         };
-        let failed = |source| PasswordFileError {
-            path: path.clone(),
-            source,
-        };
+        let failed = |source| PasswordFileError { path: path.clone(), source };
         let password = SecretText::read(path).map_err(failed)?;
         if password.expose().is_empty() {
             return Err(failed(io::Error::other("it is empty")));
@@ -49,9 +46,7 @@ impl ClearText {
     }
 
     pub(crate) fn covers(&self, remote: IpAddr) -> bool {
-        self.networks
-            .iter()
-            .any(|network| network.contains(&remote))
+        self.networks.iter().any(|network| network.contains(&remote))
     }
 
     /// The time that the comparison takes reveals nothing.

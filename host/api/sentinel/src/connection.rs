@@ -71,18 +71,11 @@ async fn open(
         session.identify(None);
         return Ok(Box::new(stream));
     }
-    if server
-        .security
-        .clear_text
-        .as_ref()
-        .is_some_and(|it| it.covers(remote))
-    {
+    if server.security.clear_text.as_ref().is_some_and(|it| it.covers(remote)) {
         session.takes_tokens = false;
         return Ok(Box::new(stream));
     }
-    server
-        .refusals
-        .refused(remote, "clear text, where the sentinel port speaks TLS");
+    server.refusals.refused(remote, "clear text, where the sentinel port speaks TLS");
     // Closing with unread input resets the connection, and the client may lose the reply.
     read(&mut stream, &mut Vec::new()).await?;
     let _ = stream
@@ -178,13 +171,8 @@ impl ClientConnection<'_> {
             let request = match request {
                 Ok(request) => request,
                 Err(error) => {
-                    self.session
-                        .server
-                        .refusals
-                        .refused(self.session.remote, error);
-                    self.session
-                        .reply
-                        .error(&format!("ERR Protocol error: {error}"));
+                    self.session.server.refusals.refused(self.session.remote, error);
+                    self.session.reply.error(&format!("ERR Protocol error: {error}"));
                     return self.flush().await.and(Err(Disconnect::Protocol));
                 }
             };
@@ -199,8 +187,7 @@ impl ClientConnection<'_> {
         self.flush().await?;
         if !rest.is_empty() {
             self.input = rest.to_vec();
-            self.command_by
-                .get_or_insert(Instant::now() + self.session.server.client_timeout);
+            self.command_by.get_or_insert(Instant::now() + self.session.server.client_timeout);
         }
         if input.len() >= CHUNK_BYTES {
             // A long pipeline must not hold up the other clients.

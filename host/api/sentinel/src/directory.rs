@@ -45,12 +45,10 @@ impl MasterDirectory {
     /// None without recent contact to the quorum or the nodes. Each command reads the clock, because after a pause of the
     /// process it may run before any timer.
     pub(crate) fn index(&self) -> Option<Arc<NameIndex>> {
-        [&self.current, &self.undisputed]
-            .into_iter()
-            .find_map(|it| {
-                let (index, expires) = &*it.read();
-                (Instant::now() < *expires).then(|| Arc::clone(index))
-            })
+        [&self.current, &self.undisputed].into_iter().find_map(|it| {
+            let (index, expires) = &*it.read();
+            (Instant::now() < *expires).then(|| Arc::clone(index))
+        })
     }
 
     pub(crate) fn has_quorum(&self) -> bool {

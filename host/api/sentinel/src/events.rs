@@ -62,11 +62,7 @@ pub(crate) fn between(old: &NameIndex, new: &NameIndex) -> Vec<SentinelEvent> {
         let mut encoded = Reply::default();
         encoded.string(channel.name()).string(text);
         let (set, encoded) = (Arc::clone(set), encoded.into_bytes());
-        events.push(SentinelEvent {
-            channel,
-            set,
-            encoded,
-        });
+        events.push(SentinelEvent { channel, set, encoded });
     };
     let quorum = new.sentinels.quorum;
     for (name, set) in &old.names {
@@ -82,11 +78,9 @@ pub(crate) fn between(old: &NameIndex, new: &NameIndex) -> Vec<SentinelEvent> {
                     add(set, channel, text);
                 }
             }
-            None => add(
-                set,
-                Channel::Monitor,
-                format!("{} quorum {quorum}", master_text(name, set)),
-            ),
+            None => {
+                add(set, Channel::Monitor, format!("{} quorum {quorum}", master_text(name, set)))
+            }
         }
     }
     events
@@ -110,10 +104,7 @@ fn changes(
         let agreed = format!("{master} #quorum {quorum}/{quorum}");
         events.extend([(Channel::Sdown, master), (Channel::Odown, agreed)]);
     } else if !was_up && new.master.is_up() {
-        events.extend([
-            (Channel::SdownEnded, master.clone()),
-            (Channel::OdownEnded, master),
-        ]);
+        events.extend([(Channel::SdownEnded, master.clone()), (Channel::OdownEnded, master)]);
     } else if has_switched && new.replicas.is_empty() {
         // node-redis does not hear `+switch-master`, and no `+slave` follows.
         events.push((Channel::SdownEnded, master));
@@ -121,10 +112,7 @@ fn changes(
 
     let mut add = |channel, replica: &Instance| {
         let (own, master) = (address(replica), address(&new.master));
-        events.push((
-            channel,
-            format!("slave {} {own} @ {name} {master}", replica.addr),
-        ));
+        events.push((channel, format!("slave {} {own} @ {name} {master}", replica.addr)));
     };
     for replica in &new.replicas {
         let before = old.replicas.iter().find(|it| it.addr == replica.addr);
@@ -139,12 +127,7 @@ fn changes(
     }
     // Sentinel has no event for a replica that was removed, but its readers must leave it.
     for replica in old.replicas.iter().filter(|it| it.is_up()) {
-        if new
-            .replicas
-            .iter()
-            .chain([&new.master])
-            .all(|it| it.addr != replica.addr)
-        {
+        if new.replicas.iter().chain([&new.master]).all(|it| it.addr != replica.addr) {
             add(Channel::Sdown, replica);
         }
     }
@@ -191,10 +174,7 @@ mod tests {
             after(|it| it.replicas[0].state = InstanceState::Up),
             ["-sdown slave a:1 a 1 @ m b 2"]
         );
-        assert_eq!(
-            after(|it| it.replicas.clear()),
-            ["+sdown slave a:1 a 1 @ m b 2"]
-        );
+        assert_eq!(after(|it| it.replicas.clear()), ["+sdown slave a:1 a 1 @ m b 2"]);
         assert_eq!(
             after(|it| it.master.addr = "c:3".parse().unwrap()),
             ["+switch-master m b 2 c 3", "-sdown master m c 3"]
@@ -203,10 +183,7 @@ mod tests {
             it.master.addr = "d:4".parse().unwrap();
             it.master.state = InstanceState::Stranger;
         });
-        assert_eq!(
-            to_stranger,
-            ["+sdown master m d 4", "+odown master m d 4 #quorum 2/2"]
-        );
+        assert_eq!(to_stranger, ["+sdown master m d 4", "+odown master m d 4 #quorum 2/2"]);
     }
 
     #[test]
@@ -215,10 +192,7 @@ mod tests {
             |path| NameIndex::new(vec![ReplicaSet::sample(path).into()], Sentinels::default());
         let events = between(&index("shop/m"), &index("blog/m"));
         let events = Vec::from_iter(events.iter().map(|it| (it.channel, &*it.set.path)));
-        let (ended, began) = (
-            (Channel::MonitorEnded, "shop/m"),
-            (Channel::Monitor, "blog/m"),
-        );
+        let (ended, began) = ((Channel::MonitorEnded, "shop/m"), (Channel::Monitor, "blog/m"));
         assert_eq!(events, [ended, ended, began, began]);
     }
 }

@@ -87,16 +87,10 @@ pub(crate) fn replica(reply: &mut Reply, set: &ReplicaSet, replica: &Instance, o
         ("role-reported", "slave"),
         ("role-reported-time", "0"),
         ("master-link-down-time", "0"),
-        (
-            "master-link-status",
-            if replica.is_up() { "ok" } else { "err" },
-        ),
+        ("master-link-status", if replica.is_up() { "ok" } else { "err" }),
         ("master-host", master.map_or("?", NodeAddr::host)),
         ("master-port", &master.map_or(0, NodeAddr::port).to_string()),
-        (
-            "slave-priority",
-            &replica.priority.unwrap_or(DEFAULT_PRIORITY).to_string(),
-        ),
+        ("slave-priority", &replica.priority.unwrap_or(DEFAULT_PRIORITY).to_string()),
         ("slave-repl-offset", &offset.to_string()),
         ("replica-announced", "1"),
     ];
@@ -113,10 +107,6 @@ pub(crate) fn sentinel(reply: &mut Reply, set: &ReplicaSet, other: &OtherSentine
             false => "s_down,sentinel,disconnected",
         },
     };
-    let more = [
-        ("last-hello-message", "0"),
-        ("voted-leader", "?"),
-        ("voted-leader-epoch", "0"),
-    ];
+    let more = [("last-hello-message", "0"), ("voted-leader", "?"), ("voted-leader-epoch", "0")];
     common.write(reply, set, &more);
 }

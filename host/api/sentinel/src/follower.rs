@@ -69,11 +69,7 @@ impl Follower {
             }
         };
         tokio::join!(
-            self.follow(
-                expiry.subscribe(),
-                sentinels.subscribe(),
-                reports.subscribe()
-            ),
+            self.follow(expiry.subscribe(), sentinels.subscribe(), reports.subscribe()),
             without_quorum,
             fetch_reports(&server, &shards, &reports),
             report_expiry(&server, expiry.subscribe()),
@@ -88,13 +84,9 @@ impl Follower {
         mut sentinels: watch::Receiver<Sentinels>,
         mut reports: watch::Receiver<Reports>,
     ) {
-        let mut store = self
-            .server
-            .member
-            .watch(Space::Shards, CLUSTER_PREFIX, Revision::ZERO);
+        let mut store = self.server.member.watch(Space::Shards, CLUSTER_PREFIX, Revision::ZERO);
         // What the member knew before its start, so that early subscribers hear what has changed since.
-        self.refresh(Instant::now(), Sentinels::default(), None)
-            .await;
+        self.refresh(Instant::now(), Sentinels::default(), None).await;
         loop {
             tokio::select! {
                 () = store.changed() => {}
@@ -110,9 +102,7 @@ impl Follower {
                 let events = self.refresh(expires, sentinels, reports).await;
                 if !events.is_empty() {
                     self.server.metrics.published(&events);
-                    self.server
-                        .directory
-                        .broadcast(Broadcast::Events(events.into()));
+                    self.server.directory.broadcast(Broadcast::Events(events.into()));
                 }
             }
         }
@@ -129,11 +119,7 @@ impl Follower {
         let has_reports = reports.map(|it| self.reports = it).is_some();
         let mut events = Vec::new();
         let scan = Scan::prefix(CLUSTER_PREFIX);
-        let Ok(page) = self
-            .server
-            .member
-            .scan(Space::Shards, scan, Consistency::Stale)
-            .await
+        let Ok(page) = self.server.member.scan(Space::Shards, scan, Consistency::Stale).await
         else {
             return events;
         };
@@ -150,10 +136,7 @@ impl Follower {
 
     /// Returns whether a replica set has changed.
     fn update_clusters(&mut self, records: &[(Key, Record)]) -> bool {
-        let known = self
-            .clusters
-            .iter()
-            .map(|(key, (modified, _))| (key, *modified));
+        let known = self.clusters.iter().map(|(key, (modified, _))| (key, *modified));
         if known.eq(records.iter().map(|(key, record)| (key, record.modified))) {
             return false;
         }
@@ -174,12 +157,7 @@ impl Follower {
         let cluster: Cluster = decode(key, &record.value)
             .inspect_err(|error| tracing::warn!(%error, "the sentinel port cannot read a cluster"))
             .ok()?;
-        ReplicaSet::new(
-            key.strip_prefix(CLUSTER_PREFIX)?,
-            record.created,
-            &cluster,
-            &self.defaults,
-        )
+        ReplicaSet::new(key.strip_prefix(CLUSTER_PREFIX)?, record.created, &cluster, &self.defaults)
     }
 }
 
@@ -245,9 +223,8 @@ async fn discover(server: &SentinelServer, sentinels: &watch::Sender<Sentinels>)
 async fn fetch_reports(server: &SentinelServer, shards: &Shards, reports: &watch::Sender<Reports>) {
     loop {
         if let Some(mut found) = shards.instance_reports(&server.member).await {
-            let offsets = found
-                .iter_mut()
-                .map(|(id, it)| (id.clone(), std::mem::take(&mut it.offset)));
+            let offsets =
+                found.iter_mut().map(|(id, it)| (id.clone(), std::mem::take(&mut it.offset)));
             server.directory.set_offsets(offsets.collect());
             if found != *reports.borrow() {
                 reports.send_replace(found);

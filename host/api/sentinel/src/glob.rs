@@ -54,14 +54,7 @@ mod tests {
 
     #[test]
     fn classes_and_escapes() {
-        for pattern in [
-            "*",
-            "[-+]sdown",
-            "?[t-r]*n",
-            "[^-]sdow[n",
-            "\\+s*",
-            "[\\]+]*",
-        ] {
+        for pattern in ["*", "[-+]sdown", "?[t-r]*n", "[^-]sdow[n", "\\+s*", "[\\]+]*"] {
             assert!(matches(pattern.as_bytes(), b"+sdown"), "{pattern}");
         }
         for pattern in ["", "sdown", "[^+]*", "\\*", "+sdown?", "[]*", "+SDOWN"] {

@@ -37,22 +37,14 @@ impl NameIndex {
         for set in sets {
             names.entry(set.short_name().to_owned()).or_insert(set);
         }
-        Self {
-            names,
-            sentinels,
-            ..Self::default()
-        }
+        Self { names, sentinels, ..Self::default() }
     }
 
     /// The replica sets with these paths, under the names that they have here.
     pub(crate) fn only(&self, paths: &BTreeSet<String>) -> Self {
         let mut names = self.names.clone();
         names.retain(|_, set| paths.contains(&set.path));
-        Self {
-            names,
-            sentinels: self.sentinels.clone(),
-            ..Self::default()
-        }
+        Self { names, sentinels: self.sentinels.clone(), ..Self::default() }
     }
 
     /// A replica set that the client may not read does not exist for it.
@@ -63,15 +55,11 @@ impl NameIndex {
 
     /// The names that have a master for this client.
     pub(crate) fn masters(&self, who: &Identity) -> Vec<(&String, &Arc<ReplicaSet>)> {
-        self.with_master()
-            .filter(|(_, set)| set.is_visible_to(who))
-            .collect()
+        self.with_master().filter(|(_, set)| set.is_visible_to(who)).collect()
     }
 
     fn with_master(&self) -> impl Iterator<Item = (&String, &Arc<ReplicaSet>)> {
-        self.names
-            .iter()
-            .filter(|(_, set)| set.master_addr().is_some())
+        self.names.iter().filter(|(_, set)| set.master_addr().is_some())
     }
 
     /// Answers `SENTINEL MASTERS` with slices of one buffer that all clients share.
@@ -103,9 +91,6 @@ impl NameIndex {
             fields::master(&mut reply, name, set, &self.sentinels);
             (Arc::clone(set), start..reply.len())
         });
-        EncodedMasters {
-            entries: entries.collect(),
-            bytes: reply.into_bytes(),
-        }
+        EncodedMasters { entries: entries.collect(), bytes: reply.into_bytes() }
     }
 }

@@ -13,10 +13,7 @@ pub(crate) fn without_token(
     server: &SentinelServer,
     certificate: Option<&str>,
 ) -> Option<Identity> {
-    let shown = Credentials {
-        token: None,
-        certificate,
-    };
+    let shown = Credentials { token: None, certificate };
     let who = server.security.access.identify(shown).ok()?;
     // The API may be on loopback and let everybody in, while this port is not.
     let is_known = who.kind() != IdentityKind::Anonymous || server.security.is_open;
@@ -31,20 +28,12 @@ pub(crate) async fn with_token(
     token: &[u8],
     takes_tokens: bool,
 ) -> Result<Identity, String> {
-    if server
-        .security
-        .clear_text
-        .as_ref()
-        .is_some_and(|it| it.admits(remote, token))
-    {
+    if server.security.clear_text.as_ref().is_some_and(|it| it.admits(remote, token)) {
         return Ok(Identity::anonymous());
     }
     let access = &server.security.access;
     let token = String::from_utf8_lossy(token);
-    let shown = Credentials {
-        token: Some(&token),
-        certificate: None,
-    };
+    let shown = Credentials { token: Some(&token), certificate: None };
     let error = match takes_tokens.then(|| access.identify(shown)) {
         Some(Ok(who)) => return may_read_clusters(&who).map(|()| who),
         Some(Err(error @ LoginError::NotReady)) => return Err(format!("LOADING {error}")),

@@ -75,16 +75,8 @@ impl SentinelOptions {
             true => Ok(()),
             false => Err(SentinelOptionError::OutOfRange { option, range }),
         };
-        within(
-            "quorum_timeout_ms",
-            self.quorum_timeout_ms,
-            500..=86_400_000,
-        )?;
-        within(
-            "max_connections",
-            self.max_connections as u64,
-            1..=1_000_000,
-        )?;
+        within("quorum_timeout_ms", self.quorum_timeout_ms, 500..=86_400_000)?;
+        within("max_connections", self.max_connections as u64, 1..=1_000_000)?;
         within("client_timeout_ms", self.client_timeout_ms, 100..=600_000)
     }
 

@@ -36,18 +36,12 @@ pub(crate) struct OtherSentinel {
 impl Sentinels {
     /// Before any other member has answered.
     pub(crate) fn new(member: &Member) -> Self {
-        Self {
-            quorum: member.voters().len() / 2 + 1,
-            others: BTreeMap::new(),
-        }
+        Self { quorum: member.voters().len() / 2 + 1, others: BTreeMap::new() }
     }
 
     /// Asks all other members. One that does not answer keeps its last address.
     pub(crate) async fn refreshed(&self, member: &Member) -> Self {
-        let ids = member
-            .addresses()
-            .into_keys()
-            .filter(|id| *id != member.id());
+        let ids = member.addresses().into_keys().filter(|id| *id != member.id());
         let asked = ids.map(|id| async move {
             let answer = member.ask(id, TOPIC, Vec::new(), ANSWER_TIMEOUT).await;
             let addr = match &answer {
@@ -55,19 +49,9 @@ impl Sentinels {
                 Err(_) => self.others.get(&id)?.addr.clone(),
             };
             let (run_id, is_up) = (run_id(member, id), answer.is_ok());
-            Some((
-                id,
-                OtherSentinel {
-                    run_id,
-                    addr,
-                    is_up,
-                },
-            ))
+            Some((id, OtherSentinel { run_id, addr, is_up }))
         });
-        Self {
-            others: join_all(asked).await.into_iter().flatten().collect(),
-            ..Self::new(member)
-        }
+        Self { others: join_all(asked).await.into_iter().flatten().collect(), ..Self::new(member) }
     }
 }
 

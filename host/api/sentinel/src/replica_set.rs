@@ -77,9 +77,7 @@ impl ReplicaSet {
         let master = shard.announced_master()?;
         let replicas = shard.nodes.iter().filter(|node| node.id != master.id);
         let settings = &cluster.settings;
-        let interval_ms = settings
-            .probe_interval_ms
-            .unwrap_or(defaults.probe_interval_ms);
+        let interval_ms = settings.probe_interval_ms.unwrap_or(defaults.probe_interval_ms);
         let probes = settings.failover_after.unwrap_or(defaults.failover_after);
         Some(Self {
             path: path.to_owned(),
@@ -98,8 +96,7 @@ impl ReplicaSet {
     /// The same with what its nodes have told the leader.
     pub(crate) fn with(&self, reports: &HashMap<NodeId, InstanceReport>) -> Self {
         let mut set = self.clone();
-        set.replicas
-            .retain(|it| reports.get(&it.id).is_none_or(|report| report.is_announced));
+        set.replicas.retain(|it| reports.get(&it.id).is_none_or(|report| report.is_announced));
         for instance in set.replicas.iter_mut().chain([&mut set.master]) {
             let Some(report) = reports.get(&instance.id) else {
                 continue;
@@ -124,13 +121,7 @@ impl ReplicaSet {
     }
 
     pub(crate) fn is_visible_to(&self, who: &Identity) -> bool {
-        decide(
-            who.role(),
-            Scope::Shards,
-            Verb::Read,
-            Target::One(&self.path),
-        )
-        .is_ok()
+        decide(who.role(), Scope::Shards, Verb::Read, Target::One(&self.path)).is_ok()
     }
 
     /// A master at `a:1` with a replica at `b:2`.

@@ -25,10 +25,7 @@ pub(crate) struct Reply {
 
 impl Reply {
     pub(crate) fn new(version: RespVersion) -> Self {
-        Self {
-            version,
-            ..Self::default()
-        }
+        Self { version, ..Self::default() }
     }
 
     fn line(&mut self, kind: char, text: impl Display) -> &mut Self {

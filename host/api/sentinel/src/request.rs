@@ -83,9 +83,7 @@ fn header(rest: &mut &[u8], kind: u8) -> Result<Option<usize>, ProtocolError> {
         return Ok(None);
     };
     *rest = &rest[line.len()..];
-    let digits = line
-        .strip_prefix(&[kind])
-        .and_then(|it| it.strip_suffix(b"\r\n"));
+    let digits = line.strip_prefix(&[kind]).and_then(|it| it.strip_suffix(b"\r\n"));
     let number = digits.and_then(|it| str::from_utf8(it).ok()?.parse().ok());
     number.map(Some).ok_or(ProtocolError::Malformed)
 }
@@ -143,10 +141,7 @@ mod tests {
     fn each_fault_is_named() {
         for (input, error) in [
             ("*129\r\n", ProtocolError::TooManyWords),
-            (
-                &format!("{}\n", "a ".repeat(129)),
-                ProtocolError::TooManyWords,
-            ),
+            (&format!("{}\n", "a ".repeat(129)), ProtocolError::TooManyWords),
             ("*1\r\n$18446744073709551615\r\n", ProtocolError::TooLong),
             (&"a".repeat(MAX_BYTES), ProtocolError::TooLong),
             ("*1\r\n*1\r\n", ProtocolError::Malformed),

@@ -86,9 +86,7 @@ impl SentinelServer {
         registry: &Registry,
     ) -> prometheus::Result<Arc<Self>> {
         let metrics = SentinelMetrics::new(registry)?;
-        metrics
-            .max_connections
-            .set(options.max_connections.try_into().unwrap_or(i64::MAX));
+        metrics.max_connections.set(options.max_connections.try_into().unwrap_or(i64::MAX));
         Ok(Arc::new(Self {
             member,
             security,
@@ -125,11 +123,7 @@ impl SentinelServer {
             if connections.len() >= self.max_connections {
                 self.refuse(stream, remote, "more clients than sentinel.max_connections");
             } else if permit.is_none() && !self.security.is_open {
-                self.refuse(
-                    stream,
-                    remote,
-                    "more logins at a time than access.limits.handshakes",
-                );
+                self.refuse(stream, remote, "more logins at a time than access.limits.handshakes");
             } else {
                 last_id += 1;
                 let session = Session::new(Arc::clone(&self), last_id, remote, permit);

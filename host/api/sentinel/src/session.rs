@@ -82,17 +82,11 @@ impl Session {
     /// Whether its token has ended, or its role has changed, since its login.
     pub(crate) fn is_revoked(&self) -> bool {
         let access = &self.server.security.access;
-        self.who
-            .as_ref()
-            .is_some_and(|who| !access.still_admits(who))
+        self.who.as_ref().is_some_and(|who| !access.still_admits(who))
     }
 
     pub(crate) fn deliver(&mut self, event: &SentinelEvent) {
-        if self
-            .who
-            .as_ref()
-            .is_some_and(|who| event.set.is_visible_to(who))
-        {
+        if self.who.as_ref().is_some_and(|who| event.set.is_visible_to(who)) {
             self.subscriptions.deliver(event, &mut self.reply);
         }
     }
@@ -162,8 +156,7 @@ impl Session {
 
     fn subscribe(&mut self, matching: Matching, names: &[&[u8]]) -> Result<(), String> {
         self.subscriptions.add(matching, names, &mut self.reply)?;
-        self.subscriptions
-            .listen(&self.server.directory, &self.server.metrics.subscribers);
+        self.subscriptions.listen(&self.server.directory, &self.server.metrics.subscribers);
         Ok(())
     }
 
@@ -187,10 +180,7 @@ impl Session {
     }
 
     async fn hello(&mut self, mut arguments: &[&[u8]]) -> Result<(), String> {
-        let version = match arguments
-            .split_off_first()
-            .map(|it| keyword(it).parse::<i64>())
-        {
+        let version = match arguments.split_off_first().map(|it| keyword(it).parse::<i64>()) {
             None => self.reply.version,
             Some(Ok(2)) => RespVersion::Two,
             Some(Ok(3)) => RespVersion::Three,
@@ -249,13 +239,11 @@ impl Session {
 
     fn set_name(&mut self, name: &[u8]) -> Result<(), String> {
         if name.len() > MAX_CLIENT_NAME_BYTES {
-            return Err(format!(
-                "ERR a client's name has at most {MAX_CLIENT_NAME_BYTES} bytes"
-            ));
+            return Err(format!("ERR a client's name has at most {MAX_CLIENT_NAME_BYTES} bytes"));
         }
         if !name.iter().all(u8::is_ascii_graphic) {
             return Err(
-                "ERR Client names cannot contain spaces, newlines or special characters.".into(),
+                "ERR Client names cannot contain spaces, newlines or special characters.".into()
             );
         }
         self.name = (!name.is_empty()).then(|| name.into());

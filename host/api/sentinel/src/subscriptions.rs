@@ -57,19 +57,12 @@ impl Subscriptions {
         names: &[&[u8]],
         reply: &mut Reply,
     ) -> Result<(), String> {
-        let new = names
-            .iter()
-            .filter(|name| !self.has(matching, name))
-            .count();
+        let new = names.iter().filter(|name| !self.has(matching, name)).count();
         if self.all.len() + new > MAX_SUBSCRIPTIONS {
-            return Err(format!(
-                "ERR a connection has at most {MAX_SUBSCRIPTIONS} subscriptions"
-            ));
+            return Err(format!("ERR a connection has at most {MAX_SUBSCRIPTIONS} subscriptions"));
         }
         if names.iter().any(|name| name.len() > MAX_NAME_BYTES) {
-            return Err(format!(
-                "ERR a channel or pattern has at most {MAX_NAME_BYTES} bytes"
-            ));
+            return Err(format!("ERR a channel or pattern has at most {MAX_NAME_BYTES} bytes"));
         }
         self.all.reserve_exact(new);
         let kind = match matching {
@@ -82,11 +75,7 @@ impl Subscriptions {
                     Matching::Exact => name == channel.name().as_bytes(),
                     Matching::Pattern => glob::matches(name, channel.name().as_bytes()),
                 });
-                self.all.push(Subscription {
-                    matching,
-                    name: name.into(),
-                    channels,
-                });
+                self.all.push(Subscription { matching, name: name.into(), channels });
             }
             self.confirm(kind, Some(name), reply);
         }
@@ -95,8 +84,7 @@ impl Subscriptions {
 
     /// Receives the directory's events from now on.
     pub(crate) fn listen(&mut self, directory: &MasterDirectory, subscribers: &IntGauge) {
-        self.feed
-            .get_or_insert_with(|| (directory.subscribe(), GaugeGuard::new(subscribers)));
+        self.feed.get_or_insert_with(|| (directory.subscribe(), GaugeGuard::new(subscribers)));
     }
 
     /// Without names, removes all of this kind.
@@ -123,11 +111,7 @@ impl Subscriptions {
     }
 
     fn confirm(&self, kind: &str, name: Option<&[u8]>, reply: &mut Reply) {
-        reply
-            .push(3)
-            .string(kind)
-            .optional(name)
-            .integer(self.all.len() as u64);
+        reply.push(3).string(kind).optional(name).integer(self.all.len() as u64);
     }
 
     /// Waits for events. Dropping the future loses none.
@@ -149,11 +133,7 @@ impl Subscriptions {
 
     /// Writes the event once for each subscription that selects it.
     pub(crate) fn deliver(&self, event: &SentinelEvent, reply: &mut Reply) {
-        for it in self
-            .all
-            .iter()
-            .filter(|it| it.channels[event.channel as usize])
-        {
+        for it in self.all.iter().filter(|it| it.channels[event.channel as usize]) {
             match it.matching {
                 Matching::Exact => reply.push(3).string("message"),
                 Matching::Pattern => reply.push(4).string("pmessage").string(&it.name),

@@ -37,9 +37,7 @@ pub(crate) async fn watch(
             let checked = stream::iter(sets).map(|set| Box::pin(check(shards, set)));
             let paths: Vec<Option<String>> = checked.buffer_unordered(AT_ONCE).collect().await;
             let index = all.only(&paths.into_iter().flatten().collect());
-            server
-                .directory
-                .set_undisputed(Arc::new(index), began + VALID);
+            server.directory.set_undisputed(Arc::new(index), began + VALID);
         }
         sleep_until(began + INTERVAL).await;
     }
@@ -48,8 +46,5 @@ pub(crate) async fn watch(
 /// The path of a replica set whose master is undisputed.
 async fn check(shards: &Shards, set: Arc<ReplicaSet>) -> Option<String> {
     let cluster_ref = set.path.parse().ok()?;
-    shards
-        .is_undisputed(&cluster_ref, set.master_addr()?)
-        .await
-        .then(|| set.path.clone())
+    shards.is_undisputed(&cluster_ref, set.master_addr()?).await.then(|| set.path.clone())
 }

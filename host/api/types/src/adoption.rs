@@ -30,10 +30,7 @@ pub fn account(provider: &BindingName, filter: &AccountFilter) -> Call<AccountLi
 
 /// Lists the record sets of a zone at its provider.
 pub fn existing(zone: &ZoneName, filter: &ExistingFilter) -> Call<ExistingSets> {
-    Call::new(
-        Method::GET,
-        with_query(&(zone_path(zone) + "/existing"), filter),
-    )
+    Call::new(Method::GET, with_query(&(zone_path(zone) + "/existing"), filter))
 }
 
 /// Makes record sets desired as the provider has them.
@@ -48,18 +45,12 @@ pub fn release(zone: &ZoneName, spec: &ReleaseSpec, dry_run: bool) -> Call<Relea
 
 /// Lists the names of a zone that have different addresses per line.
 pub fn proposals(zone: &ZoneName, filter: &ProposalFilter) -> Call<Proposals> {
-    Call::new(
-        Method::GET,
-        with_query(&(zone_path(zone) + "/proposals"), filter),
-    )
+    Call::new(Method::GET, with_query(&(zone_path(zone) + "/proposals"), filter))
 }
 
 /// Says what turning a name into a service would do. Unlike a dry run of [`convert`], it needs no right to write.
 pub fn preview(zone: &ZoneName, name: &str) -> Call<ServiceConversion> {
-    Call::new(
-        Method::GET,
-        format!("{}/proposals/{}", zone_path(zone), segment(name)),
-    )
+    Call::new(Method::GET, format!("{}/proposals/{}", zone_path(zone), segment(name)))
 }
 
 /// Turns a name into a service. `choices` is a [`ServiceChoices`], or JSON that is meant to be one.
@@ -74,8 +65,5 @@ pub fn convert(
 
 fn post<A>(zone: &ZoneName, below: &str, dry_run: bool) -> Call<A> {
     let path = zone_path(zone) + below;
-    Call::new(
-        Method::POST,
-        with_query(&path, &AdoptionOptions { dry_run }),
-    )
+    Call::new(Method::POST, with_query(&path, &AdoptionOptions { dry_run }))
 }

@@ -85,9 +85,6 @@ impl<A> Call<A> {
 
     /// The same request, to be refused with 412 unless the precondition holds.
     pub fn only_if(self, precondition: Option<Precondition>) -> Self {
-        Self {
-            precondition,
-            ..self
-        }
+        Self { precondition, ..self }
     }
 }

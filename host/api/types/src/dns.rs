@@ -322,10 +322,7 @@ mod tests {
     #[test]
     fn all_zones_are_asked_about_or_one() {
         let zone = Some("example.com".to_owned());
-        let one = plan(&OneZone {
-            zone,
-            provider: None,
-        });
+        let one = plan(&OneZone { zone, provider: None });
         assert_eq!(one.path, "/api/v1/dns/plan?zone=example.com");
         assert_eq!(plan(&OneZone::default()).path, "/api/v1/dns/plan");
     }

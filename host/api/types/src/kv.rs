@@ -37,10 +37,7 @@ impl Item {
     /// A key of the store, with its value or without.
     pub fn new(item: portolan_kv::Item, has_value: bool) -> Self {
         let value = has_value.then_some(&item.value[..]);
-        Self {
-            lease: item.lease,
-            ..Self::of(item.key, value, item.revision)
-        }
+        Self { lease: item.lease, ..Self::of(item.key, value, item.revision) }
     }
 
     /// The key after a change.
@@ -140,12 +137,7 @@ impl TxnStep {
     /// Puts any bytes.
     pub fn put(key: Key, value: &[u8], lease: Option<LeaseId>) -> Self {
         let item = Item::of(key, Some(value), Revision::ZERO);
-        Self::Put {
-            key: item.key,
-            value: item.value,
-            value_base64: item.value_base64,
-            lease,
-        }
+        Self::Put { key: item.key, value: item.value, value_base64: item.value_base64, lease }
     }
 }
 

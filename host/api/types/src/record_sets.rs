@@ -81,11 +81,7 @@ pub fn resume(set: &SetAddress, value: Option<String>) -> Call<RecordSetView> {
 fn path(set: &SetAddress, action: &str, value: Option<String>) -> String {
     let [zone, name, rtype] = [&set.zone, &set.name, &set.rtype].map(|part| segment(part));
     let given = |text: &String| (!text.is_empty()).then(|| text.clone());
-    let query = SwitchQuery {
-        line: given(&set.line),
-        set_id: given(&set.set_id),
-        value,
-    };
+    let query = SwitchQuery { line: given(&set.line), set_id: given(&set.set_id), value };
     let path = format!("{ROOT}/zones/{zone}/record-sets/{name}/{rtype}{action}");
     with_query(&path, &query)
 }

@@ -149,11 +149,7 @@ pub fn description() -> Call<Value> {
 }
 
 /// All characters but the unreserved ones of RFC 3986.
-const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
-    .remove(b'-')
-    .remove(b'_')
-    .remove(b'.')
-    .remove(b'~');
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
 /// A name as one segment of a path, or as a value of a query: names may be in any language.
 pub fn segment(name: &str) -> String {

@@ -85,10 +85,7 @@ pub fn get(site: &str) -> Call<SiteView> {
 
 /// Forecasts the loss of one site.
 pub fn check(site: &str, asks_providers: bool) -> Call<Forecast> {
-    Call::new(
-        Method::GET,
-        format!("{}/check?providers={asks_providers}", path(site)),
-    )
+    Call::new(Method::GET, format!("{}/check?providers={asks_providers}", path(site)))
 }
 
 /// Forecasts the loss of each site.

@@ -78,10 +78,7 @@ impl SetupError {
 
     /// A wrong option.
     pub fn option(option: impl Into<String>, reason: impl Into<String>) -> Self {
-        Self::Option {
-            option: option.into(),
-            reason: reason.into(),
-        }
+        Self::Option { option: option.into(), reason: reason.into() }
     }
 }
 
@@ -102,10 +99,9 @@ impl Reach {
             return Err(OutOfReach::NotAllowed(*private));
         }
         match self.family {
-            Some(family) if admitted.is_empty() => Err(OutOfReach::Family {
-                host: host.to_owned(),
-                family,
-            }),
+            Some(family) if admitted.is_empty() => {
+                Err(OutOfReach::Family { host: host.to_owned(), family })
+            }
             _ => Ok(admitted),
         }
     }
@@ -203,29 +199,18 @@ mod tests {
 
     #[test]
     fn a_name_with_one_private_address_is_not_dialled() {
-        let public = Reach {
-            family: None,
-            private: false,
-            networks: None,
-        };
+        let public = Reach { family: None, private: false, networks: None };
         let both = addresses(&["8.8.8.8", "10.0.0.1"]);
         let refused = public.admit("x.example.com", both.clone()).unwrap_err();
         assert_eq!(refused, OutOfReach::Private("10.0.0.1".parse().unwrap()));
-        let private = Reach {
-            private: true,
-            ..public
-        };
+        let private = Reach { private: true, ..public };
         assert_eq!(private.admit("x.example.com", both.clone()), Ok(both));
     }
 
     #[test]
     fn a_private_address_must_be_in_a_network_that_the_member_allows() {
         let networks: [IpNet; 1] = ["10.0.0.0/8".parse().unwrap()];
-        let reach = Reach {
-            family: None,
-            private: true,
-            networks: Some(networks.into()),
-        };
+        let reach = Reach { family: None, private: true, networks: Some(networks.into()) };
         let admit = |address: &str| reach.admit("x.example.com", addresses(&[address]));
         assert!(admit("10.1.2.3").is_ok() && admit("8.8.8.8").is_ok());
         for outside in ["192.168.0.1", "127.0.0.1", "169.254.169.254", "::1"] {
@@ -237,28 +222,17 @@ mod tests {
 
     #[test]
     fn only_the_wanted_family_is_dialled() {
-        let reach = Reach {
-            family: Some(Family::Ipv6),
-            private: false,
-            networks: None,
-        };
+        let reach = Reach { family: Some(Family::Ipv6), private: false, networks: None };
         let found = addresses(&["8.8.8.8", "2400:3200::1"]);
         let admitted = reach.admit("x.example.com", found).unwrap();
         assert_eq!(admitted, addresses(&["2400:3200::1"]));
         let refused = reach.admit("x.example.com", addresses(&["8.8.8.8"]));
-        assert_eq!(
-            refused.unwrap_err().to_string(),
-            "x.example.com has no ipv6 address"
-        );
+        assert_eq!(refused.unwrap_err().to_string(), "x.example.com has no ipv6 address");
     }
 
     #[test]
     fn an_address_in_a_url_is_checked_too() {
-        let reach = Reach {
-            family: None,
-            private: false,
-            networks: None,
-        };
+        let reach = Reach { family: None, private: false, networks: None };
         let url = |text: &str| Url::parse(text).unwrap();
         assert!(reach.admit_url(&url("http://169.254.169.254/")).is_err());
         assert!(reach.admit_url(&url("http://[::1]:80/")).is_err());

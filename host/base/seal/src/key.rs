@@ -130,15 +130,9 @@ impl ClusterKey {
     pub fn seal(&self, context: &str, plain: &[u8]) -> Vec<u8> {
         let key = self.0.read().first.clone();
         let nonce: [u8; NONCE_BYTES] = rand::random();
-        let payload = Payload {
-            msg: plain,
-            aad: context.as_bytes(),
-        };
+        let payload = Payload { msg: plain, aad: context.as_bytes() };
         let sealed = key.cipher().encrypt(XNonce::from_slice(&nonce), payload);
-        #[expect(
-            clippy::expect_used,
-            reason = "encrypting to memory fails only beyond 256 GiB"
-        )]
+        #[expect(clippy::expect_used, reason = "encrypting to memory fails only beyond 256 GiB")]
         let sealed = sealed.expect("a secret fits in memory");
         let id = key.id.as_bytes().as_slice();
         [&[VERSION], id, nonce.as_slice(), sealed.as_slice()].concat()
@@ -200,10 +194,7 @@ struct KeyRing {
 impl KeyRing {
     fn new(keys: impl IntoIterator<Item = SealingKey>) -> Option<Self> {
         let mut keys = keys.into_iter();
-        Some(Self {
-            first: keys.next()?,
-            others: keys.collect(),
-        })
+        Some(Self { first: keys.next()?, others: keys.collect() })
     }
 
     fn iter(&self) -> impl Iterator<Item = &SealingKey> {
@@ -223,26 +214,16 @@ struct SealingKey {
 
 impl SealingKey {
     fn new(bytes: Zeroizing<[u8; KEY_BYTES]>) -> Self {
-        let digest: [u8; 32] = keyed(&bytes)
-            .chain_update(NAMING)
-            .finalize()
-            .into_bytes()
-            .into();
+        let digest: [u8; 32] = keyed(&bytes).chain_update(NAMING).finalize().into_bytes().into();
         let mut id = [0; KeyId::BYTES];
         id.copy_from_slice(&digest[..KeyId::BYTES]);
-        Self {
-            bytes,
-            id: KeyId::from_bytes(id),
-        }
+        Self { bytes, id: KeyId::from_bytes(id) }
     }
 
     /// Opens what follows the version and the key's id in a sealed value.
     fn open(&self, context: &str, sealed: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
         let (nonce, msg) = sealed.split_first_chunk::<NONCE_BYTES>()?;
-        let payload = Payload {
-            msg,
-            aad: context.as_bytes(),
-        };
+        let payload = Payload { msg, aad: context.as_bytes() };
         let plain = self.cipher().decrypt(XNonce::from_slice(nonce), payload);
         plain.ok().map(Zeroizing::new)
     }
@@ -278,15 +259,9 @@ mod tests {
     fn a_sealed_secret_opens_with_its_key_in_its_place_and_nowhere_else() {
         let key = ClusterKey::random();
         let sealed = key.seal("provider/home/api-key", b"secret");
-        assert_eq!(
-            &*key.open("provider/home/api-key", &sealed).unwrap(),
-            b"secret"
-        );
+        assert_eq!(&*key.open("provider/home/api-key", &sealed).unwrap(), b"secret");
         assert_eq!(key.open("provider/other/api-key", &sealed), Err(SealError));
-        assert_eq!(
-            ClusterKey::random().open("provider/home/api-key", &sealed),
-            Err(SealError)
-        );
+        assert_eq!(ClusterKey::random().open("provider/home/api-key", &sealed), Err(SealError));
     }
 
     #[test]
@@ -384,13 +359,7 @@ mod tests {
         assert_eq!(ClusterKey::from_bytes(&bytes).unwrap().ids(), keys.ids());
         let line = "ab".repeat(32);
         assert_eq!(ClusterKey::from_text(&line).unwrap().ids().len(), 1);
-        for wrong in [
-            "",
-            "\n",
-            "ab",
-            &format!("{line}\n\n{line}"),
-            &format!("{line}0"),
-        ] {
+        for wrong in ["", "\n", "ab", &format!("{line}\n\n{line}"), &format!("{line}0")] {
             assert!(ClusterKey::from_text(wrong).is_none(), "{wrong:?}");
         }
         assert!(

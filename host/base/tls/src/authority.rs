@@ -36,10 +36,7 @@ impl Authority {
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         params.extended_key_usages.clear();
-        Ok(Self {
-            certificate: params.self_signed(&key)?.into(),
-            issuer: Issuer::new(params, key),
-        })
+        Ok(Self { certificate: params.self_signed(&key)?.into(), issuer: Issuer::new(params, key) })
     }
 
     /// An authority from its certificate and its key (PKCS #8), both in DER.
@@ -48,15 +45,10 @@ impl Authority {
     /// When one of them is damaged.
     pub fn load(certificate: CertificateDer<'static>, key: &[u8]) -> Result<Self, TlsError> {
         // What it issues must name it exactly as its certificate does.
-        let common_name = CertificateInfo::of(&certificate)?
-            .common_name
-            .unwrap_or_default();
+        let common_name = CertificateInfo::of(&certificate)?.common_name.unwrap_or_default();
         let mut params = CertificateParams::default();
         params.distinguished_name = named(&common_name);
-        Ok(Self {
-            certificate,
-            issuer: Issuer::new(params, KeyPair::try_from(key)?),
-        })
+        Ok(Self { certificate, issuer: Issuer::new(params, KeyPair::try_from(key)?) })
     }
 
     /// Its certificate, which others must trust.
@@ -113,10 +105,8 @@ pub(crate) fn params(
     params.serial_number = Some(SerialNumber::from_slice(&serial));
     params.is_ca = IsCa::ExplicitNoCa;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-    params.extended_key_usages = vec![
-        ExtendedKeyUsagePurpose::ServerAuth,
-        ExtendedKeyUsagePurpose::ClientAuth,
-    ];
+    params.extended_key_usages =
+        vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
     params.use_authority_key_identifier_extension = true;
     Ok(params)
 }
@@ -136,16 +126,9 @@ mod tests {
     fn an_authority_is_loaded_again_and_issues_as_before() {
         let founded = Authority::found("Portolan group 00ff, authority 1").unwrap();
         let loaded = Authority::load(founded.certificate().clone(), &founded.key()).unwrap();
-        let names = [
-            "a.example".to_owned(),
-            "10.0.0.1".to_owned(),
-            "::1".to_owned(),
-        ];
+        let names = ["a.example".to_owned(), "10.0.0.1".to_owned(), "::1".to_owned()];
         let identity = loaded.issue("member 1", &names).unwrap();
-        assert_eq!(
-            identity.issuer(),
-            Some(Fingerprint::of(founded.certificate()))
-        );
+        assert_eq!(identity.issuer(), Some(Fingerprint::of(founded.certificate())));
         let info = CertificateInfo::of(identity.certificate()).unwrap();
         assert_eq!(info.names, names);
         assert_eq!(info.common_name.as_deref(), Some("member 1"));

@@ -33,18 +33,13 @@ impl CertificateInfo {
             .next()
             .and_then(|name| name.as_str().ok())
             .map(str::to_owned);
-        let alternatives = parsed
-            .subject_alternative_name()
-            .map_err(TlsError::certificate)?;
+        let alternatives = parsed.subject_alternative_name().map_err(TlsError::certificate)?;
         let names = match alternatives {
             Some(names) => names.value.general_names.iter().filter_map(text).collect(),
             None => Vec::new(),
         };
-        let ms = |time: ASN1Time| {
-            u64::try_from(time.timestamp())
-                .unwrap_or(0)
-                .saturating_mul(1_000)
-        };
+        let ms =
+            |time: ASN1Time| u64::try_from(time.timestamp()).unwrap_or(0).saturating_mul(1_000);
         Ok(Self {
             common_name,
             names,

@@ -89,8 +89,7 @@ impl Credentials {
         if MemberName::of(own).as_ref() != Some(&member) {
             return Err(unfit("it does not name this member alone".to_owned()));
         }
-        tls.verify(own, above)
-            .map_err(|error| unfit(error.to_string()))
+        tls.verify(own, above).map_err(|error| unfit(error.to_string()))
     }
 }
 
@@ -152,10 +151,7 @@ mod tests {
             (issue(&operator, &[MEMBER]), "not valid for name"),
             (issue(&operator, &[OTHER, GROUP]), "not valid for name"),
             (issue(&operator, &[OTHER, MEMBER, GROUP]), "alone"),
-            (
-                issue(&operator, &["*.00ff.portolan.internal", GROUP]),
-                "alone",
-            ),
+            (issue(&operator, &["*.00ff.portolan.internal", GROUP]), "alone"),
         ] {
             let credentials = member(&group, set(Some(identity), &operator));
             let error = credentials.check().unwrap_err().to_string();

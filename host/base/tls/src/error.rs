@@ -43,10 +43,7 @@ pub enum TlsError {
 
 impl TlsError {
     pub(crate) fn certificate(reason: impl ToString) -> Self {
-        Self::Unreadable {
-            what: "certificate",
-            reason: reason.to_string(),
-        }
+        Self::Unreadable { what: "certificate", reason: reason.to_string() }
     }
 
     pub(crate) fn setup(reason: impl ToString) -> Self {

@@ -108,11 +108,7 @@ impl PemFile {
     fn read(option: &'static str, path: &Path) -> Result<Self, TlsError> {
         let text = portolan_types::text::read(path, Kind::Key);
         let text = text.map_err(|error| wrong(option, path, &error))?;
-        Ok(Self {
-            option,
-            path: path.to_owned(),
-            text: Zeroizing::new(text.into_bytes()),
-        })
+        Ok(Self { option, path: path.to_owned(), text: Zeroizing::new(text.into_bytes()) })
     }
 
     fn parse<T>(&self, parse: impl FnOnce(&[u8]) -> Result<T, TlsError>) -> Result<T, TlsError> {
@@ -121,11 +117,7 @@ impl PemFile {
 }
 
 fn wrong(option: &'static str, path: &Path, reason: &dyn std::fmt::Display) -> TlsError {
-    TlsError::File {
-        option,
-        path: path.to_owned(),
-        reason: reason.to_string(),
-    }
+    TlsError::File { option, path: path.to_owned(), reason: reason.to_string() }
 }
 
 #[cfg(test)]
@@ -153,10 +145,7 @@ mod tests {
         let changed = files.read().unwrap();
         assert!(changed != pem);
         let error = changed.clients.parse().unwrap_err().to_string();
-        assert!(
-            error.contains("tls.certificate") && error.contains("chain.pem"),
-            "{error}"
-        );
+        assert!(error.contains("tls.certificate") && error.contains("chain.pem"), "{error}");
         std::fs::remove_file(path("key.pem")).unwrap();
         let error = files.read().err().unwrap().to_string();
         assert!(error.contains("tls.key"), "{error}");

@@ -76,10 +76,7 @@ mod tests {
     fn a_fingerprint_reads_back_and_anything_else_is_refused() {
         let fingerprint = Fingerprint::of(b"");
         let text = fingerprint.to_string();
-        assert_eq!(
-            text,
-            "sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
-        );
+        assert_eq!(text, "sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855");
         assert_eq!(text.parse(), Ok(fingerprint));
         for wrong in ["", "sha256:", &text[7..], &text[..70]] {
             assert!(wrong.parse::<Fingerprint>().is_err(), "{wrong}");

@@ -26,10 +26,7 @@ pub struct Identity {
 impl Identity {
     /// `chain` must not be empty.
     pub(crate) fn new(chain: Vec<CertificateDer<'static>>, key: &KeyPair) -> Self {
-        Self {
-            chain,
-            key: PrivatePkcs8KeyDer::from(key.serialize_der()).into(),
-        }
+        Self { chain, key: PrivatePkcs8KeyDer::from(key.serialize_der()).into() }
     }
 
     /// An identity that nobody vouches for: others know it by its fingerprint alone.

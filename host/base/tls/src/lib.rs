@@ -9,10 +9,7 @@
 //!
 //! The crate opens no sockets, and reads no files but the operator's and the system's certificates.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "rustls checks certificates by the real clock"
-)]
+#![allow(clippy::disallowed_methods, reason = "rustls checks certificates by the real clock")]
 #![forbid(unsafe_code)]
 
 mod authority;

@@ -61,11 +61,7 @@ impl MemberTls {
         client.alpn_protocols = vec![MEMBER_ALPN.to_vec()];
         client.resumption = Resumption::disabled();
 
-        Ok(Self {
-            server: Arc::new(server),
-            client: Arc::new(client),
-            verifier,
-        })
+        Ok(Self { server: Arc::new(server), client: Arc::new(client), verifier })
     }
 
     /// Whether a caller that presented this chain would be accepted now.
@@ -95,9 +91,7 @@ impl fmt::Debug for MemberTls {
 pub(crate) fn trust(authorities: &[CertificateDer<'_>]) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
     for authority in authorities {
-        roots
-            .add(authority.clone())
-            .map_err(TlsError::certificate)?;
+        roots.add(authority.clone()).map_err(TlsError::certificate)?;
     }
     Ok(roots)
 }
@@ -113,10 +107,7 @@ mod tests {
     const GROUP: &str = "00112233445566778899aabbccddeeff";
 
     fn names(id: u64) -> Vec<String> {
-        let member = MemberName {
-            id,
-            group: GROUP.to_owned(),
-        };
+        let member = MemberName { id, group: GROUP.to_owned() };
         vec![member.to_string(), crate::group_name(GROUP)]
     }
 
@@ -143,19 +134,12 @@ mod tests {
         let caller = dial(&one, 2, &two).unwrap().unwrap();
         assert_eq!((caller.id, caller.group.as_str()), (1, GROUP));
         // Another member than the expected one answers.
-        assert!(
-            dial(&one, 3, &two)
-                .unwrap_err()
-                .contains("not valid for name")
-        );
+        assert!(dial(&one, 3, &two).unwrap_err().contains("not valid for name"));
     }
 
     #[test]
     fn strangers_get_no_connection() {
-        let (ours, theirs) = (
-            Authority::found("a").unwrap(),
-            Authority::found("a").unwrap(),
-        );
+        let (ours, theirs) = (Authority::found("a").unwrap(), Authority::found("a").unwrap());
         let server = member(1, &ours, &[&ours]);
         // It trusts our authority, but presents a certificate of another one with the same name.
         let foreign = member(2, &theirs, &[&ours]);
@@ -180,10 +164,7 @@ mod tests {
 
     #[test]
     fn a_certificate_is_worth_nothing_once_its_authority_is_dropped() {
-        let (old, new) = (
-            Authority::found("old").unwrap(),
-            Authority::found("new").unwrap(),
-        );
+        let (old, new) = (Authority::found("old").unwrap(), Authority::found("new").unwrap());
         let identity = old.issue("member", &names(2)).unwrap();
         let chain = [identity.certificate().clone(), old.certificate().clone()];
         let rotating = member(1, &new, &[&old, &new]);

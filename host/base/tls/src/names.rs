@@ -21,9 +21,7 @@ pub fn group_name(group: &str) -> String {
 
 /// Whether a client asks for a member, and not for a host name of the operator's.
 pub fn is_between_members(server_name: &str) -> bool {
-    server_name
-        .strip_suffix(DOMAIN)
-        .is_some_and(|rest| rest.ends_with('.'))
+    server_name.strip_suffix(DOMAIN).is_some_and(|rest| rest.ends_with('.'))
 }
 
 /// The name of one member: `member-3.<group>.portolan.internal`.
@@ -48,11 +46,7 @@ impl MemberName {
     /// When the group's id cannot be part of a name.
     pub fn expected(id: Option<u64>, group: &str) -> Result<ServerName<'static>, TlsError> {
         let name = match id {
-            Some(id) => Self {
-                id,
-                group: group.to_owned(),
-            }
-            .to_string(),
+            Some(id) => Self { id, group: group.to_owned() }.to_string(),
             None => group_name(group),
         };
         ServerName::try_from(name).map_err(TlsError::setup)
@@ -74,10 +68,7 @@ impl FromStr for MemberName {
             let (member, group) = rest.split_once('.')?;
             let id = member.strip_prefix("member-")?.parse().ok()?;
             let is_id = !group.is_empty() && !group.contains('.');
-            is_id.then(|| Self {
-                id,
-                group: group.to_owned(),
-            })
+            is_id.then(|| Self { id, group: group.to_owned() })
         };
         parse().ok_or("not the name of a member")
     }
@@ -89,10 +80,7 @@ mod tests {
 
     #[test]
     fn a_members_name_reads_back_and_no_other_name_is_one() {
-        let name = MemberName {
-            id: 12,
-            group: "00ff".to_owned(),
-        };
+        let name = MemberName { id: 12, group: "00ff".to_owned() };
         assert_eq!(name.to_string(), "member-12.00ff.portolan.internal");
         assert_eq!(name.to_string().parse(), Ok(name));
         for other in [

@@ -8,10 +8,7 @@ use crate::TlsError;
 
 /// Certificates as text, one after another.
 pub fn write_certificates(certificates: &[CertificateDer<'_>]) -> String {
-    certificates
-        .iter()
-        .map(|certificate| write("CERTIFICATE", certificate))
-        .collect()
+    certificates.iter().map(|certificate| write("CERTIFICATE", certificate)).collect()
 }
 
 /// Reads all certificates of a text.

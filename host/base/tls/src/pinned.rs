@@ -33,11 +33,7 @@ pub fn pinned_with_name(fingerprint: Fingerprint) -> Result<ClientConfig, TlsErr
 
 fn config(fingerprint: Fingerprint, checks_name: bool) -> Result<ClientConfig, TlsError> {
     let provider = provider();
-    let verifier = Pinned {
-        fingerprint,
-        checks_name,
-        provider: Arc::clone(&provider),
-    };
+    let verifier = Pinned { fingerprint, checks_name, provider: Arc::clone(&provider) };
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(TlsError::setup)?
@@ -106,9 +102,7 @@ impl ServerCertVerifier for Pinned {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider
-            .signature_verification_algorithms
-            .supported_schemes()
+        self.provider.signature_verification_algorithms.supported_schemes()
     }
 }
 
@@ -131,10 +125,7 @@ mod tests {
 
     #[test]
     fn a_pinned_authority_vouches_for_its_members_alone() {
-        let (ours, theirs) = (
-            Authority::found("a").unwrap(),
-            Authority::found("a").unwrap(),
-        );
+        let (ours, theirs) = (Authority::found("a").unwrap(), Authority::found("a").unwrap());
         let [member, stranger] = [&ours, &theirs].map(|it| it.issue("member", &[]).unwrap());
         let fingerprint = Fingerprint::of(ours.certificate());
         assert!(trusts(fingerprint, &member));

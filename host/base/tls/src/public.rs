@@ -35,17 +35,12 @@ pub fn public_verifier(
     let Some(file) = extra_ca_file else {
         return Ok(SYSTEM.clone()?);
     };
-    let unusable = |reason: String| RootsError::ExtraFile {
-        path: file.to_owned(),
-        reason,
-    };
+    let unusable = |reason: String| RootsError::ExtraFile { path: file.to_owned(), reason };
     let text =
         portolan_types::text::read(file, Kind::Key).map_err(|error| unusable(error.to_string()))?;
     let extra = read_certificates(text.as_bytes()).map_err(|error| unusable(error.to_string()))?;
     let verifier = Verifier::new_with_extra_roots(extra, provider());
-    Ok(Arc::new(
-        verifier.map_err(|error| unusable(error.to_string()))?,
-    ))
+    Ok(Arc::new(verifier.map_err(|error| unusable(error.to_string()))?))
 }
 
 /// For HTTPS clients, with [`public_verifier`]. On a system without authorities it warns, and trusts nobody.
@@ -56,9 +51,7 @@ pub fn public_https(extra_ca_file: Option<&Path>) -> Result<ClientConfig, RootsE
     let builder =
         ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
     let builder = match public_verifier(extra_ca_file) {
-        Ok(verifier) => builder
-            .dangerous()
-            .with_custom_certificate_verifier(verifier),
+        Ok(verifier) => builder.dangerous().with_custom_certificate_verifier(verifier),
         Err(RootsError::System(error)) => {
             tracing::warn!(%error, "no trusted certificates found; every https request will fail");
             builder.with_root_certificates(RootCertStore::empty())

@@ -31,10 +31,7 @@ pub struct TraceOptions {
 
 impl Default for TraceOptions {
     fn default() -> Self {
-        Self {
-            endpoint: None,
-            sample_percent: 100,
-        }
+        Self { endpoint: None, sample_percent: 100 }
     }
 }
 
@@ -125,10 +122,8 @@ mod tests {
     #[test]
     fn an_endpoint_is_a_url_of_http_and_gets_the_standard_path() {
         let url = |endpoint: &str| {
-            let options = TraceOptions {
-                endpoint: Some(endpoint.to_owned()),
-                ..TraceOptions::default()
-            };
+            let options =
+                TraceOptions { endpoint: Some(endpoint.to_owned()), ..TraceOptions::default() };
             options.url().ok().flatten().map(String::from)
         };
         assert_eq!(url("http://c:4318").unwrap(), "http://c:4318/v1/traces");

@@ -35,9 +35,7 @@ macro_rules! child {
 /// Whether the caller runs within a trace.
 pub fn is_running() -> bool {
     tracing::span_enabled!(target: TARGET, Level::INFO)
-        && Span::current()
-            .metadata()
-            .is_some_and(|span| span.target() == TARGET)
+        && Span::current().metadata().is_some_and(|span| span.target() == TARGET)
 }
 
 /// The running span, as another process needs it to continue the trace.

@@ -114,8 +114,7 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Objects<D> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, D::Error> {
-        self.0
-            .deserialize_struct(name, fields, only_object(visitor))
+        self.0.deserialize_struct(name, fields, only_object(visitor))
     }
 
     fn is_human_readable(&self) -> bool {

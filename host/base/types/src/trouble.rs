@@ -22,12 +22,7 @@ pub struct Trouble {
 impl Trouble {
     /// A trouble of which it is not known when it began.
     pub fn new(kind: TroubleKind, subject: impl ToString, message: impl Into<String>) -> Self {
-        Self {
-            kind,
-            subject: subject.to_string(),
-            message: message.into(),
-            since_ms: None,
-        }
+        Self { kind, subject: subject.to_string(), message: message.into(), since_ms: None }
     }
 
     /// The same trouble, which began at this time.

@@ -58,10 +58,7 @@ impl TapeFlags {
 
 /// A sandbox with the default limits of a daemon.
 pub(crate) fn sandbox(cache_dir: Option<PathBuf>) -> Result<Arc<Sandbox>, AuthorError> {
-    let options = SandboxOptions {
-        cache_dir,
-        ..SandboxOptions::default()
-    };
+    let options = SandboxOptions { cache_dir, ..SandboxOptions::default() };
     Ok(Sandbox::new(options, &Registry::new())?)
 }
 
@@ -69,10 +66,7 @@ impl AccountFlags {
     pub(crate) async fn load(&self, sandbox: &Arc<Sandbox>) -> Result<Plugin, AuthorError> {
         let component = portolan_types::text::read_component(&self.file)
             .map_err(AuthorError::file("read", &self.file))?;
-        sandbox
-            .load(component)
-            .await
-            .map_err(AuthorError::component(&self.file))
+        sandbox.load(component).await.map_err(AuthorError::component(&self.file))
     }
 
     pub(crate) fn settings(&self, plugin: &Plugin) -> Map<String, Value> {

@@ -66,11 +66,9 @@ impl Bench {
         rows.push(("call", call?));
 
         if let Some(zone) = &self.zone {
-            let read = self
-                .account
-                .with_provider(&sandbox, TapeFlags::default(), async |it| {
-                    Ok(median(FEW, async || observe(it, zone, None, MAX_PAGES).await).await?)
-                });
+            let read = self.account.with_provider(&sandbox, TapeFlags::default(), async |it| {
+                Ok(median(FEW, async || observe(it, zone, None, MAX_PAGES).await).await?)
+            });
             rows.push(("read", read.await?));
         }
         let (mut lines, mut json) = (Vec::new(), json!({}));

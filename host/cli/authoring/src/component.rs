@@ -63,10 +63,8 @@ impl Pack {
                 return Err(AuthorError::Argument(reason));
             }
         }
-        let section = CustomSection {
-            name: MANIFEST_SECTION.into(),
-            data: manifest()?.into_bytes().into(),
-        };
+        let section =
+            CustomSection { name: MANIFEST_SECTION.into(), data: manifest()?.into_bytes().into() };
         section.append_to(&mut component);
         let plugin = inspect(&component).map_err(AuthorError::component(&self.file))?;
         let name = &plugin.manifest.name;

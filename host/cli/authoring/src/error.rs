@@ -61,18 +61,11 @@ pub enum AuthorError {
 
 impl AuthorError {
     pub(crate) fn file(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
-        move |error| Self::File {
-            action,
-            path: path.to_owned(),
-            error,
-        }
+        move |error| Self::File { action, path: path.to_owned(), error }
     }
 
     pub(crate) fn component(path: &Path) -> impl FnOnce(LoadError) -> Self {
-        move |error| Self::Component {
-            path: path.to_owned(),
-            error,
-        }
+        move |error| Self::Component { path: path.to_owned(), error }
     }
 }
 
@@ -87,10 +80,7 @@ impl From<ProviderError> for AuthorError {
 pub(crate) fn with_flags(error: &impl ToString) -> String {
     error
         .to_string()
-        .replace(
-            &format!("portolan dns provider grant {BINDING} "),
-            "--host ",
-        )
+        .replace(&format!("portolan dns provider grant {BINDING} "), "--host ")
         .replace(&format!("portolan dns provider set {BINDING} "), "")
         .replace(&format!("portolan webhook grant {BINDING} "), "--host ")
         .replace(&format!("portolan webhook set {BINDING} "), "")

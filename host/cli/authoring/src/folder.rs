@@ -31,8 +31,7 @@ pub(crate) fn create(folder: &Path, files: &[File<'_>]) -> Result<(), AuthorErro
     for (file, text) in files {
         let path = folder.join(file);
         let made = path.parent().map_or(Ok(()), fs::create_dir_all);
-        made.and_then(|()| fs::write(&path, text))
-            .map_err(AuthorError::file("write", &path))?;
+        made.and_then(|()| fs::write(&path, text)).map_err(AuthorError::file("write", &path))?;
     }
     Ok(())
 }

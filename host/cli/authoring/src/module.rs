@@ -25,12 +25,9 @@ pub(crate) fn to_component(
     };
     if !has_types(&module) {
         let mut resolve = Resolve::default();
-        let (package, _) = resolve
-            .push_path(wit)
-            .map_err(|error| format!("{error:#}; see --wit"))?;
-        let world = resolve
-            .select_world(&[package], Some(world))
-            .map_err(with_causes)?;
+        let (package, _) =
+            resolve.push_path(wit).map_err(|error| format!("{error:#}; see --wit"))?;
+        let world = resolve.select_world(&[package], Some(world)).map_err(with_causes)?;
         embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8)
             .map_err(with_causes)?;
     }
@@ -62,10 +59,7 @@ fn stubs(module: &[u8]) -> Result<Vec<u8>, String> {
         };
         let signature = types[id].unwrap_func();
         let parameters = signature.params().iter().map(|it| format!("(param {it})"));
-        let results = signature
-            .results()
-            .iter()
-            .map(|it| format!("(result {it})"));
+        let results = signature.results().iter().map(|it| format!("(result {it})"));
         let header: String = parameters.chain(results).collect();
         let body = match name {
             "args_sizes_get" | "environ_sizes_get" => {
@@ -87,12 +81,9 @@ fn stubs(module: &[u8]) -> Result<Vec<u8>, String> {
     let text = format!("(module {} {functions})", include_str!("module/stubs.wat"));
     let mut stubs = wat::parse_str(text).map_err(with_causes)?;
     let mut resolve = Resolve::default();
-    let package = resolve
-        .push_str("stubs.wit", include_str!("module/stubs.wit"))
-        .map_err(with_causes)?;
-    let world = resolve
-        .select_world(&[package], None)
-        .map_err(with_causes)?;
+    let package =
+        resolve.push_str("stubs.wit", include_str!("module/stubs.wit")).map_err(with_causes)?;
+    let world = resolve.select_world(&[package], None).map_err(with_causes)?;
     embed_component_metadata(&mut stubs, &resolve, world, StringEncoding::UTF8)
         .map_err(with_causes)?;
     Ok(stubs)
@@ -112,11 +103,8 @@ mod tests {
             r#"(module (import "{WASI}" "{function}" (func {signature})) (memory (export "memory") 1))"#
         ));
         let wit = tempfile::tempdir().unwrap();
-        std::fs::write(
-            wit.path().join("a.wit"),
-            format!("package {package}; world any {{}}"),
-        )
-        .unwrap();
+        std::fs::write(wit.path().join("a.wit"), format!("package {package}; world any {{}}"))
+            .unwrap();
         let component =
             to_component(module.unwrap(), &format!("{package}/any"), wit.path()).unwrap();
         let mut names = String::new();

@@ -36,17 +36,10 @@ const FAULTS: [(u16, &str, Expectation); 4] = [
         |it| matches!(it, NotifyError::Throttled { retry_after: Some(wait), .. } if *wait >= RETRY_AFTER),
     ),
     (503, "`transient` or `unknown-outcome`", |it| {
-        matches!(
-            it,
-            NotifyError::Transient(_) | NotifyError::UnknownOutcome(_)
-        )
+        matches!(it, NotifyError::Transient(_) | NotifyError::UnknownOutcome(_))
     }),
-    (504, "`unknown-outcome`", |it| {
-        matches!(it, NotifyError::UnknownOutcome(_))
-    }),
-    (401, "`permanent`", |it| {
-        matches!(it, NotifyError::Permanent(_))
-    }),
+    (504, "`unknown-outcome`", |it| matches!(it, NotifyError::UnknownOutcome(_))),
+    (401, "`permanent`", |it| matches!(it, NotifyError::Permanent(_))),
 ];
 
 /// A notifier, bound as the daemon binds it to a webhook.
@@ -58,15 +51,11 @@ struct Trial {
 impl Trial {
     async fn new(plugin: &Plugin, document: Value) -> Result<Self, AuthorError> {
         let unfit = |error| {
-            AuthorError::Argument(format!(
-                "{error}; see --setting, --credential-file and --host"
-            ))
+            AuthorError::Argument(format!("{error}; see --setting, --credential-file and --host"))
         };
         let webhook = Webhook::stored(BINDING, document).map_err(unfit)?;
         let binding = webhook.binding().cloned().unwrap_or_default();
-        let notifier = BoundNotifier::new(plugin, BINDING, &binding)
-            .await
-            .map_err(unfit)?;
+        let notifier = BoundNotifier::new(plugin, BINDING, &binding).await.map_err(unfit)?;
         Ok(Self { webhook, notifier })
     }
 
@@ -79,10 +68,7 @@ impl Trial {
         let storm = (0..STORM).map(|number| alarm(MessageState::Firing, number, ODD_TEXT));
         let resolved = alarm(MessageState::Resolved, 0, ODD_TEXT);
         let steps = [
-            (
-                "an alarm with odd text",
-                vec![alarm(MessageState::Firing, 0, ODD_TEXT)],
-            ),
+            ("an alarm with odd text", vec![alarm(MessageState::Firing, 0, ODD_TEXT)]),
             ("a storm of alarms", storm.collect()),
             ("a resolved alarm", vec![resolved]),
         ];
@@ -111,10 +97,7 @@ impl Trial {
             Err(error) => format!("{error:?}"),
             Ok(()) => "success".to_owned(),
         };
-        Err(broken(
-            step,
-            format!("{wanted}, but the plugin reports {found}"),
-        ))
+        Err(broken(step, format!("{wanted}, but the plugin reports {found}")))
     }
 }
 
@@ -147,24 +130,17 @@ pub(crate) async fn test(
     }
     let work = async |plugin: &Plugin, account| {
         let mut document = webhook(account);
-        Trial::new(plugin, document.clone())
-            .await?
-            .deliveries()
-            .await?;
+        Trial::new(plugin, document.clone()).await?.deliveries().await?;
         for (plugin, (status, wanted, is_right)) in faulty.iter().zip(FAULTS) {
             let wanted = format!("the status {status} is {wanted}");
             let trial = Trial::new(plugin, document.clone()).await?;
-            trial
-                .fails("a service that fails", &wanted, is_right)
-                .await?;
+            trial.fails("a service that fails", &wanted, is_right).await?;
         }
         document["hosts"] = json!([]);
         let trial = Trial::new(plugin, document).await?;
         let is_permanent = |it: &NotifyError| matches!(it, NotifyError::Permanent(_));
         let wanted = "the error of `http` is passed on as `no-response`";
-        trial
-            .fails("a host that is not granted", wanted, is_permanent)
-            .await
+        trial.fails("a host that is not granted", wanted, is_permanent).await
     };
     account.with_account(live, tape, work).await
 }

@@ -67,9 +67,7 @@ impl Run {
         let zone = self.zone.ok_or_else(missing);
         let items = match self.function {
             Function::Zones => {
-                account
-                    .with_provider(&sandbox, tape, async |it| Ok(zones(it).await?))
-                    .await?
+                account.with_provider(&sandbox, tape, async |it| Ok(zones(it).await?)).await?
             }
             Function::Lines => {
                 account
@@ -108,11 +106,7 @@ async fn propose(
     settings: &Value,
     snapshot: &Path,
 ) -> Result<(String, Value), AuthorError> {
-    let budget = Budget {
-        max_moves: 100,
-        max_slots: 16_384,
-        max_bytes: None,
-    };
+    let budget = Budget { max_moves: 100, max_slots: 16_384, max_bytes: None };
     policy.describe().await?;
     policy.validate(settings).await?;
     let plan = policy.plan(&read_json(snapshot)?, settings, budget).await?;
@@ -207,9 +201,7 @@ impl Test {
         };
         let mut text = "the plugin passes the conformance suite".to_owned();
         text.extend(refused.iter().map(|it| format!("\nit refuses {it}")));
-        Ok(self
-            .output
-            .choose(text, &json!({"passed": true, "refused": refused})))
+        Ok(self.output.choose(text, &json!({"passed": true, "refused": refused})))
     }
 }
 

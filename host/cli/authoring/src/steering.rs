@@ -27,16 +27,8 @@ pub(crate) async fn steer(
     let proposal = policy.steer(&read_json(snapshot)?, &settings).await?;
     let mut lines = vec!["the proposal is valid".to_owned()];
     lines.extend(proposal.assignments.iter().map(|it| {
-        let owners = it
-            .owners
-            .iter()
-            .map(|it| format!("{} (weight {})", it.site, it.weight));
-        format!(
-            "{}: {}: {}",
-            it.line,
-            Vec::from_iter(owners).join(", "),
-            it.reason
-        )
+        let owners = it.owners.iter().map(|it| format!("{} (weight {})", it.site, it.weight));
+        format!("{}: {}: {}", it.line, Vec::from_iter(owners).join(", "), it.reason)
     }));
     lines.extend(proposal.warnings.iter().map(|it| format!("warning: {it}")));
     Ok((lines.join("\n"), json!(proposal)))
@@ -55,12 +47,7 @@ pub(crate) async fn test(account: &AccountFlags) -> Result<(String, Value), Auth
         let mut snapshot = snapshots::generate(seed);
         match examine(&policy, &settings, &mut snapshot).await {
             Ok(()) => {}
-            Err(Fault::Call(
-                error @ CallError::Policy {
-                    error: PolicyError::Unusable(_),
-                    ..
-                },
-            )) => {
+            Err(Fault::Call(error @ CallError::Policy { error: PolicyError::Unusable(_), .. })) => {
                 (unusable, last_refusal) = (unusable + 1, error.to_string());
             }
             Err(fault) => return Err(failed(&fault, &snapshot)),
@@ -76,10 +63,7 @@ pub(crate) async fn test(account: &AccountFlags) -> Result<(String, Value), Auth
     if unusable > 0 {
         text += &format!("\nit cannot use {unusable} of them: {last_refusal}");
     }
-    Ok((
-        text,
-        json!({"passed": true, "services": SERVICES, "unusable": unusable}),
-    ))
+    Ok((text, json!({"passed": true, "services": SERVICES, "unusable": unusable})))
 }
 
 async fn validated(
@@ -131,10 +115,7 @@ fn carry_out(proposal: Proposal, snapshot: &mut Snapshot) -> bool {
         if let [Share { weight, .. }] = &mut owners[..] {
             *weight = 100;
         }
-        let line = snapshot
-            .lines
-            .iter_mut()
-            .find(|it| it.code == assignment.line);
+        let line = snapshot.lines.iter_mut().find(|it| it.code == assignment.line);
         if let Some(line) = line.filter(|it| !it.pinned && it.owners != owners) {
             (line.owners, has_changed) = (owners, true);
         }
@@ -145,10 +126,7 @@ fn carry_out(proposal: Proposal, snapshot: &mut Snapshot) -> bool {
 /// Keeps the snapshot, so that the author can repeat the call.
 fn failed(fault: &Fault, snapshot: &Snapshot) -> AuthorError {
     let keep = || {
-        let file = tempfile::Builder::new()
-            .prefix("snapshot-")
-            .suffix(".json")
-            .tempfile()?;
+        let file = tempfile::Builder::new().prefix("snapshot-").suffix(".json").tempfile()?;
         std::fs::write(&file, format!("{:#}\n", json!(snapshot)))?;
         std::io::Result::Ok(file.keep()?.1)
     };

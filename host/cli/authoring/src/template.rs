@@ -72,10 +72,9 @@ pub(crate) fn files(world: World, language: Language) -> Option<Vec<File<'static
         (World::DnsProvider, Language::Rust) => {
             &[files!("examples/plugins/sets/rust": "src/lib.rs"), RUST]
         }
-        (World::DnsProvider, Language::Python) => &[
-            files!("examples/plugins/sets/python": "provider.py"),
-            PYTHON,
-        ],
+        (World::DnsProvider, Language::Python) => {
+            &[files!("examples/plugins/sets/python": "provider.py"), PYTHON]
+        }
         (World::DnsProvider, Language::Js) => &[
             files!("examples/plugins/sets/js": "provider.js"),
             files!("examples/plugins/js": "runtime/main.js"),
@@ -94,12 +93,9 @@ pub(crate) fn files(world: World, language: Language) -> Option<Vec<File<'static
         (World::MigrationPolicy, Language::Python) => {
             &[files!("examples/plugins/policy/python": "policy.py", "build.mk")]
         }
-        (World::MigrationPolicy, Language::Js) => &[
-            files!("examples/plugins/policy/js": "policy.js"),
-            PURE_JS,
-            ENCODING,
-            JS,
-        ],
+        (World::MigrationPolicy, Language::Js) => {
+            &[files!("examples/plugins/policy/js": "policy.js"), PURE_JS, ENCODING, JS]
+        }
         (World::Notifier, Language::Rust) => {
             &[files!("examples/plugins/notifier/rust": "src/lib.rs"), RUST]
         }
@@ -129,12 +125,9 @@ pub(crate) fn files(world: World, language: Language) -> Option<Vec<File<'static
             files!("examples/plugins/go": "portolan/steering/steering.go", "portolan/steering/exports_wasm.go"),
             GO,
         ],
-        (World::SteeringPolicy, Language::Js) => &[
-            files!("examples/plugins/steering/js": "policy.js"),
-            PURE_JS,
-            ENCODING,
-            JS,
-        ],
+        (World::SteeringPolicy, Language::Js) => {
+            &[files!("examples/plugins/steering/js": "policy.js"), PURE_JS, ENCODING, JS]
+        }
         _ => return None,
     };
     let of_kind = match world {

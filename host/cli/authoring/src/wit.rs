@@ -66,12 +66,7 @@ pub struct Wit {
     #[arg(default_value = "records-provider")]
     world: World,
     /// The folder to create
-    #[arg(
-        long = "output",
-        short = 'o',
-        value_name = "DIR",
-        default_value = "wit"
-    )]
+    #[arg(long = "output", short = 'o', value_name = "DIR", default_value = "wit")]
     folder: PathBuf,
     #[command(flatten)]
     output: Output,

@@ -127,14 +127,12 @@ impl Run for DnsCommand {
             Self::Event(command) => command.run(session).await,
             Self::Survivor => survivor::show(session).await,
             Self::Import(import) => import.run(session).await,
-            Self::ExternalDns(provider) => provider
-                .run(Client::clone(&session.api))
-                .await
-                .map_err(of_gateway),
-            Self::Acme(command) => command
-                .run(Client::clone(&session.api))
-                .await
-                .map_err(of_gateway),
+            Self::ExternalDns(provider) => {
+                provider.run(Client::clone(&session.api)).await.map_err(of_gateway)
+            }
+            Self::Acme(command) => {
+                command.run(Client::clone(&session.api)).await.map_err(of_gateway)
+            }
             Self::Old(command) => command.run(session).await,
         }
     }

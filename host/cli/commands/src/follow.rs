@@ -72,12 +72,8 @@ pub(crate) async fn print<T: StreamItem, A>(
         let items: Vec<T> = read(&for_display(stored))?;
         return session.print_text(lines(&items).trim_end().into());
     };
-    let mut follower = Follower::<T> {
-        session,
-        last: None,
-        connected: false,
-        loss_is_reported: false,
-    };
+    let mut follower =
+        Follower::<T> { session, last: None, connected: false, loss_is_reported: false };
     for event in stored.as_array().into_iter().flatten() {
         follower.print(event.clone())?;
     }
@@ -181,9 +177,6 @@ mod tests {
         let event = event(&message).unwrap();
         assert_eq!(event["number"], json!(3));
         let seen: Event = serde_json::from_value(event).unwrap();
-        assert_eq!(
-            seen.line(),
-            "2026-11-21T20:15:34.123Z node-up           it is back"
-        );
+        assert_eq!(seen.line(), "2026-11-21T20:15:34.123Z node-up           it is back");
     }
 }

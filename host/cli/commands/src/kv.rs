@@ -118,25 +118,15 @@ impl Run for KvCommand {
         match self {
             Self::Show { key, stale } => get(session, key, stale).await,
             Self::Set(put) => put.run(session).await,
-            Self::Delete {
-                key, prefix: true, ..
-            } => delete_all(session, &key).await,
-            Self::Delete {
-                key, if_revision, ..
-            } => {
-                let step = TxnStep::Delete {
-                    key: key.as_str().into(),
-                };
+            Self::Delete { key, prefix: true, .. } => delete_all(session, &key).await,
+            Self::Delete { key, if_revision, .. } => {
+                let step = TxnStep::Delete { key: key.as_str().into() };
                 change(session, &key, if_revision, step).await
             }
             Self::List { prefix, keys_only } => {
                 list(session, &prefix.unwrap_or_default(), keys_only).await
             }
-            Self::Watch {
-                prefix,
-                from,
-                count,
-            } => {
+            Self::Watch { prefix, from, count } => {
                 let mut changes =
                     Changes::new(session, &prefix.unwrap_or_default(), from.map(Revision));
                 for _ in 0..count.unwrap_or(u64::MAX) {
@@ -231,9 +221,7 @@ async fn delete_all(session: &Session, prefix: &str) -> Result<(), ClientError> 
     let (mut pages, mut deleted) = (Pages::new(session, prefix, true), 0);
     while let Some(items) = pages.next().await? {
         for items in items.chunks(MAX_STEPS) {
-            let deletes = items.iter().map(|item| TxnStep::Delete {
-                key: item.key.clone(),
-            });
+            let deletes = items.iter().map(|item| TxnStep::Delete { key: item.key.clone() });
             let delete = steps(deletes.collect()).about(&format!("{prefix}*"));
             session.api.call(delete).await?;
             deleted += items.len();

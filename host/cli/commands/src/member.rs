@@ -117,9 +117,7 @@ impl Run for MemberCommand {
                     "the group knows member {id} at {address}; if it does not run there yet, restart it with \
                      that address"
                 );
-                session
-                    .change(group::set_address(id, address), &sentence)
-                    .await
+                session.change(group::set_address(id, address), &sentence).await
             }
         }
     }

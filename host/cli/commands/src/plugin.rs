@@ -34,12 +34,7 @@ pub struct Accept {
     /// The plugin's name
     name: String,
     /// The digest of the version, or its beginning [default: the only version that waits]
-    #[arg(
-        long,
-        value_name = "DIGEST",
-        default_value = "",
-        hide_default_value = true
-    )]
+    #[arg(long, value_name = "DIGEST", default_value = "", hide_default_value = true)]
     digest: String,
     /// Accept it even if it does not work for all who use the plugin
     #[arg(long)]
@@ -132,10 +127,7 @@ fn plugins_table(plugins: &[PluginView], width: Option<u16>) -> String {
             ("PLUGIN", plugin.status.name.clone()),
             ("VERSION", or_empty(plugin.status.version.as_ref())),
             ("DIGEST", digest.to_owned()),
-            (
-                "INCLUDED",
-                or_empty(plugin.status.included.then_some("yes")),
-            ),
+            ("INCLUDED", or_empty(plugin.status.included.then_some("yes"))),
             ("SIGNED BY", or_empty(plugin.status.signed_by.as_ref())),
             ("STATE", word(&plugin.status.state)),
             ("ELSEWHERE", elsewhere.join(", ")),
@@ -166,10 +158,7 @@ mod tests {
         ]);
         for plugin in plugins.as_array_mut().unwrap() {
             let unused = json!({"file": "", "imports": [], "calls": 0, "failures": 0, "last_failures": [], "breaker": []});
-            plugin
-                .as_object_mut()
-                .unwrap()
-                .extend(unused.as_object().cloned().unwrap());
+            plugin.as_object_mut().unwrap().extend(unused.as_object().cloned().unwrap());
         }
         let plugins: Vec<PluginView> = from_value(plugins).unwrap();
         let expected = "\

@@ -20,16 +20,8 @@ pub type Fields = Map<String, Value>;
 
 /// Fields whose members are changed one by one; every other field is replaced as a whole. A mix of an old and
 /// a new check, or of an old and a new target, would make no sense.
-const BY_MEMBER: [&str; 8] = [
-    "capacity",
-    "host",
-    "overrides",
-    "addresses",
-    "settings",
-    "credentials",
-    "proxy",
-    "limits",
-];
+const BY_MEMBER: [&str; 8] =
+    ["capacity", "host", "overrides", "addresses", "settings", "credentials", "proxy", "limits"];
 
 /// The arguments of a `set` command.
 pub(crate) struct SetArguments {
@@ -66,10 +58,7 @@ pub(crate) fn show_listed(
     let mut items = list.as_array().into_iter().flatten();
     match items.find(|item| json_text(&item[key]) == name) {
         Some(item) => show_fields(session, item),
-        None => Err(ClientError::refused(
-            404,
-            format!("there is no {noun} {name}"),
-        )),
+        None => Err(ClientError::refused(404, format!("there is no {noun} {name}"))),
     }
 }
 

@@ -18,10 +18,7 @@ pub struct Search {
 
 impl Run for Search {
     async fn run(self, session: &Session) -> Result<(), ClientError> {
-        let query = SearchQuery {
-            find: self.text,
-            limit: self.limit,
-        };
+        let query = SearchQuery { find: self.text, limit: self.limit };
         let text = |results: SearchResults| text(&results.groups, session.width());
         session.query(search::search(&query), text).await
     }

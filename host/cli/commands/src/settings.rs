@@ -20,10 +20,8 @@ pub(crate) async fn schema_of(
     }
     // The embedded server has no manifest. Its other settings are numbers and an object.
     if plugin == "local" {
-        let (text, texts) = (
-            json!({"type": "string"}),
-            json!({"type": "array", "items": {"type": "string"}}),
-        );
+        let (text, texts) =
+            (json!({"type": "string"}), json!({"type": "array", "items": {"type": "string"}}));
         return Ok(json!({"properties": {"contact": text, "ns": texts, "lines": texts}}));
     }
     let mut versions = match session.fetch(plugins::list()).await {
@@ -54,9 +52,7 @@ pub fn typed_settings(schema: &Value, given: &[(String, String)]) -> Map<String,
     let setting = |(key, text): &(String, String)| {
         let mut own = Vec::from_iter(objects.iter().filter_map(|it| it["properties"].get(key)));
         if own.is_empty() {
-            let patterns = objects
-                .iter()
-                .filter_map(|it| it["patternProperties"].as_object());
+            let patterns = objects.iter().filter_map(|it| it["patternProperties"].as_object());
             own.extend(patterns.flat_map(Map::values));
             own.extend(objects.iter().map(|it| &it["additionalProperties"]));
         }
@@ -97,16 +93,9 @@ fn guess(text: &str) -> Value {
 /// Whether one of the schemas names the type of this value, or has such a value among its choices.
 fn allows(schemas: &[&Value], value: &Value) -> bool {
     schemas.iter().any(|schema| {
-        let mut names = schema["type"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .chain([&schema["type"]]);
-        let mut choices = schema["enum"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .chain(schema.get("const"));
+        let mut names = schema["type"].as_array().into_iter().flatten().chain([&schema["type"]]);
+        let mut choices =
+            schema["enum"].as_array().into_iter().flatten().chain(schema.get("const"));
         names.any(|name| {
             name == type_of(value) || name == "integer" && (value.is_i64() || value.is_u64())
         }) || choices.any(|choice| type_of(choice) == type_of(value))

@@ -117,10 +117,7 @@ mod tests {
             "events": [{"number": 1, "at_ms": 0, "kind": "new-kind", "text": ""}], "zones": [{"state": "new-state"}],
         });
         let (report, is_whole) = read(&status.into()).unwrap();
-        assert_eq!(
-            (&*report.troubles[0].message, is_whole),
-            ("it is down", false)
-        );
+        assert_eq!((&*report.troubles[0].message, is_whole), ("it is down", false));
     }
 
     #[test]

@@ -25,9 +25,7 @@ impl Run for TlsCommand {
     async fn run(self, session: &Session) -> Result<(), ClientError> {
         match self {
             Self::Show { pem: false } => {
-                session
-                    .query(group::certificates(), |view| text(&view, session.width()))
-                    .await
+                session.query(group::certificates(), |view| text(&view, session.width())).await
             }
             Self::Show { pem: true } => {
                 // Not through `print`, which would escape its line feeds.
@@ -51,18 +49,10 @@ impl Run for TlsCommand {
 fn text(certificates: &TlsView, width: Option<u16>) -> String {
     let authorities = certificates.authorities.iter().map(|it| {
         let issues = if it.issues { "issues certificates" } else { "" };
-        [
-            it.fingerprint.to_string(),
-            time(it.expires_ms),
-            issues.to_owned(),
-        ]
+        [it.fingerprint.to_string(), time(it.expires_ms), issues.to_owned()]
     });
     let members = certificates.members.iter().map(|it| {
-        [
-            it.id.to_string(),
-            or_empty(it.authority.as_ref()),
-            or_empty(it.expires_ms.map(time)),
-        ]
+        [it.id.to_string(), or_empty(it.authority.as_ref()), or_empty(it.expires_ms.map(time))]
     });
     let name = &certificates.name;
     let mut parts = vec![

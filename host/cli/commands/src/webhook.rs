@@ -72,11 +72,7 @@ pub struct WebhookChanges {
     #[arg(long, value_name = "FILE")]
     url_file: Option<PathBuf>,
     /// The format of the messages
-    #[arg(
-        long,
-        value_name = "generic|slack|dingtalk|feishu",
-        hide_possible_values = true
-    )]
+    #[arg(long, value_name = "generic|slack|dingtalk|feishu", hide_possible_values = true)]
     format: Option<Format>,
     /// The file with the secret that signs messages (DingTalk, Feishu)
     #[arg(long, value_name = "FILE")]
@@ -118,10 +114,7 @@ impl WebhookChanges {
         credentials: CredentialFlags,
     ) -> Result<Fields, ClientError> {
         let before = stored["plugin"].as_str();
-        let after = self
-            .plugin
-            .as_deref()
-            .or(before.filter(|_| self.url_file.is_none()));
+        let after = self.plugin.as_deref().or(before.filter(|_| self.url_file.is_none()));
         let mut changes = Fields::new();
         if after != before {
             changes = resource::given([
@@ -135,13 +128,7 @@ impl WebhookChanges {
                 ("hosts", Some(json!([]))),
                 ("limits", Some(removal(&stored["limits"]))),
             ]);
-            let connection = [
-                "proxy",
-                "proxy_login",
-                "ca",
-                "client_certificate",
-                "client_key",
-            ];
+            let connection = ["proxy", "proxy_login", "ca", "client_certificate", "client_key"];
             changes.extend(connection.map(|field| (field.to_owned(), Value::Null)));
         }
         let schema = schema_of(session, after.unwrap_or_default(), &self.settings).await?;
@@ -198,9 +185,7 @@ async fn grant(session: &Session, name: &str, hosts: Vec<Value>) -> Result<(), C
     webhook["hosts"] = granted.into();
     let put = WebhookResource::put(name, &webhook, NoOptions {});
     let done = format!("the plugin of webhook {name} may reach these hosts");
-    session
-        .change(put.only_if(resource::unchanged(&reply)), &done)
-        .await
+    session.change(put.only_if(resource::unchanged(&reply)), &done).await
 }
 
 impl Run for WebhookCommand {
@@ -208,44 +193,22 @@ impl Run for WebhookCommand {
         match self {
             Self::List => resource::list::<WebhookResource>(session, webhooks_table).await,
             Self::Show { name } => resource::show::<WebhookResource>(session, &name).await,
-            Self::Set {
-                name,
-                changes,
-                credentials,
-                access,
-                file,
-            } => {
+            Self::Set { name, changes, credentials, access, file } => {
                 let stored = match file {
                     Some(_) => None,
-                    None => {
-                        resource::find(session, WebhookResource::get(&name))
-                            .await?
-                            .0
-                    }
+                    None => resource::find(session, WebhookResource::get(&name)).await?.0,
                 };
                 let mut changes = changes.to(session, &json!(stored), credentials).await?;
                 changes.extend(access.fields()?);
-                let given = SetArguments {
-                    file,
-                    changes,
-                    flags: "--url-file, --plugin, --kinds",
-                };
+                let given = SetArguments { file, changes, flags: "--url-file, --plugin, --kinds" };
                 resource::set::<WebhookResource>(session, &name, given, NoOptions {}).await
             }
             Self::Test { name } => {
                 let sentence = format!("webhook {name} has received the test message");
                 session.change(webhooks::test(&name), &sentence).await
             }
-            Self::Grant {
-                name,
-                mut hosts,
-                private,
-            } => {
-                hosts.extend(
-                    private
-                        .iter()
-                        .map(|url| json!({"url": url, "private": true})),
-                );
+            Self::Grant { name, mut hosts, private } => {
+                hosts.extend(private.iter().map(|url| json!({"url": url, "private": true})));
                 grant(session, &name, hosts).await
             }
             Self::Delete { name } => {
@@ -287,10 +250,7 @@ mod tests {
         let fields = json!({"url": "https://hooks.example.com/x", "format": "dingtalk",
                             "kinds": ["disk"]});
         assert_eq!(Value::from(changes.fields().unwrap()), fields);
-        let all = WebhookChanges {
-            kinds: vec!["all".into()],
-            ..WebhookChanges::default()
-        };
+        let all = WebhookChanges { kinds: vec!["all".into()], ..WebhookChanges::default() };
         assert_eq!(Value::from(all.fields().unwrap()), json!({"kinds": []}));
     }
 

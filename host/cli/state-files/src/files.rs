@@ -31,12 +31,7 @@ pub struct Mistake {
 
 impl Mistake {
     pub(crate) fn of_file(path: &Path, message: impl Into<String>) -> Self {
-        Self {
-            file: display(path),
-            line: None,
-            field: String::new(),
-            message: message.into(),
-        }
+        Self { file: display(path), line: None, field: String::new(), message: message.into() }
     }
 
     pub(crate) fn unreadable(path: &Path, error: &io::Error) -> Self {

@@ -15,11 +15,7 @@ pub(crate) fn parse(text: &str, file: usize) -> Result<Node, SyntaxError> {
         current: 1,
         line: &line,
     });
-    let reader = NodeReader {
-        file,
-        depth: 0,
-        line: &line,
-    };
+    let reader = NodeReader { file, depth: 0, line: &line };
     let node = reader.deserialize(&mut json);
     let node = node.and_then(|node| json.end().map(|()| node));
     node.map_err(|error| {
@@ -68,11 +64,7 @@ impl NodeReader<'_> {
     }
 
     fn node(self, line: usize, content: Content) -> Node {
-        Node {
-            file: self.file,
-            line,
-            content,
-        }
+        Node { file: self.file, line, content }
     }
 
     fn deeper(self) -> Self {

@@ -32,11 +32,7 @@ pub struct Resolved {
 impl Resolver {
     /// For files with this JSON Schema. Without `reads_secrets`, all secrets stay as they are stored.
     pub fn new(schema: &Value, reads_secrets: bool) -> Self {
-        Self {
-            state: Shape::of(schema),
-            plugins: BTreeMap::new(),
-            reads_secrets,
-        }
+        Self { state: Shape::of(schema), plugins: BTreeMap::new(), reads_secrets }
     }
 
     /// Tells it the JSON Schema of a plugin's settings.
@@ -46,12 +42,7 @@ impl Resolver {
 
     /// The state that the files describe.
     pub fn resolve(&self, files: &StateFiles) -> Resolved {
-        let mut pass = Pass {
-            resolver: self,
-            files,
-            path: Vec::new(),
-            out: Resolved::default(),
-        };
+        let mut pass = Pass { resolver: self, files, path: Vec::new(), out: Resolved::default() };
         let state = pass.map(&files.sections, &self.state);
         Resolved { state, ..pass.out }
     }

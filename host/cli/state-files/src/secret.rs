@@ -41,17 +41,13 @@ impl<'a> SecretReference<'a> {
                 ("file", _) if source.is_none() => source = Some(Source::File(value.text()?)),
                 (OPTIONAL, Content::Typed(value)) => keep_if_missing = value.as_bool()?,
                 (OPTIONAL, Content::Plain(word)) => {
-                    keep_if_missing = Shape::of(&json!({"type": "boolean"}))
-                        .read(word)
-                        .as_bool()?;
+                    keep_if_missing =
+                        Shape::of(&json!({"type": "boolean"})).read(word).as_bool()?;
                 }
                 _ => return None,
             }
         }
-        Some(Self {
-            source: source?,
-            keep_if_missing,
-        })
+        Some(Self { source: source?, keep_if_missing })
     }
 
     /// The reference that an export has. Without the variable, it applies to the group that it came from.

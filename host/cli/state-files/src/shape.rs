@@ -69,10 +69,7 @@ impl Shape {
             add(self.fields.entry(name.clone()).or_default(), field);
         }
         let patterns = part["patternProperties"].as_object().into_iter().flatten();
-        for other in patterns
-            .map(|it| it.1)
-            .chain(part.get("additionalProperties"))
-        {
+        for other in patterns.map(|it| it.1).chain(part.get("additionalProperties")) {
             add(self.other_fields.get_or_insert_default(), other);
         }
         if let Some(item) = part.get("items") {
@@ -94,10 +91,9 @@ impl Shape {
     pub(crate) fn read(&self, word: &str) -> Value {
         let is_open = !(self.takes_text || self.takes_number || self.takes_boolean);
         let is_one_of = |words: &[&str]| words.iter().any(|it| it.eq_ignore_ascii_case(word));
-        for (value, always, if_expected) in [
-            (true, "true", ["yes", "on"]),
-            (false, "false", ["no", "off"]),
-        ] {
+        for (value, always, if_expected) in
+            [(true, "true", ["yes", "on"]), (false, "false", ["no", "off"])]
+        {
             let is_spelt = is_one_of(&[always]) && (self.takes_boolean || is_open);
             if is_spelt || self.takes_boolean && is_one_of(&if_expected) {
                 return value.into();

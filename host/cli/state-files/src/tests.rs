@@ -84,18 +84,9 @@ fn anchors_merge_keys_and_documents_are_resolved() {
 #[test]
 fn a_field_is_found_in_each_format_and_a_zone_may_be_spread() {
     let files = files(&[
-        (
-            "a.yaml",
-            "zones:\n  z.cn:\n    records:\n      - name: a\n        ttl: 1\n",
-        ),
-        (
-            "b.json",
-            "{\"zones\": {\"z.cn\": {\"records\": [\n\n{\"name\": 1\n,\n\"ttl\":\n1}]}}}",
-        ),
-        (
-            "-",
-            "# TOML\n\n[[zones.\"z.cn\".records]]\nname = 'c'\n\n\nttl = 1\n",
-        ),
+        ("a.yaml", "zones:\n  z.cn:\n    records:\n      - name: a\n        ttl: 1\n"),
+        ("b.json", "{\"zones\": {\"z.cn\": {\"records\": [\n\n{\"name\": 1\n,\n\"ttl\":\n1}]}}}"),
+        ("-", "# TOML\n\n[[zones.\"z.cn\".records]]\nname = 'c'\n\n\nttl = 1\n"),
     ]);
     let found = |path: &str| {
         let path = Vec::from_iter(path.split('/').map(str::to_owned));
@@ -145,10 +136,7 @@ fn a_text_that_cannot_be_read_is_refused_at_its_line_and_not_quoted() {
         let mistake = StateFiles::default().add(Path::new(name), text);
         let mistake = mistake.unwrap_err().to_string();
         assert!(mistake.starts_with(&format!("{name}:2: ")), "{mistake}");
-        assert!(
-            mistake.contains(cause) && !mistake.contains("s3cret"),
-            "{mistake}"
-        );
+        assert!(mistake.contains(cause) && !mistake.contains("s3cret"), "{mistake}");
     }
 }
 
@@ -163,13 +151,7 @@ fn a_directory_is_read_as_people_leave_it_with_its_secrets() {
     let utf16 = Vec::from_iter(yaml.encode_utf16().flat_map(u16::to_le_bytes));
     fs::write(root.join("dns/a.YML"), utf16).unwrap();
     fs::write(root.join("dns/key.txt"), "k3y\r\n").unwrap();
-    for litter in [
-        ".#a.yaml",
-        "a.yaml~",
-        "a.yaml.orig",
-        "a.schema.json",
-        ".git/a.yaml",
-    ] {
+    for litter in [".#a.yaml", "a.yaml~", "a.yaml.orig", "a.schema.json", ".git/a.yaml"] {
         fs::write(root.join("dns").join(litter), "[").unwrap();
     }
     std::os::unix::fs::symlink(root, root.join("dns/loop")).unwrap();
@@ -200,13 +182,7 @@ fn each_exported_secret_has_a_variable_of_its_own() {
 }
 
 fn any_value() -> impl Strategy<Value = Value> {
-    let text = || {
-        prop_oneof![
-            "(?s).{0,6}",
-            "[-0-9._:#*'\" \\\\eny~<]{0,5}",
-            "no|null|true|<<"
-        ]
-    };
+    let text = || prop_oneof!["(?s).{0,6}", "[-0-9._:#*'\" \\\\eny~<]{0,5}", "no|null|true|<<"];
     let leaf = prop_oneof![
         text().prop_map(Value::from),
         any::<i64>().prop_map(Value::from),

@@ -58,10 +58,6 @@ impl Reader {
                 Content::Map(fields.collect::<Result<_, SyntaxError>>()?)
             }
         };
-        Ok(Node {
-            file: self.file,
-            line,
-            content,
-        })
+        Ok(Node { file: self.file, line, content })
     }
 }

@@ -28,15 +28,11 @@ impl Walk {
             self.files.push(path.to_owned());
             let message = format!("is beyond the limit of {MAX_FILES} files");
             let is_within = self.files.len() <= MAX_FILES;
-            return is_within
-                .then_some(())
-                .ok_or(Mistake::of_file(path, message));
+            return is_within.then_some(()).ok_or(Mistake::of_file(path, message));
         }
         let entries = fs::read_dir(path).map_err(unreadable)?;
         let entries = entries.map(|entry| entry.map(|it| it.path()));
-        let mut entries = entries
-            .collect::<io::Result<Vec<_>>>()
-            .map_err(unreadable)?;
+        let mut entries = entries.collect::<io::Result<Vec<_>>>().map_err(unreadable)?;
         entries.sort();
         entries.retain(|entry| is_meant(entry));
         entries.iter().try_for_each(|entry| self.add(entry))

@@ -193,10 +193,7 @@ impl fmt::Display for Text<'_> {
         // Control characters, and those that end lines, reorder text or are no characters.
         let needs_escape = |it: char| {
             it.is_control()
-                || matches!(
-                    it,
-                    '\u{2028}'..='\u{202e}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}'
-                )
+                || matches!(it, '\u{2028}'..='\u{202e}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}')
         };
         if self.is_plain() {
             return f.write_str(text);

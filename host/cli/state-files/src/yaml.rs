@@ -41,10 +41,7 @@ struct Size {
 
 impl Size {
     fn of(node: &Node) -> Self {
-        let leaf = |bytes: usize| Self {
-            bytes: size_of::<Node>() + bytes,
-            depth: 0,
-        };
+        let leaf = |bytes: usize| Self { bytes: size_of::<Node>() + bytes, depth: 0 };
         let with = |size: Self, key: &str, child: &Node| {
             let child = Self::of(child);
             Self {
@@ -54,9 +51,9 @@ impl Size {
         };
         match &node.content {
             Content::List(items) => items.iter().fold(leaf(0), |size, it| with(size, "", it)),
-            Content::Map(fields) => fields
-                .iter()
-                .fold(leaf(0), |size, (key, it)| with(size, key, it)),
+            Content::Map(fields) => {
+                fields.iter().fold(leaf(0), |size, (key, it)| with(size, key, it))
+            }
             Content::Plain(_) | Content::Typed(_) => leaf(node.text().map_or(0, str::len)),
         }
     }
@@ -76,16 +73,12 @@ impl Reader<'_> {
                     "tags are not read; a text that begins with `!` needs quotation marks";
                 return Err(SyntaxError::new(line, message));
             }
-            let is_text = event
-                .tag()
-                .is_some_and(|it| it.is_yaml_core_schema_tag("str"));
+            let is_text = event.tag().is_some_and(|it| it.is_yaml_core_schema_tag("str"));
             let anchor = event.anchor_id();
             let content = match event {
-                Event::Scalar {
-                    value,
-                    style: ScalarStyle::Plain { .. },
-                    ..
-                } if !is_text => Content::Plain(value.into_owned()),
+                Event::Scalar { value, style: ScalarStyle::Plain { .. }, .. } if !is_text => {
+                    Content::Plain(value.into_owned())
+                }
                 Event::Scalar { value, .. } => Content::Typed(Value::String(value.into_owned())),
                 Event::SequenceStart { .. } => self.list(depth + 1)?,
                 Event::MappingStart { .. } => self.map(depth + 1)?,
@@ -94,11 +87,7 @@ impl Reader<'_> {
                 _ => continue,
             };
             let file = self.file;
-            let node = Node {
-                file,
-                line,
-                content,
-            };
+            let node = Node { file, line, content };
             if let Some(anchor) = anchor {
                 let size = Size::of(&node);
                 self.charge(size, line)?;

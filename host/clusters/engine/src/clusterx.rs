@@ -118,10 +118,7 @@ pub(crate) trait Clusterx: Engine {
         if let Some(strayed) = beyond(limit, after.sequence)
             && !is_relayed(after.sequence - strayed.writes).await
         {
-            return Ok(Pushed::Strayed(StrayWrites {
-                has_topology: true,
-                ..strayed
-            }));
+            return Ok(Pushed::Strayed(StrayWrites { has_topology: true, ..strayed }));
         }
         let had_it = before.cluster_state == ClusterState::At(topology.version) && !force;
         Ok(if had_it && before.id.as_ref() == Some(id) {
@@ -142,9 +139,7 @@ pub(crate) trait Clusterx: Engine {
         let (mut limit, mut taken) = (history.limit(probe)?, 0);
         if history.is_in_doubt(probe, limit) {
             let from = limit.min(probe.sequence);
-            let compared = self
-                .compare_with_master(node, &history.id, topology, from)
-                .await;
+            let compared = self.compare_with_master(node, &history.id, topology, from).await;
             limit = refine(limit, probe, compared)?;
             if !compared.is_some_and(LogComparison::is_exact) {
                 taken = self.taken_outside(node, probe).await;
@@ -166,10 +161,7 @@ pub(crate) trait Clusterx: Engine {
         from: u64,
     ) -> Option<LogComparison> {
         let master = node.to(&topology.master_of(id)?.addr);
-        timeout(COMPARE, self.compare(&master, node, from))
-            .await
-            .ok()?
-            .ok()?
+        timeout(COMPARE, self.compare(&master, node, from)).await.ok()?.ok()?
     }
 
     /// [`Engine::hold`]: a replica gets its own topology again, in which it follows no real master.

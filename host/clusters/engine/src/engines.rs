@@ -60,10 +60,9 @@ impl Engines {
         mode: ClusterMode,
     ) -> Result<(EngineKind, Inspection), NodeError> {
         match self.of(EngineKind::Kvrocks, mode).inspect(node).await {
-            Err(NodeError::WrongServer(_)) => Ok((
-                EngineKind::Redis,
-                self.of(EngineKind::Redis, mode).inspect(node).await?,
-            )),
+            Err(NodeError::WrongServer(_)) => {
+                Ok((EngineKind::Redis, self.of(EngineKind::Redis, mode).inspect(node).await?))
+            }
             inspection => Ok((EngineKind::Kvrocks, inspection?)),
         }
     }

@@ -21,9 +21,7 @@ pub(crate) fn number<T: std::str::FromStr>(text: &str, name: &str) -> Option<T> 
 pub(crate) fn keyspace(text: &str, name: &str) -> u64 {
     // In Redis, it is the last section.
     let section = memchr::memmem::rfind(text.as_bytes(), b"# Keyspace").unwrap_or(0);
-    let databases = text[section..]
-        .lines()
-        .filter(|line| line.contains(":keys="));
+    let databases = text[section..].lines().filter(|line| line.contains(":keys="));
     let counts = databases.filter_map(|line| {
         let (_, rest) = line.split_once(name)?;
         rest.split(',').next()?.parse::<u64>().ok()

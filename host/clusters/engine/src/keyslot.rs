@@ -30,16 +30,15 @@ pub(crate) fn key_among(slots: RangeInclusive<u16>) -> String {
 pub(crate) fn tag_of(slots: RangeInclusive<u16>) -> String {
     let mut tags = (0_u32..).map(|number| number.to_string());
     // Consecutive numbers spread evenly over the slots, so one of the tags fits.
-    tags.find(|tag| slots.contains(&hash_slot(tag)))
-        .unwrap_or_default()
+    tags.find(|tag| slots.contains(&hash_slot(tag))).unwrap_or_default()
 }
 
 fn crc16(bytes: &[u8]) -> u16 {
     const POLYNOMIAL: u16 = 0x1021;
     let shift = |crc: u16| (crc << 1) ^ if crc & 0x8000 == 0 { 0 } else { POLYNOMIAL };
-    bytes.iter().fold(0, |crc, byte| {
-        (0..8).fold(crc ^ (u16::from(*byte) << 8), |crc, _| shift(crc))
-    })
+    bytes
+        .iter()
+        .fold(0, |crc, byte| (0..8).fold(crc ^ (u16::from(*byte) << 8), |crc, _| shift(crc)))
 }
 
 #[cfg(test)]

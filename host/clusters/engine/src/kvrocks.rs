@@ -50,10 +50,7 @@ pub struct Kvrocks {
 impl Kvrocks {
     /// An engine whose connections a node lists under `client_name`.
     pub fn new(client_name: &str) -> Self {
-        Self {
-            links: NodeConnections::new(client_name),
-            writes: Arc::default(),
-        }
+        Self { links: NodeConnections::new(client_name), writes: Arc::default() }
     }
 
     async fn text(&self, node: &NodeAccess, words: &[&str]) -> Result<String, NodeError> {
@@ -184,11 +181,7 @@ impl Engine for Kvrocks {
         let version = number(&info, "cluster_current_epoch")
             .ok_or_else(|| NodeError::InvalidReply("CLUSTER INFO without its epoch".into()))?;
         let members = parse_nodes(&nodes).map_err(NodeError::InvalidReply)?;
-        Ok(Some(Topology {
-            version,
-            members,
-            ..Topology::default()
-        }))
+        Ok(Some(Topology { version, members, ..Topology::default() }))
     }
 
     async fn push(
@@ -308,15 +301,8 @@ fn fuller(info: &str) -> (Option<u64>, Option<u64>) {
         Some((number(info, used)?, total))
     };
     let share = |(used, total): &(u64, u64)| *used as f64 / *total as f64;
-    let pairs = [
-        pair("used_disk_size", "disk_capacity"),
-        pair("used_db_size", "max_db_size"),
-    ];
-    pairs
-        .into_iter()
-        .flatten()
-        .max_by(|one, other| share(one).total_cmp(&share(other)))
-        .unzip()
+    let pairs = [pair("used_disk_size", "disk_capacity"), pair("used_db_size", "max_db_size")];
+    pairs.into_iter().flatten().max_by(|one, other| share(one).total_cmp(&share(other))).unzip()
 }
 
 #[cfg(test)]

@@ -104,18 +104,12 @@ impl NodeConnections {
 
     /// As [`NodeConnections::single`], without the two round trips in which a connection says who it is.
     pub(crate) async fn unnamed(node: &NodeAccess) -> Result<Self, NodeError> {
-        let unnamed = Self {
-            client_name: None,
-            ..Self::new("")
-        };
+        let unnamed = Self { client_name: None, ..Self::new("") };
         unnamed.only(node).await
     }
 
     async fn only(self, node: &NodeAccess) -> Result<Self, NodeError> {
-        let single = Self {
-            reconnects: false,
-            ..self
-        };
+        let single = Self { reconnects: false, ..self };
         single.connect(node).await?;
         Ok(single)
     }
@@ -201,9 +195,7 @@ impl NodeConnections {
                 None if self.reconnects => Box::pin(self.connect(node)).await?,
                 None => return Err(NodeError::Unreachable("the connection was closed".into())),
             };
-            link.unanswered_since
-                .lock()
-                .get_or_insert_with(Instant::now);
+            link.unanswered_since.lock().get_or_insert_with(Instant::now);
             match query {
                 Query::One(command) => link.unanswered.expect(command),
                 Query::All(all) => all.cmd_iter().for_each(|it| link.unanswered.expect(it)),
@@ -232,9 +224,7 @@ impl NodeConnections {
             match self.log_in(node).await? {
                 Ok(link) => {
                     let link = Arc::new(link);
-                    self.links
-                        .lock()
-                        .insert(node.addr.clone(), Arc::clone(&link));
+                    self.links.lock().insert(node.addr.clone(), Arc::clone(&link));
                     return Ok(link);
                 }
                 Err(error) if was_closed(&error) && attempts < ATTEMPTS => attempts += 1,
@@ -278,9 +268,7 @@ impl NodeConnections {
             let _driver = AbortOnDropHandle::new(tokio::spawn(driver));
             let named = match &self.client_name {
                 Some(name) => {
-                    command(&["CLIENT", "SETNAME", name])
-                        .exec_async(&mut connection)
-                        .await
+                    command(&["CLIENT", "SETNAME", name]).exec_async(&mut connection).await
                 }
                 None => Ok(()),
             };
@@ -301,14 +289,9 @@ impl NodeConnections {
 
     fn failed(&self, node: &NodeAccess, error: &RedisError) -> NodeError {
         let text = error.to_string();
-        let is_password = [
-            "NOAUTH",
-            "WRONGPASS",
-            "invalid password",
-            "Invalid password",
-        ]
-        .iter()
-        .any(|word| text.contains(word));
+        let is_password = ["NOAUTH", "WRONGPASS", "invalid password", "Invalid password"]
+            .iter()
+            .any(|word| text.contains(word));
         if is_password || error.kind() == ErrorKind::AuthenticationFailed {
             self.links.lock().remove(&node.addr);
             return NodeError::Password(text);

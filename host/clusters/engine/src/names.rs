@@ -116,9 +116,7 @@ fn address(text: &str) -> Result<String, InvalidName> {
         Some(v6) => v6.parse::<Ipv6Addr>().is_ok(),
         None => {
             !host.is_empty()
-                && host
-                    .chars()
-                    .all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.'))
+                && host.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.'))
         }
     };
     let port = port.parse::<u16>().ok().filter(|port| *port > 0);
@@ -159,9 +157,7 @@ mod tests {
         ] {
             assert_eq!(one.parse::<NodeAddr>(), other.parse(), "{other}");
         }
-        for bad in [
-            "", "a", "a:", ":1", "a:0", "a:70000", "::1:5", "a b:1", "[x]:1",
-        ] {
+        for bad in ["", "a", "a:", ":1", "a:0", "a:70000", "::1:5", "a b:1", "[x]:1"] {
             assert!(bad.parse::<NodeAddr>().is_err(), "{bad}");
         }
     }

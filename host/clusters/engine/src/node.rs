@@ -29,10 +29,7 @@ pub struct NodeAccess {
 impl NodeAccess {
     /// Access to another node of the same cluster: all nodes of a cluster share their users.
     pub(crate) fn to(&self, addr: &NodeAddr) -> Self {
-        Self {
-            addr: addr.clone(),
-            ..self.clone()
-        }
+        Self { addr: addr.clone(), ..self.clone() }
     }
 }
 
@@ -223,9 +220,7 @@ impl Lineage {
     /// Whether the sequence numbers of both count the same history, at least up to a failover.
     pub fn is_related_to(&self, other: &Self) -> bool {
         let ids = |it: &Self| [Some(it.id.clone()), it.parent.clone().map(|(id, _)| id)];
-        ids(self)
-            .iter()
-            .any(|id| id.is_some() && ids(other).contains(id))
+        ids(self).iter().any(|id| id.is_some() && ids(other).contains(id))
     }
 
     /// Up to which sequence number this history has all of `earlier`; 0 if it does not continue that.

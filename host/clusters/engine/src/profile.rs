@@ -108,9 +108,7 @@ impl Asked<'_> {
             settings,
             users: users.map(|all| all.iter().filter_map(|it| user(it)).collect()),
             modules: modules.map(|all| all.into_iter().filter_map(module).collect()),
-            commands: known
-                .of(self, field(&info, "run_id").unwrap_or_default())
-                .await?,
+            commands: known.of(self, field(&info, "run_id").unwrap_or_default()).await?,
             room: Room {
                 used: used.saturating_sub(uncounted),
                 limit: number(&info, "maxmemory").filter(|it| *it > 0),
@@ -186,9 +184,8 @@ fn version(info: &str) -> String {
 fn user(line: &str) -> Option<(String, String)> {
     let mut words = line.split(' ').skip(1);
     let name = words.next()?.to_owned();
-    let (passwords, mut rules): (Vec<_>, Vec<_>) = words
-        .filter(|it| !IMPLIED.contains(it))
-        .partition(|it| it.starts_with('#'));
+    let (passwords, mut rules): (Vec<_>, Vec<_>) =
+        words.filter(|it| !IMPLIED.contains(it)).partition(|it| it.starts_with('#'));
     rules.extend(BTreeSet::from_iter(passwords));
     Some((name, rules.join(" ")))
 }
@@ -213,10 +210,7 @@ mod tests {
     #[test]
     fn users_are_the_same_whatever_a_release_implies() {
         let plain = user("user app on #b #a ~* +@all -del");
-        assert_eq!(
-            plain,
-            user("user app on sanitize-payload #a #b ~* resetchannels +@all -del")
-        );
+        assert_eq!(plain, user("user app on sanitize-payload #a #b ~* resetchannels +@all -del"));
         assert_ne!(plain, user("user app on #b #a ~* -del +@all"));
     }
 
@@ -228,9 +222,6 @@ mod tests {
             ..Profile::default()
         };
         let silence = |addr: &str| master.silence_of(&addr.parse().unwrap());
-        assert_eq!(
-            (silence("10.0.0.2:1"), silence("other:1")),
-            (Some(0), Some(9))
-        );
+        assert_eq!((silence("10.0.0.2:1"), silence("other:1")), (Some(0), Some(9)));
     }
 }

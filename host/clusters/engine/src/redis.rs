@@ -106,10 +106,7 @@ impl Redis {
 impl Engine for Redis {
     async fn inspect(&self, node: &NodeAccess) -> Result<Inspection, NodeError> {
         let info: String = self.ask(node, &["INFO"]).await?;
-        if field(&info, "valkey_version")
-            .or(field(&info, "redis_version"))
-            .is_none()
-        {
+        if field(&info, "valkey_version").or(field(&info, "redis_version")).is_none() {
             let what = "is neither Redis nor Valkey: its INFO names no redis_version";
             return Err(NodeError::WrongServer(what.into()));
         }
@@ -155,10 +152,7 @@ impl Engine for Redis {
 
     async fn switch_roles(&self, replica: &NodeAccess, master: &NodeAccess) -> RoleSwitch {
         let mut stall = None;
-        let error = self
-            .switch_in_turn(replica, master, false, &mut stall)
-            .await
-            .err();
+        let error = self.switch_in_turn(replica, master, false, &mut stall).await.err();
         RoleSwitch { stall, error }
     }
 
@@ -205,11 +199,7 @@ impl Engine for Redis {
 
     async fn bar(&self, node: &NodeAccess, is_barred: bool) -> Result<(), NodeError> {
         let value = if is_barred { "yes" } else { "no" };
-        self.execute(
-            node,
-            &["CONFIG", "SET", "cluster-replica-no-failover", value],
-        )
-        .await
+        self.execute(node, &["CONFIG", "SET", "cluster-replica-no-failover", value]).await
     }
 
     async fn take_over(&self, node: &NodeAccess) -> Result<(), NodeError> {
@@ -325,9 +315,7 @@ impl Redis {
 /// The databases that hold keys, as `INFO keyspace` lists them. Valkey 9 has several in cluster mode.
 fn databases(info: &str) -> Vec<u32> {
     let names = info.lines().filter_map(|line| line.split_once(":keys="));
-    names
-        .filter_map(|(name, _)| name.strip_prefix("db")?.parse().ok())
-        .collect()
+    names.filter_map(|(name, _)| name.strip_prefix("db")?.parse().ok()).collect()
 }
 
 /// Separates an answer that no node of a cluster gives from that of a node that cannot answer now.

@@ -38,11 +38,8 @@ const REDIS_CLUSTER: Commands = &[
     ("cluster|failover", &["-"]),
     ("cluster|replicate", &["-"]),
 ];
-const KVROCKS_REPLICA_SET: Commands = &[
-    ("slaveof", &[]),
-    ("config|get", &["dir"]),
-    ("client|id", &[]),
-];
+const KVROCKS_REPLICA_SET: Commands =
+    &[("slaveof", &[]), ("config|get", &["dir"]), ("client|id", &[])];
 const KVROCKS_CLUSTER: Commands = &[("clusterx|version", &[])];
 /// It has no invalid form, and would lift a fence. So it is only tried in a transaction.
 const UNPAUSE: &str = "client|unpause";
@@ -102,10 +99,8 @@ async fn replication_login(
     link: &NodeConnections,
     node: &NodeAccess,
 ) -> Result<Option<NodeAccess>, NodeError> {
-    let (username, password) = tokio::try_join!(
-        link.setting(node, "masteruser"),
-        link.setting(node, "masterauth")
-    )?;
+    let (username, password) =
+        tokio::try_join!(link.setting(node, "masteruser"), link.setting(node, "masterauth"))?;
     Ok(password.map(Zeroizing::new).map(|password| NodeAccess {
         username: username.filter(|it| !it.is_empty()),
         password: Some(Zeroizing::new(own_password(&password).to_owned()))

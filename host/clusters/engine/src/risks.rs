@@ -26,10 +26,9 @@ pub(crate) async fn find(
     node: &NodeAccess,
 ) -> Result<Vec<String>, NodeError> {
     let (mut sections, mut names) = match kind {
-        EngineKind::Kvrocks => (
-            vec![],
-            vec![RSID_PSYNC, DISABLE_WAL, TLS_REPLICATION, TLS_PROTOCOLS],
-        ),
+        EngineKind::Kvrocks => {
+            (vec![], vec![RSID_PSYNC, DISABLE_WAL, TLS_REPLICATION, TLS_PROTOCOLS])
+        }
         EngineKind::Redis => (vec!["persistence"], vec![SAVE]),
     };
     if !mode.is_sharded() {
@@ -81,9 +80,7 @@ impl NodeSettings {
     }
 
     fn is(&self, name: &str, value: &str) -> bool {
-        self.config
-            .get(name)
-            .is_some_and(|it| it.eq_ignore_ascii_case(value))
+        self.config.get(name).is_some_and(|it| it.eq_ignore_ascii_case(value))
     }
 
     fn redis_risk(&self) -> Option<String> {

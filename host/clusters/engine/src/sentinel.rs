@@ -35,36 +35,22 @@ pub async fn watched_by_sentinel(
         }
         masters => masters?,
     };
-    let Some(master) = masters
-        .iter()
-        .find(|it| it.get("name").is_some_and(|it| it == name))
-    else {
-        let names: Vec<_> = masters
-            .iter()
-            .filter_map(|it| it.get("name"))
-            .take(LISTED)
-            .collect();
+    let Some(master) = masters.iter().find(|it| it.get("name").is_some_and(|it| it == name)) else {
+        let names: Vec<_> = masters.iter().filter_map(|it| it.get("name")).take(LISTED).collect();
         return Err(NodeError::WrongServer(format!(
             "watches no master named {name:?}, but {names:?}"
         )));
     };
-    if master
-        .get("flags")
-        .is_some_and(|flags| flags.contains("failover_in_progress"))
-    {
+    if master.get("flags").is_some_and(|flags| flags.contains("failover_in_progress")) {
         return Err(NodeError::Refused(
             "a failover is in progress; try again when it has ended".into(),
         ));
     }
-    let replicas: Vec<Fields> = link
-        .ask(sentinel, &command(&["SENTINEL", "SLAVES", name]))
-        .await?;
+    let replicas: Vec<Fields> = link.ask(sentinel, &command(&["SENTINEL", "SLAVES", name])).await?;
     let address =
         |node: &Fields| NodeAddr::listed(&format!("{}:{}", node.get("ip")?, node.get("port")?));
     let nodes: Option<_> = [master].into_iter().chain(&replicas).map(address).collect();
-    let down_after_ms = master
-        .get("down-after-milliseconds")
-        .and_then(|it| it.parse().ok());
+    let down_after_ms = master.get("down-after-milliseconds").and_then(|it| it.parse().ok());
     let scripts = ["notification-script", "client-reconfig-script"].into_iter();
     Ok(WatchedMaster {
         nodes: nodes.ok_or_else(|| NodeError::InvalidReply("a node without an address".into()))?,

@@ -29,10 +29,7 @@ pub struct SlotRange {
 
 impl SlotRange {
     /// All slots.
-    pub const ALL: SlotRange = SlotRange {
-        first: 0,
-        last: SLOTS - 1,
-    };
+    pub const ALL: SlotRange = SlotRange { first: 0, last: SLOTS - 1 };
 
     /// The range from `first` to `last`; none if they are out of bounds or in the wrong order.
     pub fn new(first: u16, last: u16) -> Option<Self> {
@@ -167,9 +164,7 @@ impl SlotSet {
 
     /// Whether all slots of `range` are in the set.
     pub fn contains(&self, range: SlotRange) -> bool {
-        self.0
-            .iter()
-            .any(|own| own.first <= range.first && range.last <= own.last)
+        self.0.iter().any(|own| own.first <= range.first && range.last <= own.last)
     }
 
     /// Whether any slot of `range` is in the set.
@@ -246,11 +241,7 @@ pub fn even_split(shards: u16) -> Vec<SlotSet> {
     (0..shards)
         .map(|index| {
             let first = index * each;
-            let last = if index + 1 == shards {
-                SLOTS - 1
-            } else {
-                first + each - 1
-            };
+            let last = if index + 1 == shards { SLOTS - 1 } else { first + each - 1 };
             SlotSet(vec![SlotRange { first, last }])
         })
         .collect()

@@ -70,23 +70,15 @@ impl Standalone {
     ) -> Topology {
         let mut checked = topology.clone();
         // A new node that is linked was a replica before it was added.
-        checked
-            .histories
-            .retain(|it| it.id == *id && (it.synced_at > 0 || !before.is_linked));
+        checked.histories.retain(|it| it.id == *id && (it.synced_at > 0 || !before.is_linked));
         if let ([history], Some(master)) = (&mut checked.histories[..], topology.master_of(id))
             && before.cluster_state == ClusterState::At(topology.version)
             && !before.is_held
             && before.follows.as_ref() != Some(&master.addr)
         {
             // Somebody else has sent it `REPLICAOF`. Only the logs can tell where its history has left the shard's.
-            let theirs = self
-                .probe(&node.to(&master.addr))
-                .await
-                .map_or(0, |it| it.sequence);
-            history.forks.add(
-                topology.version + 1,
-                theirs.min(before.sequence.saturating_sub(1)),
-            );
+            let theirs = self.probe(&node.to(&master.addr)).await.map_or(0, |it| it.sequence);
+            history.forks.add(topology.version + 1, theirs.min(before.sequence.saturating_sub(1)));
         }
         checked
     }
@@ -101,8 +93,7 @@ impl Clusterx for Standalone {
         topology: &Topology,
         mode: PushMode,
     ) -> Result<Applied, NodeError> {
-        self.change(node, Change::Apply { id, topology, mode })
-            .await
+        self.change(node, Change::Apply { id, topology, mode }).await
     }
 
     async fn taken_outside(&self, node: &NodeAccess, probe: &Probe) -> u64 {
@@ -121,10 +112,7 @@ impl Clusterx for Standalone {
         topology: &Topology,
         is_held: bool,
     ) -> Result<(), NodeError> {
-        let mode = PushMode {
-            force: false,
-            is_held,
-        };
+        let mode = PushMode { force: false, is_held };
         self.set_nodes(node, id, topology, mode).await.map(drop)
     }
 }
@@ -233,8 +221,7 @@ impl Engine for Standalone {
                     return Ok(());
                 }
                 id_at(&probe, topology)?;
-                self.replace_topology(node, member_at(node, topology)?, topology, false)
-                    .await
+                self.replace_topology(node, member_at(node, topology)?, topology, false).await
             }
             Self::Redis(redis) => {
                 redis.release(node, topology).await?;
@@ -291,10 +278,7 @@ impl Engine for Standalone {
             let topology = self.with_history(node, id, &before, topology).await;
             return self.push_probed(node, id, &topology, force, before).await;
         }
-        let history = topology
-            .histories
-            .iter()
-            .find(|it| it.id == *id && !it.is_recorded);
+        let history = topology.histories.iter().find(|it| it.id == *id && !it.is_recorded);
         let is_late = matches!(before.cluster_state, ClusterState::At(at) if at > topology.version);
         if let Some(history) =
             history.filter(|_| before.role == Role::Master && (force || !is_late))
@@ -307,18 +291,11 @@ impl Engine for Standalone {
                 return Ok(Pushed::Strayed(strayed));
             }
         }
-        let mode = PushMode {
-            force,
-            is_held: before.is_held,
-        };
+        let mode = PushMode { force, is_held: before.is_held };
         self.set_nodes(node, id, topology, mode).await?;
         let had_it = before.cluster_state == ClusterState::At(topology.version)
             && before.follows.as_ref() == topology.master_of(id).map(|it| &it.addr);
-        Ok(if had_it {
-            Pushed::Unchanged
-        } else {
-            Pushed::Changed
-        })
+        Ok(if had_it { Pushed::Unchanged } else { Pushed::Changed })
     }
 
     async fn migrate(&self, _: &Transfer) -> Result<Started, NodeError> {
@@ -367,9 +344,7 @@ impl Engine for Standalone {
 /// The id under which a topology has a node. Its probe shows another one after its data directory has moved.
 fn member_at<'a>(node: &NodeAccess, topology: &'a Topology) -> Result<&'a NodeId, NodeError> {
     let member = topology.members.iter().find(|it| it.addr == node.addr);
-    member
-        .map(|it| &it.id)
-        .ok_or_else(|| NodeError::Refused("it is not in its topology".into()))
+    member.map(|it| &it.id).ok_or_else(|| NodeError::Refused("it is not in its topology".into()))
 }
 
 fn no_slots() -> NodeError {

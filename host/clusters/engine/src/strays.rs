@@ -16,10 +16,9 @@ impl ReplicaHistory {
             // Somebody outside Portolan made it a master, and nobody knows what it has written since.
             ClusterState::At(_) if probe.role == Role::Master => Some(0),
             // Its master may have lost writes while it was in no cluster, so their logs are compared in any case.
-            ClusterState::Outside => self
-                .forks
-                .shared_since(self.synced_at)
-                .or(Some(probe.sequence)),
+            ClusterState::Outside => {
+                self.forks.shared_since(self.synced_at).or(Some(probe.sequence))
+            }
             _ => self.forks.shared_since(self.synced_at),
         }
     }
@@ -40,10 +39,7 @@ pub(crate) fn refine(limit: u64, probe: &Probe, compared: Option<LogComparison>)
     match compared {
         Some(LogComparison::Contained) if probe.role == Role::Slave => None,
         Some(LogComparison::Contained) => Some(probe.sequence),
-        Some(LogComparison::Diverged {
-            shared: Some(shared),
-            ..
-        }) => Some(limit.min(shared)),
+        Some(LogComparison::Diverged { shared: Some(shared), .. }) => Some(limit.min(shared)),
         _ if has_lost => Some(0),
         Some(LogComparison::Diverged { missing, .. }) => {
             Some(limit.min(probe.sequence.saturating_sub(missing)))
@@ -55,11 +51,7 @@ pub(crate) fn refine(limit: u64, probe: &Probe, compared: Option<LogComparison>)
 /// The writes beyond the limit.
 pub(crate) fn beyond(limit: Option<u64>, sequence: u64) -> Option<StrayWrites> {
     let writes = sequence.checked_sub(limit?).filter(|more| *more > 0)?;
-    Some(StrayWrites {
-        writes,
-        sequence,
-        has_topology: false,
-    })
+    Some(StrayWrites { writes, sequence, has_topology: false })
 }
 
 #[cfg(test)]
@@ -91,14 +83,8 @@ mod tests {
             let outside = limit(&history, ClusterState::Outside, role);
             assert_eq!(outside, Some(100), "it has lost its topology, not its data");
         }
-        let went_back = ReplicaHistory {
-            shared_up_to: Some(40),
-            ..history.clone()
-        };
-        assert_eq!(
-            limit(&went_back, ClusterState::At(5), Role::Master),
-            Some(40)
-        );
+        let went_back = ReplicaHistory { shared_up_to: Some(40), ..history.clone() };
+        assert_eq!(limit(&went_back, ClusterState::At(5), Role::Master), Some(40));
         history.has_foreign_topology = true;
         assert_eq!(limit(&history, ClusterState::At(9), Role::Slave), Some(100));
         assert_eq!(limit(&history, ClusterState::At(9), Role::Master), Some(0));
@@ -110,24 +96,14 @@ mod tests {
     #[test]
     fn the_logs_correct_what_the_sequence_numbers_suggest() {
         let limit = |role, sequence, compared| {
-            refine(
-                100,
-                &Probe::new(ClusterState::At(1), role, sequence),
-                compared,
-            )
+            refine(100, &Probe::new(ClusterState::At(1), role, sequence), compared)
         };
         let diverged = |shared| Some(LogComparison::Diverged { shared, missing: 1 });
-        assert_eq!(
-            limit(Role::Slave, 120, Some(LogComparison::Contained)),
-            None
-        );
+        assert_eq!(limit(Role::Slave, 120, Some(LogComparison::Contained)), None);
         assert_eq!(limit(Role::Slave, 120, None), Some(100));
         assert_eq!(limit(Role::Master, 120, diverged(Some(60))), Some(60));
         assert_eq!(limit(Role::Master, 120, diverged(None)), Some(100));
-        assert_eq!(
-            limit(Role::Master, 80, Some(LogComparison::Contained)),
-            Some(80)
-        );
+        assert_eq!(limit(Role::Master, 80, Some(LogComparison::Contained)), Some(80));
         assert_eq!(limit(Role::Master, 80, None), Some(0));
     }
 }

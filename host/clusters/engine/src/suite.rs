@@ -102,10 +102,7 @@ macro_rules! engine_suite {
 }
 
 fn failure(step: &'static str, message: impl ToString) -> ScenarioFailure {
-    ScenarioFailure {
-        step,
-        message: message.to_string(),
-    }
+    ScenarioFailure { step, message: message.to_string() }
 }
 
 fn ensure(step: &'static str, holds: bool, message: impl FnOnce() -> String) -> ScenarioResult {

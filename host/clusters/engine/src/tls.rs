@@ -60,10 +60,7 @@ pub struct InvalidTls {
 }
 
 fn invalid(field: &'static str, reason: impl ToString) -> InvalidTls {
-    InvalidTls {
-        field,
-        reason: reason.to_string(),
-    }
+    InvalidTls { field, reason: reason.to_string() }
 }
 
 /// [`TlsSettings`] that are ready for connections. Only clones are equal, so new settings get new connections.
@@ -92,11 +89,7 @@ impl NodeTls {
     pub fn new(settings: &TlsSettings) -> Result<Self, InvalidTls> {
         let (roots, authorities) = certificates("ca", settings.ca.as_deref())?;
         let (own, chain) = certificates("certificate", settings.certificate.as_deref())?;
-        let server_name = settings
-            .server_name
-            .clone()
-            .map(ServerName::try_from)
-            .transpose();
+        let server_name = settings.server_name.clone().map(ServerName::try_from).transpose();
         let server_name = server_name
             .map_err(|_| invalid("server_name", "it is neither a host name nor an IP address"))?;
         let verifier = match roots.is_empty() {
@@ -104,29 +97,24 @@ impl NodeTls {
             false => Arc::new(NodeVerifier::new(roots).map_err(|error| invalid("ca", error))?),
         };
         let builder = builder().map_err(|error| invalid("ca", error))?;
-        let builder = builder
-            .dangerous()
-            .with_custom_certificate_verifier(verifier);
+        let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
         let mut config = match (&settings.key, own.is_empty()) {
             (None, true) => builder.with_no_client_auth(),
             (None, false) => {
                 return Err(invalid("key", "a client certificate needs its private key"));
             }
             (Some(_), true) => {
-                return Err(invalid(
-                    "certificate",
-                    "a private key needs its client certificate",
-                ));
+                return Err(invalid("certificate", "a private key needs its client certificate"));
             }
-            (Some(key), false) => builder
-                .with_client_auth_cert(own, private_key(key)?)
-                .map_err(|error| match error {
+            (Some(key), false) => builder.with_client_auth_cert(own, private_key(key)?).map_err(
+                |error| match error {
                     rustls::Error::InconsistentKeys(_) => {
                         invalid("key", "it is not the key of the client certificate")
                     }
                     rustls::Error::InvalidCertificate(_) => invalid("certificate", explain(&error)),
                     error => invalid("key", error),
-                })?,
+                },
+            )?,
         };
         // A session that is resumed shows the certificate of its first handshake.
         config.resumption = Resumption::disabled();
@@ -169,16 +157,9 @@ impl NodeTls {
 
     pub(crate) async fn connect(&self, addr: &NodeAddr) -> io::Result<TlsStream<TcpStream>> {
         let stream = handshake(&self.0.connector, self.0.server_name.clone(), addr).await?;
-        let first = stream
-            .get_ref()
-            .1
-            .peer_certificates()
-            .and_then(<[_]>::first);
+        let first = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         if let Some(Ok(certificate)) = first.map(|der| CertificateInfo::of(der)) {
-            self.0
-                .presented
-                .lock()
-                .insert(addr.clone(), (Instant::now(), certificate));
+            self.0.presented.lock().insert(addr.clone(), (Instant::now(), certificate));
         }
         Ok(stream)
     }
@@ -194,9 +175,8 @@ async fn handshake(
     name: Option<ServerName<'static>>,
     addr: &NodeAddr,
 ) -> io::Result<TlsStream<TcpStream>> {
-    let name = name
-        .map_or_else(|| addr.host().to_owned().try_into(), Ok)
-        .map_err(io::Error::other)?;
+    let name =
+        name.map_or_else(|| addr.host().to_owned().try_into(), Ok).map_err(io::Error::other)?;
     let stream = TcpStream::connect((addr.host(), addr.port())).await?;
     stream.set_nodelay(true)?;
     // Boxed, because its state would make every request to a node some kilobytes larger.
@@ -208,9 +188,7 @@ pub(crate) async fn speaks_tls(addr: &NodeAddr) -> bool {
     let Ok(builder) = builder() else {
         return false;
     };
-    let config = builder
-        .with_root_certificates(RootCertStore::empty())
-        .with_no_client_auth();
+    let config = builder.with_root_certificates(RootCertStore::empty()).with_no_client_auth();
     let error = handshake(&Arc::new(config).into(), None, addr).await.err();
     matches!(
         error.as_ref().and_then(protocol_error),
@@ -253,9 +231,7 @@ fn tidy(field: &'static str, text: &str) -> Result<Zeroizing<String>, InvalidTls
             format!("it has {} bytes, and the limit is {MAX_PEM}", text.len()),
         ));
     }
-    let lines = text
-        .split(['\r', '\n'])
-        .map(|line| line.trim_start_matches('\u{feff}').trim());
+    let lines = text.split(['\r', '\n']).map(|line| line.trim_start_matches('\u{feff}').trim());
     Ok(Zeroizing::new(lines.collect::<Vec<_>>().join("\n")))
 }
 
@@ -279,10 +255,7 @@ fn certificates(
 fn private_key(text: &str) -> Result<PrivateKeyDer<'static>, InvalidTls> {
     PrivateKeyDer::from_pem_slice(tidy("key", text)?.as_bytes()).map_err(|_| {
         match text.contains("ENCRYPTED") {
-            true => invalid(
-                "key",
-                "it has a passphrase: remove that with `openssl pkey`",
-            ),
+            true => invalid("key", "it has a passphrase: remove that with `openssl pkey`"),
             false => invalid("key", "it has no whole private key in PEM"),
         }
     })
@@ -323,19 +296,10 @@ mod tests {
             "key: it is not the key of the client certificate"
         );
         assert_eq!(
-            refusal(TlsSettings {
-                key: one_line.map(Into::into),
-                ..settings()
-            }),
+            refusal(TlsSettings { key: one_line.map(Into::into), ..settings() }),
             "key: it has no whole private key in PEM"
         );
-        assert!(
-            refusal(TlsSettings {
-                key: None,
-                ..settings()
-            })
-            .starts_with("key: ")
-        );
+        assert!(refusal(TlsSettings { key: None, ..settings() }).starts_with("key: "));
         let ca = Some("a".repeat(MAX_PEM + 1));
         assert!(refusal(TlsSettings { ca, ..settings() }).contains("the limit is 65536"));
     }

@@ -79,20 +79,13 @@ impl Twin {
     /// A network for simulations: each request takes a moment that `seed` decides, and nodes bring their own ids, so
     /// that nobody draws random ones. `log` gets a line whenever a node applies a topology.
     pub fn seeded(seed: u64, log: impl Fn(String) + Send + Sync + 'static) -> Arc<Self> {
-        let simulation = Simulation {
-            delays: Mutex::new(StdRng::seed_from_u64(seed)),
-            log: Box::new(log),
-        };
+        let simulation =
+            Simulation { delays: Mutex::new(StdRng::seed_from_u64(seed)), log: Box::new(log) };
         Self::new(PATIENCE, Some(simulation))
     }
 
     fn new(patience: Duration, simulation: Option<Simulation>) -> Arc<Self> {
-        Arc::new(Self {
-            network: Mutex::default(),
-            released: Notify::new(),
-            patience,
-            simulation,
-        })
+        Arc::new(Self { network: Mutex::default(), released: Notify::new(), patience, simulation })
     }
 
     /// Starts an empty node that belongs to no cluster. It has a password unless `password` is empty.
@@ -103,16 +96,8 @@ impl Twin {
     /// As [`Twin::start`], with other settings.
     pub fn start_with(&self, password: &str, settings: TwinSettings) -> NodeAccess {
         let password = (!password.is_empty()).then(|| Zeroizing::new(password.to_owned()));
-        let addr = self
-            .network
-            .lock()
-            .add(TwinNode::new(password.clone(), settings));
-        NodeAccess {
-            tls: None,
-            addr,
-            username: None,
-            password,
-        }
+        let addr = self.network.lock().add(TwinNode::new(password.clone(), settings));
+        NodeAccess { tls: None, addr, username: None, password }
     }
 
     /// Stops a node at once. Its data and its topology stay; connections are refused.

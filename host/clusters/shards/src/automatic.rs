@@ -95,11 +95,7 @@ impl Automatic {
         let hour = now_ms / 3_600_000 % 24;
         let within = self.hours.is_none_or(|Hours { from, to }| {
             let (from, to) = (u64::from(from), u64::from(to));
-            if from < to {
-                (from..to).contains(&hour)
-            } else {
-                hour >= from || hour < to
-            }
+            if from < to { (from..to).contains(&hour) } else { hour >= from || hour < to }
         });
         within && now_ms.saturating_sub(last_ms) >= self.interval_s.saturating_mul(1_000)
     }

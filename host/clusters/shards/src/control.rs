@@ -92,16 +92,14 @@ impl Controller {
                     worker.succeeded();
                     watched.retain(|_, task| !task.is_finished());
                     for cluster_ref in cluster_refs {
-                        watched
-                            .entry(cluster_ref)
-                            .or_insert_with_key(|cluster_ref| {
-                                let worker = worker.part(format_args!("{cluster_ref}"));
-                                tasks.spawn(self.clone().control(
-                                    cluster_ref.clone(),
-                                    term.clone(),
-                                    worker,
-                                ))
-                            });
+                        watched.entry(cluster_ref).or_insert_with_key(|cluster_ref| {
+                            let worker = worker.part(format_args!("{cluster_ref}"));
+                            tasks.spawn(self.clone().control(
+                                cluster_ref.clone(),
+                                term.clone(),
+                                worker,
+                            ))
+                        });
                     }
                 }
                 Err(error) => worker.failed(error),
@@ -126,17 +124,10 @@ impl Controller {
         let Shards { store, nodes, .. } = &*self.shards;
         let ended = term.child_token();
         let slots = self.move_slots(&cluster_ref, &ended, &worker);
-        let removed = removed::run(
-            store,
-            nodes,
-            &cluster_ref,
-            &ended,
-            worker.part("removed-nodes"),
-        );
+        let removed =
+            removed::run(store, nodes, &cluster_ref, &ended, worker.part("removed-nodes"));
         let rounds = async {
-            Rounds::new(store, nodes, &cluster_ref)
-                .run(&term, &worker)
-                .await;
+            Rounds::new(store, nodes, &cluster_ref).run(&term, &worker).await;
             ended.cancel();
         };
         tokio::join!(rounds, slots, removed);
@@ -153,22 +144,14 @@ impl Controller {
         let Shards { store, nodes, .. } = &*self.shards;
         while matches!(store.here(cluster_ref).await, Ok(Some(it)) if !it.document.mode.is_sharded())
         {
-            if ended
-                .run_until_cancelled(sleep(LOOK_FOR_SLOTS))
-                .await
-                .is_none()
-            {
+            if ended.run_until_cancelled(sleep(LOOK_FOR_SLOTS)).await.is_none() {
                 return;
             }
         }
         let migrator = Migrator::new(store, nodes, cluster_ref);
         let migrations = Box::pin(migrator.run(ended, worker.part("migrations")));
-        let balance = Box::pin(rebalance::run(
-            &self.shards,
-            cluster_ref,
-            ended,
-            worker.part("balance"),
-        ));
+        let balance =
+            Box::pin(rebalance::run(&self.shards, cluster_ref, ended, worker.part("balance")));
         tokio::join!(migrations, balance);
     }
 }

@@ -83,10 +83,7 @@ pub enum TopologyError {
 impl ShardsError {
     /// An error for the field `at`.
     pub fn invalid(at: impl Into<String>, message: impl Into<String>) -> Self {
-        Self::Invalid {
-            at: at.into(),
-            message: message.into(),
-        }
+        Self::Invalid { at: at.into(), message: message.into() }
     }
 
     /// An error for the name in the field `at`.

@@ -50,9 +50,7 @@ impl Relocation<'_> {
 impl Node {
     /// What the evacuation of `site` has taken from it.
     pub fn mark_of(&self, site: &str) -> Option<&EvacuationMark> {
-        self.evacuation
-            .as_ref()
-            .filter(|it| it.site.eq_ignore_ascii_case(site))
+        self.evacuation.as_ref().filter(|it| it.site.eq_ignore_ascii_case(site))
     }
 
     pub(crate) fn awaits_resume(&self, site: &str) -> bool {
@@ -112,8 +110,7 @@ impl RelocationStep {
                 (_, Relocation::Evacuate { site, .. }) => step.leave(survey, shard, site, outlook),
                 (_, Relocation::Return(site)) => step.restore(shard, site),
             };
-            step.errors
-                .extend(decided.err().map(|error| (shard.index, error)));
+            step.errors.extend(decided.err().map(|error| (shard.index, error)));
         }
         step
     }
@@ -131,15 +128,11 @@ impl RelocationStep {
             return Ok(());
         }
         check_settled(shard)?;
-        let is_marked = shard
-            .nodes()
-            .any(|(node, _)| node.mark_of(site).is_some_and(|it| it.was_master));
+        let is_marked =
+            shard.nodes().any(|(node, _)| node.mark_of(site).is_some_and(|it| it.was_master));
         let nodes = self.cluster.shards[shard.index].nodes.iter_mut();
         let mut has_drained = false;
-        for (node, (_, seen)) in nodes
-            .zip(shard.nodes())
-            .filter(|(node, _)| node.is_at(site))
-        {
+        for (node, (_, seen)) in nodes.zip(shard.nodes()).filter(|(node, _)| node.is_at(site)) {
             if node.role == Role::Master && !is_marked {
                 node.mark(site).was_master = true;
             }
@@ -149,8 +142,7 @@ impl RelocationStep {
                 node.is_kept_from_elections |= survey.cluster.uses_gossip()
                     && seen.is_ok()
                     && !survey.settings_of(&node.id).abstains;
-                self.events
-                    .push((EventKind::NodeDrained, format!("{} is drained", node.addr)));
+                self.events.push((EventKind::NodeDrained, format!("{} is drained", node.addr)));
                 has_drained = true;
             }
         }
@@ -166,10 +158,7 @@ impl RelocationStep {
     /// A node that does not answer gets here only with force. It is resumed, and stays a replica.
     fn restore(&mut self, shard: ProbedShard<'_>, site: &str) -> Result<(), ShardsError> {
         let mut result = Ok(());
-        for (node, seen) in shard
-            .nodes()
-            .filter(|(node, _)| node.mark_of(site).is_some())
-        {
+        for (node, seen) in shard.nodes().filter(|(node, _)| node.mark_of(site).is_some()) {
             check_settled(shard)?;
             let is_given_up = failure(seen).is_some();
             if node.awaits_resume(site) {
@@ -180,18 +169,14 @@ impl RelocationStep {
                     )));
                     continue;
                 }
-                self.cluster
-                    .change_node(&node.id, |node| node.set_drained(false));
-                self.events.push((
-                    EventKind::NodeResumed,
-                    format!("{} is in service again", node.addr),
-                ));
+                self.cluster.change_node(&node.id, |node| node.set_drained(false));
+                self.events
+                    .push((EventKind::NodeResumed, format!("{} is in service again", node.addr)));
             }
             if node.role == Role::Slave && node.awaits_role(site) && !is_given_up {
                 result = result.and(self.hand_over(shard, node));
             } else {
-                self.cluster
-                    .change_node(&node.id, |node| node.evacuation = None);
+                self.cluster.change_node(&node.id, |node| node.evacuation = None);
             }
         }
         result
@@ -227,12 +212,8 @@ fn check_settled(shard: ProbedShard<'_>) -> Result<(), ShardsError> {
 
 fn has_caught_up(shard: ProbedShard<'_>, node: &Node, seen: &ProbeResult) -> bool {
     // The replica of a dead master gets no further, and may be the one to replace it.
-    let is_orphaned = shard
-        .master()
-        .is_some_and(|(it, seen)| seen.is_err() && it.outage.is_some());
-    let follows = seen
-        .as_ref()
-        .is_ok_and(|it| it.is_linked && shard.shard.is_followed_by(it));
+    let is_orphaned = shard.master().is_some_and(|(it, seen)| seen.is_err() && it.outage.is_some());
+    let follows = seen.as_ref().is_ok_and(|it| it.is_linked && shard.shard.is_followed_by(it));
     let has_data = node.has_synced && !node.needs_resync && node.outage.is_none();
     node.role == Role::Master || is_orphaned || follows && has_data
 }

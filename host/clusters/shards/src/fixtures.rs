@@ -56,12 +56,7 @@ fn the_documents_of_level_3_are_read_whole() {
 fn what_level_2_has_added_is_not_written_unless_it_is_used() {
     let mut queue = Migrations::default();
     queue.add("5".parse().unwrap(), 1, false);
-    let written = [
-        encode(&cluster(2, 2)),
-        encode(&queue),
-        encode(&Readings::default()),
-    ]
-    .concat();
+    let written = [encode(&cluster(2, 2)), encode(&queue), encode(&Readings::default())].concat();
     let written = String::from_utf8(written).unwrap();
     for field in [
         "handover",
@@ -84,9 +79,6 @@ fn what_level_2_has_added_is_not_written_unless_it_is_used() {
         "sentinel_name",
         "replica_max_lag",
     ] {
-        assert!(
-            FIXTURE.contains(field) && !written.contains(field),
-            "{field}"
-        );
+        assert!(FIXTURE.contains(field) && !written.contains(field), "{field}");
     }
 }

@@ -146,10 +146,7 @@ impl Group for Member {
         node: &NodeId,
         patience: Duration,
     ) -> DownVotes {
-        let question = ReachRequest {
-            cluster_ref: cluster_ref.clone(),
-            node: node.clone(),
-        };
+        let question = ReachRequest { cluster_ref: cluster_ref.clone(), node: node.clone() };
         let question = serde_json::to_vec(&question).unwrap_or_default();
         let voters = self.voters();
         let others = voters.iter().filter(|id| **id != self.id());

@@ -25,10 +25,7 @@ impl ClusterMetrics {
         let opts = |name: &str, help: &str| Opts::new(format!("portolan_shards_{name}"), help);
         let metrics = Self {
             nodes: IntGaugeVec::new(
-                opts(
-                    "nodes",
-                    "Nodes of a cluster that answer (up) or do not (down).",
-                ),
+                opts("nodes", "Nodes of a cluster that answer (up) or do not (down)."),
                 &["namespace", "cluster", "state"],
             )?,
             migrations: IntGaugeVec::new(
@@ -67,9 +64,7 @@ impl ClusterMetrics {
         let (namespace, cluster) = (namespace.as_str(), cluster.as_str());
         for (state, count) in [("up", up), ("down", down)] {
             let count = i64::try_from(count).unwrap_or(i64::MAX);
-            self.nodes
-                .with_label_values(&[namespace, cluster, state])
-                .set(count);
+            self.nodes.with_label_values(&[namespace, cluster, state]).set(count);
         }
         self.last_probe
             .with_label_values(&[namespace, cluster])
@@ -108,9 +103,7 @@ impl ClusterMetrics {
             let _ = self.nodes.remove_label_values(&[namespace, cluster, state]);
         }
         for state in [QUEUED, UNDER_WAY, PARKED] {
-            let _ = self
-                .migrations
-                .remove_label_values(&[namespace, cluster, state]);
+            let _ = self.migrations.remove_label_values(&[namespace, cluster, state]);
         }
         let _ = self.last_probe.remove_label_values(&[namespace, cluster]);
     }

@@ -46,10 +46,7 @@ pub enum JobState {
 impl JobState {
     /// Whether the source may be working on it.
     pub fn is_under_way(self) -> bool {
-        matches!(
-            self,
-            Self::Starting | Self::Running | Self::Pausing | Self::Cancelling
-        )
+        matches!(self, Self::Starting | Self::Running | Self::Pausing | Self::Cancelling)
     }
 
     /// Whether it is in a final state.
@@ -189,25 +186,17 @@ impl JobView {
     pub fn of(job: Job, now_ms: u64) -> Self {
         let (total, done) = (job.slots.count(), job.slots_done);
         let until = job.ended_at_ms.unwrap_or(now_ms);
-        let ms = job
-            .started_at_ms
-            .map(|started| until.saturating_sub(started));
-        let rate = ms
-            .filter(|ms| *ms > 0 && done > 0)
-            .map(|ms| f64::from(done) * 1_000.0 / ms as f64);
+        let ms = job.started_at_ms.map(|started| until.saturating_sub(started));
+        let rate =
+            ms.filter(|ms| *ms > 0 && done > 0).map(|ms| f64::from(done) * 1_000.0 / ms as f64);
         let goes_on = job.state.is_under_way() && done < total;
-        let left = rate
-            .filter(|_| goes_on)
-            .map(|rate| f64::from(total - done) * 1_000.0 / rate);
+        let left = rate.filter(|_| goes_on).map(|rate| f64::from(total - done) * 1_000.0 / rate);
         Self {
             slots_total: total,
             elapsed_ms: ms,
             rate_slots_per_s: rate,
             expected_end_ms: left.map(|ms| now_ms.saturating_add(ms as u64)),
-            job: Job {
-                receiver: None,
-                ..job
-            },
+            job: Job { receiver: None, ..job },
         }
     }
 }
@@ -231,11 +220,9 @@ impl Migrations {
     /// The job whose turn it is: the one that is running, otherwise the first that may begin.
     pub(crate) fn current(&self, now_ms: u64) -> Option<&Job> {
         let mut jobs = self.jobs.iter();
-        jobs.clone()
-            .find(|job| job.state.is_under_way())
-            .or_else(|| {
-                jobs.find(|job| job.state == JobState::Queued && job.not_before_ms <= now_ms)
-            })
+        jobs.clone().find(|job| job.state.is_under_way()).or_else(|| {
+            jobs.find(|job| job.state == JobState::Queued && job.not_before_ms <= now_ms)
+        })
     }
 
     /// The jobs that take turns: the current one, and the slow ones. A job that is not running yet passes
@@ -245,12 +232,7 @@ impl Migrations {
         let mut due: Vec<&Job> = slow.collect();
         let shards = |job: &Job| [cluster.owner(job.slots), cluster.index_of(job.target)];
         let busy: Vec<usize> = due.iter().flat_map(|job| shards(job)).flatten().collect();
-        let is_free = |job: &Job| {
-            !shards(job)
-                .iter()
-                .flatten()
-                .any(|shard| busy.contains(shard))
-        };
+        let is_free = |job: &Job| !shards(job).iter().flatten().any(|shard| busy.contains(shard));
         let mut jobs = self.jobs.iter().filter(|job| !job.is_slow(now_ms));
         let current = jobs.clone().find(|job| job.state.is_under_way());
         let current = current.or_else(|| {
@@ -372,15 +354,8 @@ mod tests {
                 .map(|parts| parts.iter().map(SlotRange::to_string).collect::<Vec<_>>())
         };
         assert_eq!(texts(&["0-5", "9"], 2).unwrap(), ["0-5", "9"]);
-        assert_eq!(
-            texts(&["5000-6000"], 2).unwrap(),
-            ["5000-5460", "5461-6000"]
-        );
-        assert!(
-            texts(&["5000-6000"], 1)
-                .unwrap_err()
-                .contains("5461-6000 already")
-        );
+        assert_eq!(texts(&["5000-6000"], 2).unwrap(), ["5000-5460", "5461-6000"]);
+        assert!(texts(&["5000-6000"], 1).unwrap_err().contains("5461-6000 already"));
         assert!(texts(&["1-5", "3"], 2).unwrap_err().contains("twice"));
     }
 
@@ -414,11 +389,7 @@ mod tests {
         let second = queue.add(range("2"), 1, false);
         assert_eq!(queue.current(now_ms()).unwrap().id, first);
         queue.get_mut(second).unwrap().state = JobState::Running;
-        assert_eq!(
-            queue.current(now_ms()).unwrap().id,
-            second,
-            "it is under way"
-        );
+        assert_eq!(queue.current(now_ms()).unwrap().id, second, "it is under way");
         queue.get_mut(second).unwrap().state = JobState::Done;
 
         for attempt in 1..=MAX_ATTEMPTS {
@@ -445,11 +416,7 @@ mod tests {
         job.state = JobState::Running;
         job.started_at_ms = Some(now_ms());
         let due = |queue: &Migrations, now_ms| -> Vec<u64> {
-            queue
-                .due(&cluster, now_ms)
-                .iter()
-                .map(|job| job.id)
-                .collect()
+            queue.due(&cluster, now_ms).iter().map(|job| job.id).collect()
         };
         assert_eq!(due(&queue, now_ms()), [slow]);
         let later = now_ms() + SLOW_MS + 1;

@@ -38,12 +38,7 @@ pub struct ShardTraits {
 
 impl Default for ShardTraits {
     fn default() -> Self {
-        Self {
-            weight: 100,
-            zone: None,
-            labels: BTreeMap::new(),
-            draining: false,
-        }
+        Self { weight: 100, zone: None, labels: BTreeMap::new(), draining: false }
     }
 }
 
@@ -123,13 +118,7 @@ pub struct Loss {
 impl Loss {
     /// A loss that no replica can undo.
     pub fn new(count: u64, unit: &str, reason: String) -> Self {
-        Self {
-            count,
-            unit: unit.to_owned(),
-            reason,
-            kept_by: None,
-            is_accepted: false,
-        }
+        Self { count, unit: unit.to_owned(), reason, kept_by: None, is_accepted: false }
     }
 
     /// Such as "at least 12 writes".
@@ -151,28 +140,19 @@ impl Shard {
     pub fn announced_master(&self) -> Option<&Node> {
         let master = self.master()?;
         let replaced = self.replaced.as_ref().filter(|_| master.is_appointed());
-        self.nodes
-            .iter()
-            .find(|it| Some(&it.id) == replaced)
-            .or(Some(master))
+        self.nodes.iter().find(|it| Some(&it.id) == replaced).or(Some(master))
     }
 
     /// How many replicas serve reads, and have followed its master since that took over.
     fn following(&self) -> u32 {
-        let following = self
-            .nodes
-            .iter()
-            .filter(|it| it.serves_reads() && it.synced_at >= self.forks.newest());
+        let following =
+            self.nodes.iter().filter(|it| it.serves_reads() && it.synced_at >= self.forks.newest());
         following.count().try_into().unwrap_or(u32::MAX)
     }
 
     /// The nodes that readers are sent to: the replicas that serve reads, or else the master.
     pub fn readers(&self) -> Vec<&Node> {
-        let replicas: Vec<&Node> = self
-            .nodes
-            .iter()
-            .filter(|node| node.serves_reads())
-            .collect();
+        let replicas: Vec<&Node> = self.nodes.iter().filter(|node| node.serves_reads()).collect();
         match replicas.is_empty() {
             true => Vec::from_iter(self.announced_master()),
             false => replicas,
@@ -251,12 +231,8 @@ impl Cluster {
 
     /// Whether it has anything that needs [`Feature::ReplicaSets`](portolan_consensus::Feature::ReplicaSets).
     pub fn needs_upgrade(&self) -> bool {
-        let ClusterSettings {
-            home_site,
-            replica_max_lag,
-            min_replicas_to_write,
-            ..
-        } = &self.settings;
+        let ClusterSettings { home_site, replica_max_lag, min_replicas_to_write, .. } =
+            &self.settings;
         !self.mode.is_sharded()
             || self.sealed_tls.is_some()
             || home_site.is_some()
@@ -268,9 +244,9 @@ impl Cluster {
     /// The `min-replicas-to-write` that the master of a shard gets.
     pub fn required_replicas(&self, index: usize) -> Option<u32> {
         match self.mode {
-            ClusterMode::Sharded => self
-                .min_replicas
-                .map(|it| it.min(self.shards[index].following())),
+            ClusterMode::Sharded => {
+                self.min_replicas.map(|it| it.min(self.shards[index].following()))
+            }
             ClusterMode::ReplicaSet => self.min_replicas,
         }
     }
@@ -327,17 +303,13 @@ ClusterMode::ReplicaSet => Err(ShardsError::Conflict("this is a replica set: it 
 
     /// The shard with this index.
     pub fn shard(&self, index: usize) -> Result<&Shard, ShardsError> {
-        self.shards
-            .get(index)
-            .ok_or_else(|| no_shard(index, self.shards.len()))
+        self.shards.get(index).ok_or_else(|| no_shard(index, self.shards.len()))
     }
 
     /// The shard with this index, for a change.
     pub fn shard_mut(&mut self, index: usize) -> Result<&mut Shard, ShardsError> {
         let count = self.shards.len();
-        self.shards
-            .get_mut(index)
-            .ok_or_else(|| no_shard(index, count))
+        self.shards.get_mut(index).ok_or_else(|| no_shard(index, count))
     }
 
     /// Checks what must hold after any change: every slot has one owner, every shard has one master, and no

@@ -83,10 +83,7 @@ impl FromStr for ClusterRef {
                 "write the namespace and the cluster as NAMESPACE/CLUSTER, not {text:?}"
             ))
         })?;
-        Ok(Self {
-            namespace: namespace.parse()?,
-            cluster: cluster.parse()?,
-        })
+        Ok(Self { namespace: namespace.parse()?, cluster: cluster.parse()? })
     }
 }
 

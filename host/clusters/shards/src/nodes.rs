@@ -176,27 +176,18 @@ impl Nodes {
         cluster: &Cluster,
         seen: &[ProbeResult],
     ) -> Vec<FailoverSettings> {
-        let asked = cluster
-            .nodes()
-            .zip(seen)
-            .map(|((_, node), seen)| async move {
-                seen.as_ref().ok()?;
-                let (engine, access) = self.reach(cluster, node).ok()?;
-                let mut settings = self
-                    .in_time(cluster, engine.failover_settings(&access))
-                    .await
-                    .ok()?;
-                settings.abstains &= !node.is_kept_from_elections;
-                if cluster.min_replicas.is_some() {
-                    settings.min_replicas = 0;
-                }
-                Some(settings)
-            });
-        join_all(asked)
-            .await
-            .into_iter()
-            .map(Option::unwrap_or_default)
-            .collect()
+        let asked = cluster.nodes().zip(seen).map(|((_, node), seen)| async move {
+            seen.as_ref().ok()?;
+            let (engine, access) = self.reach(cluster, node).ok()?;
+            let mut settings =
+                self.in_time(cluster, engine.failover_settings(&access)).await.ok()?;
+            settings.abstains &= !node.is_kept_from_elections;
+            if cluster.min_replicas.is_some() {
+                settings.min_replicas = 0;
+            }
+            Some(settings)
+        });
+        join_all(asked).await.into_iter().map(Option::unwrap_or_default).collect()
     }
 
     /// One sentence for each setting of these nodes that invites the loss of data, and for each shard in one place.
@@ -218,10 +209,6 @@ impl Nodes {
                 more => format!("at {} and {more} more, {risk}", named.join(", ")),
             }
         };
-        concerned
-            .into_iter()
-            .map(warning)
-            .chain(placement::warnings(cluster))
-            .collect()
+        concerned.into_iter().map(warning).chain(placement::warnings(cluster)).collect()
     }
 }

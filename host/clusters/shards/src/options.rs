@@ -48,10 +48,7 @@ impl FromStr for MaxLag {
         match text {
             "auto" => Ok(Self::Auto),
             "off" => Ok(Self::Off),
-            number => number
-                .parse()
-                .map(Self::Most)
-                .map_err(|_| InvalidLag(text.into())),
+            number => number.parse().map(Self::Most).map_err(|_| InvalidLag(text.into())),
         }
     }
 }
@@ -171,21 +168,15 @@ impl ClusterSettings {
             }
             _ => Ok(()),
         };
-        for (field, name) in [
-            ("home_site", &self.home_site),
-            ("sentinel_name", &self.sentinel_name),
-        ] {
+        for (field, name) in
+            [("home_site", &self.home_site), ("sentinel_name", &self.sentinel_name)]
+        {
             name.as_deref()
                 .map(str::parse::<Name>)
                 .transpose()
                 .map_err(|error| (field, error.to_string()))?;
         }
-        within(
-            "min_replicas_to_write",
-            self.min_replicas_to_write.map(u64::from),
-            0,
-            100,
-        )?;
+        within("min_replicas_to_write", self.min_replicas_to_write.map(u64::from), 0, 100)?;
         let accepted = &self.accepted_differences;
         within("accepted_differences", Some(accepted.len() as u64), 0, 100)?;
         let is_name = |it: &String| {
@@ -200,12 +191,7 @@ impl ClusterSettings {
         }
         within("probe_interval_ms", self.probe_interval_ms, 100, 3_600_000)?;
         within("probe_timeout_ms", self.probe_timeout_ms, 10, 60_000)?;
-        within(
-            "failover_after",
-            self.failover_after.map(u64::from),
-            1,
-            1_000,
-        )?;
+        within("failover_after", self.failover_after.map(u64::from), 1, 1_000)?;
         let percent = self.safe_mode_percent.map(u64::from);
         within("safe_mode_percent", percent, 0, 100)?;
         let percent = self.max_fill_percent.map(u64::from);
@@ -221,9 +207,7 @@ impl ShardsOptions {
             probe_timeout_ms: settings.probe_timeout_ms.unwrap_or(self.probe_timeout_ms),
             failover_after: settings.failover_after.unwrap_or(self.failover_after),
             safe_mode_percent: settings.safe_mode_percent.unwrap_or(self.safe_mode_percent),
-            automatic_failover: settings
-                .automatic_failover
-                .unwrap_or(self.automatic_failover),
+            automatic_failover: settings.automatic_failover.unwrap_or(self.automatic_failover),
             failover_max_lag: settings.failover_max_lag.unwrap_or(self.failover_max_lag),
             move_cool_down_ms: settings.move_cool_down_ms.unwrap_or(self.move_cool_down_ms),
             max_fill_percent: settings.max_fill_percent.unwrap_or(self.max_fill_percent),
@@ -247,11 +231,9 @@ mod tests {
 
     #[test]
     fn a_lag_is_a_number_or_a_word() {
-        for (text, lag) in [
-            ("\"auto\"", MaxLag::Auto),
-            ("\"off\"", MaxLag::Off),
-            ("500", MaxLag::Most(500)),
-        ] {
+        for (text, lag) in
+            [("\"auto\"", MaxLag::Auto), ("\"off\"", MaxLag::Off), ("500", MaxLag::Most(500))]
+        {
             assert_eq!(serde_json::from_str::<MaxLag>(text).unwrap(), lag);
             assert_eq!(serde_json::to_string(&lag).unwrap(), text);
         }

@@ -42,11 +42,7 @@ impl Placement {
 /// them has the best priority, and among equals is on the host with the fewest masters.
 pub(crate) fn spread(mut nodes: Vec<NewNode>, per_shard: usize) -> Vec<NewNode> {
     let count = (nodes.len() / per_shard).max(1);
-    let given: HashMap<_, _> = nodes
-        .iter()
-        .map(|node| node.addr.clone())
-        .zip(0..)
-        .collect();
+    let given: HashMap<_, _> = nodes.iter().map(|node| node.addr.clone()).zip(0..).collect();
     // Neighbours in this order go to different shards.
     nodes.sort_by_cached_key(|node| (node.placement.site.clone(), node.addr.host().to_owned()));
     let mut shards = vec![vec![]; count];
@@ -57,12 +53,7 @@ pub(crate) fn spread(mut nodes: Vec<NewNode>, per_shard: usize) -> Vec<NewNode> 
     for shard in &mut shards {
         shard.sort_by_key(|node| {
             let priority = node.placement.priority.unwrap_or(DEFAULT_PRIORITY);
-            (
-                priority == 0,
-                priority,
-                masters.get(node.addr.host()),
-                given.get(&node.addr),
-            )
+            (priority == 0, priority, masters.get(node.addr.host()), given.get(&node.addr))
         });
         if let Some(master) = shard.first() {
             *masters.entry(master.addr.host().to_owned()).or_default() += 1;
@@ -74,8 +65,7 @@ pub(crate) fn spread(mut nodes: Vec<NewNode>, per_shard: usize) -> Vec<NewNode> 
 impl Cluster {
     /// Whether one of its nodes stands at a site, or waits for the return of one.
     pub fn has_sites(&self) -> bool {
-        self.nodes()
-            .any(|(_, it)| it.site().is_some() || it.evacuation.is_some())
+        self.nodes().any(|(_, it)| it.site().is_some() || it.evacuation.is_some())
     }
 }
 
@@ -104,9 +94,7 @@ fn self_sufficient_site(cluster: &Cluster) -> Option<String> {
     let serving = || cluster.shards.iter().filter(|it| !it.slots.is_empty());
     let led_from = |site| serving().filter(move |it| it.master().is_some_and(|it| it.is_at(site)));
     let sites: BTreeSet<&str> = serving().filter_map(Shard::master_site).collect();
-    let site = sites
-        .into_iter()
-        .find(|site| 2 * led_from(site).count() > serving().count())?;
+    let site = sites.into_iter().find(|site| 2 * led_from(site).count() > serving().count())?;
     let can_be_replaced = led_from(site).any(|shard| shard.nodes.iter().any(|it| !it.is_at(site)));
     can_be_replaced.then(|| {
         format!(

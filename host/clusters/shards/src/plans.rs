@@ -166,9 +166,7 @@ impl Plan {
 
     /// The moves that the host accepts.
     pub(crate) fn accepted(&self) -> impl Iterator<Item = &PlannedMove> {
-        self.moves
-            .iter()
-            .filter(|planned| planned.refused.is_none())
+        self.moves.iter().filter(|planned| planned.refused.is_none())
     }
 
     /// The state of the plan.
@@ -187,10 +185,7 @@ impl Plan {
             .map(|job| job.state)
             .collect();
         let failed = |state: &JobState| matches!(state, JobState::Failed | JobState::Cancelled);
-        if states
-            .iter()
-            .any(|state| !state.is_over() && !failed(state))
-        {
+        if states.iter().any(|state| !state.is_over() && !failed(state)) {
             PlanState::Applying
         } else if states.iter().any(failed) {
             PlanState::Failed

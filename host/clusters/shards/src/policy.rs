@@ -98,9 +98,7 @@ pub struct NoPolicies;
 #[async_trait]
 impl Policies for NoPolicies {
     async fn validate(&self, policy: &str, _: &str, _: &Value) -> Result<(), PolicyFailure> {
-        Err(PolicyFailure::Missing(format!(
-            "there is no policy {policy}"
-        )))
+        Err(PolicyFailure::Missing(format!("there is no policy {policy}")))
     }
 
     async fn propose(
@@ -111,8 +109,6 @@ impl Policies for NoPolicies {
         _: &Value,
         _: Budget,
     ) -> Result<Plan, PolicyFailure> {
-        Err(PolicyFailure::Missing(format!(
-            "there is no policy {policy}"
-        )))
+        Err(PolicyFailure::Missing(format!("there is no policy {policy}")))
     }
 }

@@ -26,19 +26,11 @@ impl Cluster {
         &'a self,
         mut seen: &'a [ProbeResult],
     ) -> impl Iterator<Item = ProbedShard<'a>> {
-        self.shards
-            .iter()
-            .enumerate()
-            .map_while(move |(index, shard)| {
-                let (own, rest) = seen.split_at_checked(shard.nodes.len())?;
-                seen = rest;
-                Some(ProbedShard {
-                    index,
-                    shard,
-                    cluster: self,
-                    seen: own,
-                })
-            })
+        self.shards.iter().enumerate().map_while(move |(index, shard)| {
+            let (own, rest) = seen.split_at_checked(shard.nodes.len())?;
+            seen = rest;
+            Some(ProbedShard { index, shard, cluster: self, seen: own })
+        })
     }
 }
 
@@ -64,9 +56,7 @@ impl<'a> ProbedShard<'a> {
         let home = &self.cluster.settings.home_site;
         let priority = node.placement.priority.or(probe.priority);
         (
-            preferred
-                .position(|site| node.is_at(site))
-                .unwrap_or(usize::MAX),
+            preferred.position(|site| node.is_at(site)).unwrap_or(usize::MAX),
             home.as_ref().is_some_and(|home| !node.is_at(home)),
             priority.unwrap_or(DEFAULT_PRIORITY),
         )
@@ -79,9 +69,7 @@ impl<'a> ProbedShard<'a> {
 
     /// The replicas that answer as replicas.
     pub fn answering(self) -> impl Iterator<Item = (&'a Node, &'a Probe)> {
-        let answers = self
-            .replicas()
-            .filter_map(|(node, seen)| Some((node, seen.as_ref().ok()?)));
+        let answers = self.replicas().filter_map(|(node, seen)| Some((node, seen.as_ref().ok()?)));
         answers.filter(|(_, probe)| probe.role == Role::Slave)
     }
 

@@ -20,11 +20,7 @@ impl Sealed for Cluster {
     fn visit(&mut self, key: &str, secrets: &mut portolan_keyring::Secrets<'_>) {
         if let Some(sealed) = &mut self.sealed_tls {
             let mut text = sealed.to_string();
-            secrets.visit(
-                || format!("the TLS settings of {key}"),
-                TLS_CONTEXT,
-                &mut text,
-            );
+            secrets.visit(|| format!("the TLS settings of {key}"), TLS_CONTEXT, &mut text);
             *sealed = text.into();
         }
         let in_shards = self.shards.iter_mut().flat_map(|shard| &mut shard.nodes);

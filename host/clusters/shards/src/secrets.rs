@@ -33,10 +33,7 @@ type OpenedTls = HashMap<Arc<str>, (NodeTls, Instant)>;
 
 impl NodeSecrets {
     pub(crate) fn new(group: Arc<dyn Group>) -> Self {
-        Self {
-            group,
-            opened_tls: Arc::default(),
-        }
+        Self { group, opened_tls: Arc::default() }
     }
 
     /// Seals a node's password; none for an empty one.
@@ -70,11 +67,7 @@ impl NodeSecrets {
         prepare(settings)?;
         // A plain struct: serde_json cannot fail on it.
         let plain = Zeroizing::new(serde_json::to_vec(settings).unwrap_or_default());
-        Ok(Some(
-            STANDARD
-                .encode(self.key()?.seal(TLS_CONTEXT, &plain))
-                .into(),
-        ))
+        Ok(Some(STANDARD.encode(self.key()?.seal(TLS_CONTEXT, &plain)).into()))
     }
 
     pub(crate) fn open_tls(&self, sealed: &str) -> Result<TlsSettings, ShardsError> {
@@ -107,13 +100,8 @@ impl NodeSecrets {
         describe: impl Fn(String) -> String,
     ) -> Result<Zeroizing<String>, ShardsError> {
         let broken = |reason| ShardsError::Secret(describe(reason));
-        let bytes = STANDARD
-            .decode(sealed)
-            .map_err(|error| broken(error.to_string()))?;
-        let plain = self
-            .key()?
-            .open(context, &bytes)
-            .map_err(|error| broken(error.to_string()))?;
+        let bytes = STANDARD.decode(sealed).map_err(|error| broken(error.to_string()))?;
+        let plain = self.key()?.open(context, &bytes).map_err(|error| broken(error.to_string()))?;
         let text = std::str::from_utf8(&plain).map_err(|error| broken(error.to_string()))?;
         Ok(Zeroizing::new(text.to_owned()))
     }

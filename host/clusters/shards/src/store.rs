@@ -43,10 +43,7 @@ pub(crate) struct ClusterStore {
 
 impl ClusterStore {
     pub(crate) fn new(group: Arc<dyn Group>, metrics: ClusterMetrics) -> Self {
-        Self {
-            group,
-            metrics: Arc::new(metrics),
-        }
+        Self { group, metrics: Arc::new(metrics) }
     }
 
     /// Whether the fields and events of [`Feature::ClusterSafety`] may be written.
@@ -154,9 +151,7 @@ impl ClusterStore {
         cluster_ref: &ClusterRef,
         events: &[NewEvent],
     ) -> Result<(), ShardsError> {
-        self.commit_with(cluster_ref, Txn::new(), events)
-            .await
-            .map(drop)
+        self.commit_with(cluster_ref, Txn::new(), events).await.map(drop)
     }
 
     /// Commits a changed cluster together with events, unless the cluster has changed since `stored`. Returns
@@ -192,10 +187,7 @@ impl ClusterStore {
             if after == stored.document && events.is_empty() {
                 return Ok(after);
             }
-            Ok(self
-                .amend(cluster_ref, &stored, after, &events)
-                .await?
-                .document)
+            Ok(self.amend(cluster_ref, &stored, after, &events).await?.document)
         })
         .await
     }

@@ -30,9 +30,7 @@ impl<'a> Survey<'a> {
     /// The settings of a node.
     pub(crate) fn settings_of(self, id: &NodeId) -> FailoverSettings {
         let mut all = self.cluster.nodes().zip(self.settings);
-        all.find(|((_, node), _)| node.id == *id)
-            .map(|(_, it)| *it)
-            .unwrap_or_default()
+        all.find(|((_, node), _)| node.id == *id).map(|(_, it)| *it).unwrap_or_default()
     }
 
     /// The shards whose master is at `site` and answers, as they leave it: for the site `to`, if possible.
@@ -64,9 +62,8 @@ impl<'a> Survey<'a> {
             let successor = former.map(|(node, seen)| {
                 planned(shard, node, seen.as_ref().map_or(0, |it| it.sequence))
             });
-            let mut awaited = shard
-                .nodes()
-                .filter(|(it, _)| it.awaits_role(site) || it.awaits_resume(site));
+            let mut awaited =
+                shard.nodes().filter(|(it, _)| it.awaits_role(site) || it.awaits_resume(site));
             let obstacle = awaited.find_map(|(node, seen)| {
                 let reason = format!(
                     "{} cannot return; start it, or remove it from its shard: it {}",
@@ -135,21 +132,15 @@ impl<'a> Survey<'a> {
     ) -> Result<&'p Probe, String> {
         let addr = &node.addr;
         let probe = seen.as_ref().map_err(|error| format!("{addr} {error}"))?;
-        let limit = self
-            .cluster
-            .settings
-            .replica_max_lag
-            .unwrap_or_default()
-            .of(self.cluster.engine);
+        let limit =
+            self.cluster.settings.replica_max_lag.unwrap_or_default().of(self.cluster.engine);
         let is_near = limit.is_none_or(|limit| lag(shard, probe.sequence) <= limit / 2);
         if node.is_barred() {
             Err(format!(
                 "{addr} is drained or has the priority 0: resume it, or give it another priority"
             ))
         } else if probe.is_barred || self.settings_of(&node.id).abstains {
-            Err(format!(
-                "{addr} has the priority 0 or `cluster-replica-no-failover`"
-            ))
+            Err(format!("{addr} has the priority 0 or `cluster-replica-no-failover`"))
         } else if node.needs_resync {
             Err(format!("node {addr} has to be resynchronised"))
         } else if node.outage.is_some() && !(probe.is_linked && is_near) {
@@ -164,9 +155,7 @@ impl<'a> Survey<'a> {
 
 /// The error of a probe, unless it ends by itself.
 pub(crate) fn failure(seen: &ProbeResult) -> Option<&NodeError> {
-    seen.as_ref()
-        .err()
-        .filter(|error| **error != NodeError::Loading)
+    seen.as_ref().err().filter(|error| **error != NodeError::Loading)
 }
 
 fn lag(shard: ProbedShard<'_>, sequence: u64) -> u64 {
@@ -177,9 +166,5 @@ fn lag(shard: ProbedShard<'_>, sequence: u64) -> u64 {
 }
 
 fn planned(shard: ProbedShard<'_>, node: &Node, sequence: u64) -> Successor {
-    Successor {
-        node: node.clone(),
-        lag: lag(shard, sequence),
-        detection_ms: 0,
-    }
+    Successor { node: node.clone(), lag: lag(shard, sequence), detection_ms: 0 }
 }

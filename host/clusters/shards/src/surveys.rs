@@ -34,9 +34,8 @@ impl NodeAnswers {
     ) -> Self {
         let masters = cluster.probed(&seen).filter_map(|shard| shard.master());
         let silent = masters.filter(|(_, seen)| seen.is_err());
-        let readings = silent
-            .filter_map(|(it, _)| Some((it.id.clone(), reading(&it.id)?)))
-            .collect();
+        let readings =
+            silent.filter_map(|(it, _)| Some((it.id.clone(), reading(&it.id)?))).collect();
         Self {
             version: cluster.version,
             ids: cluster.nodes().map(|(_, node)| node.id.clone()).collect(),
@@ -53,11 +52,7 @@ impl NodeAnswers {
 
     /// Puts them beside the cluster that they [are of](Self::are_of).
     pub(crate) fn survey<'a>(&'a self, cluster: &'a Cluster) -> Survey<'a> {
-        Survey {
-            cluster,
-            seen: &self.seen,
-            settings: &self.settings,
-        }
+        Survey { cluster, seen: &self.seen, settings: &self.settings }
     }
 
     /// The answer of one node.
@@ -80,10 +75,7 @@ impl LastAnswers {
 
     pub(crate) fn keep(&self, cluster_ref: &ClusterRef, answers: Option<NodeAnswers>) {
         match answers {
-            Some(answers) => self
-                .surveys
-                .lock()
-                .insert(cluster_ref.clone(), Arc::new(answers)),
+            Some(answers) => self.surveys.lock().insert(cluster_ref.clone(), Arc::new(answers)),
             None => self.surveys.lock().remove(cluster_ref),
         };
     }
@@ -91,10 +83,7 @@ impl LastAnswers {
     /// The reports of the nodes of all replica sets.
     pub(crate) fn instances(&self) -> HashMap<NodeId, InstanceReport> {
         let all = self.instances.lock();
-        all.values()
-            .flatten()
-            .map(|(id, report)| (id.clone(), *report))
-            .collect()
+        all.values().flatten().map(|(id, report)| (id.clone(), *report)).collect()
     }
 
     /// A node that has not answered keeps its last report.

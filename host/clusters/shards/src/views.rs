@@ -264,9 +264,7 @@ impl ClusterView {
             mode: cluster.mode,
             tls: tls.map(|tls| tls.as_ref().map(TlsView::of).unwrap_or_default()),
             home_site: cluster.settings.home_site.clone(),
-            shards: shards
-                .map(|shard| ShardView::of(shard, reveal))
-                .collect::<Result<_, _>>()?,
+            shards: shards.map(|shard| ShardView::of(shard, reveal)).collect::<Result<_, _>>()?,
             warnings: vec![],
         };
         if let Some(job) = moving
@@ -285,9 +283,7 @@ impl ShardView {
     fn of(shard: &Shard, reveal: Reveal) -> Result<Self, ShardsError> {
         let nodes = shard.nodes.iter();
         Ok(Self {
-            nodes: nodes
-                .map(|node| NodeView::of(node, reveal))
-                .collect::<Result<_, _>>()?,
+            nodes: nodes.map(|node| NodeView::of(node, reveal)).collect::<Result<_, _>>()?,
             slot_ranges: (!shard.slots.is_empty()).then(|| shard.slots.ranges().to_vec()),
             target_shard_index: -1,
             migrating_slot: MovingSlots(None),
@@ -311,16 +307,12 @@ impl ShardView {
 
     /// Adds the current state of its nodes.
     pub(crate) fn add_status(&mut self, shard: ProbedShard<'_>) {
-        let master = shard
-            .master()
-            .and_then(|(node, seen)| Some((node, seen.as_ref().ok()?)));
+        let master = shard.master().and_then(|(node, seen)| Some((node, seen.as_ref().ok()?)));
         let sequence = master.map(|(_, probe)| probe.sequence);
         for (view, (node, seen)) in self.nodes.iter_mut().zip(shard.nodes()) {
             let is_astray = node.role == Role::Slave
                 && !shard.cluster.mode.is_sharded()
-                && !seen
-                    .as_ref()
-                    .is_ok_and(|probe| shard.shard.is_followed_by(probe));
+                && !seen.as_ref().is_ok_and(|probe| shard.shard.is_followed_by(probe));
             view.status = Some(match NodeStatus::of(node, seen.clone(), sequence) {
                 NodeStatus::Up(report) if is_astray => NodeStatus::Behind(report),
                 status => status,
@@ -399,10 +391,7 @@ mod tests {
             (&"up".into(), &10.into(), &1.into())
         );
         let cut_off = state(says(Role::Slave, false));
-        assert_eq!(
-            (&cut_off["state"], &cut_off["link"]),
-            (&"behind".into(), &"down".into())
-        );
+        assert_eq!((&cut_off["state"], &cut_off["link"]), (&"behind".into(), &"down".into()));
         let master = state(says(Role::Master, false));
         assert_eq!(master["state"], "up");
         assert!(master.get("link").is_none(), "{master}");
@@ -411,10 +400,7 @@ mod tests {
         let busy = state(Err(NodeError::Refused(words)));
         assert_eq!(busy["state"], "refusing");
         assert!(busy["reason"].as_str().unwrap().contains("BUSY"), "{busy}");
-        for gone in [
-            NodeError::Unreachable("x".into()),
-            NodeError::Stranger("x".into()),
-        ] {
+        for gone in [NodeError::Unreachable("x".into()), NodeError::Stranger("x".into())] {
             assert_eq!(state(Err(gone))["state"], "down");
         }
         node.has_synced = false;

@@ -60,28 +60,18 @@ impl Adoption {
         name: &str,
         filter: &AccountFilter,
     ) -> Result<AccountListing, SteeringError> {
-        let (wanted, search) = (
-            page(filter.offset, filter.limit)?,
-            text_filter(filter.find.as_deref())?,
-        );
+        let (wanted, search) =
+            (page(filter.offset, filter.limit)?, text_filter(filter.find.as_deref())?);
         let (provider, stored) = self.binding(binding_name(name)?).await?;
         let reading = self.zones_of(&provider, &stored, filter.refresh).await?;
         let copies = self.store().copies(Stale).await?;
         let all = reading.content.iter().chain(&stored.document.zones);
         let found: BTreeSet<&ZoneName> = all.filter(|it| search.matches(it.as_str())).collect();
-        let zones = found
-            .iter()
-            .skip(wanted.start)
-            .take(wanted.len())
-            .map(|&zone| ListedZone {
-                zone: zone.clone(),
-                unicode_name: unicode_name(zone.as_str()),
-                served_by: copies
-                    .of(zone)
-                    .into_iter()
-                    .filter_map(|it| it.binding)
-                    .collect(),
-            });
+        let zones = found.iter().skip(wanted.start).take(wanted.len()).map(|&zone| ListedZone {
+            zone: zone.clone(),
+            unicode_name: unicode_name(zone.as_str()),
+            served_by: copies.of(zone).into_iter().filter_map(|it| it.binding).collect(),
+        });
         Ok(AccountListing {
             provider,
             read_ms: reading.at_ms,
@@ -130,10 +120,7 @@ impl Adoption {
     ) -> Result<Arc<Reading<Vec<ZoneName>>>, SteeringError> {
         let provider = self.connections().connect(name, stored)?;
         let read = async move {
-            let zones = match provider
-                .in_time(all_zones(&provider, provider.max_pages))
-                .await
-            {
+            let zones = match provider.in_time(all_zones(&provider, provider.max_pages)).await {
                 Err(ProviderError::Unsupported(_)) => Vec::new(),
                 listed => listed.map_err(|error| provider.failed("zones", error))?,
             };

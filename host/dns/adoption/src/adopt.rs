@@ -134,14 +134,9 @@ impl Adoption {
             };
             if !dry_run {
                 if let Some(name) = &report.added_to {
-                    self.steering
-                        .catalogue
-                        .bindings
-                        .add_zone(name, &zone)
-                        .await?;
+                    self.steering.catalogue.bindings.add_zone(name, &zone).await?;
                 }
-                self.store_adopted(&zone, drafts, selection.chosen, &recorder)
-                    .await?;
+                self.store_adopted(&zone, drafts, selection.chosen, &recorder).await?;
                 tracing::info!(%zone, adopted = report.adopted, unmanaged, "record sets adopted");
             }
             Ok(report)
@@ -158,10 +153,7 @@ impl Adoption {
     ) -> Result<ReleaseReport, SteeringError> {
         let zone = zone_name(zone)?;
         if spec.all != spec.names.is_empty() {
-            return Err(SteeringError::invalid(
-                "names",
-                "give either `names` or `all`",
-            ));
+            return Err(SteeringError::invalid("names", "give either `names` or `all`"));
         }
         let names = parse_names(&zone, &spec.names)?;
         let (store, scope) = (self.store(), scope_of(&names));
@@ -176,11 +168,7 @@ impl Adoption {
         }
         let released = desired.into_documents().map(|it| it.records.len()).sum();
         if !dry_run {
-            self.steering
-                .catalogue
-                .records
-                .release(&zone, &scope)
-                .await?;
+            self.steering.catalogue.records.release(&zone, &scope).await?;
         }
         Ok(ReleaseReport { zone, released })
     }
@@ -188,14 +176,10 @@ impl Adoption {
     /// Refuses a zone with state from an earlier provider. Its rounds would begin to write as soon as it has one again.
     async fn check_unused(&self, zone: &ZoneName) -> Result<(), SteeringError> {
         let store = self.store();
-        let services = store
-            .at_names::<ServicesAt>(zone, &Scope::Zone, Stale)
-            .await?;
+        let services = store.at_names::<ServicesAt>(zone, &Scope::Zone, Stale).await?;
         let mut is_used = store.count_sets(zone).await? > 0 || services.iter().next().is_some();
         for copy in ZoneCopy::all(zone) {
-            let owned = store
-                .at_names::<OwnedSets>(&copy, &Scope::Zone, Stale)
-                .await?;
+            let owned = store.at_names::<OwnedSets>(&copy, &Scope::Zone, Stale).await?;
             is_used |= owned.iter().next().is_some();
         }
         match is_used {
@@ -239,10 +223,7 @@ impl Adoption {
 
 fn parse_names(zone: &ZoneName, names: &[String]) -> Result<Vec<DomainName>, SteeringError> {
     if names.len() > MAX_NAMES {
-        return Err(SteeringError::invalid(
-            "names",
-            format!("has more than {MAX_NAMES} names"),
-        ));
+        return Err(SteeringError::invalid("names", format!("has more than {MAX_NAMES} names")));
     }
     let parse = |(index, name): (usize, &String)| {
         DomainName::in_zone(name, zone)
@@ -260,11 +241,8 @@ fn scope_of(names: &[DomainName]) -> Scope {
 
 /// Refuses a name without records, which is most likely a typing error.
 fn check_found(drafts: &[ZoneDraft], names: &[DomainName]) -> Result<(), SteeringError> {
-    let is_missing = |name| {
-        drafts
-            .iter()
-            .all(|it| at_name(&it.observed.sets, name).next().is_none())
-    };
+    let is_missing =
+        |name| drafts.iter().all(|it| at_name(&it.observed.sets, name).next().is_none());
     match names.iter().position(is_missing) {
         Some(index) => Err(SteeringError::invalid(
             format!("names[{index}]"),

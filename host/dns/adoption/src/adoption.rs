@@ -83,16 +83,9 @@ impl Adoption {
                 Some(name) => self.binding(name).await?,
                 None => self.account_with(zone).await?,
             };
-            let held = CopyBinding {
-                name,
-                stored: Arc::new(stored),
-                is_mirrored: false,
-            };
+            let held = CopyBinding { name, stored: Arc::new(stored), is_mirrored: false };
             let all = vec![(ZoneCopy::first(zone), held)];
-            return Ok(Holders {
-                all,
-                is_served: false,
-            });
+            return Ok(Holders { all, is_served: false });
         }
         if let Some(named) = named {
             all.sort_by_key(|(_, held)| held.name != named);
@@ -102,10 +95,7 @@ impl Adoption {
                 return Err(SteeringError::invalid("provider", reason).into());
             }
         }
-        Ok(Holders {
-            all,
-            is_served: true,
-        })
+        Ok(Holders { all, is_served: true })
     }
 
     /// The providers that serve a zone, if any.
@@ -143,10 +133,8 @@ impl Adoption {
         must_be_new: bool,
     ) -> Result<Arc<Reading<ReadZone>>, SteeringError> {
         let key = ReadingKey::new(&held.name, &held.stored.document, Some(zone));
-        let (provider, zone) = (
-            self.connections().connect(&held.name, &held.stored)?,
-            zone.clone(),
-        );
+        let (provider, zone) =
+            (self.connections().connect(&held.name, &held.stored)?, zone.clone());
         let read = async move {
             let _room = provider.queue.enter_for_plan().await;
             let observed = provider.observe(&zone, &Scope::Zone).await;
@@ -180,11 +168,7 @@ impl Adoption {
                     let sets = scope.entries(&whole.sets);
                     Observation {
                         sets: sets.map(|(key, set)| (key.clone(), set.clone())).collect(),
-                        foreign: if *scope == Scope::Zone {
-                            whole.foreign
-                        } else {
-                            0
-                        },
+                        foreign: if *scope == Scope::Zone { whole.foreign } else { 0 },
                         strays: Vec::new(),
                     }
                 }

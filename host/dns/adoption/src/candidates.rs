@@ -37,9 +37,7 @@ pub(crate) fn desired(
         why: None,
     };
     // What is stored must be what a request could give, or an export of the zone could not be sent back.
-    RecordSpec::from(as_read)
-        .check(zone)
-        .map_err(|error| error.to_string())
+    RecordSpec::from(as_read).check(zone).map_err(|error| error.to_string())
 }
 
 /// Why a record set is not an operator's to manage.
@@ -100,21 +98,16 @@ mod tests {
             (set("odd A", &["192.0.2"]), "IPv4", true),
         ];
         let observed = Observation {
-            sets: cases
-                .iter()
-                .map(|(set, ..)| (set.key.clone(), set.clone()))
-                .collect(),
+            sets: cases.iter().map(|(set, ..)| (set.key.clone(), set.clone())).collect(),
             ..Observation::default()
         };
         for (set, reason, even_if_named) in &cases {
             let taken = |is_named| desired(&zone(), &observed, set, set.key.clone(), is_named);
             match taken(false) {
                 Ok(desired) => assert_eq!((desired.to_set().data, *reason), (set.data.clone(), "")),
-                Err(error) => assert!(
-                    !reason.is_empty() && error.contains(reason),
-                    "{}: {error}",
-                    set.key
-                ),
+                Err(error) => {
+                    assert!(!reason.is_empty() && error.contains(reason), "{}: {error}", set.key)
+                }
             }
             assert_eq!(taken(true).is_err(), *even_if_named, "{}", set.key);
         }

@@ -59,10 +59,7 @@ impl Adoption {
         let zone = zone_name(zone)?;
         let name =
             DomainName::in_zone(name, &zone).map_err(|why| SteeringError::invalid("name", why))?;
-        let (scope, recorder) = (
-            Scope::Names([name.clone()].into()),
-            Recorder::new(self.store()),
-        );
+        let (scope, recorder) = (Scope::Names([name.clone()].into()), Recorder::new(self.store()));
         until_settled(|| async {
             let holders = self.serving(&zone).await?;
             if holders.is_empty() {
@@ -116,12 +113,7 @@ impl Adoption {
                 None => txn.guard(Space::Steering, key, read),
             };
         }
-        txn = self
-            .steering
-            .catalogue
-            .services
-            .create_in(txn, &proposal.service)
-            .await?;
+        txn = self.steering.catalogue.services.create_in(txn, &proposal.service).await?;
         // Without owners, the lines would have no desired records until the first verdicts, and a round would delete them.
         txn = txn.put(
             Space::Steering,
@@ -148,21 +140,15 @@ fn proposal_for(
         return Err(SteeringError::Conflict(reason));
     }
     let fixed = drafts[0].records.iter();
-    let mut sets: BTreeMap<RecordKey, RecordData> = fixed
-        .map(|(key, it)| (key.clone(), it.to_set().data))
-        .collect();
+    let mut sets: BTreeMap<RecordKey, RecordData> =
+        fixed.map(|(key, it)| (key.clone(), it.to_set().data)).collect();
     for draft in drafts {
         for set in draft.observed.sets.values().filter(|set| !draft.owns(set)) {
-            sets.entry(draft.desired_key(set))
-                .or_insert_with(|| set.data.clone());
+            sets.entry(draft.desired_key(set)).or_insert_with(|| set.data.clone());
         }
     }
     let mut proposal = proposer(snapshot).of_name(zone, &Vec::from_iter(&sets), choices)?;
-    let owners = proposal
-        .owners
-        .lines_mut()
-        .values_mut()
-        .flat_map(BTreeMap::values_mut);
+    let owners = proposal.owners.lines_mut().values_mut().flat_map(BTreeMap::values_mut);
     owners.for_each(|owner| owner.since_ms = now_ms());
     Ok(proposal)
 }
@@ -170,14 +156,9 @@ fn proposal_for(
 fn with_sites(snapshot: &SteeringSnapshot, proposal: &ServiceProposal) -> SteeringSnapshot {
     let mut snapshot = snapshot.clone();
     for site in proposal.sites.iter().filter_map(|it| it.new.as_ref()) {
-        let stored = Stored {
-            document: site.clone(),
-            created: Revision::ZERO,
-            modified: Revision::ZERO,
-        };
-        snapshot
-            .sites
-            .insert(site.code.as_str().to_ascii_lowercase(), stored);
+        let stored =
+            Stored { document: site.clone(), created: Revision::ZERO, modified: Revision::ZERO };
+        snapshot.sites.insert(site.code.as_str().to_ascii_lowercase(), stored);
     }
     snapshot
 }
@@ -191,19 +172,11 @@ async fn preview(
     let owners = {
         let addresses = snapshot.addresses();
         let health = SnapshotHealth::new(snapshot, &addresses, now_ms());
-        assign(
-            &proposal.service,
-            &snapshot.all_sites(),
-            &health,
-            &proposal.owners,
-            now_ms(),
-        )
+        assign(&proposal.service, &snapshot.all_sites(), &health, &proposal.owners, now_ms())
     };
     let mut changes = Vec::new();
     for draft in drafts {
-        draft
-            .records
-            .retain(|key, _| !proposal.replaces.contains(key));
+        draft.records.retain(|key, _| !proposal.replaces.contains(key));
         draft.snapshot = Arc::clone(snapshot);
         draft.services.push(Served {
             service: proposal.service.clone(),
@@ -220,9 +193,7 @@ async fn preview(
             after: action.after.as_ref().map(|set| set.data.clone()),
         }));
         let refused = plan.refused.iter();
-        proposal
-            .notes
-            .extend(refused.map(|it| format!("{} at {provider}: {}", it.key, it.reason)));
+        proposal.notes.extend(refused.map(|it| format!("{} at {provider}: {}", it.key, it.reason)));
     }
     Ok(ServiceConversion { proposal, changes })
 }
@@ -243,32 +214,20 @@ fn check_within_zone(
         addresses: &snapshot.addresses(),
     };
     let beyond = beyond_its_zone(&proposal.service, &around);
-    beyond.map_or(Ok(()), |field| {
-        Err(AdoptionError::BeyondZone(field.to_string()))
-    })
+    beyond.map_or(Ok(()), |field| Err(AdoptionError::BeyondZone(field.to_string())))
 }
 
 fn check_changes(
     conversion: &ServiceConversion,
     choices: &ServiceChoices,
 ) -> Result<(), SteeringError> {
-    let Some(change) = conversion
-        .changes
-        .first()
-        .filter(|_| !choices.allow_changes)
-    else {
+    let Some(change) = conversion.changes.first().filter(|_| !choices.allow_changes) else {
         return Ok(());
     };
-    let text = |data: &Option<RecordData>| {
-        data.as_ref()
-            .map_or("nothing".to_owned(), ToString::to_string)
-    };
-    let (key, provider, before, after) = (
-        &change.key,
-        &change.provider,
-        text(&change.before),
-        text(&change.after),
-    );
+    let text =
+        |data: &Option<RecordData>| data.as_ref().map_or("nothing".to_owned(), ToString::to_string);
+    let (key, provider, before, after) =
+        (&change.key, &change.provider, text(&change.before), text(&change.after));
     let reason = format!(
         "{key} would change at {provider} from {before} to {after}; see the preview, and allow changes if they are meant"
     );
@@ -282,10 +241,7 @@ fn check_other_services(
     after: &SteeringSnapshot,
 ) -> Result<(), SteeringError> {
     let known = [before, after].map(|it| (it, it.all_sites(), it.addresses()));
-    let new_sites = after
-        .sites
-        .iter()
-        .filter(|(key, _)| !before.sites.contains_key(*key));
+    let new_sites = after.sites.iter().filter(|(key, _)| !before.sites.contains_key(*key));
     let new_sites = Vec::from_iter(new_sites.map(|(_, it)| &it.document.code));
     let (now_ms, nobody) = (now_ms(), Owners::default());
     for (name, stored) in &before.services {

@@ -121,34 +121,22 @@ impl Adoption {
         right: ClientRight,
     ) -> Result<ExistingSets, AdoptionError> {
         let zone = zone_name(zone)?;
-        let (wanted, search) = (
-            page(filter.offset, filter.limit)?,
-            text_filter(filter.find.as_deref())?,
-        );
+        let (wanted, search) =
+            (page(filter.offset, filter.limit)?, text_filter(filter.find.as_deref())?);
         let line = filter.line.as_deref().map(LineCode::meant_by).transpose();
         let line = line.map_err(|why| SteeringError::invalid("line", why))?;
-        let holders = self
-            .holders(&zone, filter.provider.as_deref(), right)
-            .await?;
+        let holders = self.holders(&zone, filter.provider.as_deref(), right).await?;
         let (copy, held) = &holders.all[0];
-        let line_map = self
-            .connections()
-            .connect(&held.name, &held.stored)?
-            .line_map();
+        let line_map = self.connections().connect(&held.name, &held.stored)?.line_map();
         let reading = self.reading(&zone, held, filter.refresh).await?;
         let observed = &reading.content.observed;
         let mut managed = reading.content.managed.lock().await;
-        managed
-            .update(self.store(), copy, &held.identity(), observed)
-            .await?;
+        managed.update(self.store(), copy, &held.identity(), observed).await?;
 
         let shown_key = |set: &RecordSet| line_map.nested_key(&set.key, &observed.sets);
         let matches = |set: &&RecordSet| {
             let mut values = set.data.values.iter();
-            filter
-                .rtype
-                .as_ref()
-                .is_none_or(|rtype| *rtype == set.key.rtype)
+            filter.rtype.as_ref().is_none_or(|rtype| *rtype == set.key.rtype)
                 && line
                     .as_ref()
                     .is_none_or(|line| *line == set.key.line || *line == shown_key(set).line)
@@ -161,23 +149,19 @@ impl Adoption {
                 })
         };
         let found: Vec<&RecordSet> = observed.sets.values().filter(matches).collect();
-        let sets = found
-            .iter()
-            .skip(wanted.start)
-            .take(wanted.len())
-            .map(|&set| ExistingSet {
-                key: shown_key(set),
-                unicode_name: unicode_name(set.key.name.as_str()),
-                data: set.data.clone(),
-                managed: managed.keys.contains(&set.key),
-                extras: set
-                    .comment
-                    .as_deref()
-                    .into_iter()
-                    .chain(set.extras.lines())
-                    .map(str::to_owned)
-                    .collect(),
-            });
+        let sets = found.iter().skip(wanted.start).take(wanted.len()).map(|&set| ExistingSet {
+            key: shown_key(set),
+            unicode_name: unicode_name(set.key.name.as_str()),
+            data: set.data.clone(),
+            managed: managed.keys.contains(&set.key),
+            extras: set
+                .comment
+                .as_deref()
+                .into_iter()
+                .chain(set.extras.lines())
+                .map(str::to_owned)
+                .collect(),
+        });
         let serving = holders.all.iter().filter(|_| holders.is_served);
         Ok(ExistingSets {
             zone,
@@ -200,35 +184,18 @@ impl Adoption {
         right: ClientRight,
     ) -> Result<Proposals, AdoptionError> {
         let zone = zone_name(zone)?;
-        let (wanted, search) = (
-            page(filter.offset, filter.limit)?,
-            text_filter(filter.find.as_deref())?,
-        );
-        let holders = self
-            .holders(&zone, filter.provider.as_deref(), right)
-            .await?;
+        let (wanted, search) =
+            (page(filter.offset, filter.limit)?, text_filter(filter.find.as_deref())?);
+        let holders = self.holders(&zone, filter.provider.as_deref(), right).await?;
         let (_, held) = &holders.all[0];
-        let line_map = self
-            .connections()
-            .connect(&held.name, &held.stored)?
-            .line_map();
+        let line_map = self.connections().connect(&held.name, &held.stored)?.line_map();
         let reading = self.reading(&zone, held, false).await?;
         let proposer = proposer(&self.snapshot().await?);
         let store = self.store();
-        let desired = store
-            .at_names::<DesiredSets>(&zone, &Scope::Zone, Stale)
-            .await?;
+        let desired = store.at_names::<DesiredSets>(&zone, &Scope::Zone, Stale).await?;
         let fixed = desired.into_documents().flat_map(|it| it.records);
         let fixed = Vec::from_iter(fixed.map(|it| it.to_set()));
-        Ok(propose(
-            proposer,
-            &zone,
-            &fixed,
-            &reading.content.observed,
-            &line_map,
-            &search,
-            wanted,
-        ))
+        Ok(propose(proposer, &zone, &fixed, &reading.content.observed, &line_map, &search, wanted))
     }
 
     /// The sites, services and verdicts, at least as new as the last read of the store.

@@ -38,10 +38,7 @@ impl ManagedSets {
         // A deleted document leaves no trace but the number of the others.
         let is_old = |record: &Record| record.created <= revision;
         if self.source != source || documents().filter(|it| is_old(&it.1)).count() != count {
-            *self = Self {
-                source,
-                ..Self::default()
-            };
+            *self = Self { source, ..Self::default() };
         }
         let mut count = 0;
         for (key, record) in documents() {

@@ -29,10 +29,9 @@ pub(crate) fn page(
 pub(crate) fn text_filter(text: Option<&str>) -> Result<TextFilter, SteeringError> {
     let text = text.unwrap_or_default();
     match text.chars().count() > MAX_SEARCH {
-        true => Err(SteeringError::invalid(
-            "find",
-            format!("has more than {MAX_SEARCH} characters"),
-        )),
+        true => {
+            Err(SteeringError::invalid("find", format!("has more than {MAX_SEARCH} characters")))
+        }
         false => Ok(TextFilter::new(text)),
     }
 }

@@ -33,11 +33,7 @@ impl ReadingKey {
         let mut hasher = DefaultHasher::new();
         let settings = serde_json::to_string(&binding.settings).unwrap_or_default();
         (&binding.plugin, settings, &binding.credentials).hash(&mut hasher);
-        Self {
-            binding: name.clone(),
-            account: hasher.finish(),
-            zone: zone.cloned(),
-        }
+        Self { binding: name.clone(), account: hasher.finish(), zone: zone.cloned() }
     }
 }
 
@@ -95,25 +91,15 @@ impl<T: Send + Sync + 'static> Readings<T> {
                 Some(entry) => entry.outcome.clone(),
                 None => {
                     let outcome = self.start(key.clone(), read);
-                    let entry = CachedReading {
-                        outcome: outcome.clone(),
-                        is_claimed: false,
-                    };
+                    let entry = CachedReading { outcome: outcome.clone(), is_claimed: false };
                     entries.insert(key.clone(), entry);
                     outcome
                 }
             }
         };
-        let outcome = receiver
-            .wait_for(Option::is_some)
-            .await
-            .ok()
-            .and_then(|it| it.clone());
+        let outcome = receiver.wait_for(Option::is_some).await.ok().and_then(|it| it.clone());
         let mut entries = self.0.lock();
-        if let Some(entry) = entries
-            .get_mut(&key)
-            .filter(|it| it.outcome.same_channel(&receiver))
-        {
+        if let Some(entry) = entries.get_mut(&key).filter(|it| it.outcome.same_channel(&receiver)) {
             entry.is_claimed = true;
         }
         let lost =
@@ -132,17 +118,9 @@ impl<T: Send + Sync + 'static> Readings<T> {
             async move {
                 let outcome = read.await.map(|(content, items)| {
                     let at_ms = now_ms();
-                    Arc::new(Reading {
-                        content,
-                        at_ms,
-                        items,
-                    })
+                    Arc::new(Reading { content, at_ms, items })
                 });
-                let kept = if outcome.is_ok() {
-                    KEPT
-                } else {
-                    Duration::ZERO
-                };
+                let kept = if outcome.is_ok() { KEPT } else { Duration::ZERO };
                 sender.send_replace(Some(outcome));
                 drop_oldest(&mut entries.lock());
                 // The sender holds the reading, too, so it must go as soon as the entry does.
@@ -160,9 +138,7 @@ impl<T: Send + Sync + 'static> Readings<T> {
 }
 
 fn drop_oldest<T>(entries: &mut HashMap<ReadingKey, CachedReading<T>>) {
-    let read = entries
-        .iter()
-        .filter_map(|(key, entry)| Some((entry.reading()?, key.clone())));
+    let read = entries.iter().filter_map(|(key, entry)| Some((entry.reading()?, key.clone())));
     let mut read = Vec::from_iter(read);
     read.sort_by_key(|(reading, _)| reading.at_ms);
     let mut items = read.pop().map_or(0, |(newest, _)| newest.items);
@@ -183,11 +159,7 @@ mod tests {
     use super::*;
 
     fn key(account: u64) -> ReadingKey {
-        ReadingKey {
-            binding: BindingName::parse("ali").unwrap(),
-            account,
-            zone: None,
-        }
+        ReadingKey { binding: BindingName::parse("ali").unwrap(), account, zone: None }
     }
 
     #[tokio::test]
@@ -195,11 +167,7 @@ mod tests {
         let readings = Readings::default();
         let get = async |account, must_be_new, content: u8| {
             let read = ready(Ok((content, MAX_ITEMS)));
-            readings
-                .get(key(account), must_be_new, read)
-                .await
-                .unwrap()
-                .content
+            readings.get(key(account), must_be_new, read).await.unwrap().content
         };
         let failure = ready(Err(SteeringError::Unavailable(String::new())));
         assert!(readings.get(key(1), false, failure).await.is_err());
@@ -218,9 +186,6 @@ mod tests {
         let first = readings.get(key(1), true, slow);
         assert!(tokio::time::timeout(Duration::ZERO, first).await.is_err());
         answer.send(7_u8).unwrap();
-        assert_eq!(
-            readings.get(key(1), true, pending()).await.unwrap().content,
-            7
-        );
+        assert_eq!(readings.get(key(1), true, pending()).await.unwrap().content, 7);
     }
 }

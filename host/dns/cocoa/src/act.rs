@@ -34,9 +34,7 @@ pub async fn cluster_info(steering: &Steering) -> Result<ClusterInfo, SteeringEr
     let is_leader = leadership.is_self && !is_waiting;
     let facts = MemberFacts {
         me: member.id(),
-        leader: leadership
-            .leader
-            .filter(|id| is_leader || *id != member.id()),
+        leader: leadership.leader.filter(|id| is_leader || *id != member.id()),
         is_leader,
         advertise: member.advertise(),
         url: member.url(member.advertise()),
@@ -90,11 +88,7 @@ async fn apply_changes(
         let key = key(&site.code);
         let before = snapshot.sites.get(&key).cloned();
         if before.as_ref().map(|it| &it.document) != Some(site) {
-            steering
-                .catalogue
-                .sites
-                .replace(before, site.clone())
-                .await?;
+            steering.catalogue.sites.replace(before, site.clone()).await?;
             changed = true;
         }
     }
@@ -110,19 +104,11 @@ async fn apply_changes(
     for name in &desired.removed_services {
         if snapshot.service(name).is_some() {
             // The earlier daemon never deletes a record.
-            steering
-                .catalogue
-                .services
-                .delete(name.as_str(), None, true)
-                .await?;
+            steering.catalogue.services.delete(name.as_str(), None, true).await?;
         }
     }
     for code in &desired.removed_sites {
-        steering
-            .catalogue
-            .sites
-            .delete(code.as_str(), None, true)
-            .await?;
+        steering.catalogue.sites.delete(code.as_str(), None, true).await?;
     }
     store_contract_data(steering, snapshot, desired, changed).await
 }
@@ -136,11 +122,7 @@ async fn change_binding(
 ) -> Result<bool, SteeringError> {
     let Some(before) = snapshot.bindings.get(name) else {
         let body = new_binding(name, change);
-        steering
-            .catalogue
-            .bindings
-            .put(name.as_str(), body, None, false)
-            .await?;
+        steering.catalogue.bindings.put(name.as_str(), body, None, false).await?;
         return Ok(true);
     };
     let account = steering.store.unseal(name, &before.document)?;
@@ -157,11 +139,7 @@ async fn change_binding(
         "zones": zones.collect::<Vec<_>>(),
         "credentials": credentials(change),
     });
-    steering
-        .catalogue
-        .bindings
-        .patch(name.as_str(), patch, Some(before.modified), false)
-        .await?;
+    steering.catalogue.bindings.patch(name.as_str(), patch, Some(before.modified), false).await?;
     Ok(true)
 }
 
@@ -180,30 +158,21 @@ async fn store_contract_data(
     }
     let now_ms = now_ms();
     let data = ContractData {
-        created_ms: if before.created_ms == 0 {
-            now_ms
-        } else {
-            before.created_ms
-        },
+        created_ms: if before.created_ms == 0 { now_ms } else { before.created_ms },
         updated_ms: now_ms,
         ..desired.data
     };
     let read_at = snapshot.data.as_ref();
     let read_at = read_at.map_or(Revision::ZERO, |stored| stored.modified);
-    let txn = Txn::new()
-        .guard(Space::Steering, contract_data::KEY, read_at)
-        .put(Space::Steering, contract_data::KEY, encode(&data));
-    let is_new = !data.left_out.is_empty() && data.left_out != before.left_out;
-    let text = format!(
-        "parts of a push were left out: {}",
-        data.left_out.join("; ")
+    let txn = Txn::new().guard(Space::Steering, contract_data::KEY, read_at).put(
+        Space::Steering,
+        contract_data::KEY,
+        encode(&data),
     );
+    let is_new = !data.left_out.is_empty() && data.left_out != before.left_out;
+    let text = format!("parts of a push were left out: {}", data.left_out.join("; "));
     let events = is_new.then_some((EventKind::Push, text));
-    steering
-        .store
-        .events()
-        .commit(txn, events.as_slice())
-        .await?;
+    steering.store.events().commit(txn, events.as_slice()).await?;
     tracing::info!(
         nodes = desired.sites.len(),
         services = desired.services.len(),

@@ -26,10 +26,7 @@ use crate::wire::ClusterInfo;
 
 /// Converts a push, based on the current state.
 pub(crate) fn convert(info: &ClusterInfo, snapshot: &DeploymentSnapshot) -> DesiredDeployment {
-    let mut desired = DesiredDeployment {
-        data: snapshot.data(),
-        ..DesiredDeployment::default()
-    };
+    let mut desired = DesiredDeployment { data: snapshot.data(), ..DesiredDeployment::default() };
     desired.data.left_out.clear();
     platforms::convert(info, snapshot, &mut desired);
     if let Some(nodes) = &info.other_cocoa_syncer {

@@ -93,10 +93,7 @@ async fn service_overview(
     service: &Service,
     names: &BTreeMap<String, String>,
 ) -> Result<ServiceOverview, SteeringError> {
-    let owners = steering
-        .store
-        .load_owners(&service.name, Consistency::Stale)
-        .await?;
+    let owners = steering.store.load_owners(&service.name, Consistency::Stale).await?;
     let lines = owners.map(|it| it.document.lines).unwrap_or_default();
     let mut served = Vec::new();
     for (line, families) in std::sync::Arc::unwrap_or_clone(lines) {
@@ -105,18 +102,13 @@ async fn service_overview(
             served.push(ServedLine {
                 line: line.to_string(),
                 family,
-                sites: sites
-                    .filter_map(|it| names.get(&key(it)).cloned())
-                    .collect(),
+                sites: sites.filter_map(|it| names.get(&key(it)).cloned()).collect(),
             });
         }
     }
     Ok(ServiceOverview {
         name: service.name.to_string(),
-        domain: service
-            .domain()
-            .map(|it| it.to_string())
-            .unwrap_or_default(),
+        domain: service.domain().map(|it| it.to_string()).unwrap_or_default(),
         served,
     })
 }

@@ -37,9 +37,7 @@ pub(crate) struct MemberFacts<'a> {
 /// The `cocoaBasic` of an answer.
 pub(crate) fn show(facts: &MemberFacts<'_>) -> ClusterInfo {
     let snapshot = facts.snapshot;
-    let own = snapshot
-        .all_sites()
-        .find(|site| site.member == Some(facts.me));
+    let own = snapshot.all_sites().find(|site| site.member == Some(facts.me));
     let data = snapshot.data();
     let services = snapshot.services.values().map(|it| &it.document);
     let services = services.map(|it| service(it, snapshot));
@@ -82,21 +80,14 @@ pub(crate) fn title(site: &Site) -> &str {
 pub(crate) fn isps(site: &Site) -> Isps {
     let lines = site.lines.iter().map(|own| &own.line);
     let lines: Vec<_> = lines.filter(|line| is_known(line)).cloned().collect();
-    Isps {
-        none: lines.is_empty() && site.fallback.is_none(),
-        lines,
-    }
+    Isps { none: lines.is_empty() && site.fallback.is_none(), lines }
 }
 
 /// The network type that a push gave to a site, unless the site has addresses of other families.
 pub(crate) fn network_type(site: &Site, data: Option<&NodeData>) -> NetworkType {
     let families: BTreeSet<_> = site.addresses.keys().copied().collect();
     let pushed = data.map(|data| data.network_type).unwrap_or_default();
-    if families.is_subset(&pushed.families()) {
-        pushed
-    } else {
-        NetworkType::of(&families)
-    }
+    if families.is_subset(&pushed.families()) { pushed } else { NetworkType::of(&families) }
 }
 
 fn node(site: &Site, facts: &MemberFacts<'_>) -> NodeInfo {
@@ -105,9 +96,7 @@ fn node(site: &Site, facts: &MemberFacts<'_>) -> NodeInfo {
     let data = data.node(&site.code);
     let liveness = facts.liveness.get(&key(&site.code));
     let held_back = data.and_then(|data| data.isps.clone());
-    let heard = liveness
-        .and_then(|liveness| liveness.heard_ms)
-        .map(Timestamp::of_ms);
+    let heard = liveness.and_then(|liveness| liveness.heard_ms).map(Timestamp::of_ms);
     let runs = |service: &&Service| service.runs_at(&site.code);
     let services = snapshot.services.values().map(|it| &it.document);
     NodeInfo {
@@ -122,14 +111,9 @@ fn node(site: &Site, facts: &MemberFacts<'_>) -> NodeInfo {
             Some(liveness) if liveness.is_live => ALIVE,
             _ => LOST,
         },
-        watch_dog: heard
-            .or(data.map(|data| data.watch_dog))
-            .unwrap_or_default(),
+        watch_dog: heard.or(data.map(|data| data.watch_dog)).unwrap_or_default(),
         cocoa_managed_service: Some(
-            services
-                .filter(runs)
-                .map(|it| service(it, snapshot))
-                .collect(),
+            services.filter(runs).map(|it| service(it, snapshot)).collect(),
         ),
     }
 }

@@ -37,8 +37,7 @@ impl DeploymentSnapshot {
 
     pub(crate) fn data(&self) -> ContractData {
         let data = self.data.as_ref();
-        data.map(|stored| stored.document.clone())
-            .unwrap_or_default()
+        data.map(|stored| stored.document.clone()).unwrap_or_default()
     }
 
     /// The binding that serves a zone.
@@ -50,10 +49,7 @@ impl DeploymentSnapshot {
 
     /// The contract's name for a binding.
     pub(crate) fn platform(&self, name: &BindingName) -> String {
-        let plugin = self
-            .bindings
-            .get(name)
-            .map(|it| it.document.plugin.as_str());
+        let plugin = self.bindings.get(name).map(|it| it.document.plugin.as_str());
         if plugin == Some(ALI_PLUGIN) || name.as_str().eq_ignore_ascii_case(ALI) {
             return ALI.to_owned();
         }
@@ -64,11 +60,8 @@ impl DeploymentSnapshot {
     pub(crate) fn binding_of(&self, platform: &str) -> Option<&BindingName> {
         let mut names = self.bindings.keys();
         let named = names.find(|name| name.as_str().eq_ignore_ascii_case(platform));
-        let called: Vec<&BindingName> = self
-            .bindings
-            .keys()
-            .filter(|name| self.platform(name) == platform)
-            .collect();
+        let called: Vec<&BindingName> =
+            self.bindings.keys().filter(|name| self.platform(name) == platform).collect();
         match (named, &called[..]) {
             (Some(named), _) => Some(named),
             (None, [only]) => Some(only),
@@ -89,14 +82,8 @@ impl DeploymentSnapshot {
         let members = member.addresses().into_iter();
         let store = Documents::new(member.clone(), Space::Steering);
         Ok(Self {
-            sites: sites
-                .into_iter()
-                .map(|it| (key(&it.document.code), it))
-                .collect(),
-            services: services
-                .into_iter()
-                .map(|it| (it.document.name.clone(), it))
-                .collect(),
+            sites: sites.into_iter().map(|it| (key(&it.document.code), it)).collect(),
+            services: services.into_iter().map(|it| (it.document.name.clone(), it)).collect(),
             bindings: steering.store.load_bindings(consistency).await?,
             data: store.load(contract_data::KEY, consistency).await?,
             members: members.map(|(id, addr)| (id, member.url(&addr))).collect(),

@@ -73,19 +73,9 @@ struct Rig {
 async fn rig() -> Rig {
     let rig = Rig::start().await;
     let body = json!({"plugin": "twin", "zones": ["example.com"]});
-    rig.steering
-        .catalogue
-        .bindings
-        .put("ali", body, None, false)
-        .await
-        .unwrap();
+    rig.steering.catalogue.bindings.put("ali", body, None, false).await.unwrap();
     let site = json!({"lines": ["CT"], "addresses": {"ipv6": ["2400:3200::1"]}});
-    rig.steering
-        .catalogue
-        .sites
-        .put("SH", site, None)
-        .await
-        .unwrap();
+    rig.steering.catalogue.sites.put("SH", site, None).await.unwrap();
     rig
 }
 
@@ -109,22 +99,14 @@ impl Rig {
         };
         let options = SteeringOptions::default();
         let steering = Steering::new(member.clone(), ports, options, &Registry::new()).unwrap();
-        Self {
-            steering,
-            member,
-            _data: data,
-        }
+        Self { steering, member, _data: data }
     }
 
     /// The same with a binding `main` that serves the zone.
     async fn bound() -> Self {
         let rig = Self::start().await;
         let body = json!({"plugin": "twin", "zones": ["example.com"]});
-        let bound = rig
-            .steering
-            .catalogue
-            .bindings
-            .put("main", body, None, false);
+        let bound = rig.steering.catalogue.bindings.put("main", body, None, false);
         bound.await.unwrap();
         rig
     }

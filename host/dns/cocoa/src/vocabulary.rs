@@ -160,10 +160,7 @@ mod tests {
         let (lines, wrong) = isps(&["CT", "ct"]);
         let (index, sentence) = &wrong[0];
         assert_eq!((lines, *index), (vec!["CT".to_owned()], 1));
-        assert!(
-            sentence.contains("`ct`") && sentence.contains("CNEdu"),
-            "{sentence}"
-        );
+        assert!(sentence.contains("`ct`") && sentence.contains("CNEdu"), "{sentence}");
         let (lines, wrong) = isps(&["None", "CT"]);
         assert_eq!((lines, wrong[0].0), (vec!["CT".to_owned()], 0));
         assert!(NetworkType::parse("ipv4").unwrap_err().contains("IPV4"));

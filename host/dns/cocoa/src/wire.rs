@@ -58,11 +58,7 @@ impl NodeAnswer {
             }
             _ => "",
         };
-        Self {
-            status_code,
-            status_string: words.to_owned(),
-            cocoa_basic: ClusterInfo::default(),
-        }
+        Self { status_code, status_string: words.to_owned(), cocoa_basic: ClusterInfo::default() }
     }
 }
 
@@ -110,10 +106,7 @@ impl ClusterInfo {
     /// Returns `secret`, which the request itself has sent, as this node's own secret. A command line that
     /// adds a node keeps the secret that it reads here, and uses it for later pushes.
     pub fn echo_secret(&mut self, secret: &Hidden) {
-        let secret = Hidden {
-            is_echoed: true,
-            ..secret.clone()
-        };
+        let secret = Hidden { is_echoed: true, ..secret.clone() };
         let own = &self.node_code;
         let nodes = self.other_cocoa_syncer.iter_mut().flatten();
         for node in nodes.filter(|node| node.node_code == *own) {
@@ -201,11 +194,7 @@ impl Hidden {
 
     /// A secret that exists, or none.
     pub fn masked_if(masked: bool) -> Self {
-        if masked {
-            Self::masked()
-        } else {
-            Self::default()
-        }
+        if masked { Self::masked() } else { Self::default() }
     }
 
     /// The text, which no answer shows.
@@ -243,9 +232,7 @@ pub struct Timestamp(DateTime<FixedOffset>);
 impl Timestamp {
     /// From milliseconds since 1970, in UTC.
     pub fn of_ms(ms: u64) -> Self {
-        let time = i64::try_from(ms)
-            .ok()
-            .and_then(DateTime::from_timestamp_millis);
+        let time = i64::try_from(ms).ok().and_then(DateTime::from_timestamp_millis);
         time.map_or_else(Self::default, |time| Self(time.fixed_offset()))
     }
 }

@@ -25,10 +25,7 @@ impl<'a> Anchors<'a> {
 
     /// The tags of their keys, for a message.
     pub fn tags(&self) -> String {
-        let tags = self
-            .records
-            .iter()
-            .map(|ds| u16::from_be_bytes([ds[0], ds[1]]).to_string());
+        let tags = self.records.iter().map(|ds| u16::from_be_bytes([ds[0], ds[1]]).to_string());
         Vec::from_iter(tags).join(", ")
     }
 

@@ -42,10 +42,7 @@ pub enum SigningPhase {
 impl SigningPhase {
     /// Whether it lasts until something has expired from the caches of resolvers.
     pub(crate) fn waits_for_caches(self) -> bool {
-        matches!(
-            self,
-            Self::Signing | Self::IntroducingKey | Self::RetiringKey | Self::Unsigning
-        )
+        matches!(self, Self::Signing | Self::IntroducingKey | Self::RetiringKey | Self::Unsigning)
     }
 
     /// Whether it can only end while the parent has the wanted DS.

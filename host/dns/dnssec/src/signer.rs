@@ -80,13 +80,8 @@ impl fmt::Debug for Signer {
 impl Signer {
     /// None if the cluster key does not open all of the keys.
     pub fn open(keys: &ZoneKeys, zone: &ZoneName, cluster: &ClusterKey) -> Option<Self> {
-        let keys = keys
-            .all()
-            .map(|key| Some((key.tag(), key.open(cluster, zone)?)));
-        Some(Self {
-            zone: zone_on_wire(zone),
-            keys: keys.collect::<Option<_>>()?,
-        })
+        let keys = keys.all().map(|key| Some((key.tag(), key.open(cluster, zone)?)));
+        Some(Self { zone: zone_on_wire(zone), keys: keys.collect::<Option<_>>()? })
     }
 
     /// The RRSIG records of a record set, at the time `now` in seconds since 1970. A name that a wildcard has matched

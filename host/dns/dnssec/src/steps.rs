@@ -163,11 +163,7 @@ impl ZoneKeys {
             _ => longest_ttl,
         };
         // Only the parent's DS has to expire before signing ends.
-        self.awaited = if self.phase == Unsigning {
-            Vec::new()
-        } else {
-            silent
-        };
+        self.awaited = if self.phase == Unsigning { Vec::new() } else { silent };
         // A tenth and a second more cover answers on their way, and a next leader whose clock differs.
         let wait_ms = u64::from(ttl) * 1_100 + 1_000;
         self.until_ms = self.awaited.is_empty().then_some(now_ms + wait_ms);

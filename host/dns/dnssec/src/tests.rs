@@ -86,9 +86,8 @@ fn whatever_a_resolver_has_cached_validates() {
             cached_ds.truncate(DS_TTL as usize + 1);
             let versions: BTreeSet<_> = cached_zone.iter().flatten().collect();
             let anchors: BTreeSet<_> = cached_ds.iter().flatten().flatten().collect();
-            for (ds, published) in anchors
-                .iter()
-                .flat_map(|ds| versions.iter().map(move |it| (ds, it)))
+            for (ds, published) in
+                anchors.iter().flat_map(|ds| versions.iter().map(move |it| (ds, it)))
             {
                 let mut signers = versions.iter().map(|version| version.first());
                 let is_known =
@@ -107,13 +106,7 @@ fn whatever_a_resolver_has_cached_validates() {
 fn a_parent_that_cannot_be_asked_holds_everything_up_until_an_operator_vouches_for_it() {
     let step = |keys: ZoneKeys, second| {
         let parent = Err("no answer".to_owned());
-        keys.step(
-            &zone(),
-            ZoneObservation {
-                parent,
-                ..seen(second, &[])
-            },
-        )
+        keys.step(&zone(), ZoneObservation { parent, ..seen(second, &[]) })
     };
     let mut keys = ZoneKeys::new(key());
     assert!(keys.confirm(&zone()).is_err());
@@ -144,14 +137,8 @@ fn a_ds_of_no_key_at_any_server_is_trouble_unless_ours_is_beside_it() {
         let keys = keys.clone().step(&zone(), seen(0, servers)).unwrap();
         Vec::from_iter(keys.troubles(&zone()).into_iter().map(|it| it.kind))
     };
-    assert_eq!(
-        kinds(&[[].into(), [ours.clone(), other.clone()].into()]),
-        []
-    );
-    assert_eq!(
-        kinds(&[[ours].into(), [other].into()]),
-        [TroubleKind::DnssecBroken]
-    );
+    assert_eq!(kinds(&[[].into(), [ours.clone(), other.clone()].into()]), []);
+    assert_eq!(kinds(&[[ours].into(), [other].into()]), [TroubleKind::DnssecBroken]);
 }
 
 #[test]
@@ -166,38 +153,13 @@ fn only_the_parent_itself_tells_what_it_has() {
         parent.add(&zone(), &response).map(|()| parent)
     };
     let ds = |owner, tag| {
-        Record::from_rdata(
-            name(owner),
-            90,
-            opaque(RecordType::DS, vec![0, tag, 13, 2, 0xab]),
-        )
+        Record::from_rdata(name(owner), 90, opaque(RecordType::DS, vec![0, tag, 13, 2, 0xab]))
     };
-    let found = read(
-        true,
-        vec![ds("SHOP.test.", 1), ds("other.test.", 2)],
-        "test.",
-    )
-    .unwrap();
-    assert_eq!(
-        (found.sets, found.ttl),
-        ([["1 13 2 AB".to_owned()].into()].into(), 90)
-    );
-    assert!(
-        read(false, vec![ds("shop.test.", 1)], "test.").is_err(),
-        "a cache"
-    );
-    assert!(
-        read(true, vec![], "shop.test.").is_err(),
-        "the zone's own server"
-    );
-    assert!(
-        read(
-            true,
-            (0..33).map(|tag| ds("shop.test.", tag)).collect(),
-            "test."
-        )
-        .is_err()
-    );
+    let found = read(true, vec![ds("SHOP.test.", 1), ds("other.test.", 2)], "test.").unwrap();
+    assert_eq!((found.sets, found.ttl), ([["1 13 2 AB".to_owned()].into()].into(), 90));
+    assert!(read(false, vec![ds("shop.test.", 1)], "test.").is_err(), "a cache");
+    assert!(read(true, vec![], "shop.test.").is_err(), "the zone's own server");
+    assert!(read(true, (0..33).map(|tag| ds("shop.test.", tag)).collect(), "test.").is_err());
 }
 
 /// Feature level 2 brings the document. Every later release must read it without a loss.

@@ -77,11 +77,7 @@ impl ZoneKeys {
         ];
         let keys = roles.into_iter().filter_map(|(key, role)| {
             let (tag, created_ms) = (key?.tag(), key?.created_ms);
-            Some(ZoneKeyView {
-                tag,
-                role,
-                created_ms,
-            })
+            Some(ZoneKeyView { tag, role, created_ms })
         });
         let sets = self.parent.as_ref().map(|parent| &parent.sets);
         let troubles = self.troubles(zone).into_iter();

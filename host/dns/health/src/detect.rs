@@ -104,13 +104,9 @@ impl Asking<'_> {
 
     /// The addresses of a host that may be dialled. The error is a sentence.
     async fn resolve(&self, host: &str) -> Result<Vec<IpAddr>, String> {
-        let Inner {
-            lookups, timeout, ..
-        } = self.detector;
+        let Inner { lookups, timeout, .. } = self.detector;
         let found = lookups.addresses(host, *timeout).await?;
-        self.reach()
-            .admit(host, found)
-            .map_err(|error| error.to_string())
+        self.reach().admit(host, found).map_err(|error| error.to_string())
     }
 }
 
@@ -159,10 +155,7 @@ impl Detector {
                     addresses.dedup();
                     return Ok(addresses);
                 }
-                Err(failure) => tried.push(FailedMethod {
-                    method: method.to_string(),
-                    failure,
-                }),
+                Err(failure) => tried.push(FailedMethod { method: method.to_string(), failure }),
             }
         }
         Err(DetectError { family, tried })

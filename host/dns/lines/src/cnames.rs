@@ -179,9 +179,7 @@ impl CnameChoice<'_> {
             let is_steered = self.desired.contains_key(key) || self.kept.contains_key(key);
             is_unmanaged || is_steered && !keys.contains(key)
         };
-        let mut standing = keys
-            .iter()
-            .filter_map(|key| self.zone.observed.sets.get(key));
+        let mut standing = keys.iter().filter_map(|key| self.zone.observed.sets.get(key));
         let obstacle = if sites.len() > 1 {
             "another site serves this line too, beside it or in the other family"
         } else if !target.resolves {
@@ -206,10 +204,7 @@ impl CnameChoice<'_> {
 
 /// The key of the CNAME of a name on a line.
 pub(crate) fn cname_key(name: &DomainName, line: &LineCode) -> RecordKey {
-    RecordKey {
-        rtype: RecordType::cname(),
-        ..record_key(name, Family::Ipv4, line)
-    }
+    RecordKey { rtype: RecordType::cname(), ..record_key(name, Family::Ipv4, line) }
 }
 
 #[cfg(test)]

@@ -133,20 +133,12 @@ impl Composition<'_> {
     ) -> Result<Vec<RecordValue>, String> {
         let mut shares = self.shares(service, owner, family);
         let mut values: Vec<RecordValue> = Vec::new();
-        for code in owner
-            .sites
-            .iter()
-            .filter(|it| !self.is_too_light(owner, it))
-        {
+        for code in owner.sites.iter().filter(|it| !self.is_too_light(owner, it)) {
             let weight = shares.remove(code);
             for address in self.addresses(owner, code, family) {
                 let content = address.to_string();
                 if values.iter().all(|value| value.content != content) {
-                    values.push(RecordValue {
-                        content,
-                        weight,
-                        enabled: true,
-                    });
+                    values.push(RecordValue { content, weight, enabled: true });
                 }
             }
         }
@@ -162,12 +154,9 @@ impl Composition<'_> {
     /// Whether the record omits a site with a small weight from a policy. A provider without weights answers with all
     /// sites alike, which would give it far more than the policy has meant.
     fn is_too_light(&self, owner: &Owner, code: &SiteCode) -> bool {
-        let weights = owner
-            .policy_weights()
-            .filter(|_| !self.caps.features.weights);
+        let weights = owner.policy_weights().filter(|_| !self.caps.features.weights);
         weights.is_some_and(|all| {
-            all.get(code)
-                .is_some_and(|own| all.values().any(|it| *it > own * 2))
+            all.get(code).is_some_and(|own| all.values().any(|it| *it > own * 2))
         })
     }
 
@@ -202,10 +191,7 @@ impl Composition<'_> {
             false => LARGEST_SHARE / largest,
         };
         let whole = |share: f64| (share * scale).round().max(1.0) as u32;
-        shares
-            .into_iter()
-            .map(|(code, share)| (code.clone(), whole(share)))
-            .collect()
+        shares.into_iter().map(|(code, share)| (code.clone(), whole(share))).collect()
     }
 
     fn add_nodes(&mut self, served: &Served, name: &DomainName) {
@@ -229,9 +215,8 @@ impl Composition<'_> {
                         self.out.kept.insert(key, why);
                     }
                     Ok(_) => {
-                        let values = addresses
-                            .iter()
-                            .map(|address| RecordValue::plain(address.to_string()));
+                        let values =
+                            addresses.iter().map(|address| RecordValue::plain(address.to_string()));
                         let mut values: Vec<RecordValue> = values.collect();
                         values.sort();
                         values.dedup();
@@ -283,14 +268,7 @@ mod tests {
     use super::*;
 
     fn caps(lines: bool, weights: bool) -> Caps {
-        Caps {
-            features: Features {
-                lines,
-                weights,
-                ..Features::default()
-            },
-            ..Caps::default()
-        }
+        Caps { features: Features { lines, weights, ..Features::default() }, ..Caps::default() }
     }
 
     fn served(change: Value, owners: Value) -> Served {
@@ -328,18 +306,15 @@ mod tests {
 
     fn shown(composed: &Composed) -> Vec<String> {
         let sets = composed.desired.iter();
-        sets.map(|it| format!("{} {}", it.key, it.to_set().data))
-            .collect()
+        sets.map(|it| format!("{} {}", it.key, it.to_set().data)).collect()
     }
 
     #[test]
     fn each_line_has_the_addresses_of_its_owner() {
         let served = served(json!({}), json!({"CT": ["bj"], "default": ["sh"]}));
         let composed = composed(served, vec![], &caps(true, true));
-        let expected = [
-            "www.example.com A line CT 60s 203.0.113.1",
-            "www.example.com A 60s 203.0.113.3",
-        ];
+        let expected =
+            ["www.example.com A line CT 60s 203.0.113.1", "www.example.com A 60s 203.0.113.3"];
         assert_eq!(shown(&composed), expected);
         assert_eq!(composed.desired[0].why.as_deref(), Some("CT: sh is down"));
     }
@@ -353,26 +328,14 @@ mod tests {
             ["www.example.com A line CT 60s 203.0.113.1 (weight 3) 203.0.113.3 (weight 1)"]
         );
         let plain = composed(spread(), vec![], &caps(true, false));
-        assert_eq!(
-            shown(&plain),
-            ["www.example.com A line CT 60s 203.0.113.1 203.0.113.3"]
-        );
+        assert_eq!(shown(&plain), ["www.example.com A line CT 60s 203.0.113.1 203.0.113.3"]);
     }
 
     #[test]
     fn a_weight_is_a_sites_and_without_any_all_are_answered() {
         let spread = || served(json!({"spread": true}), json!({"CT": ["sh", "bj"]}));
-        let none = compose(
-            vec![],
-            &[spread()],
-            &addresses(),
-            &BTreeMap::new(),
-            &caps(true, true),
-        );
-        assert_eq!(
-            shown(&none),
-            ["www.example.com A line CT 60s 203.0.113.1 203.0.113.3"]
-        );
+        let none = compose(vec![], &[spread()], &addresses(), &BTreeMap::new(), &caps(true, true));
+        assert_eq!(shown(&none), ["www.example.com A line CT 60s 203.0.113.1 203.0.113.3"]);
         // Three addresses of a site share its weight.
         let mut addresses = addresses();
         let sh = (SiteCode::parse("sh").unwrap(), Family::Ipv4);
@@ -394,19 +357,12 @@ mod tests {
             families.get_mut(&Family::Ipv4).unwrap().steered =
                 serde_json::from_value(steered).unwrap();
             let composed = composed(served, vec![], &caps(true, has_weights));
-            format!(
-                "{}; {}",
-                shown(&composed)[0],
-                composed.desired[0].why.as_ref().unwrap()
-            )
+            format!("{}; {}", shown(&composed)[0], composed.desired[0].why.as_ref().unwrap())
         };
         assert!(steered(29, true).contains("60s 203.0.113.1 (weight 29) 203.0.113.3 (weight 60);"));
         assert!(steered(30, false).contains("60s 203.0.113.1 203.0.113.3;"));
         let light = steered(29, false);
-        assert!(
-            light.contains("60s 203.0.113.3;") && light.contains("without bj"),
-            "{light}"
-        );
+        assert!(light.contains("60s 203.0.113.3;") && light.contains("without bj"), "{light}");
     }
 
     #[test]
@@ -422,11 +378,7 @@ mod tests {
     #[test]
     fn a_provider_without_lines_gets_the_default_line_or_a_refusal() {
         let owners = json!({"CT": ["bj"], "default": ["sh"]});
-        let lenient = composed(
-            served(json!({}), owners.clone()),
-            vec![],
-            &caps(false, false),
-        );
+        let lenient = composed(served(json!({}), owners.clone()), vec![], &caps(false, false));
         assert_eq!(shown(&lenient), ["www.example.com A 60s 203.0.113.3"]);
         assert_eq!(lenient.refused, []);
         let strict = served(json!({"without_lines": "refuse"}), owners);

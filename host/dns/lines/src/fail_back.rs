@@ -43,12 +43,7 @@ impl FailBack {
 
     /// Whether lines return by themselves at this time. Milliseconds since 1970.
     pub fn is_open(&self, now_ms: u64) -> bool {
-        let Self::Window {
-            from,
-            to,
-            time_zone,
-        } = *self
-        else {
+        let Self::Window { from, to, time_zone } = *self else {
             return self.is_automatic();
         };
         let now = i64::try_from(now_ms).ok();
@@ -100,11 +95,7 @@ fn window(text: &str) -> Result<FailBack, InvalidValue> {
         let what = "is not a time zone; write its IANA name, such as `Asia/Shanghai` or `UTC`";
         wrong(time_zone, what)
     })?;
-    Ok(FailBack::Window {
-        from,
-        to,
-        time_zone,
-    })
+    Ok(FailBack::Window { from, to, time_zone })
 }
 
 impl fmt::Display for FailBack {
@@ -112,11 +103,7 @@ impl fmt::Display for FailBack {
         match self {
             Self::Automatic => f.write_str("automatic"),
             Self::Manual => f.write_str("manual"),
-            Self::Window {
-                from,
-                to,
-                time_zone,
-            } => {
+            Self::Window { from, to, time_zone } => {
                 let [from, to] = [from, to].map(|time| time.format(TIME_FORMAT));
                 write!(f, "{from}-{to} {}", time_zone.name())
             }
@@ -155,11 +142,7 @@ mod tests {
             ("23:00-01:00 UTC", "2026-01-01T01:00:00Z", false),
             ("04:00-05:00 Europe/Berlin", "2026-01-01T02:30:00Z", false),
             ("04:00-05:00 Europe/Berlin", "2026-07-01T02:30:00Z", true),
-            (
-                "4:00-5:00 America/Port-au-Prince",
-                "2026-01-01T09:30:00Z",
-                true,
-            ),
+            ("4:00-5:00 America/Port-au-Prince", "2026-01-01T09:30:00Z", true),
         ];
         for (window, at, is_open) in cases {
             let at_ms = DateTime::parse_from_rfc3339(at).unwrap().timestamp_millis();

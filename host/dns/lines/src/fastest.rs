@@ -21,10 +21,7 @@ pub struct Fastest {
 
 impl Default for Fastest {
     fn default() -> Self {
-        Self {
-            margin_ms: 20,
-            hold_ms: 300_000,
-        }
+        Self { margin_ms: 20, hold_ms: 300_000 }
     }
 }
 

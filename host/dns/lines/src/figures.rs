@@ -173,10 +173,7 @@ mod tests {
         let second = report(&first, second).unwrap();
         let expected = json!({"demand": {"CT": {"value": 7}}, "load": {"sh": {"value": 0.5, "until_ms": 1_500}}});
         assert_eq!(json!(second.at(1_499)), expected);
-        assert_eq!(
-            json!(second.at(1_500)),
-            json!({"demand": expected["demand"], "load": {}})
-        );
+        assert_eq!(json!(second.at(1_500)), json!({"demand": expected["demand"], "load": {}}));
     }
 
     #[test]

@@ -85,13 +85,7 @@ impl Fitting<'_> {
         let lines: Vec<&LineCode> = lines.chain(service.lines.iter().flatten()).collect();
         let keys = |family| lines.iter().map(move |line| record_key(name, family, line));
         // The families in which sites or nodes are there to serve, even if the provider lacks their lines.
-        let is_owned = |family| {
-            served
-                .owners
-                .lines
-                .values()
-                .any(|it| it.contains_key(&family))
-        };
+        let is_owned = |family| served.owners.lines.values().any(|it| it.contains_key(&family));
         let in_use = families()
             .filter(|it| is_owned(*it) || keys(*it).any(|key| self.desired.contains_key(&key)));
         let in_use: Vec<Family> = in_use.collect();
@@ -107,9 +101,7 @@ impl Fitting<'_> {
         // Where records are only updated, one who has made no AAAA record lets clients use IPv4.
         let is_optional =
             |family| service.update_only && family == Family::Ipv6 && is_answered(Family::Ipv4);
-        let unanswered = in_use
-            .iter()
-            .find(|it| !is_answered(**it) && !is_optional(**it));
+        let unanswered = in_use.iter().find(|it| !is_answered(**it) && !is_optional(**it));
         let is_steered = |key| self.desired.contains_key(&key) || self.out.kept.contains_key(&key);
         let is_idle = !families().flat_map(keys).any(is_steered);
         if let Some(reason) = why_lost(served) {
@@ -142,10 +134,8 @@ impl Fitting<'_> {
             for rtype in &service.types {
                 let key = record_key(name, rtype.family(), &owned.line);
                 if (*owned == key || owned.rtype.is("CNAME")) && !self.is_desired(&key) {
-                    let why = format!(
-                        "kept: the service {} has no site for this line yet",
-                        service.name
-                    );
+                    let why =
+                        format!("kept: the service {} has no site for this line yet", service.name);
                     self.out.kept.insert(key, why);
                 }
             }
@@ -154,17 +144,11 @@ impl Fitting<'_> {
 
     fn copy_to_views(&mut self, default: &RecordKey) {
         for line in self.zone.views {
-            let key = RecordKey {
-                line: line.clone(),
-                ..default.clone()
-            };
+            let key = RecordKey { line: line.clone(), ..default.clone() };
             if self.is_desired(&key) || self.out.kept.contains_key(&key) {
                 continue;
             }
-            let mut around = line.ancestors().map(|line| RecordKey {
-                line,
-                ..default.clone()
-            });
+            let mut around = line.ancestors().map(|line| RecordKey { line, ..default.clone() });
             let is_steered =
                 |it: &RecordKey| self.desired.contains_key(it) || self.out.kept.contains_key(it);
             let Some(nearest) = around.find(is_steered) else {
@@ -209,11 +193,7 @@ impl Fitting<'_> {
     }
 
     fn only_update(&mut self, service: &Service, key: &RecordKey) {
-        let Some(mut desired) = self
-            .desired
-            .get(key)
-            .filter(|it| it.is_of_service())
-            .cloned()
+        let Some(mut desired) = self.desired.get(key).filter(|it| it.is_of_service()).cloned()
         else {
             return;
         };
@@ -222,9 +202,7 @@ impl Fitting<'_> {
         let standing = self.zone.observed.sets.get(key);
         let Some(standing) = standing.filter(|set| set.data.serves()) else {
             let reason = format!("is missing or paused, and stays so: {only}");
-            self.out
-                .kept
-                .insert(key.clone(), format!("kept: it {reason}"));
+            self.out.kept.insert(key.clone(), format!("kept: it {reason}"));
             let key = key.clone();
             self.warnings.push(Refusal { key, reason });
             return;

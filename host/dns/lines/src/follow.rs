@@ -32,10 +32,8 @@ impl fmt::Display for FollowedCluster {
 impl FollowedCluster {
     pub(crate) fn check(&self) -> Result<(), InvalidField> {
         let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_.".contains(it);
-        for (at, name) in [
-            ("follow.namespace", &self.namespace),
-            ("follow.cluster", &self.cluster),
-        ] {
+        for (at, name) in [("follow.namespace", &self.namespace), ("follow.cluster", &self.cluster)]
+        {
             if !(1..=MAX_NAME).contains(&name.len())
                 || name.starts_with('.')
                 || !name.chars().all(is_plain)
@@ -85,9 +83,7 @@ impl MasterSites {
     pub fn moved(before: Option<&Self>, sites: &BTreeSet<String>, now_ms: u64) -> Option<Self> {
         let sites = BTreeSet::from_iter(sites.iter().map(|it| it.to_ascii_lowercase()));
         before.is_none_or(|it| it.sites != sites).then(|| Self {
-            former: before
-                .map(|it| &(&it.former | &it.sites) - &sites)
-                .unwrap_or_default(),
+            former: before.map(|it| &(&it.former | &it.sites) - &sites).unwrap_or_default(),
             sites,
             since_ms: now_ms,
         })
@@ -95,9 +91,7 @@ impl MasterSites {
 
     /// Whether a site is among them.
     pub fn has(&self, code: &SiteCode) -> bool {
-        self.sites
-            .iter()
-            .any(|it| it.eq_ignore_ascii_case(code.as_str()))
+        self.sites.iter().any(|it| it.eq_ignore_ascii_case(code.as_str()))
     }
 
     /// Whether all sites of a line's owner are among them.

@@ -88,10 +88,7 @@ impl Service {
         let (Ok(name), Some(check)) = (self.domain(), &mut self.check) else {
             return self;
         };
-        if before
-            .and_then(|it| it.check.as_ref())
-            .is_some_and(names_no_host)
-        {
+        if before.and_then(|it| it.check.as_ref()).is_some_and(names_no_host) {
             return self;
         }
         let named = match &mut check.kind {
@@ -195,12 +192,7 @@ mod tests {
             ("www", json!({"type": "https"}), "host", "www.example.com"),
             ("*", json!({"type": "http"}), "host", "portolan.example.com"),
             ("@", json!({"type": "tls"}), "server_name", "example.com"),
-            (
-                "www",
-                json!({"type": "http", "host": "a.test"}),
-                "host",
-                "a.test",
-            ),
+            ("www", json!({"type": "http", "host": "a.test"}), "host", "a.test"),
         ] {
             let mut service = service(record, json!("all"));
             service.check = from_value(given).unwrap();

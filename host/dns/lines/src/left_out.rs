@@ -32,9 +32,7 @@ pub(crate) fn left_out(
     // If all are dead, the record stays as it is, unless an operator overrules the checks.
     let as_before = those(&|address, _| site.intent != Intent::ForcedUp && was_out(address));
     let mut choices = [dead, as_before].into_iter();
-    choices
-        .find(|out| out.len() < each.len())
-        .unwrap_or_default()
+    choices.find(|out| out.len() < each.len()).unwrap_or_default()
 }
 
 #[cfg(test)]

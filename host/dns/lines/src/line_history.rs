@@ -115,24 +115,12 @@ mod tests {
     #[test]
     fn outages_begin_and_end_and_probes_within_a_step_change_nothing() {
         let mut history = LineHistory::default();
-        for (at_ms, state) in [
-            (1, Up),
-            (2, Partial),
-            (3, Down),
-            (4, Down),
-            (5, Up),
-            (6, Down),
-        ] {
+        for (at_ms, state) in [(1, Up), (2, Partial), (3, Down), (4, Down), (5, Up), (6, Down)] {
             history.record(at_ms, state, Some(at_ms as u32 * 10));
         }
         let outages = history.outages.iter();
-        let outages: Vec<_> = outages
-            .map(|it| (it.from_ms, it.until_ms, it.partial))
-            .collect();
-        assert_eq!(
-            outages,
-            [(2, Some(3), true), (3, Some(5), false), (6, None, false)]
-        );
+        let outages: Vec<_> = outages.map(|it| (it.from_ms, it.until_ms, it.partial)).collect();
+        assert_eq!(outages, [(2, Some(3), true), (3, Some(5), false), (6, None, false)]);
         assert_eq!(history.latencies, [(0, 10)].into());
 
         history.record(2 * LineHistory::SPAN_MS, Down, None);

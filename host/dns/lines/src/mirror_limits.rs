@@ -46,10 +46,7 @@ pub fn warning(set: &Desired, features: &Features) -> Refusal {
         true => "this provider has no lines, so its clients get the record set of `default`",
         false => "this provider has no weights, so it answers with all values alike",
     };
-    Refusal {
-        key: set.key.clone(),
-        reason: reason.to_owned(),
-    }
+    Refusal { key: set.key.clone(), reason: reason.to_owned() }
 }
 
 /// Leaves out the lines and weights that the provider cannot hold. A line without a `default` to fall back to stays,
@@ -122,11 +119,7 @@ mod tests {
         let warned: Vec<RecordKey> = warnings.into_iter().map(|it| it.key).collect();
         assert_eq!(warned, [key("pool A"), key("www A CT")]);
 
-        let full = Features {
-            lines: true,
-            weights: true,
-            ..Features::default()
-        };
+        let full = Features { lines: true, weights: true, ..Features::default() };
         let mut held = all.clone();
         assert_eq!(reduce(&mut held, &full), []);
         assert_eq!(held, all);

@@ -91,9 +91,7 @@ impl Owners {
     /// All owners, by line and family.
     pub fn each(&self) -> impl Iterator<Item = (&LineCode, Family, &Owner)> {
         self.lines.iter().flat_map(|(line, families)| {
-            families
-                .iter()
-                .map(move |(family, owner)| (line, *family, &**owner))
+            families.iter().map(move |(family, owner)| (line, *family, &**owner))
         })
     }
 
@@ -178,9 +176,9 @@ pub fn line_news(before: &Owners, after: &Owners) -> Vec<String> {
                     let from = joined(&former.sites);
                     Some(format!("{line} ({family}) goes from {from} to {to}: {why}"))
                 }
-                Some(former) if former.policy_weights() != owner.policy_weights() => Some(format!(
-                    "{line} ({family}) gets other weights at {to}: {why}"
-                )),
+                Some(former) if former.policy_weights() != owner.policy_weights() => {
+                    Some(format!("{line} ({family}) gets other weights at {to}: {why}"))
+                }
                 Some(_) => None,
             });
             if former.is_none_or(|it| it.waits_for.is_empty()) && !owner.waits_for.is_empty() {

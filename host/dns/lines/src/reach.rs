@@ -39,21 +39,15 @@ pub fn beyond_its_zone(service: &Service, around: &Surroundings<'_>) -> Option<I
 }
 
 fn check_of<'a>(service: &'a Service, site: &Site) -> Option<&'a CheckKind> {
-    let check = service
-        .check_at(&site.code)
-        .filter(|_| service.runs_at(&site.code));
+    let check = service.check_at(&site.code).filter(|_| service.runs_at(&site.code));
     check.map(|check| &check.kind)
 }
 
 /// Why a check at a site would tell more than anybody can find out, or than the checks that run there already.
 fn new_probe(kind: &CheckKind, site: &Site, around: &Surroundings<'_>) -> Option<String> {
     let of_services = around.services.iter().filter_map(|it| check_of(it, site));
-    let running: Vec<&CheckKind> = site
-        .check
-        .iter()
-        .map(|it| &it.kind)
-        .chain(of_services)
-        .collect();
+    let running: Vec<&CheckKind> =
+        site.check.iter().map(|it| &it.kind).chain(of_services).collect();
     if running.contains(&kind) {
         return None;
     }
@@ -66,9 +60,7 @@ fn new_probe(kind: &CheckKind, site: &Site, around: &Surroundings<'_>) -> Option
             "the site {code} is checked at an address that is not in its records; leave it out of `target`"
         ));
     }
-    let mut known = Family::ALL
-        .into_iter()
-        .flat_map(|it| addresses(site, it, around.addresses));
+    let mut known = Family::ALL.into_iter().flat_map(|it| addresses(site, it, around.addresses));
     let port = port_of(kind).filter(|_| known.any(|address| !is_global(*address)))?;
     let is_in_use = WEB_PORTS.contains(&port) || running.iter().any(|it| port_of(it) == Some(port));
     (!is_in_use).then(|| {
@@ -105,12 +97,8 @@ mod tests {
             {"code": "hidden", "addresses": {"ipv4": ["8.8.4.4"]}, "check": tcp, "check_address": "10.0.0.2"},
         ]))
         .unwrap();
-        let known = |site: &Site| {
-            (
-                (site.code.clone(), Family::Ipv4),
-                site.fixed(Family::Ipv4).to_vec(),
-            )
-        };
+        let known =
+            |site: &Site| ((site.code.clone(), Family::Ipv4), site.fixed(Family::Ipv4).to_vec());
         let around = Surroundings {
             services: before.as_slice(),
             sites: &sites,
@@ -124,19 +112,11 @@ mod tests {
         let http = |port: u16| json!({"type": "http", "port": port});
         for (site, check, is_allowed) in [
             ("public", http(9000), true),
-            (
-                "public",
-                json!({"type": "command", "command": "lag"}),
-                false,
-            ),
+            ("public", json!({"type": "command", "command": "lag"}), false),
             ("private", http(80), true),
             ("private", http(8080), true),
             ("private", http(9000), false),
-            (
-                "hidden",
-                json!({"type": "tcp", "port": 8080, "down_after": 9}),
-                true,
-            ),
+            ("hidden", json!({"type": "tcp", "port": 8080, "down_after": 9}), true),
             ("hidden", http(8080), false),
             ("hidden", Value::Null, true),
         ] {
@@ -145,23 +125,14 @@ mod tests {
             assert_eq!(refused(&service, None), expected, "{site} {check}");
             assert_eq!(refused(&service, Some(&service)), None, "it was set before");
         }
-        let (here, there) = (
-            service("public", &http(9000)),
-            service("private", &http(9000)),
-        );
-        assert!(
-            refused(&there, Some(&here)).is_some(),
-            "a check moves to a site"
-        );
+        let (here, there) = (service("public", &http(9000)), service("private", &http(9000)));
+        assert!(refused(&there, Some(&here)).is_some(), "a check moves to a site");
     }
 
     #[test]
     fn survivor_mode_can_stay_and_end_but_not_begin() {
         let without = service("public", &Value::Null);
-        let with = Service {
-            survivor: from_value(json!({})).unwrap(),
-            ..without.clone()
-        };
+        let with = Service { survivor: from_value(json!({})).unwrap(), ..without.clone() };
         assert_eq!(refused(&with, Some(&without)).unwrap(), "survivor");
         assert_eq!(refused(&with, Some(&with)), None);
         assert_eq!(refused(&without, Some(&with)), None);

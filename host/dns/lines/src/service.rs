@@ -172,9 +172,7 @@ pub enum Target {
 
 impl Default for Target {
     fn default() -> Self {
-        Self::Sites(SitesTarget {
-            sites: SiteChoice::All(All::All),
-        })
+        Self::Sites(SitesTarget { sites: SiteChoice::All(All::All) })
     }
 }
 
@@ -269,8 +267,7 @@ impl Service {
             return fail("types", "is empty; name A, AAAA or both");
         }
         for line in self.lines.iter().flatten() {
-            line.check_spelling()
-                .map_err(|sentence| InvalidField::new("lines", sentence))?;
+            line.check_spelling().map_err(|sentence| InvalidField::new("lines", sentence))?;
         }
         if self.lines.as_ref().is_some_and(BTreeSet::is_empty) {
             return fail("lines", "is empty; leave it out for all lines of its sites");
@@ -299,13 +296,12 @@ impl Service {
         }
         self.check_choice()?;
         match &self.target {
-            Target::Cluster(_) if self.survivor.is_some() => fail(
-                "survivor",
-                "is about sites, and the target is a cluster; leave it out",
-            ),
-            Target::Sites(SitesTarget {
-                sites: SiteChoice::Some(codes),
-            }) if codes.is_empty() => fail("target.sites", "is empty; name a site, or \"all\""),
+            Target::Cluster(_) if self.survivor.is_some() => {
+                fail("survivor", "is about sites, and the target is a cluster; leave it out")
+            }
+            Target::Sites(SitesTarget { sites: SiteChoice::Some(codes) }) if codes.is_empty() => {
+                fail("target.sites", "is empty; name a site, or \"all\"")
+            }
             Target::Cluster(_) if self.check.is_some() => fail(
                 "check",
                 "is not used: a cluster's nodes are watched and failed over by the cluster's own \
@@ -333,10 +329,7 @@ mod tests {
         }
         let service: Service =
             serde_json::from_value(body).map_err(|error| (String::new(), error.to_string()))?;
-        service
-            .check()
-            .map(|()| service)
-            .map_err(|it| (it.at, it.message))
+        service.check().map(|()| service).map_err(|it| (it.at, it.message))
     }
 
     #[test]
@@ -373,27 +366,11 @@ mod tests {
             (json!({"ttl": -1}), "", "TTL"),
             (json!({"target": {"sites": []}}), "target.sites", "all"),
             (json!({"target": {"sites": "some"}}), "", "sites"),
-            (
-                json!({"survivor": {}, "target": cluster}),
-                "survivor",
-                "cluster",
-            ),
-            (
-                json!({"survivor": {}, "spread": true}),
-                "survivor",
-                "spread",
-            ),
-            (
-                json!({"survivor": {"interval_ms": 10}}),
-                "survivor.interval_ms",
-                "1000",
-            ),
+            (json!({"survivor": {}, "target": cluster}), "survivor", "cluster"),
+            (json!({"survivor": {}, "spread": true}), "survivor", "spread"),
+            (json!({"survivor": {"interval_ms": 10}}), "survivor.interval_ms", "1000"),
             (json!({"survivor": {"every": 1}}), "", "every"),
-            (
-                json!({"target": cluster, "spread": true}),
-                "target",
-                "spread",
-            ),
+            (json!({"target": cluster, "spread": true}), "target", "spread"),
         ];
         for (change, at, words) in cases {
             let (found, sentence) = service(change.clone()).unwrap_err();

@@ -102,10 +102,7 @@ pub struct SiteLine {
 
 /// A line as a request gives it: `"CT"` or `{"line": "CT", "priority": 10}`.
 #[derive(Deserialize, JsonSchema)]
-#[serde(
-    untagged,
-    expecting = "a line's code, or {\"line\": \"CT\", \"priority\": 10}"
-)]
+#[serde(untagged, expecting = "a line's code, or {\"line\": \"CT\", \"priority\": 10}")]
 enum LineSpec {
     Code(LineCode),
     Full { line: LineCode, priority: u32 },
@@ -114,10 +111,7 @@ enum LineSpec {
 impl From<LineSpec> for SiteLine {
     fn from(spec: LineSpec) -> Self {
         match spec {
-            LineSpec::Code(line) => Self {
-                line,
-                priority: STANDARD_PRIORITY,
-            },
+            LineSpec::Code(line) => Self { line, priority: STANDARD_PRIORITY },
             LineSpec::Full { line, priority } => Self { line, priority },
         }
     }
@@ -248,10 +242,7 @@ impl Site {
             own.line
                 .check_spelling()
                 .map_err(|sentence| InvalidField::new(format!("lines[{index}]"), sentence))?;
-            if self.lines[..index]
-                .iter()
-                .any(|other| other.line == own.line)
-            {
+            if self.lines[..index].iter().any(|other| other.line == own.line) {
                 let sentence = format!("the line {} is listed twice", own.line);
                 return Err(InvalidField::new(format!("lines[{index}]"), sentence));
             }
@@ -333,9 +324,7 @@ mod tests {
     fn site(body: Value) -> Result<Site, (String, String)> {
         let site: Site =
             serde_json::from_value(body).map_err(|e| (String::new(), e.to_string()))?;
-        site.check()
-            .map(|()| site)
-            .map_err(|it| (it.at, it.message))
+        site.check().map(|()| site).map_err(|it| (it.at, it.message))
     }
 
     #[test]
@@ -359,11 +348,7 @@ mod tests {
     fn what_is_wrong_is_named() {
         let cases = [
             (json!({"code": "a b"}), "", "cannot be a site's code"),
-            (
-                json!({"code": "a", "lines": ["CT", "CT"]}),
-                "lines[1]",
-                "twice",
-            ),
+            (json!({"code": "a", "lines": ["CT", "CT"]}), "lines[1]", "twice"),
             (
                 json!({"code": "a", "addresses": {"ipv4": ["::1"]}}),
                 "addresses.ipv4[0]",
@@ -375,22 +360,14 @@ mod tests {
                 "not the address of a server",
             ),
             (json!({"code": "a", "weight": 0}), "weight", "drain"),
-            (
-                json!({"code": "a", "min_healthy": 0}),
-                "min_healthy",
-                "1 to 16",
-            ),
+            (json!({"code": "a", "min_healthy": 0}), "min_healthy", "1 to 16"),
             (
                 json!({"code": "a", "addresses": {"ipv4": ["192.0.2.300"]}}),
                 "",
                 "`192.0.2.300` is not an address",
             ),
             (json!({"code": "a", "lines": ["ct"]}), "lines[0]", "`CT`"),
-            (
-                json!({"code": "a", "lines": ["CT:x"]}),
-                "lines[0]",
-                "a priority is a number",
-            ),
+            (json!({"code": "a", "lines": ["CT:x"]}), "lines[0]", "a priority is a number"),
             (json!({"code": "a", "colour": "red"}), "", "colour"),
         ];
         for (body, at, words) in cases {

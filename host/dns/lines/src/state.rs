@@ -26,14 +26,8 @@ pub enum SiteState {
 
 impl SiteState {
     /// All states.
-    pub const ALL: [Self; 6] = [
-        Self::Up,
-        Self::Returning,
-        Self::Down,
-        Self::Unknown,
-        Self::Draining,
-        Self::Forced,
-    ];
+    pub const ALL: [Self; 6] =
+        [Self::Up, Self::Returning, Self::Down, Self::Unknown, Self::Draining, Self::Forced];
 
     /// The state that follows from the operator's intent and the site's health.
     pub fn of(intent: Intent, health: Health) -> Self {

@@ -125,9 +125,7 @@ pub fn all<'a>(
     let mut targets: BTreeMap<TargetId, (Target, Vec<String>)> = BTreeMap::new();
     let mut add = |target: Option<Target>, purpose: String| {
         if let Some(target) = target {
-            let (_, purposes) = targets
-                .entry(target.id())
-                .or_insert_with(|| (target, Vec::new()));
+            let (_, purposes) = targets.entry(target.id()).or_insert_with(|| (target, Vec::new()));
             // The targets of one purpose follow one another, and thousands of services can share a target.
             if purposes.last() != Some(&purpose) {
                 purposes.push(purpose);

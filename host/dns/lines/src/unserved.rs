@@ -34,12 +34,7 @@ pub fn why_unserved(
         ));
     }
     let report = |owners: &Owners| {
-        let outage = Outage {
-            service,
-            owners,
-            runs: &runs,
-            view,
-        };
+        let outage = Outage { service, owners, runs: &runs, view };
         outage.report(sites)
     };
     // What the leader's next decision mends is work in progress.
@@ -158,9 +153,7 @@ impl<S: HealthView> Outage<'_, S> {
         let tier = |site: &Site| Some(self.service.rank(line, site)?.tier);
         let is_able = |site: &Site| has_address(site) && tier(site).is_some();
         let is_awaited = |site: &Site| {
-            let has_other = Family::ALL
-                .iter()
-                .any(|it| self.view.has_address(site, *it));
+            let has_other = Family::ALL.iter().any(|it| self.view.has_address(site, *it));
             matches!(tier(site), Some(Tier::Lists(_)))
                 && !has_address(site)
                 && (site.detects(family) || !has_other)
@@ -238,15 +231,8 @@ mod tests {
             let owners = assign(&service, sites, &down, &Owners::default(), 7);
             why_unserved(&service, &owners, sites, &down)
         };
-        assert_eq!(
-            given(json!({}), &[sh()], &[]),
-            None,
-            "it has no IPv6, and needs none"
-        );
-        let never = |site| Site {
-            fallback: None,
-            ..site
-        };
+        assert_eq!(given(json!({}), &[sh()], &[]), None, "it has no IPv6, and needs none");
+        let never = |site| Site { fallback: None, ..site };
         let with_ipv6 = |mut site: Site| {
             let v6 = serde_json::from_value(json!(["2001:db8::1"])).unwrap();
             site.addresses.insert(Family::Ipv6, v6);
@@ -276,10 +262,7 @@ mod tests {
             ),
             (
                 json!({}),
-                vec![Site {
-                    intent: Intent::Draining,
-                    ..sh()
-                }],
+                vec![Site { intent: Intent::Draining, ..sh() }],
                 "default get the A record of sh, which is draining",
             ),
         ];
@@ -293,9 +276,6 @@ mod tests {
         let (service, sites) = (service_of(json!({})), [sh()]);
         let owners = assign(&service, &sites, &Down(&[]), &Owners::default(), 7);
         let reason = why_unserved(&service, &owners, &sites, &Down(&["sh"])).unwrap();
-        assert!(
-            reason.contains("the A record of sh, which is down"),
-            "{reason}"
-        );
+        assert!(reason.contains("the A record of sh, which is down"), "{reason}");
     }
 }

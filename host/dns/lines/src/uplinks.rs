@@ -14,14 +14,12 @@ use crate::site::Site;
 /// The families whose addresses the site's router pushes.
 pub fn pushed_families(site: &Site) -> BTreeMap<Family, &ByPush> {
     let each = site.detections();
-    each.filter_map(|(family, methods)| Some((family, Detection::pushed(methods)?)))
-        .collect()
+    each.filter_map(|(family, methods)| Some((family, Detection::pushed(methods)?))).collect()
 }
 
 /// The families whose addresses the site's member detects, and the methods.
 pub fn detected_by_member(site: &Site) -> impl Iterator<Item = (Family, &[Detection])> {
-    site.detections()
-        .filter(|(_, methods)| Detection::pushed(methods).is_none())
+    site.detections().filter(|(_, methods)| Detection::pushed(methods).is_none())
 }
 
 /// Whether a site stands for one uplink of its member: it names the uplink, or the member has other sites.
@@ -47,10 +45,7 @@ pub fn check_uplinks(
     for other in siblings(site, sites) {
         let code = &other.code;
         check_evidence(site).map_err(|InvalidField { at, message }| {
-            InvalidField::new(
-                at,
-                format!("the member also has the site {code}, so {message}"),
-            )
+            InvalidField::new(at, format!("the member also has the site {code}, so {message}"))
         })?;
         check_evidence(other).map_err(|error| {
             let sentence =
@@ -85,10 +80,7 @@ pub fn check_survivor(service: &Service, sites: &[&Site], at: &str) -> Result<()
 fn check_evidence(site: &Site) -> Result<(), InvalidField> {
     let mut proven = 0;
     for (family, methods) in site.detections() {
-        if let Some(index) = methods
-            .iter()
-            .position(|it| it.goes_out() && it.via().is_none())
-        {
+        if let Some(index) = methods.iter().position(|it| it.goes_out() && it.via().is_none()) {
             let at = format!("addresses.{family}.detect[{index}].via");
             return Err(InvalidField::new(
                 at,
@@ -133,10 +125,7 @@ mod tests {
     }
 
     fn via(code: &str, uplink: Option<&str>) -> Site {
-        site(
-            code,
-            json!({"detect": [{"method": "sources", "via": uplink}]}),
-        )
+        site(code, json!({"detect": [{"method": "sources", "via": uplink}]}))
     }
 
     fn refused_at(site: &Site, other: &Site) -> Option<String> {
@@ -147,20 +136,10 @@ mod tests {
     fn each_site_of_a_member_needs_its_own_uplink_and_evidence() {
         let (ct, plain) = (via("ct", Some("ppp0")), via("cu", None));
         assert_eq!(refused_at(&via("cu", Some("ppp1")), &ct), None);
-        assert_eq!(
-            refused_at(&via("ct", None), &ct),
-            None,
-            "it replaces itself"
-        );
-        assert_eq!(
-            refused_at(&plain, &ct).unwrap(),
-            "addresses.ipv4.detect[0].via"
-        );
+        assert_eq!(refused_at(&via("ct", None), &ct), None, "it replaces itself");
+        assert_eq!(refused_at(&plain, &ct).unwrap(), "addresses.ipv4.detect[0].via");
         assert_eq!(refused_at(&ct, &plain).unwrap(), "member");
-        assert_eq!(
-            refused_at(&via("cu", Some("ppp0")), &ct).unwrap(),
-            "addresses.ipv4.detect"
-        );
+        assert_eq!(refused_at(&via("cu", Some("ppp0")), &ct).unwrap(), "addresses.ipv4.detect");
         let interface = json!({"detect": [{"method": "interface", "name": "ppp1"}]});
         for addresses in [json!(["192.0.2.1"]), interface] {
             let mut cu = site("cu", addresses);
@@ -178,12 +157,7 @@ mod tests {
         assert!(check_uplinks(&via("ct", None), &[], &[&service]).is_ok());
         let ct = via("ct", Some("ppp0"));
         let error = check_uplinks(&ct, &[], &[&service]).unwrap_err();
-        assert!(
-            error
-                .message
-                .contains("survivor mode does not support uplinks"),
-            "{error}"
-        );
+        assert!(error.message.contains("survivor mode does not support uplinks"), "{error}");
         service.survivor = None;
         assert!(check_uplinks(&ct, &[], &[&service]).is_ok());
     }

@@ -18,9 +18,8 @@ const TTL: i64 = 60;
 
 /// The wildcards that could answer for a name, the nearest first.
 pub fn wildcards_above(name: &DomainName, zone: &ZoneName) -> impl Iterator<Item = DomainName> {
-    let above = name
-        .ancestors_in(zone)
-        .chain((!name.is_apex(zone)).then(|| DomainName::apex(zone)));
+    let above =
+        name.ancestors_in(zone).chain((!name.is_apex(zone)).then(|| DomainName::apex(zone)));
     above.filter_map(|it| DomainName::parse(&format!("*.{it}")).ok())
 }
 
@@ -32,21 +31,13 @@ pub fn wildcard_cnames(
 ) -> Vec<Desired> {
     let is_taken = |name: &DomainName| records.contains(name) || services.contains(name);
     let mut cnames = BTreeMap::new();
-    for name in records
-        .iter()
-        .chain(services)
-        .flat_map(|it| it.ancestors_in(zone))
-    {
+    for name in records.iter().chain(services).flat_map(|it| it.ancestors_in(zone)) {
         // No client asks for the addresses of `_tcp` or `_domainkey`.
         if is_taken(&name) || name.as_str().starts_with('_') || !name.is_plain() {
             continue;
         }
         // Below a name with records of its own, no wildcard further up answers.
-        let reach = name
-            .ancestors_in(zone)
-            .take_while(|it| !is_taken(it))
-            .count()
-            + 1;
+        let reach = name.ancestors_in(zone).take_while(|it| !is_taken(it)).count() + 1;
         let nearest = wildcards_above(&name, zone).take(reach).find(is_taken);
         if let Some(wildcard) = nearest.filter(|it| services.contains(it)) {
             cnames.insert(name, wildcard.as_str().replacen('*', COVERED, 1));
@@ -88,15 +79,10 @@ mod tests {
     fn cnames(records: &str, services: &str) -> Vec<String> {
         let zone = ZoneName::parse("z").unwrap();
         let [records, services] = [records, services].map(|all| {
-            Vec::from_iter(
-                all.split_whitespace()
-                    .map(|it| DomainName::in_zone(it, &zone).unwrap()),
-            )
+            Vec::from_iter(all.split_whitespace().map(|it| DomainName::in_zone(it, &zone).unwrap()))
         });
         let all = wildcard_cnames(&zone, &records.iter().collect(), &services.iter().collect());
-        all.iter()
-            .map(|it| format!("{} {}", it.key.name, it.values[0].content))
-            .collect()
+        all.iter().map(|it| format!("{} {}", it.key.name, it.values[0].content)).collect()
     }
 
     #[test]

@@ -44,12 +44,8 @@ pub fn held_deletes<'a>(
 ) -> BTreeMap<RecordKey, RecordKey> {
     let unwritten: BTreeMap<RecordKey, ()> = unwritten.map(|key| (key.clone(), ())).collect();
     let beside_unwritten = |kind: ActionKind| -> BTreeSet<&RecordKey> {
-        let keys = actions
-            .iter()
-            .filter(|it| it.kind == kind)
-            .map(|it| &it.key);
-        keys.filter(|key| at_name(&unwritten, &key.name).next().is_some())
-            .collect()
+        let keys = actions.iter().filter(|it| it.kind == kind).map(|it| &it.key);
+        keys.filter(|key| at_name(&unwritten, &key.name).next().is_some()).collect()
     };
     let creates = beside_unwritten(ActionKind::Create).into_iter();
     let creates: BTreeMap<RecordKey, ()> = creates.map(|key| (key.clone(), ())).collect();

@@ -82,11 +82,7 @@ mod tests {
             ("CNAME", "WWW.Example.net.", "www.example.net"),
             ("MX", "10   Mail.example.com.", "10 mail.example.com"),
             ("MX", "0 .", "0 ."),
-            (
-                "SRV",
-                "0 5 5060 sip.example.com.",
-                "0 5 5060 sip.example.com",
-            ),
+            ("SRV", "0 5 5060 sip.example.com.", "0 5 5060 sip.example.com"),
             ("TXT", "v=spf1 -all", "\"v=spf1 -all\""),
             ("TXT", "\"v=spf1 -all\"", "\"v=spf1 -all\""),
             ("TXT", "\"a\"   \"b\"", "\"a\" \"b\""),
@@ -94,17 +90,9 @@ mod tests {
             ("TXT", "\"\\065\\\"\"", "\"A\\\"\""),
             ("TXT", "é", "\"\\195\\169\""),
             ("TXT", "", "\"\""),
-            (
-                "CAA",
-                "0 ISSUE ca.example.net",
-                "0 issue \"ca.example.net\"",
-            ),
+            ("CAA", "0 ISSUE ca.example.net", "0 issue \"ca.example.net\""),
             ("TLSA", " 3 1 0 AB ", "3 1 0 ab"),
-            (
-                "HTTPS",
-                "1 Svc.Example.net. alpn=\"h2,h3\"",
-                "1 svc.example.net alpn=h2,h3",
-            ),
+            ("HTTPS", "1 Svc.Example.net. alpn=\"h2,h3\"", "1 svc.example.net alpn=h2,h3"),
             ("HTTPS", "1 .", "1 ."),
             ("RP", r"a\.b.example.com. .", r"a\.b.example.com ."),
             ("ALIAS", "A.example.", "a.example"),
@@ -112,11 +100,7 @@ mod tests {
             ("URL", " https://a.example/ ", "https://a.example/"),
         ];
         for (rtype, written, spelling) in cases {
-            assert_eq!(
-                check(rtype, written).unwrap(),
-                spelling,
-                "{rtype} {written}"
-            );
+            assert_eq!(check(rtype, written).unwrap(), spelling, "{rtype} {written}");
         }
     }
 

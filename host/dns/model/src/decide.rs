@@ -160,10 +160,7 @@ impl<'a> Decision<'a> {
                      its values or its sites these weights",
                     observed.data
                 );
-                self.warnings.push(Refusal {
-                    key: key.clone(),
-                    reason,
-                });
+                self.warnings.push(Refusal { key: key.clone(), reason });
                 self.leave_unchanged(key, "as wanted");
             }
             Some(owned) => {
@@ -408,9 +405,7 @@ impl<'a> Decision<'a> {
                 |key: &&RecordKey| cannot_coexist(&action.key, key) && !leaving.contains(key);
             let mut beside = at_name(&observed.sets, &action.key.name).map(|(key, _)| key);
             let other = beside.find(stays)?;
-            Some(format!(
-                "a CNAME allows no other records at its name, but {other} stays there"
-            ))
+            Some(format!("a CNAME allows no other records at its name, but {other} stays there"))
         });
     }
 
@@ -426,9 +421,7 @@ impl<'a> Decision<'a> {
         let place = |key: &'_ RecordKey, default| (key.name.clone(), key.rtype.clone(), default);
         let mut after = HashMap::new();
         for key in existing.chain(&coming) {
-            after
-                .entry(place(key, key.line.is_default()))
-                .or_insert(key);
+            after.entry(place(key, key.line.is_default())).or_insert(key);
         }
         let sibling = |key: &RecordKey, default| after.get(&place(key, default));
         self.withhold(|action| match (action.kind, action.key.line.is_default()) {
@@ -499,10 +492,7 @@ fn in_order(actions: Vec<Action>, needs_default_line: bool) -> Vec<Action> {
     };
     // If other lines need the line `default`, they are deleted together with it.
     let with_default = |key: &RecordKey| {
-        let default = RecordKey {
-            line: LineCode::default_line(),
-            ..key.clone()
-        };
+        let default = RecordKey { line: LineCode::default_line(), ..key.clone() };
         needs_default_line.then(|| replacement(&default)).flatten()
     };
     let not_default = |key: &RecordKey| !key.line.is_default();

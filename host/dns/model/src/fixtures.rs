@@ -25,10 +25,7 @@ pub fn key(text: &str) -> RecordKey {
 /// Data with these contents, all of them enabled and without weights.
 pub fn data(ttl: u32, contents: &[&str]) -> RecordData {
     let value = |content: &&str| RecordValue::plain((*content).to_owned());
-    RecordData {
-        ttl,
-        values: contents.iter().map(value).collect(),
-    }
+    RecordData { ttl, values: contents.iter().map(value).collect() }
 }
 
 /// A set as a provider has it, with a TTL of 300 seconds.

@@ -40,19 +40,13 @@ impl LineMap {
             }
             own.insert(line, code);
         }
-        Ok(Self {
-            own: own.into(),
-            nested: nested.into(),
-        })
+        Ok(Self { own: own.into(), nested: nested.into() })
     }
 
     /// Adds the nested lines that the provider's lines stand for.
     pub fn add_lines(&self, lines: &mut Vec<Line>) {
         let nested = lines.iter().filter_map(|line| {
-            Some(Line {
-                code: self.alias(&line.code)?.clone(),
-                label: line.label.clone(),
-            })
+            Some(Line { code: self.alias(&line.code)?.clone(), label: line.label.clone() })
         });
         let nested: Vec<Line> = nested.collect();
         lines.extend(nested);
@@ -153,10 +147,7 @@ fn has_the_very_code(sets: &BTreeMap<RecordKey, RecordSet>, key: &RecordKey) -> 
 }
 
 fn on_line(key: &RecordKey, line: &LineCode) -> RecordKey {
-    RecordKey {
-        line: line.clone(),
-        ..key.clone()
-    }
+    RecordKey { line: line.clone(), ..key.clone() }
 }
 
 #[cfg(test)]
@@ -190,13 +181,8 @@ mod tests {
         let map = map(json!({"CT-gd": "gd", "country-JP": "jp", "country-CU": "country-CU"}));
         let all = |lines: &str| lines.split_whitespace().map(desired).collect::<Vec<_>>();
         let mut wanted = all(wanted);
-        let mut kept = all(kept)
-            .into_iter()
-            .map(|it| (it.key, String::new()))
-            .collect();
-        let read = all(read)
-            .into_iter()
-            .map(|it| (it.key.clone(), it.to_set()));
+        let mut kept = all(kept).into_iter().map(|it| (it.key, String::new())).collect();
+        let read = all(read).into_iter().map(|it| (it.key.clone(), it.to_set()));
         let read: BTreeMap<RecordKey, RecordSet> = read.collect();
         let (map, mut sets) = (map.unwrap(), read.clone());
         map.add_aliases(&mut sets);
@@ -207,29 +193,18 @@ mod tests {
             kept.into_keys().collect(),
             done.refused.into_iter().map(|it| it.key).collect(),
         ];
-        keys.map(|keys| {
-            keys.iter()
-                .map(|key| key.line.as_str())
-                .collect::<Vec<_>>()
-                .join(" ")
-        })
+        keys.map(|keys| keys.iter().map(|key| key.line.as_str()).collect::<Vec<_>>().join(" "))
     }
 
     #[test]
     fn a_set_has_one_key_at_the_provider_however_its_line_is_written() {
         for (given, expected) in [
-            (
-                ["CT CT-gd default", "country-JP", "gd jp"],
-                ["CT default gd", "jp", ""],
-            ),
+            (["CT CT-gd default", "country-JP", "gd jp"], ["CT default gd", "jp", ""]),
             (["gd", "jp", "gd jp"], ["gd", "jp", ""]),
             (["CT-gd gd", "", "gd"], ["gd", "", "CT-gd"]),
             (["CT-gd", "gd", "gd"], ["", "gd", "CT-gd"]),
             (["CT-zj country-CU", "", ""], ["country-CU", "", "CT-zj"]),
-            (
-                ["CT-gd CT-zj", "", "CT-gd CT-zj gd"],
-                ["CT-gd CT-zj", "", ""],
-            ),
+            (["CT-gd CT-zj", "", "CT-gd CT-zj gd"], ["CT-gd CT-zj", "", ""]),
         ] {
             assert_eq!(translated(given), expected, "{given:?}");
         }

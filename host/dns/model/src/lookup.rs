@@ -13,10 +13,7 @@ pub(crate) struct SortedLookup<'a, K, V> {
 
 impl<'a, K: Ord, V> SortedLookup<'a, K, V> {
     pub(crate) fn new(map: &'a BTreeMap<K, V>) -> Self {
-        Self {
-            map,
-            next: map.range::<K, _>(..).peekable(),
-        }
+        Self { map, next: map.range::<K, _>(..).peekable() }
     }
 
     /// Like [`BTreeMap::get`].

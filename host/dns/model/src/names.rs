@@ -185,10 +185,7 @@ impl DomainName {
     /// Whether this is the zone's name or ends in it.
     pub fn is_within(&self, zone: &ZoneName) -> bool {
         self.is_apex(zone)
-            || self
-                .0
-                .strip_suffix(zone.as_str())
-                .is_some_and(|rest| rest.ends_with('.'))
+            || self.0.strip_suffix(zone.as_str()).is_some_and(|rest| rest.ends_with('.'))
     }
 
     /// Whether this is the zone's own name.
@@ -357,9 +354,7 @@ pub(crate) fn host_name(text: &str) -> Result<String, String> {
     }
     let name = domain_name(text)?;
     if name.starts_with('*') {
-        return Err(format!(
-            "`{text}` is a wildcard, which cannot be the target of a record"
-        ));
+        return Err(format!("`{text}` is a wildcard, which cannot be the target of a record"));
     }
     Ok(name)
 }
@@ -421,10 +416,7 @@ fn plain_name(text: &str) -> Result<String, String> {
             .map_err(|_| format!("`{text}` is not a valid internationalised name (UTS 46)"))?
     };
     if name.len() > MAX_NAME {
-        return Err(format!(
-            "`{text}` has {} characters, more than {MAX_NAME}",
-            name.len()
-        ));
+        return Err(format!("`{text}` has {} characters, more than {MAX_NAME}", name.len()));
     }
     for (position, label) in name.split('.').enumerate() {
         check_label(label, position == 0).map_err(|reason| format!("`{text}`: {reason}"))?;
@@ -437,17 +429,12 @@ fn check_label(label: &str, leftmost: bool) -> Result<(), String> {
         return Err("a label is empty (two dots in a row, or a dot at the start)".to_owned());
     }
     if label.len() > MAX_LABEL {
-        return Err(format!(
-            "the label `{label}` is longer than {MAX_LABEL} characters"
-        ));
+        return Err(format!("the label `{label}` is longer than {MAX_LABEL} characters"));
     }
     if label == "*" && leftmost {
         return Ok(());
     }
-    if let Some(wrong) = label
-        .chars()
-        .find(|c| !u8::try_from(*c).is_ok_and(is_plain))
-    {
+    if let Some(wrong) = label.chars().find(|c| !u8::try_from(*c).is_ok_and(is_plain)) {
         return Err(match wrong {
             '*' => "`*` can only be the whole leftmost label".to_owned(),
             _ => format!("the label `{label}` holds the character {wrong:?}"),
@@ -463,9 +450,7 @@ fn record_type(text: &str) -> Result<String, String> {
     let upper = narrow(text).to_ascii_uppercase();
     let allowed = |c: char| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_' || c == '-';
     if upper.is_empty() || upper.len() > MAX_TYPE || !upper.chars().all(allowed) {
-        return Err(format!(
-            "`{text}` is not a record type; write A, AAAA, CNAME, TXT, …"
-        ));
+        return Err(format!("`{text}` is not a record type; write A, AAAA, CNAME, TXT, …"));
     }
     // `TYPE52` is another name for TLSA.
     Ok(one_name(&upper).into_owned())
@@ -485,9 +470,7 @@ fn line_code(text: &str) -> Result<String, String> {
 
 fn set_id(text: &str) -> Result<String, String> {
     if text.len() > MAX_SET_ID || text.chars().any(char::is_control) {
-        return Err(format!(
-            "a set id has no control characters and at most {MAX_SET_ID} bytes"
-        ));
+        return Err(format!("a set id has no control characters and at most {MAX_SET_ID} bytes"));
     }
     Ok(text.to_owned())
 }
@@ -584,27 +567,14 @@ mod tests {
             assert!(error.0.contains(reason), "{written:?}: {error}");
         }
         let too_long = vec!["a".repeat(60); 5].join(".");
-        assert!(
-            DomainName::parse(&too_long)
-                .unwrap_err()
-                .0
-                .contains("more than 253")
-        );
+        assert!(DomainName::parse(&too_long).unwrap_err().0.contains("more than 253"));
     }
 
     #[test]
     fn a_zone_contains_itself_and_what_ends_in_it() {
         assert!(DomainName::parse("example.com").unwrap().is_within(&zone()));
-        assert!(
-            DomainName::parse("a.example.com")
-                .unwrap()
-                .is_within(&zone())
-        );
-        assert!(
-            !DomainName::parse("aexample.com")
-                .unwrap()
-                .is_within(&zone())
-        );
+        assert!(DomainName::parse("a.example.com").unwrap().is_within(&zone()));
+        assert!(!DomainName::parse("aexample.com").unwrap().is_within(&zone()));
         assert!(ZoneName::parse("*.example.com").is_err());
     }
 

@@ -180,12 +180,7 @@ mod tests {
         assert_eq!(all.len(), 4 * 31 + 7 + 250);
         assert_eq!(all.len(), LineCode::all_nested().count());
         assert!((all.iter()).all(|it| it.is_nested() && it.probably_meant().is_none()));
-        assert!(
-            !["CT", "OverSea", "default", "office"]
-                .map(line)
-                .iter()
-                .any(LineCode::is_nested)
-        );
+        assert!(!["CT", "OverSea", "default", "office"].map(line).iter().any(LineCode::is_nested));
     }
 
     #[test]

@@ -28,9 +28,8 @@ pub async fn normalize(
         })
         .map(Desired::to_set)
         .collect();
-    let (sets, unusual): (Vec<_>, Vec<_>) = sets
-        .into_iter()
-        .partition(|set| provider.holds(&set.key.name));
+    let (sets, unusual): (Vec<_>, Vec<_>) =
+        sets.into_iter().partition(|set| provider.holds(&set.key.name));
     let unusual = unusual.into_iter().map(|set| {
         let reason = "only the provider `local` holds a name with such characters";
         (set.key, Err(ProviderError::Unsupported(reason.to_owned())))

@@ -116,9 +116,7 @@ async fn read_pages(
             next => cursor = next,
         }
     }
-    broken(format!(
-        "not read to its end within {max_pages} pages (`max_pages`)"
-    ))
+    broken(format!("not read to its end within {max_pages} pages (`max_pages`)"))
 }
 
 /// Reads all pages of an account's zones.
@@ -143,7 +141,5 @@ pub async fn all_zones(
             next => cursor = next,
         }
     }
-    Err(broken(format!(
-        "has more than {max_pages} pages (`max_pages`)"
-    )))
+    Err(broken(format!("has more than {max_pages} pages (`max_pages`)")))
 }

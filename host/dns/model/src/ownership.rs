@@ -33,9 +33,7 @@ pub fn intend(owned: &mut Ownership, action: &Action, now_ms: u64) {
         ActionKind::Create => entry = entry.in_doubt(),
         // It exists and is owned, or is being adopted.
         ActionKind::Update => {
-            entry.last = entry
-                .last
-                .or_else(|| action.before.as_ref().map(|set| set.data.clone()));
+            entry.last = entry.last.or_else(|| action.before.as_ref().map(|set| set.data.clone()));
         }
         // If it is gone at the next look, a set that exists there later may be somebody else's.
         ActionKind::Delete => {
@@ -63,11 +61,7 @@ pub fn learn(
     match &action.after {
         Some(after) => {
             let last = Some(after.data.clone());
-            let existing = Owned {
-                last,
-                pending: Default::default(),
-                at_ms: now_ms,
-            };
+            let existing = Owned { last, pending: Default::default(), at_ms: now_ms };
             owned.insert(action.key.clone(), existing);
         }
         None => {

@@ -20,10 +20,9 @@ impl PageCount {
             return Err("was changed meanwhile".to_owned());
         }
         match self.total {
-            Some(total) if is_last && total as usize != self.entries => Err(format!(
-                "has {} entries, but the service reports {total}",
-                self.entries
-            )),
+            Some(total) if is_last && total as usize != self.entries => {
+                Err(format!("has {} entries, but the service reports {total}", self.entries))
+            }
             _ => Ok(()),
         }
     }
@@ -37,9 +36,6 @@ mod tests {
     fn a_total_that_changes_is_noticed_even_if_the_last_one_fits() {
         let mut page_count = PageCount::default();
         assert_eq!(page_count.add(2, Some(4), false), Ok(()));
-        assert_eq!(
-            page_count.add(1, Some(3), true).unwrap_err(),
-            "was changed meanwhile"
-        );
+        assert_eq!(page_count.add(1, Some(3), true).unwrap_err(), "was changed meanwhile");
     }
 }

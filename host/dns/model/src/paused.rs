@@ -41,11 +41,7 @@ mod tests {
             ..Observation::default()
         };
         let held = |disable, lines| {
-            let features = Features {
-                disable,
-                lines,
-                ..Features::default()
-            };
+            let features = Features { disable, lines, ..Features::default() };
             let mut held = all.clone();
             leave_out_paused(&mut held, &features, &observed);
             held

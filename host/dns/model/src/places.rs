@@ -77,11 +77,7 @@ static CONTINENT_OF: [[Option<u8>; 26]; 26] = {
         let mut letters = COUNTRIES[continent as usize].as_bytes();
         while let [first, second, rest @ ..] = letters {
             table[(*first - b'A') as usize][(*second - b'A') as usize] = Some(continent);
-            letters = if let [_, next @ ..] = rest {
-                next
-            } else {
-                rest
-            };
+            letters = if let [_, next @ ..] = rest { next } else { rest };
         }
         continent += 1;
     }

@@ -32,10 +32,7 @@ pub struct Desired {
 impl Desired {
     /// The set to pass to a provider.
     pub fn to_set(&self) -> RecordSet {
-        let data = RecordData {
-            ttl: self.ttl.seconds(),
-            values: self.values.clone(),
-        };
+        let data = RecordData { ttl: self.ttl.seconds(), values: self.values.clone() };
         RecordSet::desired(self.key.clone(), data)
     }
 
@@ -95,8 +92,7 @@ impl Owned {
     #[must_use]
     pub fn in_doubt(mut self) -> Self {
         if let Some(last) = self.last.take() {
-            self.pending
-                .extend(last.values.into_iter().map(|value| value.content));
+            self.pending.extend(last.values.into_iter().map(|value| value.content));
         }
         self
     }
@@ -177,11 +173,7 @@ pub struct Action {
 impl Action {
     /// The change to request from a provider.
     pub fn to_change(&self) -> Change {
-        Change {
-            key: self.key.clone(),
-            before: self.before.clone(),
-            after: self.after.clone(),
-        }
+        Change { key: self.key.clone(), before: self.before.clone(), after: self.after.clone() }
     }
 
     /// Whether it only waits until the zone shows the last change.
@@ -226,8 +218,6 @@ pub struct Plan {
 impl Plan {
     /// The actions that change something.
     pub fn changes(&self) -> impl Iterator<Item = &Action> {
-        self.actions
-            .iter()
-            .filter(|action| action.kind != ActionKind::None)
+        self.actions.iter().filter(|action| action.kind != ActionKind::None)
     }
 }

@@ -162,10 +162,7 @@ pub enum ProviderError {
 impl ProviderError {
     /// Whether the provider will give the same answer until somebody removes the cause.
     pub fn is_rejection(&self) -> bool {
-        !matches!(
-            self,
-            Self::Throttled { .. } | Self::Transient(_) | Self::UnknownOutcome(_)
-        )
+        !matches!(self, Self::Throttled { .. } | Self::Transient(_) | Self::UnknownOutcome(_))
     }
 
     /// Its name in metrics and in the API.

@@ -19,10 +19,7 @@ pub(crate) struct ReadBudget {
 impl ReadBudget {
     /// For a list from a service outside of the group.
     pub(crate) fn remote() -> Self {
-        Self {
-            limit: REMOTE,
-            spent: 0,
-        }
+        Self { limit: REMOTE, spent: 0 }
     }
 
     /// For a list from this provider.
@@ -33,20 +30,14 @@ impl ReadBudget {
 
     /// For reads of single names. The names so far get one half, and the list of the next one gets the other.
     pub(crate) fn half(self) -> Self {
-        Self {
-            limit: self.limit / 2,
-            ..self
-        }
+        Self { limit: self.limit / 2, ..self }
     }
 
     /// Counts bytes before they are kept. The error says what is wrong with the list.
     pub(crate) fn spend(&mut self, bytes: usize) -> Result<(), String> {
         self.spent = self.spent.saturating_add(bytes);
         match self.spent > self.limit {
-            true => Err(format!(
-                "takes more than {} MiB of memory",
-                self.limit >> 20
-            )),
+            true => Err(format!("takes more than {} MiB of memory", self.limit >> 20)),
             false => Ok(()),
         }
     }
@@ -85,9 +76,7 @@ pub(crate) fn key_texts(key: &RecordKey) -> usize {
 pub(crate) fn set_in_map(set: &RecordSet) -> usize {
     let values = &set.data.values;
     let contents = values.iter().map(|value| &value.content);
-    let texts = contents
-        .chain([&set.handle, &set.extras])
-        .chain(&set.comment);
+    let texts = contents.chain([&set.handle, &set.extras]).chain(&set.comment);
     slot::<(RecordKey, RecordSet)>()
         + key_texts(&set.key)
         + allocation(values.capacity() * size_of::<RecordValue>())

@@ -34,8 +34,7 @@ pub fn at_name<'a, T>(
         line: LineCode::default_line(),
         set_id: SetId::none(),
     };
-    sets.range(first..)
-        .take_while(move |(key, _)| key.name == *name)
+    sets.range(first..).take_while(move |(key, _)| key.name == *name)
 }
 
 impl std::fmt::Display for RecordKey {
@@ -68,11 +67,7 @@ pub struct RecordValue {
 impl RecordValue {
     /// An enabled value without a weight.
     pub fn plain(content: String) -> Self {
-        Self {
-            content,
-            weight: None,
-            enabled: true,
-        }
+        Self { content, weight: None, enabled: true }
     }
 }
 
@@ -88,10 +83,7 @@ pub struct RecordData {
 impl RecordData {
     /// Only the contents, without their weights.
     pub fn contents(&self) -> BTreeSet<&str> {
-        self.values
-            .iter()
-            .map(|value| value.content.as_str())
-            .collect()
+        self.values.iter().map(|value| value.content.as_str()).collect()
     }
 
     /// Whether any value is served.
@@ -151,13 +143,7 @@ pub struct RecordSet {
 impl RecordSet {
     /// A set as the daemon wants it, without what only a provider knows.
     pub fn desired(key: RecordKey, data: RecordData) -> Self {
-        Self {
-            key,
-            data,
-            comment: None,
-            handle: String::new(),
-            extras: String::new(),
-        }
+        Self { key, data, comment: None, handle: String::new(), extras: String::new() }
     }
 }
 

@@ -47,16 +47,11 @@ pub struct RecordSets<S> {
 impl<S: RecordService> RecordSets<S> {
     /// The provider for one binding.
     pub fn new(service: S) -> Self {
-        Self {
-            service,
-            description: OnceCell::new(),
-        }
+        Self { service, description: OnceCell::new() }
     }
 
     async fn description(&self) -> Result<&Description, ProviderError> {
-        self.description
-            .get_or_try_init(|| self.service.describe())
-            .await
+        self.description.get_or_try_init(|| self.service.describe()).await
     }
 
     async fn list(
@@ -169,9 +164,9 @@ impl<S: RecordService> RecordSets<S> {
         };
         let is_new = records.is_empty() && after.is_some();
         match (listed.records.keys().find(clashes), error) {
-            (Some(other), ProviderError::Invalid(text)) if is_new => Err(ProviderError::Conflict(
-                format!("{key} cannot stand beside {other}: {text}"),
-            )),
+            (Some(other), ProviderError::Invalid(text)) if is_new => {
+                Err(ProviderError::Conflict(format!("{key} cannot stand beside {other}: {text}")))
+            }
             (_, error) => Err(error),
         }
     }
@@ -216,19 +211,13 @@ impl<S: RecordService> DnsProvider for RecordSets<S> {
     async fn zones(&self, _cursor: Option<&str>) -> Result<ZonePage, ProviderError> {
         let min_ttl = Some(self.description().await?.min_ttl);
         let names = self.service.zones().await?.into_iter();
-        Ok(ZonePage {
-            zones: names.map(|name| Zone { name, min_ttl }).collect(),
-            next: None,
-        })
+        Ok(ZonePage { zones: names.map(|name| Zone { name, min_ttl }).collect(), next: None })
     }
 
     async fn lines(&self, _zone: &ZoneName) -> Result<Vec<Line>, ProviderError> {
         let mut codes = self.description().await?.lines.clone();
         codes.insert(LineCode::default_line());
-        let line = |code: LineCode| Line {
-            label: code.to_string(),
-            code,
-        };
+        let line = |code: LineCode| Line { label: code.to_string(), code };
         Ok(codes.into_iter().map(line).collect())
     }
 
@@ -245,12 +234,7 @@ impl<S: RecordService> DnsProvider for RecordSets<S> {
         // The records are freed as they become sets.
         let all = listed.records.into_values().filter_map(|it| set_of(&it));
         sets.extend(all.filter(|set| caps.holds(&set.key.rtype)));
-        Ok(RecordPage {
-            sets,
-            foreign: listed.foreign,
-            total: None,
-            next: None,
-        })
+        Ok(RecordPage { sets, foreign: listed.foreign, total: None, next: None })
     }
 
     async fn normalize(
@@ -319,11 +303,8 @@ impl<S: RecordService> DnsProvider for RecordSets<S> {
 /// How a desired set will read back.
 fn normal(description: &Description, set: &RecordSet) -> Result<RecordSet, ProviderError> {
     let key = &set.key;
-    let unsupported = |what: &str| {
-        Err(ProviderError::Unsupported(format!(
-            "{key}: this provider has no {what}"
-        )))
-    };
+    let unsupported =
+        |what: &str| Err(ProviderError::Unsupported(format!("{key}: this provider has no {what}")));
     if !key.line.is_default() && !description.lines.contains(&key.line) {
         return unsupported("such line");
     }
@@ -350,16 +331,12 @@ fn normal(description: &Description, set: &RecordSet) -> Result<RecordSet, Provi
         let twin = values.insert(value.content.clone(), value.clone());
         if twin.is_some_and(|twin| twin != value) {
             let content = value.content;
-            return Err(invalid(format!(
-                "`{content}` is there twice, with different settings"
-            )));
+            return Err(invalid(format!("`{content}` is there twice, with different settings")));
         }
     }
     weights::respell(description.weights.as_ref(), values.values_mut());
     let ttl = set.data.ttl.min(description.max_ttl);
-    let data = RecordData {
-        ttl: ttl.max(description.min_ttl),
-        values: values.into_values().collect(),
-    };
+    let data =
+        RecordData { ttl: ttl.max(description.min_ttl), values: values.into_values().collect() };
     Ok(RecordSet::desired(key.clone(), data))
 }

@@ -111,15 +111,9 @@ impl<'a> Suite<'a> {
         const STEP: &str = "describes itself";
         let again = self.provider.describe().await;
         let again = again.map_err(|error| broken(STEP, error))?;
-        ensure(STEP, again == self.caps, || {
-            "two calls of describe differ".to_owned()
-        })?;
-        ensure(STEP, self.caps.max_values >= 1, || {
-            "max-values is 0".to_owned()
-        })?;
-        ensure(STEP, self.caps.changes_per_call >= 1, || {
-            "changes-per-call is 0".to_owned()
-        })?;
+        ensure(STEP, again == self.caps, || "two calls of describe differ".to_owned())?;
+        ensure(STEP, self.caps.max_values >= 1, || "max-values is 0".to_owned())?;
+        ensure(STEP, self.caps.changes_per_call >= 1, || "changes-per-call is 0".to_owned())?;
         for needed in ["A", "TXT"] {
             let known = self.has(needed);
             ensure(STEP, known, || format!("the suite needs {needed} records"))?;
@@ -143,34 +137,24 @@ impl<'a> Suite<'a> {
                 next => cursor = next,
             }
         }
-        ensure(STEP, seen.contains(self.zone), || {
-            format!("{} is not in {seen:?}", self.zone)
-        })?;
+        ensure(STEP, seen.contains(self.zone), || format!("{} is not in {seen:?}", self.zone))?;
         let lines = self.provider.lines(self.zone).await;
         let lines = lines.map_err(|error| broken(STEP, error))?;
         let has_default = lines.iter().any(|line| line.code.is_default());
-        ensure(STEP, has_default, || {
-            "there is no line `default`".to_owned()
-        })?;
+        ensure(STEP, has_default, || "there is no line `default`".to_owned())?;
         let plausible = self.caps.features.lines || lines.len() == 1;
-        ensure(STEP, plausible, || {
-            "it has lines, but `features` does not list them".to_owned()
-        })
+        ensure(STEP, plausible, || "it has lines, but `features` does not list them".to_owned())
     }
 
     async fn creates_as_normalized(&self) -> Checked {
         const STEP: &str = "creates as normalized";
-        for desired in [
-            self.a("suite-a", &["192.0.2.1"])?,
-            self.set("suite-a", "TXT", &["\"one two\""])?,
-        ] {
+        for desired in
+            [self.a("suite-a", &["192.0.2.1"])?, self.set("suite-a", "TXT", &["\"one two\""])?]
+        {
             let existing = self.create(STEP, &desired).await?;
             let twice = self.normal(STEP, &existing).await?;
             ensure(STEP, twice.data == existing.data, || {
-                format!(
-                    "the zone has {}, which normalizes to {}",
-                    existing.data, twice.data
-                )
+                format!("the zone has {}, which normalizes to {}", existing.data, twice.data)
             })?;
         }
         Ok(())
@@ -208,9 +192,7 @@ impl<'a> Suite<'a> {
             })?;
         }
         let read = self.existing(STEP, &key).await?;
-        ensure(STEP, read.data == second.data, || {
-            format!("the zone has {}", read.data)
-        })
+        ensure(STEP, read.data == second.data, || format!("the zone has {}", read.data))
     }
 
     async fn touches_the_exact_key(&self) -> Checked {
@@ -237,9 +219,7 @@ impl<'a> Suite<'a> {
         self.write(STEP, Some(&existing), &next).await?;
         for (neighbour, before) in neighbours.iter().zip(before) {
             let after = self.existing(STEP, neighbour).await?.data;
-            ensure(STEP, after == before, || {
-                format!("{neighbour} became {after}")
-            })?;
+            ensure(STEP, after == before, || format!("{neighbour} became {after}"))?;
         }
         Ok(())
     }
@@ -309,18 +289,11 @@ impl<'a> Suite<'a> {
         existing.sort_by_key(|set| set.key.line.is_default());
         for set in &existing {
             let outcome = self.change(STEP, Some(set), None).await?;
-            ensure(STEP, outcome == Ok(Outcome::Applied), || {
-                format!("{}: {outcome:?}", set.key)
-            })?;
+            ensure(STEP, outcome == Ok(Outcome::Applied), || format!("{}: {outcome:?}", set.key))?;
             let gone = self.read(STEP, &set.key).await?;
-            ensure(STEP, gone.is_none(), || {
-                format!("{} exists after the delete", set.key)
-            })?;
+            ensure(STEP, gone.is_none(), || format!("{} exists after the delete", set.key))?;
             let again = self.change(STEP, Some(set), None).await?;
-            let harmless = matches!(
-                again,
-                Ok(Outcome::Already) | Err(ProviderError::NotFound(_))
-            );
+            let harmless = matches!(again, Ok(Outcome::Already) | Err(ProviderError::NotFound(_)));
             ensure(STEP, harmless, || format!("deleted again, it is {again:?}"))?;
         }
         let left = self.observe(STEP).await?;
@@ -402,9 +375,7 @@ impl<'a> Suite<'a> {
         })?;
         for (set, answer) in sets.iter().zip(&answers) {
             let same_key = answer.as_ref().map_or(true, |normal| normal.key == set.key);
-            ensure(step, same_key, || {
-                format!("{} normalizes to {answer:?}", set.key)
-            })?;
+            ensure(step, same_key, || format!("{} normalizes to {answer:?}", set.key))?;
         }
         Ok(answers)
     }
@@ -412,8 +383,7 @@ impl<'a> Suite<'a> {
     /// Creates a set, and checks that it reads back as normalized.
     async fn create(&self, step: &'static str, desired: &RecordSet) -> Result<RecordSet, Broken> {
         let normal = self.normal(step, desired).await?;
-        self.all_applied(step, &[change(None, Some(&normal))])
-            .await?;
+        self.all_applied(step, &[change(None, Some(&normal))]).await?;
         self.stands(step, &normal).await
     }
 
@@ -421,18 +391,14 @@ impl<'a> Suite<'a> {
     async fn replace(&self, step: &'static str, desired: &RecordSet) -> Result<RecordSet, Broken> {
         let before = self.existing(step, &desired.key).await?;
         let normal = self.normal(step, desired).await?;
-        self.all_applied(step, &[change(Some(&before), Some(&normal))])
-            .await?;
+        self.all_applied(step, &[change(Some(&before), Some(&normal))]).await?;
         self.stands(step, &normal).await
     }
 
     async fn stands(&self, step: &'static str, normal: &RecordSet) -> Result<RecordSet, Broken> {
         let read = self.existing(step, &normal.key).await?;
         ensure(step, read.data == normal.data, || {
-            format!(
-                "{} was written to {}, and {} read",
-                normal.data, normal.key, read.data
-            )
+            format!("{} was written to {}, and {} read", normal.data, normal.key, read.data)
         })?;
         Ok(read)
     }
@@ -447,9 +413,7 @@ impl<'a> Suite<'a> {
     }
 
     async fn observe(&self, step: &'static str) -> Result<Observation, Broken> {
-        observe(self.provider, self.zone, None, 1_000)
-            .await
-            .map_err(|error| broken(step, error))
+        observe(self.provider, self.zone, None, 1_000).await.map_err(|error| broken(step, error))
     }
 
     /// One set, read by its name.
@@ -480,9 +444,7 @@ impl<'a> Suite<'a> {
     }
 
     async fn existing(&self, step: &'static str, key: &RecordKey) -> Result<RecordSet, Broken> {
-        self.read(step, key)
-            .await?
-            .ok_or_else(|| broken(step, format!("{key} does not exist")))
+        self.read(step, key).await?.ok_or_else(|| broken(step, format!("{key} does not exist")))
     }
 
     async fn clear(&self, step: &'static str, key: &RecordKey) -> Checked {
@@ -490,9 +452,7 @@ impl<'a> Suite<'a> {
             return Ok(());
         };
         let outcome = self.change(step, Some(&existing), None).await?;
-        ensure(step, outcome == Ok(Outcome::Applied), || {
-            format!("deleting {key}: {outcome:?}")
-        })
+        ensure(step, outcome == Ok(Outcome::Applied), || format!("deleting {key}: {outcome:?}"))
     }
 
     async fn change(
@@ -532,18 +492,11 @@ fn change(before: Option<&RecordSet>, after: Option<&RecordSet>) -> Change {
 }
 
 fn broken(step: &'static str, message: impl std::fmt::Display) -> Broken {
-    Broken {
-        step,
-        message: message.to_string(),
-    }
+    Broken { step, message: message.to_string() }
 }
 
 fn ensure(step: &'static str, holds: bool, message: impl FnOnce() -> String) -> Checked {
-    if holds {
-        Ok(())
-    } else {
-        Err(broken(step, message()))
-    }
+    if holds { Ok(()) } else { Err(broken(step, message())) }
 }
 
 #[cfg(test)]

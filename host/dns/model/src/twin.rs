@@ -121,10 +121,7 @@ impl Twin {
                 cname_per_line: true,
                 ..Features::default()
             },
-            record_types: types
-                .iter()
-                .filter_map(|it| RecordType::parse(it).ok())
-                .collect(),
+            record_types: types.iter().filter_map(|it| RecordType::parse(it).ok()).collect(),
             max_values: 8,
             changes_per_call: 50,
             settle: Duration::ZERO,
@@ -308,11 +305,7 @@ impl State {
             Some(after) => {
                 let comment = kept.as_ref().and_then(|kept| kept.comment.clone());
                 let extras = kept.map(|kept| kept.extras).unwrap_or_default();
-                self.put(RecordSet {
-                    comment,
-                    extras,
-                    ..after.clone()
-                });
+                self.put(RecordSet { comment, extras, ..after.clone() });
             }
             None => {
                 self.sets.remove(&change.key);
@@ -341,14 +334,8 @@ impl DnsProvider for Twin {
     }
 
     async fn zones(&self, _cursor: Option<&str>) -> Result<ZonePage, ProviderError> {
-        let zone = |name: &ZoneName| Zone {
-            name: name.clone(),
-            min_ttl: Some(self.min_ttl),
-        };
-        Ok(ZonePage {
-            zones: self.zones.iter().map(zone).collect(),
-            next: None,
-        })
+        let zone = |name: &ZoneName| Zone { name: name.clone(), min_ttl: Some(self.min_ttl) };
+        Ok(ZonePage { zones: self.zones.iter().map(zone).collect(), next: None })
     }
 
     async fn lines(&self, zone: &ZoneName) -> Result<Vec<Line>, ProviderError> {
@@ -357,15 +344,8 @@ impl DnsProvider for Twin {
             true => vec!["default", "CT", "CU", "CMCC", "CT-gd", "10=33"],
             false => vec!["default"],
         };
-        let lines = codes
-            .into_iter()
-            .filter_map(|code| LineCode::parse(code).ok());
-        Ok(lines
-            .map(|code| Line {
-                label: code.to_string(),
-                code,
-            })
-            .collect())
+        let lines = codes.into_iter().filter_map(|code| LineCode::parse(code).ok());
+        Ok(lines.map(|code| Line { label: code.to_string(), code }).collect())
     }
 
     async fn read(
@@ -409,12 +389,7 @@ impl DnsProvider for Twin {
             }
             _ => {}
         }
-        Ok(RecordPage {
-            total,
-            sets,
-            foreign: 0,
-            next,
-        })
+        Ok(RecordPage { total, sets, foreign: 0, next })
     }
 
     async fn normalize(
@@ -465,10 +440,7 @@ impl DnsProvider for Twin {
             std::future::pending::<()>().await;
         }
         let mut state = self.state.lock();
-        let before = caps
-            .features
-            .atomic_zone
-            .then(|| (state.sets.clone(), state.applied.len()));
+        let before = caps.features.atomic_zone.then(|| (state.sets.clone(), state.applied.len()));
         let results: PerItem<Outcome> = changes[..lost_after.unwrap_or(changes.len())]
             .iter()
             .map(|change| match caps.holds(&change.key.rtype) {
@@ -485,9 +457,7 @@ impl DnsProvider for Twin {
             return Ok(changes.iter().map(|_| Err(error.clone())).collect());
         }
         match lost_after {
-            Some(_) => Err(ProviderError::UnknownOutcome(
-                "the answer was lost".to_owned(),
-            )),
+            Some(_) => Err(ProviderError::UnknownOutcome("the answer was lost".to_owned())),
             None => Ok(results),
         }
     }
@@ -509,10 +479,9 @@ impl Providers for Twins {
     fn connect(&self, account: UnsealedBinding) -> Result<Arc<dyn DnsProvider>, ConnectError> {
         let mut state = self.0.state.lock();
         match account.plugin.as_str() {
-            "twin" if state.is_compiling => Err(ConnectError::Compiling {
-                plugin: account.plugin,
-                seconds: 12,
-            }),
+            "twin" if state.is_compiling => {
+                Err(ConnectError::Compiling { plugin: account.plugin, seconds: 12 })
+            }
             "twin" => {
                 state.account = Some(account);
                 Ok(Arc::clone(&self.0) as Arc<dyn DnsProvider>)

@@ -80,13 +80,7 @@ pub(crate) fn answer(catalog: &Catalog, question: &Question<'_>) -> Answer {
         authoritative: true,
         ..Answer::error(ResponseCode::NoError)
     };
-    let search = Search {
-        catalog,
-        zone,
-        apex,
-        question,
-        answer,
-    };
+    let search = Search { catalog, zone, apex, question, answer };
     search.run(name)
 }
 
@@ -170,14 +164,9 @@ impl Search<'_> {
         let (apex, rtype) = (self.apex, self.question.rtype);
         let (ttl, datas) = match rtype {
             RecordType::SOA | RecordType::ANY => (apex.ttl, vec![apex.soa.clone()]),
-            RecordType::NS => (
-                apex.ns_ttl,
-                apex.ns
-                    .iter()
-                    .filter(|it| self.can_be_found(it))
-                    .cloned()
-                    .collect(),
-            ),
+            RecordType::NS => {
+                (apex.ns_ttl, apex.ns.iter().filter(|it| self.can_be_found(it)).cloned().collect())
+            }
             _ => match self
                 .zone
                 .signed
@@ -223,10 +212,7 @@ impl Search<'_> {
             return LookupStep::Done;
         };
         let below = owner.iter().take(owner.iter().count() - at.iter().count());
-        let (target, ttl) = (
-            Name::from_labels(below.chain(labels(&rdata.anything))),
-            dname.ttl,
-        );
+        let (target, ttl) = (Name::from_labels(below.chain(labels(&rdata.anything))), dname.ttl);
         if !self.answer.answers.contains(&dname) {
             self.answer.answers.push(dname);
         }
@@ -235,9 +221,7 @@ impl Search<'_> {
             return LookupStep::Done;
         };
         let alias = RData::CNAME(CNAME(target.clone()));
-        self.answer
-            .answers
-            .push(Record::from_rdata(owner.clone(), ttl, alias));
+        self.answer.answers.push(Record::from_rdata(owner.clone(), ttl, alias));
         match self.question.rtype {
             RecordType::CNAME => LookupStep::Done,
             _ => LookupStep::Follow(target),

@@ -66,10 +66,7 @@ pub(crate) fn decide(
                 )));
             }
             drop(others);
-            let current = StoredSet {
-                data: set.data,
-                modified: None,
-            };
+            let current = StoredSet { data: set.data, modified: None };
             sets.insert(key.clone(), current);
         }
     }
@@ -79,9 +76,7 @@ pub(crate) fn decide(
 /// Whether two record sets of a name exclude each other: one is a CNAME and they are on the same
 /// line. A delegation and a DNAME count for all lines.
 pub(crate) fn clash(one: &RecordKey, other: &RecordKey) -> bool {
-    let cuts = [one, other]
-        .iter()
-        .any(|it| it.rtype.is("NS") || it.rtype.is("DNAME"));
+    let cuts = [one, other].iter().any(|it| it.rtype.is("NS") || it.rtype.is("DNAME"));
     one != other
         && (one.line == other.line || cuts)
         && (one.rtype.is("CNAME") || other.rtype.is("CNAME"))
@@ -148,9 +143,7 @@ fn check_values(set: &RecordSet) -> Result<(), String> {
         Ok::<usize, String>(sum + bytes.len())
     })?;
     match bytes > MAX_SET_BYTES {
-        true => Err(format!(
-            "has {bytes} bytes, more than a message can hold ({MAX_SET_BYTES})"
-        )),
+        true => Err(format!("has {bytes} bytes, more than a message can hold ({MAX_SET_BYTES})")),
         false => Ok(()),
     }
 }

@@ -55,30 +55,18 @@ impl Catalog {
     /// Why some documents are not served, each after the name of its zone.
     pub(crate) fn faults(&self) -> impl Iterator<Item = (Cow<'_, str>, &str)> {
         let faults = self.unusable.iter();
-        faults.map(|(key, why)| {
-            (
-                from_key_part(key.split('/').nth(1).unwrap_or(key)),
-                why.as_str(),
-            )
-        })
+        faults.map(|(key, why)| (from_key_part(key.split('/').nth(1).unwrap_or(key)), why.as_str()))
     }
 
     fn try_take(&mut self, key: &Key, record: Option<&Record>) -> Result<(), Unusable> {
-        let unusable = |reason| Unusable::Content {
-            key: key.to_string(),
-            reason,
-        };
+        let unusable = |reason| Unusable::Content { key: key.to_string(), reason };
         if let Some(zone) = documents::zone_of(key) {
             let document = record.map(|record| decode::<ZoneDocument>(key, &record.value));
-            return self
-                .take_zone(&zone, document.transpose()?)
-                .map_err(unusable);
+            return self.take_zone(&zone, document.transpose()?).map_err(unusable);
         }
         if let Some(name) = ZoneKeys::zone_of(key) {
             let keys = record.map(|record| decode::<ZoneKeys>(key, &record.value));
-            let signed = keys
-                .transpose()?
-                .map(|keys| SignedZone::new(name.clone(), keys));
+            let signed = keys.transpose()?.map(|keys| SignedZone::new(name.clone(), keys));
             let sign = |zone: &mut Zone| {
                 zone.signed = signed.map(Into::into);
                 Ok(())
@@ -90,8 +78,7 @@ impl Catalog {
         };
         let document = record.map(|record| decode::<SetDocument>(key, &record.value));
         let document = document.transpose()?;
-        self.change(&zone, |zone| zone.set(&set, document.as_ref()))
-            .map_err(unusable)
+        self.change(&zone, |zone| zone.set(&set, document.as_ref())).map_err(unusable)
     }
 
     fn take_zone(&mut self, zone: &ZoneName, document: Option<ZoneDocument>) -> Result<(), String> {
@@ -143,9 +130,7 @@ impl Catalog {
 
     /// Whether the zone with this name is signed.
     pub(crate) fn is_signed(&self, name: &LowerName) -> bool {
-        self.zones
-            .get(name)
-            .is_some_and(|zone| zone.signed.is_some())
+        self.zones.get(name).is_some_and(|zone| zone.signed.is_some())
     }
 
     /// The zones that are served.

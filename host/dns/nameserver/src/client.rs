@@ -24,11 +24,7 @@ impl Client {
         let source = source.to_canonical();
         let option = edns.and_then(|edns| edns.option(EdnsCode::Subnet));
         let Some(EdnsOption::Subnet(subnet)) = option else {
-            return Some(Self {
-                address: source,
-                resolver: source,
-                subnet: None,
-            });
+            return Some(Self { address: source, resolver: source, subnet: None });
         };
         let network = IpNet::new(subnet.addr(), subnet.source_prefix()).ok()?;
         if network.trunc() != network || subnet.scope_prefix() != 0 {
@@ -39,11 +35,7 @@ impl Client {
             0 => source,
             _ => subnet.addr().to_canonical(),
         };
-        Some(Self {
-            address,
-            resolver: source,
-            subnet: Some(*subnet),
-        })
+        Some(Self { address, resolver: source, subnet: Some(*subnet) })
     }
 
     /// The option for the response, which says for which network the answer is valid. None if the

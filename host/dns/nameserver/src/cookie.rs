@@ -73,9 +73,7 @@ impl Cookies {
             && let Ok(given) = rest.try_into().map(u64::from_le_bytes)
         {
             data[8..].copy_from_slice(option.server);
-            let age = now
-                .wrapping_sub(u32::from_be_bytes([a, b, c, d]))
-                .cast_signed();
+            let age = now.wrapping_sub(u32::from_be_bytes([a, b, c, d])).cast_signed();
             // As numbers, the two are compared in one step, whose time tells nothing about their octets.
             let has_made = |secret| hash(secret, &data, source) == given;
             let maker = self.0.iter().position(has_made);
@@ -111,43 +109,25 @@ mod tests {
 
     fn ask(cookies: &Cookies, data: &[u8], source: &str, now: u32) -> Cookie {
         let option = CookieOption::read(data).unwrap();
-        cookies
-            .answer(option, source.parse().unwrap(), now)
-            .unwrap()
+        cookies.answer(option, source.parse().unwrap(), now).unwrap()
     }
 
     /// The first two exchanges are those of RFC 9018, appendix A.
     #[test]
     fn a_cookie_is_valid_for_its_client_for_an_hour() {
-        let cookies = Cookies(vec![
-            0xe5e9_73e5_a6b2_a43f_48e7_dc84_9e37_bfcf_u128.to_be_bytes(),
-        ]);
+        let cookies = Cookies(vec![0xe5e9_73e5_a6b2_a43f_48e7_dc84_9e37_bfcf_u128.to_be_bytes()]);
         let (source, then) = ("198.51.100.100", 1_559_731_985);
         let first = ask(&cookies, &CLIENT, source, then);
-        assert_eq!(
-            first.data[8..],
-            0x0100_0000_5cf7_9f11_1f81_30c3_eee2_9480_u128.to_be_bytes()
-        );
+        assert_eq!(first.data[8..], 0x0100_0000_5cf7_9f11_1f81_30c3_eee2_9480_u128.to_be_bytes());
         let renewed = ask(&cookies, &first.data, source, then + 2_400);
-        assert_eq!(
-            renewed.data[8..],
-            0x0100_0000_5cf7_a871_d4a5_64a1_442a_ca77_u128.to_be_bytes()
-        );
+        assert_eq!(renewed.data[8..], 0x0100_0000_5cf7_a871_d4a5_64a1_442a_ca77_u128.to_be_bytes());
         assert!(!first.is_valid && renewed.is_valid);
 
-        assert_eq!(
-            ask(&cookies, &first.data, source, then + 60).data,
-            first.data
-        );
-        for (source, now) in [
-            ("198.51.100.101", then),
-            (source, then + 3_601),
-            (source, then - 301),
-        ] {
-            assert!(
-                !ask(&cookies, &first.data, source, now).is_valid,
-                "{source} {now}"
-            );
+        assert_eq!(ask(&cookies, &first.data, source, then + 60).data, first.data);
+        for (source, now) in
+            [("198.51.100.101", then), (source, then + 3_601), (source, then - 301)]
+        {
+            assert!(!ask(&cookies, &first.data, source, now).is_valid, "{source} {now}");
         }
         for at in 0..first.data.len() {
             let mut changed = first.data;

@@ -67,17 +67,11 @@ impl Document for SetDocument {}
 
 impl SetDocument {
     pub(crate) fn new(data: &RecordData) -> Self {
-        Self {
-            ttl: data.ttl,
-            values: data.values.clone(),
-        }
+        Self { ttl: data.ttl, values: data.values.clone() }
     }
 
     pub(crate) fn into_data(self) -> RecordData {
-        RecordData {
-            ttl: self.ttl,
-            values: self.values,
-        }
+        RecordData { ttl: self.ttl, values: self.values }
     }
 }
 

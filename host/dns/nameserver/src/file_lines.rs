@@ -29,10 +29,7 @@ pub(crate) struct FileLines {
 impl FileLines {
     /// Has the member tell the others which lines these files name.
     pub(crate) fn share(member: &Member, files: Vec<Source>) -> Self {
-        let lines = Self {
-            files: files.into(),
-            imported: None,
-        };
+        let lines = Self { files: files.into(), imported: None };
         let shared = lines.clone();
         member.on_ask(TOPIC, move |_| {
             let own = shared.clone().own();
@@ -62,11 +59,7 @@ impl FileLines {
             return BTreeSet::new();
         }
         let read = move || {
-            LinesFiles::open(self.files.to_vec(), None)
-                .current()
-                .codes()
-                .cloned()
-                .collect()
+            LinesFiles::open(self.files.to_vec(), None).current().codes().cloned().collect()
         };
         tokio::task::spawn_blocking(read).await.unwrap_or_default()
     }

@@ -22,30 +22,17 @@ use portolan_networks::LineList;
 /// What a server with the empty, signed zone `example.com` answers over UDP, in at most `longest` bytes.
 pub fn answer(packet: &[u8], longest: u16) -> Option<Vec<u8>> {
     let zone = ZoneName::parse("example.com").ok()?;
-    let document = ZoneDocument {
-        serial: Serial(1),
-        authority: Settings::default().authority(&zone).ok()?,
-    };
-    let record = |value| Record {
-        value,
-        created: Revision(1),
-        modified: Revision(1),
-    };
+    let document =
+        ZoneDocument { serial: Serial(1), authority: Settings::default().authority(&zone).ok()? };
+    let record = |value| Record { value, created: Revision(1), modified: Revision(1) };
     let mut catalog = Catalog::default();
-    catalog
-        .take(&zone_key(&zone).into(), Some(&record(encode(&document))))
-        .ok()?;
+    catalog.take(&zone_key(&zone).into(), Some(&record(encode(&document)))).ok()?;
     let cluster = ClusterKey::from_bytes(&[7; 32])?;
     let signed = ZoneKeys::new(ZoneKey::generate(&cluster, &zone, 0).ok()?);
-    catalog
-        .take(&ZoneKeys::key(&zone).into(), Some(&record(encode(&signed))))
-        .ok()?;
+    catalog.take(&ZoneKeys::key(&zone).into(), Some(&record(encode(&signed)))).ok()?;
     let keys = ServerKeys::new(0, Some(cluster), Arc::default());
-    let (catalog, lines, source) = (
-        Arc::new(catalog),
-        Lines::default(),
-        Ipv4Addr::LOCALHOST.into(),
-    );
+    let (catalog, lines, source) =
+        (Arc::new(catalog), Lines::default(), Ipv4Addr::LOCALHOST.into());
     let (mut responses, mut out) = (Responses::default(), Vec::new());
     let prepared = responses.respond(
         (&catalog, &lines, &keys),
@@ -58,12 +45,7 @@ pub fn answer(packet: &[u8], longest: u16) -> Option<Vec<u8>> {
     if prepared.is_some() {
         return Some(out);
     }
-    let sources = AnswerSources {
-        catalog: &catalog,
-        lines: &lines,
-        keys: &keys,
-        dice: 0,
-    };
+    let sources = AnswerSources { catalog: &catalog, lines: &lines, keys: &keys, dice: 0 };
     match respond(&sources, packet, source, Transport::Udp { longest }) {
         Response::Silence => None,
         Response::Reply(reply) => Some(reply.encode()),

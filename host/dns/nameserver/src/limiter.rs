@@ -40,11 +40,7 @@ pub(crate) struct Limiter {
 
 impl Limiter {
     pub(crate) fn new(options: RateOptions) -> Self {
-        let buckets = if options.answers_per_second == 0 {
-            0
-        } else {
-            BUCKETS
-        };
+        let buckets = if options.answers_per_second == 0 { 0 } else { BUCKETS };
         Self {
             options,
             due: (0..buckets).map(|_| AtomicU64::new(0)).collect(),
@@ -110,11 +106,8 @@ mod tests {
     use super::*;
 
     fn limiter(change: impl FnOnce(&mut RateOptions)) -> Limiter {
-        let mut options = RateOptions {
-            answers_per_second: 5,
-            burst_seconds: 2,
-            ..RateOptions::default()
-        };
+        let mut options =
+            RateOptions { answers_per_second: 5, burst_seconds: 2, ..RateOptions::default() };
         change(&mut options);
         Limiter::new(options)
     }
@@ -138,20 +131,10 @@ mod tests {
         let limiter = limiter(|_| {});
         let start = 1_000 * SECOND_US;
         assert_eq!(ask(&limiter, 16, "192.0.2.1", start), [10, 3, 3]);
-        assert_eq!(
-            ask(&limiter, 2, "192.0.2.99", start),
-            [0, 1, 1],
-            "the same /24"
-        );
+        assert_eq!(ask(&limiter, 2, "192.0.2.99", start), [0, 1, 1], "the same /24");
         assert_eq!(ask(&limiter, 9, "192.0.2.1", start + SECOND_US)[0], 5);
-        assert_eq!(
-            ask(&limiter, 99, "192.0.2.1", start + 60 * SECOND_US)[0],
-            10
-        );
-        assert_eq!(
-            ask(&limiter, 3, "::ffff:192.0.2.1", start + 60 * SECOND_US)[0],
-            0
-        );
+        assert_eq!(ask(&limiter, 99, "192.0.2.1", start + 60 * SECOND_US)[0], 10);
+        assert_eq!(ask(&limiter, 3, "::ffff:192.0.2.1", start + 60 * SECOND_US)[0], 0);
     }
 
     #[test]
@@ -167,10 +150,7 @@ mod tests {
 
     #[test]
     fn it_can_be_off_exempt_or_silent() {
-        assert_eq!(
-            ask(&limiter(|it| it.answers_per_second = 0), 99, "::1", 0)[0],
-            99
-        );
+        assert_eq!(ask(&limiter(|it| it.answers_per_second = 0), 99, "::1", 0)[0], 99);
         let exempt = limiter(|it| it.exempt = vec!["127.0.0.0/8".parse().unwrap()]);
         assert_eq!(ask(&exempt, 99, "127.0.0.1", 0)[0], 99);
         assert_eq!(ask(&limiter(|it| it.slip = 0), 20, "::1", 0), [10, 0, 10]);

@@ -69,11 +69,7 @@ impl Lines {
 
     /// The same files with other imported data.
     pub(crate) fn with_imported(&self, imported: Arc<LineTable>) -> Self {
-        Self {
-            files: Arc::clone(&self.files),
-            imported,
-            default: self.default.clone(),
-        }
+        Self { files: Arc::clone(&self.files), imported, default: self.default.clone() }
     }
 
     pub(crate) fn imported(&self) -> Arc<LineTable> {
@@ -89,11 +85,7 @@ impl Lines {
             }
             listed => listed,
         };
-        Located {
-            line: line.unwrap_or(&self.default),
-            by: client,
-            scope,
-        }
+        Located { line: line.unwrap_or(&self.default), by: client, scope }
     }
 
     /// The line of a client that asks through a resolver. A private address that is on no line says nothing about
@@ -101,10 +93,9 @@ impl Lines {
     pub(crate) fn locate_behind(&self, client: IpAddr, resolver: IpAddr) -> Located<'_> {
         let located = self.locate(client);
         match private_prefix(client) {
-            Some(prefix) if client != resolver && located.line.is_default() => Located {
-                scope: located.scope.max(prefix),
-                ..self.locate(resolver)
-            },
+            Some(prefix) if client != resolver && located.line.is_default() => {
+                Located { scope: located.scope.max(prefix), ..self.locate(resolver) }
+            }
             _ => located,
         }
     }
@@ -117,19 +108,13 @@ impl Lines {
     /// For each of them and for `default`, a client that is on it whichever resolver it asks.
     pub(crate) fn clients(&self) -> BTreeMap<LineCode, IpAddr> {
         let files = &self.files.table;
-        let mut clients = self
-            .imported
-            .clients(|client| files.locate(client).0.is_none());
+        let mut clients = self.imported.clients(|client| files.locate(client).0.is_none());
         clients.extend(files.clients(|_| true));
         let gaps = files.ranges().filter(|(_, line)| line.is_none());
         let mut candidates = [UNASSIGNED].into_iter().chain(gaps.map(|(first, _)| first));
         let is_certain =
             |it: &IpAddr| private_prefix(*it).is_none() && self.locate(*it).line.is_default();
-        clients.extend(
-            candidates
-                .find(is_certain)
-                .map(|it| (self.default.clone(), it)),
-        );
+        clients.extend(candidates.find(is_certain).map(|it| (self.default.clone(), it)));
         clients
     }
 
@@ -214,11 +199,7 @@ mod tests {
         assert_eq!(at(&lines, "198.19.0.1"), ("default", 16));
         let clients = lines.clients();
         assert_eq!(clients.len(), 3, "nobody is on CU");
-        assert!(
-            clients
-                .iter()
-                .all(|(line, client)| lines.locate(*client).line == line)
-        );
+        assert!(clients.iter().all(|(line, client)| lines.locate(*client).line == line));
     }
 
     #[test]

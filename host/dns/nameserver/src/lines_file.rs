@@ -127,10 +127,7 @@ impl LinesFiles {
                 self.take_in(&mut imported);
             }
         };
-        tokio::join!(
-            shutdown.run_until_cancelled(follow_imported),
-            self.follow_files(shutdown)
-        );
+        tokio::join!(shutdown.run_until_cancelled(follow_imported), self.follow_files(shutdown));
     }
 
     async fn follow_files(self: &Arc<Self>, shutdown: &CancellationToken) {
@@ -188,11 +185,7 @@ impl Files {
                 0 => "its clients get the answers of the line default".to_owned(),
                 count => format!("only its {count} readable networks are on their lines"),
             };
-            Some(format!(
-                "{}: {}; {meanwhile}",
-                file.source.0.display(),
-                file.fault.as_ref()?
-            ))
+            Some(format!("{}: {}; {meanwhile}", file.source.0.display(), file.fault.as_ref()?))
         });
         faults.collect()
     }
@@ -227,13 +220,7 @@ impl Files {
 
 impl Followed {
     fn new(source: Source) -> Self {
-        Self {
-            source,
-            stamp: None,
-            entries: Vec::new(),
-            is_good: false,
-            fault: None,
-        }
+        Self { source, stamp: None, entries: Vec::new(), is_good: false, fault: None }
     }
 
     /// Reads the file if it has changed. Returns whether the list has.
@@ -280,10 +267,7 @@ mod tests {
     fn a_broken_file_leaves_its_last_good_list_in_force_also_after_a_restart() {
         let directory = tempfile::tempdir().unwrap();
         let (path, other) = (directory.path().join("all"), directory.path().join("cu"));
-        let sources = vec![
-            (path.clone(), None),
-            (other.clone(), LineCode::parse("CU").ok()),
-        ];
+        let sources = vec![(path.clone(), None), (other.clone(), LineCode::parse("CU").ok())];
         let open = || LinesFiles::open(sources.clone(), Some(directory.path()));
         fs::write(&path, "CT 10.0.0.0/8\nCT 11.0").unwrap();
         let files = open();
@@ -294,9 +278,7 @@ mod tests {
         files.reload();
         fs::write(&other, "12.0.0.0/8").unwrap();
         for broken in [Some(""), Some("CU 10.0.0.0/8\nCU 11.0"), Some("\0"), None] {
-            broken
-                .map_or_else(|| fs::remove_file(&path), |it| fs::write(&path, it))
-                .unwrap();
+            broken.map_or_else(|| fs::remove_file(&path), |it| fs::write(&path, it)).unwrap();
             files.reload();
             for files in [&files, &open()] {
                 assert_eq!(line(files, [10, 0, 0, 1]), "CMCC", "{broken:?}");

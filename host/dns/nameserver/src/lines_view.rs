@@ -49,10 +49,7 @@ impl LinesView {
     /// The zones that are not served as they are stored, each with one reason.
     pub fn unserved(&self) -> BTreeMap<String, String> {
         let catalog = Arc::clone(&self.0.catalogs.borrow());
-        catalog
-            .faults()
-            .map(|(zone, why)| (zone.into_owned(), why.to_owned()))
-            .collect()
+        catalog.faults().map(|(zone, why)| (zone.into_owned(), why.to_owned())).collect()
     }
 
     /// What is wrong now.
@@ -81,17 +78,10 @@ impl LinesReport {
         let files = match options.lines_files() {
             Ok(sources) => LinesFiles::open(sources, None),
             Err(fault) => {
-                return Self {
-                    faults: vec![fault],
-                    ..Self::default()
-                };
+                return Self { faults: vec![fault], ..Self::default() };
             }
         };
-        Self::of(
-            &files,
-            &own_lines(&files.current()),
-            "they count as lines of your own",
-        )
+        Self::of(&files, &own_lines(&files.current()), "they count as lines of your own")
     }
 
     fn of(files: &LinesFiles, own: &BTreeSet<LineCode>, consequence: &str) -> Self {
@@ -105,20 +95,11 @@ impl LinesReport {
         });
         Self {
             faults: files.faults(),
-            warnings: files
-                .current()
-                .clashes()
-                .into_iter()
-                .chain(unknown)
-                .collect(),
+            warnings: files.current().clashes().into_iter().chain(unknown).collect(),
         }
     }
 }
 
 fn own_lines(lines: &Lines) -> BTreeSet<LineCode> {
-    lines
-        .codes()
-        .filter(|code| !code.is_known() && !code.is_nested())
-        .cloned()
-        .collect()
+    lines.codes().filter(|code| !code.is_known() && !code.is_nested()).cloned().collect()
 }

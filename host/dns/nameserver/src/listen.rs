@@ -34,15 +34,8 @@ impl TryFrom<Written> for Listen {
             Written::Text(text) => text,
             Written::List(list) => list.join(","),
         };
-        let parse = |it: &str| {
-            it.trim()
-                .parse()
-                .map_err(|error| format!("`{it}`: {error}"))
-        };
-        text.split(',')
-            .map(parse)
-            .collect::<Result<_, _>>()
-            .map(Self)
+        let parse = |it: &str| it.trim().parse().map_err(|error| format!("`{it}`: {error}"));
+        text.split(',').map(parse).collect::<Result<_, _>>().map(Self)
     }
 }
 
@@ -75,13 +68,8 @@ impl Listen {
     pub(crate) fn bind(&self) -> Result<Sockets, StartError> {
         let mut sockets = Sockets::default();
         for &listen in &self.0 {
-            let failed = |transport| {
-                move |source| StartError::Listen {
-                    transport,
-                    address: listen,
-                    source,
-                }
-            };
+            let failed =
+                |transport| move |source| StartError::Listen { transport, address: listen, source };
             for attempt in 1.. {
                 let udp = self.udp(listen).map_err(failed("UDP"))?;
                 let address = udp.local_addr().map_err(failed("UDP"))?;

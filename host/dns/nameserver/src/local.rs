@@ -74,12 +74,7 @@ impl From<Error> for Failed {
 
 impl Local {
     pub(crate) fn new(member: Member, settings: Settings, files: FileLines) -> Self {
-        Self {
-            files,
-            documents: Documents::new(member.clone(), Space::Steering),
-            member,
-            settings,
-        }
+        Self { files, documents: Documents::new(member.clone(), Space::Steering), member, settings }
     }
 
     /// Makes sure that the zone exists and matches the settings; writes only if something differs.
@@ -95,10 +90,7 @@ impl Local {
         authority: &Authority,
     ) -> Result<Stored<ZoneDocument>, Failed> {
         let key = zone_key(zone);
-        let current = self
-            .documents
-            .load::<ZoneDocument>(&key, Consistency::Linearizable)
-            .await?;
+        let current = self.documents.load::<ZoneDocument>(&key, Consistency::Linearizable).await?;
         let least = self.settings.serial.map(Serial);
         let is_behind = |serial: Serial| least.is_some_and(|least| least.is_after(serial));
         let (serial, created, modified) = match current {
@@ -108,11 +100,7 @@ impl Local {
             {
                 return Ok(stored);
             }
-            Some(stored) => (
-                stored.document.serial.next(),
-                Some(stored.created),
-                stored.modified,
-            ),
+            Some(stored) => (stored.document.serial.next(), Some(stored.created), stored.modified),
             None if least.is_some() => (Serial(0), None, Revision::ZERO),
             None => (Serial::starting_now(), None, Revision::ZERO),
         };
@@ -120,20 +108,15 @@ impl Local {
             Some(least) if created.is_none() || is_behind(serial) => least,
             _ => serial,
         };
-        let document = ZoneDocument {
-            serial,
-            authority: authority.clone(),
-        };
-        let txn = Txn::new()
-            .guard(Space::Steering, key.as_str(), modified)
-            .put(Space::Steering, key, encode(&document));
+        let document = ZoneDocument { serial, authority: authority.clone() };
+        let txn = Txn::new().guard(Space::Steering, key.as_str(), modified).put(
+            Space::Steering,
+            key,
+            encode(&document),
+        );
         let modified = self.documents.commit(txn).await?;
         tracing::info!(%zone, serial = serial.0, "local dns zone written");
-        Ok(Stored {
-            document,
-            created: created.unwrap_or(modified),
-            modified,
-        })
+        Ok(Stored { document, created: created.unwrap_or(modified), modified })
     }
 
     /// Decides changes against the record sets in the store, and commits the result in one
@@ -148,22 +131,19 @@ impl Local {
         // newer, the zone is newer too, and the guard fails.
         let before = self.current(zone, changes).await?;
         let mut after = before.clone();
-        let outcomes: PerItem<Outcome> = changes
-            .iter()
-            .map(|change| apply::decide(zone, &mut after, change))
-            .collect();
+        let outcomes: PerItem<Outcome> =
+            changes.iter().map(|change| apply::decide(zone, &mut after, change)).collect();
         let txn = write(zone, &before, &after);
         if txn.ops.is_empty() {
             return Ok(outcomes);
         }
-        let document = ZoneDocument {
-            serial: stored.document.serial.next(),
-            ..stored.document
-        };
+        let document = ZoneDocument { serial: stored.document.serial.next(), ..stored.document };
         let key = zone_key(zone);
-        let txn = txn
-            .guard(Space::Steering, key.as_str(), stored.modified)
-            .put(Space::Steering, key, encode(&document));
+        let txn = txn.guard(Space::Steering, key.as_str(), stored.modified).put(
+            Space::Steering,
+            key,
+            encode(&document),
+        );
         self.documents.commit(txn).await?;
         Ok(outcomes)
     }
@@ -186,10 +166,8 @@ impl Local {
                     && let Some(record) = state.get(Space::Steering, &row.key)
                 {
                     let document: SetDocument = decode(&row.key, &record.value)?;
-                    let current = StoredSet {
-                        data: document.into_data(),
-                        modified: Some(record.modified),
-                    };
+                    let current =
+                        StoredSet { data: document.into_data(), modified: Some(record.modified) };
                     sets.insert(set, current);
                 }
             }
@@ -289,11 +267,8 @@ impl DnsProvider for Local {
     }
 
     async fn zones(&self, cursor: Option<&str>) -> Result<ZonePage, ProviderError> {
-        let scan = Scan {
-            prefix: ZONES.to_owned(),
-            after: cursor.map(Arc::from),
-            limit: Some(PAGE),
-        };
+        let scan =
+            Scan { prefix: ZONES.to_owned(), after: cursor.map(Arc::from), limit: Some(PAGE) };
         let page = self
             .member
             .scan(Space::Steering, scan, Consistency::Linearizable)
@@ -302,22 +277,14 @@ impl DnsProvider for Local {
         let keys = page.items.iter().map(|(key, _)| key);
         let zones = keys.clone().filter_map(|key| documents::zone_of(key));
         Ok(ZonePage {
-            zones: zones
-                .map(|name| Zone {
-                    name,
-                    min_ttl: None,
-                })
-                .collect(),
+            zones: zones.map(|name| Zone { name, min_ttl: None }).collect(),
             next: keys.last().filter(|_| page.more).map(ToString::to_string),
         })
     }
 
     async fn lines(&self, _zone: &ZoneName) -> Result<Vec<Line>, ProviderError> {
         let line = |(code, label): &(&str, &str)| {
-            Some(Line {
-                code: LineCode::parse(code).ok()?,
-                label: (*label).to_owned(),
-            })
+            Some(Line { code: LineCode::parse(code).ok()?, label: (*label).to_owned() })
         };
         let mut own = self.files.all(&self.member).await;
         let declared = self.settings.lines.iter();
@@ -423,16 +390,9 @@ pub async fn delete_zone(member: &Member, zone: &ZoneName) -> Result<usize, Erro
     let key = zone_key(zone);
     let mut deleted = 0;
     loop {
-        let current = member
-            .get(Space::Steering, &key, Consistency::Linearizable)
-            .await?;
-        let scan = Scan {
-            limit: Some(DELETES),
-            ..Scan::prefix(sets_of(zone))
-        };
-        let page = member
-            .scan(Space::Steering, scan, Consistency::Stale)
-            .await?;
+        let current = member.get(Space::Steering, &key, Consistency::Linearizable).await?;
+        let scan = Scan { limit: Some(DELETES), ..Scan::prefix(sets_of(zone)) };
+        let page = member.scan(Space::Steering, scan, Consistency::Stale).await?;
         if current.is_none() && page.items.is_empty() {
             return Ok(deleted);
         }

@@ -23,10 +23,7 @@ impl Meter {
         let opts = |name: &str, help: &str| Opts::new(format!("portolan_nameserver_{name}"), help);
         let meter = Self {
             queries: IntCounterVec::new(
-                opts(
-                    "queries_total",
-                    "DNS queries, by transport and response code.",
-                ),
+                opts("queries_total", "DNS queries, by transport and response code."),
                 &["transport", "rcode"],
             )?,
             limited: IntCounterVec::new(
@@ -37,17 +34,11 @@ impl Meter {
                 &["action"],
             )?,
             transfers: IntCounterVec::new(
-                opts(
-                    "transfers_total",
-                    "Requests for zone transfers, by outcome.",
-                ),
+                opts("transfers_total", "Requests for zone transfers, by outcome."),
                 &["outcome"],
             )?,
             notifies: IntCounterVec::new(
-                opts(
-                    "notifies_total",
-                    "Notifications of new serials, by secondary and outcome.",
-                ),
+                opts("notifies_total", "Notifications of new serials, by secondary and outcome."),
                 &["secondary", "outcome"],
             )?,
             connections: IntGauge::with_opts(opts("tcp_connections", "Open TCP connections."))?,
@@ -85,8 +76,7 @@ impl Meter {
     }
 
     pub(crate) fn connections(&self, open: usize) {
-        self.connections
-            .set(i64::try_from(open).unwrap_or(i64::MAX));
+        self.connections.set(i64::try_from(open).unwrap_or(i64::MAX));
     }
 
     pub(crate) fn serves(&self, catalog: &Catalog) {
@@ -94,17 +84,14 @@ impl Meter {
         let mut zones = 0;
         for apex in catalog.served() {
             zones += 1;
-            self.serial
-                .with_label_values(&[&apex.origin.to_string()])
-                .set(apex.serial.0.into());
+            self.serial.with_label_values(&[&apex.origin.to_string()]).set(apex.serial.0.into());
         }
         self.zones.set(zones);
     }
 
     /// One zone has come, has changed or is gone.
     pub(crate) fn zone_changed(&self, before: Option<&Apex>, after: Option<&Apex>) {
-        self.zones
-            .add(i64::from(after.is_some()) - i64::from(before.is_some()));
+        self.zones.add(i64::from(after.is_some()) - i64::from(before.is_some()));
         if let Some(apex) = after {
             let serial = self.serial.with_label_values(&[&apex.origin.to_string()]);
             serial.set(apex.serial.0.into());

@@ -57,12 +57,7 @@ impl Nameserver {
             transfer_keys: TransferKeys::default(),
             started: Instant::now(),
         });
-        Ok(Some(Self {
-            shared,
-            member,
-            revision,
-            sockets,
-        }))
+        Ok(Some(Self { shared, member, revision, sockets }))
     }
 
     /// The first address that the server listens on.
@@ -87,14 +82,7 @@ impl Nameserver {
     }
 
     async fn serve(self, shutdown: CancellationToken) {
-        let (
-            shared,
-            Sockets {
-                addresses,
-                udp,
-                tcp,
-            },
-        ) = (&self.shared, self.sockets);
+        let (shared, Sockets { addresses, udp, tcp }) = (&self.shared, self.sockets);
         for address in &addresses {
             tracing::info!(%address, "dns server listens");
         }
@@ -107,13 +95,7 @@ impl Nameserver {
             ))),
             serve::tcp::serve(Arc::clone(shared), tcp, &shutdown),
             shared.lines.follow(&shutdown),
-            follow::follow(
-                &self.member,
-                &shared.catalogs,
-                &shared.meter,
-                self.revision,
-                &shutdown
-            ),
+            follow::follow(&self.member, &shared.catalogs, &shared.meter, self.revision, &shutdown),
             notify::run(shared, &self.member, &addresses, &shutdown),
         );
     }

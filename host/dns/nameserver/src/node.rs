@@ -57,11 +57,7 @@ impl Node {
         let rtype = wire::wire_type(&key.rtype);
         let rtype = rtype.ok_or_else(|| format!("the type {} is not served", key.rtype))?;
         let mut values = Vec::new();
-        for value in document
-            .iter()
-            .flat_map(|it| &it.values)
-            .filter(|it| it.enabled)
-        {
+        for value in document.iter().flat_map(|it| &it.values).filter(|it| it.enabled) {
             let (data, weight) = (&wire::bytes(&key.rtype, &value.content)?, value.weight);
             wire::read(rtype, data)?;
             values = pack(values, ServedValue { data, weight })?;
@@ -128,10 +124,7 @@ impl Node {
         let mut seen: Vec<ServedSet<'_>> = Vec::new();
         for line in line.lineage() {
             let mut sets = self.on(&line);
-            sets.retain(|set| {
-                seen.iter()
-                    .all(|nearer| nearer.code != set.code && !is_cname(set))
-            });
+            sets.retain(|set| seen.iter().all(|nearer| nearer.code != set.code && !is_cname(set)));
             seen.extend(sets);
             if seen.iter().any(is_cname) {
                 break;
@@ -173,10 +166,8 @@ impl View<'_> {
     pub(crate) fn all(&self, owner: &Name) -> Vec<Record> {
         let mut records: Vec<Record> = Vec::with_capacity(self.values.len());
         let is_weighted = self.is_weighted();
-        let served = self
-            .values
-            .iter()
-            .filter(|it| !is_weighted || it.weight.is_some_and(|it| it > 0));
+        let served =
+            self.values.iter().filter(|it| !is_weighted || it.weight.is_some_and(|it| it > 0));
         for record in served.filter_map(|it| self.record(owner, it)) {
             if !records.iter().any(|other| other.data == record.data) {
                 records.push(record);

@@ -67,12 +67,7 @@ pub(crate) async fn run(
         let secondaries = shared.options.notify.iter();
         let all = secondaries.map(|it| {
             let of_family = listen.iter().find(|own| own.is_ipv4() == it.is_ipv4());
-            notify_secondary(
-                shared,
-                of_family.unwrap_or(&listen[0]).ip(),
-                *it,
-                worker.part(it),
-            )
+            notify_secondary(shared, of_family.unwrap_or(&listen[0]).ip(), *it, worker.part(it))
         });
         let all = join_all(all);
         // Only its parts have something to report.
@@ -82,9 +77,7 @@ pub(crate) async fn run(
             _ = all => {}
         }
     };
-    member
-        .while_leading("dns notify", shutdown.clone(), work)
-        .await;
+    member.while_leading("dns notify", shutdown.clone(), work).await;
 }
 
 /// Notifies one secondary of every new serial.
@@ -96,9 +89,7 @@ async fn notify_secondary(shared: &Shared, listen: IpAddr, secondary: SocketAddr
         let notices: Vec<SerialNotice> = {
             let catalog = catalogs.borrow_and_update();
             let has_changed = |zone: &LowerName, serial| notified.get(zone) != Some(&serial);
-            let changed = catalog
-                .served()
-                .filter(|it| has_changed(&it.origin, it.serial));
+            let changed = catalog.served().filter(|it| has_changed(&it.origin, it.serial));
             let notices = changed.map(|apex| SerialNotice {
                 zone: apex.origin.clone(),
                 serial: apex.serial,
@@ -108,9 +99,7 @@ async fn notify_secondary(shared: &Shared, listen: IpAddr, secondary: SocketAddr
         };
         let mut has_failed = false;
         for some in notices.chunks(AT_ONCE) {
-            let sending = some
-                .iter()
-                .map(|notice| notify_once(shared, listen, secondary, notice));
+            let sending = some.iter().map(|notice| notify_once(shared, listen, secondary, notice));
             for (notice, result) in some.iter().zip(join_all(sending).await) {
                 if let Err(why) = result {
                     has_failed = true;
@@ -209,9 +198,7 @@ async fn warn_of_a_later_serial(listen: IpAddr, secondary: SocketAddr, notice: &
         _ => None,
     });
     if let Some(theirs) = theirs {
-        notice
-            .serial
-            .warn_if_behind(theirs, &notice.zone, secondary.ip());
+        notice.serial.warn_if_behind(theirs, &notice.zone, secondary.ip());
     }
 }
 
@@ -224,10 +211,7 @@ async fn exchange(
 ) -> io::Result<Result<Vec<u8>, Fault>> {
     let socket = UdpSocket::bind(source(listen, secondary)).await?;
     socket.connect(secondary).await?;
-    let (bytes, id) = (
-        message.to_vec().map_err(io::Error::other)?,
-        message.metadata.id,
-    );
+    let (bytes, id) = (message.to_vec().map_err(io::Error::other)?, message.metadata.id);
     let opened = Dialogue::open(&bytes, key.cloned(), id, tsig::now(), Expect::Answer);
     let (mut dialogue, bytes) = opened.map_err(io::Error::other)?;
     socket.send(&bytes).await?;

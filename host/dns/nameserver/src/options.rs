@@ -122,10 +122,7 @@ impl Options {
     /// Checks the rules that the types cannot express.
     pub(crate) fn check(&self) -> Result<(), String> {
         if !(512..=4096).contains(&self.udp_bytes) {
-            return Err(format!(
-                "udp_bytes is {}; write 512 to 4096",
-                self.udp_bytes
-            ));
+            return Err(format!("udp_bytes is {}; write 512 to 4096", self.udp_bytes));
         }
         let positive = [
             ("tcp_connections", self.tcp_connections > 0),

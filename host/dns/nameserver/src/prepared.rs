@@ -63,15 +63,9 @@ impl Responses {
             || self.period != period
             || self.bytes > ROOM
         {
-            *self = Self {
-                catalog: Arc::downgrade(catalog),
-                period,
-                ..Self::default()
-            };
+            *self = Self { catalog: Arc::downgrade(catalog), period, ..Self::default() };
         }
-        let cookie = query
-            .cookie()
-            .and_then(|it| keys.cookies.answer(it, source, keys.now));
+        let cookie = query.cookie().and_then(|it| keys.cookies.answer(it, source, keys.now));
         let is_proven = cookie.is_some_and(|it| it.is_valid);
         let locate = || lines.locate_behind(query.client(source), source.to_canonical());
         self.key.clear();
@@ -91,12 +85,7 @@ impl Responses {
             kept
         } else {
             let (located, dice) = (locate(), rand::random());
-            let sources = AnswerSources {
-                catalog,
-                lines,
-                keys,
-                dice,
-            };
+            let sources = AnswerSources { catalog, lines, keys, dice };
             self.key.truncate(bare);
             let Response::Reply(reply) = respond(&sources, &self.key, located.by, Transport::Tcp)
             else {
@@ -105,11 +94,7 @@ impl Responses {
             if !is_proven && !admit(reply.kind, &reply.subject) {
                 return Some(reply.rcode());
             }
-            scope = if reply.differs_by_line {
-                located.scope
-            } else {
-                0
-            };
+            scope = if reply.differs_by_line { located.scope } else { 0 };
             made = self.prepare(reply.into_bare(), located.line.as_str());
             &made
         };
@@ -143,8 +128,7 @@ impl Responses {
                 self.key.extend(line.as_bytes());
             }
             self.bytes += size_of::<Prepared>() + prepared.bytes.len() + self.key.len();
-            self.kept
-                .insert(self.key[..].into(), Some(Arc::clone(&prepared)));
+            self.kept.insert(self.key[..].into(), Some(Arc::clone(&prepared)));
         }
         prepared
     }

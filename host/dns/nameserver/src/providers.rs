@@ -28,11 +28,7 @@ pub struct LocalProviders {
 impl LocalProviders {
     /// Handles `local`, and passes all other plugins to `next`.
     pub fn new(member: Member, next: Arc<dyn Providers>) -> Self {
-        Self {
-            member,
-            next,
-            files: FileLines::default(),
-        }
+        Self { member, next, files: FileLines::default() }
     }
 
     /// Has `local` list the lines in this member's lines files, on all members.

@@ -139,8 +139,7 @@ impl Reply {
 
     /// A truncated response without records: the client retries over TCP.
     pub(crate) fn encode_truncated(&self) -> Vec<u8> {
-        self.try_encode(&self.message.truncate())
-            .unwrap_or_default()
+        self.try_encode(&self.message.truncate()).unwrap_or_default()
     }
 
     /// The same response with another code and without records.
@@ -199,11 +198,7 @@ pub(crate) fn respond(
     if request.version() > 0 {
         return Response::Reply(reply.refuse(ResponseCode::BADVERS));
     }
-    let cookie = match request
-        .edns
-        .as_ref()
-        .and_then(|it| it.option(EdnsCode::Cookie))
-    {
+    let cookie = match request.edns.as_ref().and_then(|it| it.option(EdnsCode::Cookie)) {
         Some(EdnsOption::Unknown(_, data)) => match CookieOption::read(data) {
             None => return Response::Reply(reply.refuse(ResponseCode::FormErr)),
             cookie => cookie,
@@ -212,8 +207,7 @@ pub(crate) fn respond(
     };
     let answered = cookie.and_then(|it| sources.keys.cookies.answer(it, source, sources.keys.now));
     if let (Some(edns), Some(cookie)) = (&mut reply.message.edns, answered) {
-        edns.options_mut()
-            .insert(EdnsOption::Unknown(COOKIE, cookie.data.into()));
+        edns.options_mut().insert(EdnsOption::Unknown(COOKIE, cookie.data.into()));
         reply.is_proven = cookie.is_valid;
     }
     let Some(query) = request.queries.first() else {
@@ -376,13 +370,10 @@ fn fill(mut reply: Reply, sources: &AnswerSources<'_>, query: &Query, client: &C
 }
 
 fn transfer(reply: Reply, request: &Message, query: &Query) -> Response {
-    let have = request
-        .authorities
-        .iter()
-        .find_map(|record| match &record.data {
-            RData::SOA(soa) => Some(Serial(soa.serial)),
-            _ => None,
-        });
+    let have = request.authorities.iter().find_map(|record| match &record.data {
+        RData::SOA(soa) => Some(Serial(soa.serial)),
+        _ => None,
+    });
     Response::Transfer(Transfer {
         reply,
         zone: LowerName::new(&query.name),

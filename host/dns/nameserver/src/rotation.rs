@@ -13,13 +13,9 @@ const POINTER: u8 = 0xc0;
 /// The answers without a signature at their end, and the bytes that it takes.
 fn before_signature(answers: &[Record]) -> (&[Record], usize) {
     match answers.split_last().map(|(last, rest)| (&last.data, rest)) {
-        Some((
-            RData::Unknown {
-                code: RecordType::RRSIG,
-                rdata,
-            },
-            rest,
-        )) => (rest, BEFORE_DATA + rdata.anything.len()),
+        Some((RData::Unknown { code: RecordType::RRSIG, rdata }, rest)) => {
+            (rest, BEFORE_DATA + rdata.anything.len())
+        }
         _ => (answers, 0),
     }
 }
@@ -61,12 +57,7 @@ impl Rotation {
         let mut starts = records.chunks(length).map(|record| &record[..BEFORE_DATA]);
         let are_alike = records[0] >= POINTER && starts.all(|it| it == &records[..BEFORE_DATA]);
         let are_last = message.authorities.is_empty() && message.additionals.is_empty();
-        (are_alike && are_last).then(|| Self {
-            count,
-            length,
-            after,
-            turn: AtomicUsize::new(0),
-        })
+        (are_alike && are_last).then(|| Self { count, length, after, turn: AtomicUsize::new(0) })
     }
 
     /// Puts the next address first, in a copy of the encoded response.

@@ -141,9 +141,7 @@ fn rname(contact: &str) -> Result<String, String> {
     };
     match wire::name(&spelled) {
         Ok(name) if name.iter().count() > 1 => Ok(spelled),
-        _ => Err(format!(
-            "`{contact}` is not a mail address; write `hostmaster@example.com`"
-        )),
+        _ => Err(format!("`{contact}` is not a mail address; write `hostmaster@example.com`")),
     }
 }
 
@@ -185,10 +183,7 @@ mod tests {
             (json!({"contact": "a@b c"}), "settings.contact: `b c`"),
             (json!({"retry": 0}), "settings.retry: is 0"),
             (json!({"lines": ["a b"]}), "settings.lines[0]: `a b`"),
-            (
-                json!({"ttl": 2_147_483_648_u32}),
-                "settings.ttl: is 2147483648",
-            ),
+            (json!({"ttl": 2_147_483_648_u32}), "settings.ttl: is 2147483648"),
             (json!({"serials": 1}), "settings.serials: unknown field"),
             (json!({"serial": -1}), "settings.serial: invalid value"),
         ];

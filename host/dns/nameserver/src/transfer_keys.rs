@@ -141,8 +141,7 @@ fn keys_of(unsealed: UnsealedBinding) -> Option<BindingKeys> {
     let settings = Settings::parse(unsealed.settings);
     let keys = settings.and_then(|it| BindingKeys::new(&it.tsig, &unsealed.credentials));
     let binding = unsealed.binding;
-    keys.inspect_err(|error| tracing::error!(%binding, %error, "tsig keys cannot be used"))
-        .ok()
+    keys.inspect_err(|error| tracing::error!(%binding, %error, "tsig keys cannot be used")).ok()
 }
 
 #[cfg(test)]
@@ -182,16 +181,8 @@ mod tests {
             (json!({}), 1, "credentials.a: the provider local"),
             (json!({"a": {}, "b": {}}), 2, "credentials.b: it is not"),
             (json!({"a": {"name": "x y"}}), 1, "settings.tsig.a: `x y`"),
-            (
-                json!({"a": {"algorithm": "hmac-md5"}}),
-                1,
-                "settings.tsig.a.algorithm: is none of",
-            ),
-            (
-                json!({"a": {"secret": "top secret"}}),
-                1,
-                "settings.tsig.a.secret: unknown field",
-            ),
+            (json!({"a": {"algorithm": "hmac-md5"}}), 1, "settings.tsig.a.algorithm: is none of"),
+            (json!({"a": {"secret": "top secret"}}), 1, "settings.tsig.a.secret: unknown field"),
         ] {
             let error = keys(&tsig, &secrets[..given]).unwrap_err().to_string();
             assert!(error.starts_with(words), "{error}");

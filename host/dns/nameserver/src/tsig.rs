@@ -40,11 +40,7 @@ impl Keyed {
         let authority = catalog.authority(&name, question.query_type);
         let zone = authority.map_or(&name, |(_, apex)| &apex.origin);
         let keys = shared.transfer_keys.of(zone).unwrap_or_default();
-        Some(Self {
-            request,
-            query,
-            keys,
-        })
+        Some(Self { request, query, keys })
     }
 
     /// Answers the request only if its signature is right.

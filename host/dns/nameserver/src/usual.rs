@@ -153,12 +153,7 @@ impl<'a> Opt<'a> {
             0 => 0,
             _ => flags & (DNSSEC_OK | COMPACT_OK.to_be_bytes()[0]),
         };
-        Some(Self {
-            payload,
-            flags,
-            subnet,
-            cookie,
-        })
+        Some(Self { payload, flags, subnet, cookie })
     }
 }
 

@@ -78,11 +78,7 @@ mod tests {
     fn contents_take_the_form_of_the_wire() {
         let cases: [(&str, &str, &[u8]); 13] = [
             ("A", "192.0.2.1", &[192, 0, 2, 1]),
-            (
-                "AAAA",
-                "::1",
-                &[0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1],
-            ),
+            ("AAAA", "::1", &[0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]),
             ("CNAME", "a.b.", b"\x01a\x01b\0"),
             ("NS", "_x.0/25.b", b"\x02_x\x040/25\x01b\0"),
             ("MX", "10 a.b", b"\0\x0a\x01a\x01b\0"),
@@ -91,11 +87,7 @@ mod tests {
             ("TXT", "a \"b\" \\", b"\x07a \"b\" \\"),
             ("TXT", "\"a b\" \"\\200\"", b"\x03a b\x01\xc8"),
             ("TXT", "", b"\0"),
-            (
-                "CAA",
-                "128 issue \"ca.example; x=1\"",
-                b"\x80\x05issueca.example; x=1",
-            ),
+            ("CAA", "128 issue \"ca.example; x=1\"", b"\x80\x05issueca.example; x=1"),
             ("HTTPS", "1 . port=53", b"\0\x01\0\0\x03\0\x02\0\x35"),
             ("TYPE65400", "\\# 0", b""),
         ];

@@ -68,11 +68,8 @@ impl Apex {
     /// Converts the document to wire format.
     pub(crate) fn new(zone: &ZoneName, document: &ZoneDocument) -> Result<Self, String> {
         let authority = &document.authority;
-        let hosts: Result<Vec<Name>, String> = authority
-            .ns
-            .iter()
-            .map(|host| wire::name(host.as_str()))
-            .collect();
+        let hosts: Result<Vec<Name>, String> =
+            authority.ns.iter().map(|host| wire::name(host.as_str())).collect();
         let hosts = hosts?;
         let primary = hosts.first().cloned().ok_or("it has no name server")?;
         // `hostmaster` does not fit before the longest zones.
@@ -138,13 +135,10 @@ impl Zone {
     }
 
     fn complete_apex(&mut self) {
-        self.apex = self
-            .configured
-            .as_ref()
-            .map(|apex| match self.node(&apex.origin) {
-                Some(node) => Arc::new(Apex::clone(apex).with(&node)),
-                None => Arc::clone(apex),
-            });
+        self.apex = self.configured.as_ref().map(|apex| match self.node(&apex.origin) {
+            Some(node) => Arc::new(Apex::clone(apex).with(&node)),
+            None => Arc::clone(apex),
+        });
     }
 
     /// Sets a record set. Without a document, or if all of its values are disabled, it is removed.
@@ -154,10 +148,7 @@ impl Zone {
         document: Option<&SetDocument>,
     ) -> Result<(), String> {
         let name = NameKey::of(&wire::name(key.name.as_str())?);
-        let Node(after) = self
-            .node_at(&name)
-            .unwrap_or_default()
-            .with(key, document)?;
+        let Node(after) = self.node_at(&name).unwrap_or_default().with(key, document)?;
         if after.is_empty() {
             self.nodes.remove(&name);
         } else {

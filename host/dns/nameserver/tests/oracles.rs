@@ -66,10 +66,7 @@ fn set(text: &str) -> RecordSet {
         weight: None,
         enabled: true,
     };
-    let data = RecordData {
-        ttl: 300,
-        values: contents.split(", ").map(value).collect(),
-    };
+    let data = RecordData { ttl: 300, values: contents.split(", ").map(value).collect() };
     let key = RecordKey {
         name: DomainName::in_zone(name, &zone()).unwrap(),
         rtype: rtype.clone(),
@@ -102,9 +99,7 @@ impl World {
             calls_per_second: None,
             access: Default::default(),
         };
-        let provider = LocalProviders::new(member.clone(), twins)
-            .connect(account)
-            .unwrap();
+        let provider = LocalProviders::new(member.clone(), twins).connect(account).unwrap();
         let lines = data.path().join("lines.txt");
         std::fs::write(&lines, "CT 10.0.0.0/8\nCT 2001:db8::/32\nCU 10.128.0.0/9\n").unwrap();
         let mut world = Self {
@@ -119,10 +114,7 @@ impl World {
             listen: Some(world.address.into()),
             lines: Some(lines),
             transfer: vec!["127.0.0.1/32".parse().unwrap()],
-            rate: RateOptions {
-                answers_per_second: 0,
-                ..RateOptions::default()
-            },
+            rate: RateOptions { answers_per_second: 0, ..RateOptions::default() },
             ..Options::default()
         };
         let started = Nameserver::start(member, options, &Registry::new()).await;
@@ -164,11 +156,7 @@ impl World {
         ];
         let change = |text: &&str| {
             let set = set(text);
-            Change {
-                key: set.key.clone(),
-                before: None,
-                after: Some(set),
-            }
+            Change { key: set.key.clone(), before: None, after: Some(set) }
         };
         let changes: Vec<Change> = sets.iter().map(change).collect();
         let results = self.provider.apply(&zone(), &changes).await.unwrap();
@@ -191,11 +179,8 @@ impl World {
 
     /// Asks the question with `dig`, without an automatic retry over TCP.
     fn by_dig(&self, question: &Question) -> Seen {
-        let mut arguments = vec![
-            "+ignore".to_owned(),
-            question.name.to_owned(),
-            question.rtype.to_owned(),
-        ];
+        let mut arguments =
+            vec!["+ignore".to_owned(), question.name.to_owned(), question.rtype.to_owned()];
         arguments.extend(question.tcp.then(|| "+tcp".to_owned()));
         arguments.extend(question.subnet.map(|subnet| format!("+subnet={subnet}")));
         arguments.push(match (question.bytes, question.subnet) {
@@ -225,10 +210,7 @@ impl World {
         let output = python.wait_with_output().unwrap();
         assert!(output.status.success());
         let printed = String::from_utf8(output.stdout).unwrap();
-        printed
-            .lines()
-            .map(|line| serde_json::from_str(line).unwrap())
-            .collect()
+        printed.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
     }
 }
 
@@ -275,30 +257,18 @@ fn read_dig(printed: &str) -> Seen {
 }
 
 fn plain(name: &'static str, rtype: &'static str) -> Question {
-    Question {
-        name,
-        rtype,
-        ..Question::default()
-    }
+    Question { name, rtype, ..Question::default() }
 }
 
 fn from(name: &'static str, subnet: &'static str) -> Question {
-    Question {
-        subnet: Some(subnet),
-        ..plain(name, "A")
-    }
+    Question { subnet: Some(subnet), ..plain(name, "A") }
 }
 
 /// An authoritative answer with these records.
 fn answer(records: &[&str]) -> Seen {
     let mut answer: Vec<String> = records.iter().map(ToString::to_string).collect();
     answer.sort();
-    Seen {
-        status: "NOERROR".to_owned(),
-        aa: true,
-        answer,
-        ..Seen::default()
-    }
+    Seen { status: "NOERROR".to_owned(), aa: true, answer, ..Seen::default() }
 }
 
 /// Asks both clients and expects the same answer from both. `SERIAL` stands for the zone's serial.
@@ -343,16 +313,10 @@ fn denied(status: &str) -> Seen {
 async fn types_that_need_nothing_but_to_be_looked_up_are_understood() {
     let world = World::start().await;
     let cases = [
-        (
-            plain("sub.example.com.", "DS"),
-            "60485 5 1 abababababababababababababababababababab",
-        ),
+        (plain("sub.example.com.", "DS"), "60485 5 1 abababababababababababababababababababab"),
         (plain("svc.example.com.", "HTTPS"), r#"1 . alpn="h2""#),
         (plain("svc.example.com.", "TLSA"), "3 1 0 abcd"),
-        (
-            plain("svc.example.com.", "SSHFP"),
-            "4 1 abababababababababababababababababababab",
-        ),
+        (plain("svc.example.com.", "SSHFP"), "4 1 abababababababababababababababababababab"),
         (
             plain("svc.example.com.", "NAPTR"),
             r#"100 10 "u" "e2u+sip" "!^.*$!sip:a@example.com!" ."#,
@@ -362,18 +326,12 @@ async fn types_that_need_nothing_but_to_be_looked_up_are_understood() {
     let questions: Vec<Question> = cases.iter().map(|(question, _)| question.clone()).collect();
     let by_dnspython: Vec<Seen> = world.by_dnspython(&questions);
     for ((question, content), second) in cases.iter().zip(by_dnspython) {
-        let expected = format!(
-            "{} 300 in {} {content}",
-            question.name,
-            question.rtype.to_lowercase()
-        );
+        let expected =
+            format!("{} 300 in {} {content}", question.name, question.rtype.to_lowercase());
         for seen in [world.by_dig(question), second] {
             // The clients write hexadecimal digits in different cases.
-            let found: Vec<String> = seen
-                .answer
-                .iter()
-                .map(|record| record.to_lowercase())
-                .collect();
+            let found: Vec<String> =
+                seen.answer.iter().map(|record| record.to_lowercase()).collect();
             assert_eq!(found, [expected.as_str()], "{question:?}");
         }
     }
@@ -383,29 +341,15 @@ async fn types_that_need_nothing_but_to_be_looked_up_are_understood() {
 async fn dig_and_dnspython_see_what_stands_there() {
     let world = World::start().await;
     let soa = format!("example.com. 3600 {SOA}");
-    let ns = [
-        "example.com. 3600 IN NS ns1.example.com.",
-        "example.com. 3600 IN NS ns2.example.net.",
-    ];
-    let www = [
-        "www.example.com. 300 IN A 192.0.2.80",
-        "www.example.com. 300 IN A 192.0.2.81",
-    ];
+    let ns =
+        ["example.com. 3600 IN NS ns1.example.com.", "example.com. 3600 IN NS ns2.example.net."];
+    let www = ["www.example.com. 300 IN A 192.0.2.80", "www.example.com. 300 IN A 192.0.2.81"];
     let cases = [
         (plain("example.com.", "SOA"), answer(&[&soa])),
         (plain("example.com.", "NS"), answer(&ns)),
         (plain("www.example.com.", "A"), answer(&www)),
-        (
-            Question {
-                tcp: true,
-                ..plain("www.example.com.", "A")
-            },
-            answer(&www),
-        ),
-        (
-            plain("www.example.com.", "AAAA"),
-            answer(&["www.example.com. 300 IN AAAA 2001:db8::80"]),
-        ),
+        (Question { tcp: true, ..plain("www.example.com.", "A") }, answer(&www)),
+        (plain("www.example.com.", "AAAA"), answer(&["www.example.com. 300 IN AAAA 2001:db8::80"])),
         (
             plain("example.com.", "MX"),
             answer(&[
@@ -440,11 +384,7 @@ async fn dig_and_dnspython_see_what_stands_there() {
         ),
         (
             plain("alias.example.com.", "A"),
-            answer(&[
-                "alias.example.com. 300 IN CNAME www.example.com.",
-                www[0],
-                www[1],
-            ]),
+            answer(&["alias.example.com. 300 IN CNAME www.example.com.", www[0], www[1]]),
         ),
         (
             plain("out.example.com.", "A"),
@@ -468,13 +408,7 @@ async fn dig_and_dnspython_see_what_stands_there() {
                 ..Seen::default()
             },
         ),
-        (
-            plain("www.example.org.", "A"),
-            Seen {
-                status: "REFUSED".to_owned(),
-                ..Seen::default()
-            },
-        ),
+        (plain("www.example.org.", "A"), Seen { status: "REFUSED".to_owned(), ..Seen::default() }),
     ];
     check(&world, &cases);
 }
@@ -482,25 +416,14 @@ async fn dig_and_dnspython_see_what_stands_there() {
 #[tokio::test(flavor = "multi_thread")]
 async fn they_get_the_answer_of_the_line_that_they_ask_for() {
     let world = World::start().await;
-    let scoped = |scope, seen: Seen| Seen {
-        scope: Some(scope),
-        ..seen
-    };
+    let scoped = |scope, seen: Seen| Seen { scope: Some(scope), ..seen };
     let www = |host: u8| answer(&[&format!("www.example.com. 300 IN A 192.0.2.{host}")]);
-    let default = answer(&[
-        "www.example.com. 300 IN A 192.0.2.80",
-        "www.example.com. 300 IN A 192.0.2.81",
-    ]);
+    let default =
+        answer(&["www.example.com. 300 IN A 192.0.2.80", "www.example.com. 300 IN A 192.0.2.81"]);
     let cases = [
         (from("www.example.com.", "10.1.0.0/16"), scoped(9, www(82))),
-        (
-            from("www.example.com.", "10.200.0.0/16"),
-            scoped(9, www(83)),
-        ),
-        (
-            from("www.example.com.", "2001:db8:1::/48"),
-            scoped(32, www(82)),
-        ),
+        (from("www.example.com.", "10.200.0.0/16"), scoped(9, www(83))),
+        (from("www.example.com.", "2001:db8:1::/48"), scoped(32, www(82))),
         (from("www.example.com.", "192.0.2.0/24"), scoped(1, default)),
         (
             from("ns1.example.com.", "10.1.0.0/16"),
@@ -510,10 +433,7 @@ async fn they_get_the_answer_of_the_line_that_they_ask_for() {
             from("ct.example.com.", "10.1.0.0/16"),
             scoped(9, answer(&["ct.example.com. 300 IN A 192.0.2.84"])),
         ),
-        (
-            from("ct.example.com.", "10.200.0.0/16"),
-            scoped(9, denied("NOERROR")),
-        ),
+        (from("ct.example.com.", "10.200.0.0/16"), scoped(9, denied("NOERROR"))),
     ];
     check(&world, &cases);
 }
@@ -522,41 +442,19 @@ async fn they_get_the_answer_of_the_line_that_they_ask_for() {
 async fn what_is_too_long_for_udp_comes_over_tcp() {
     let world = World::start().await;
     let question = plain("many.example.com.", "A");
-    let truncated = Seen {
-        tc: true,
-        ..answer(&[])
-    };
-    let all: Vec<String> = (0..200)
-        .map(|host| format!("many.example.com. 300 IN A 198.51.100.{host}"))
-        .collect();
+    let truncated = Seen { tc: true, ..answer(&[]) };
+    let all: Vec<String> =
+        (0..200).map(|host| format!("many.example.com. 300 IN A 198.51.100.{host}")).collect();
     let all: Vec<&str> = all.iter().map(String::as_str).collect();
     let cases = [
         (question.clone(), truncated),
-        (
-            Question {
-                bytes: Some(4096),
-                ..question.clone()
-            },
-            Seen {
-                tc: true,
-                ..answer(&[])
-            },
-        ),
-        (
-            Question {
-                tcp: true,
-                ..question.clone()
-            },
-            answer(&all),
-        ),
+        (Question { bytes: Some(4096), ..question.clone() }, Seen { tc: true, ..answer(&[]) }),
+        (Question { tcp: true, ..question.clone() }, answer(&all)),
     ];
     check(&world, &cases);
     // And automatically, as a resolver does it.
     let printed = world.dig(&[question.name.to_owned(), "A".to_owned()]);
-    assert!(
-        printed.contains("Truncated, retrying in TCP mode"),
-        "{printed}"
-    );
+    assert!(printed.contains("Truncated, retrying in TCP mode"), "{printed}");
     assert_eq!(
         printed.matches(" 198.51.100.").count() + printed.matches("\t198.51.100.").count(),
         200
@@ -577,12 +475,9 @@ async fn both_transfer_the_same_zone() {
         "example.com.".to_owned(),
         "AXFR".to_owned(),
     ]);
-    let lines = printed
-        .lines()
-        .filter(|line| !line.is_empty() && !line.starts_with(';'));
-    let mut first: Vec<String> = lines
-        .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "))
-        .collect();
+    let lines = printed.lines().filter(|line| !line.is_empty() && !line.starts_with(';'));
+    let mut first: Vec<String> =
+        lines.map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
     first.sort();
     let second: Vec<Transferred> = world.by_dnspython(&[plain("example.com.", "AXFR")]);
     let mut second = second.into_iter().next().unwrap().records;
@@ -593,21 +488,9 @@ async fn both_transfer_the_same_zone() {
     }
     assert_eq!(first.len(), second.len());
     // 200 addresses of many, two of www, and nothing of the other lines.
+    assert!(first.iter().any(|record| record == "www.example.com. 300 IN A 192.0.2.81"));
     assert!(
-        first
-            .iter()
-            .any(|record| record == "www.example.com. 300 IN A 192.0.2.81")
+        !first.iter().any(|record| record.ends_with("192.0.2.82") || record.starts_with("ct."))
     );
-    assert!(
-        !first
-            .iter()
-            .any(|record| record.ends_with("192.0.2.82") || record.starts_with("ct."))
-    );
-    assert_eq!(
-        first
-            .iter()
-            .filter(|record| record.starts_with("many."))
-            .count(),
-        200
-    );
+    assert_eq!(first.iter().filter(|record| record.starts_with("many.")).count(), 200);
 }

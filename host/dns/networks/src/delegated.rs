@@ -22,16 +22,7 @@ pub(crate) fn read(text: &str, networks: &mut Networks) -> Result<(), NetworksEr
                 let total = &mut announced[usize::from(kind == "ipv6")];
                 *total = total.saturating_add(count.parse().unwrap_or(0));
             }
-            [
-                _,
-                country,
-                kind @ ("ipv4" | "ipv6"),
-                start,
-                count,
-                _,
-                status,
-                ..,
-            ] => {
+            [_, country, kind @ ("ipv4" | "ipv6"), start, count, _, status, ..] => {
                 let range = range(kind, start, count).map_err(wrong)?;
                 found[index(range.family)] += 1;
                 let is_in_use = !["available", "reserved"].contains(&status);

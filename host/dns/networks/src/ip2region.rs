@@ -35,9 +35,7 @@ pub(crate) fn read(text: &str, networks: &mut Networks) -> Result<(), NetworksEr
         // A row that is cut short would put its network on another line.
         let expected = *width.get_or_insert(fields.max(6));
         if fields < expected {
-            return Err(wrong(format!(
-                "it has {fields} fields, not {expected}; {SHAPE}"
-            )));
+            return Err(wrong(format!("it has {fields} fields, not {expected}; {SHAPE}")));
         }
         if known.len() > MAX_PLACES {
             known.clear();
@@ -65,11 +63,7 @@ fn split(row: &str) -> Result<(AddressRange, &str), String> {
 }
 
 fn line_of(place: &str) -> Option<LineCode> {
-    let fields: Vec<&str> = place
-        .trim_end_matches(['|', ' '])
-        .split('|')
-        .map(str::trim)
-        .collect();
+    let fields: Vec<&str> = place.trim_end_matches(['|', ' ']).split('|').map(str::trim).collect();
     let (country, last) = (*fields.first()?, *fields.last()?);
     // The oldest edition names all countries in Chinese, and ends with the ISP: `BT` there is not Bhutan.
     let is_oldest = !country.is_ascii() && fields.get(1) == Some(&"0");

@@ -38,9 +38,7 @@ impl LineList {
             (list.wrong_row, list.fault) = (Some(row), Some(fault));
             return list;
         }
-        let rows = (1..)
-            .zip(text.lines())
-            .skip_while(|(_, row)| is_heading(row));
+        let rows = (1..).zip(text.lines()).skip_while(|(_, row)| is_heading(row));
         for (number, row) in rows.map(|(number, row)| (number, words(row))) {
             if row.is_empty() {
                 continue;
@@ -56,8 +54,7 @@ impl LineList {
                 Err(reason) => {
                     wrong += 1;
                     list.wrong_row.get_or_insert(number);
-                    list.fault
-                        .get_or_insert_with(|| format!("line {number}: {reason}"));
+                    list.fault.get_or_insert_with(|| format!("line {number}: {reason}"));
                 }
             }
         }
@@ -73,10 +70,7 @@ impl LineList {
 /// The number of the first row that is too long to be split, and that fault.
 pub(crate) fn overlong_row(text: &str) -> Option<(usize, String)> {
     let number = 1 + text.lines().position(|row| row.len() > MAX_ROW_MIB << 20)?;
-    Some((
-        number,
-        format!("line {number}: it is longer than {MAX_ROW_MIB} MiB"),
-    ))
+    Some((number, format!("line {number}: it is longer than {MAX_ROW_MIB} MiB")))
 }
 
 /// A line code, with or without a colon after it.
@@ -117,13 +111,10 @@ fn words(row: &str) -> Vec<&str> {
     let is_common = |word| line_code(word).is_ok_and(|it| it.is_known());
     let (mut has_code, mut looked_at) = (false, 0);
     for field in fields {
-        has_code |= words[looked_at..]
-            .iter()
-            .any(|word| network(word).is_none());
+        has_code |= words[looked_at..].iter().any(|word| network(word).is_none());
         looked_at = words.len();
-        let is_data = field
-            .iter()
-            .all(|word| network(word).is_some() || !has_code && is_common(word));
+        let is_data =
+            field.iter().all(|word| network(word).is_some() || !has_code && is_common(word));
         if words.is_empty() || !is_data {
             break;
         }
@@ -157,26 +148,20 @@ fn entries(row: &[&str], of_file: Option<&LineCode>) -> Result<Vec<ListEntry>, S
     let entry = |word: &&str| match network(word) {
         None => Err(no_network(word)),
         // It may as well be a wrong prefix, which would take in far too many clients.
-        Some(network) if network.trunc() != network => Err(format!(
-            "`{word}` has bits beyond its prefix; write `{}`",
-            network.trunc()
-        )),
+        Some(network) if network.trunc() != network => {
+            Err(format!("`{word}` has bits beyond its prefix; write `{}`", network.trunc()))
+        }
         Some(network) => Ok((line.clone(), network)),
     };
     networks.iter().map(entry).collect()
 }
 
 fn network(word: &str) -> Option<IpNet> {
-    word.parse()
-        .ok()
-        .or_else(|| word.parse::<IpAddr>().ok().map(IpNet::from))
+    word.parse().ok().or_else(|| word.parse::<IpAddr>().ok().map(IpNet::from))
 }
 
 fn no_network(word: &str) -> String {
-    format!(
-        "{} is not a network; write `203.0.113.0/24` or `2001:db8::/32`",
-        quoted(word)
-    )
+    format!("{} is not a network; write `203.0.113.0/24` or `2001:db8::/32`", quoted(word))
 }
 
 #[cfg(test)]
@@ -188,10 +173,7 @@ mod tests {
     fn read(text: &str, line: Option<&str>) -> Result<String, String> {
         let line = line.map(|line| line_code(line).unwrap());
         let list = LineList::parse(text, line.as_ref());
-        let shown = list
-            .entries
-            .iter()
-            .map(|(line, network)| format!("{line} {network};"));
+        let shown = list.entries.iter().map(|(line, network)| format!("{line} {network};"));
         list.fault.map_or_else(|| Ok(shown.collect()), Err)
     }
 
@@ -212,10 +194,7 @@ mod tests {
         let both = "CT 10.0.0.0/8;CT 2001:db8::/32;";
         assert_eq!(read("CT 10.0.0.0/8; 2001:db8::/32", None).unwrap(), both);
         assert_eq!(read("CT 10.0.0.0/8 2001:db8::/32", None).unwrap(), both);
-        assert_eq!(
-            read("10.0.0.0/8\nct 2001:db8::/32", Some("电信")).unwrap(),
-            both
-        );
+        assert_eq!(read("10.0.0.0/8\nct 2001:db8::/32", Some("电信")).unwrap(), both);
     }
 
     #[test]
@@ -223,11 +202,7 @@ mod tests {
         let cases = [
             ("CT", None, "line 1: write `<line code> <network>`"),
             ("\n\nCT 1.2.3", None, "line 3: `1.2.3` is not a network"),
-            (
-                "CT 1.2.3.4/33",
-                None,
-                "line 1: `1.2.3.4/33` is not a network",
-            ),
+            ("CT 1.2.3.4/33", None, "line 1: `1.2.3.4/33` is not a network"),
             ("CT 10.1.2.3/8", None, "write `10.0.0.0/8`"),
             ("CT 10.0.0.0/8 x\nCU", None, "(2 lines are wrong)"),
             ("10.0.0.0,10.0.0.255,电信", None, "may be a range"),

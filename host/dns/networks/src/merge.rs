@@ -96,12 +96,8 @@ impl Sweep<'_> {
 
     fn enter(&mut self, source: usize, Span { first, last, line }: Span) {
         let rank = (self.sources[source].priority, last - first, source);
-        let open = Open {
-            rank,
-            last,
-            line: self.numbers[source][line as usize],
-            is_overruled: false,
-        };
+        let open =
+            Open { rank, last, line: self.numbers[source][line as usize], is_overruled: false };
         let place = self.open.partition_point(|other| other.rank <= rank);
         self.open.insert(place, open);
     }

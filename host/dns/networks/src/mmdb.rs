@@ -55,9 +55,7 @@ pub(crate) fn read(bytes: &[u8], networks: &mut Networks) -> Result<(), Networks
         // A tree has one leaf more than nodes, and a node takes six bytes or more. A file whose nodes are shared
         // could have leaves without end.
         if count > bytes.len() {
-            return Err(NetworksError::new(
-                "the MMDB is damaged: its index is no tree",
-            ));
+            return Err(NetworksError::new("the MMDB is damaged: its index is no tree"));
         }
         let found = found.map_err(damaged)?;
         let Some(offset) = found.offset() else {
@@ -81,9 +79,7 @@ fn line_of(record: &LookupResult<'_, &[u8]>) -> Option<LineCode> {
     // A field of another type is one that this publisher uses for something else.
     let texts = |fields: &[Field]| -> Vec<&str> {
         let fields = fields.iter();
-        fields
-            .filter_map(|field| record.decode_path(field).ok()?)
-            .collect()
+        fields.filter_map(|field| record.decode_path(field).ok()?).collect()
     };
     match texts(&COUNTRIES).into_iter().find(|code| code.len() == 2) {
         Some("CN") => place::in_china(&texts(&PROVINCES), &texts(&OWNERS)),

@@ -84,9 +84,7 @@ impl Networks {
         }
         self.push(range, line);
         match self.lines.len() > MAX_LINES {
-            true => Err(NetworksError::new(format!(
-                "it has more than {MAX_LINES} lines"
-            ))),
+            true => Err(NetworksError::new(format!("it has more than {MAX_LINES} lines"))),
             false => Ok(()),
         }
     }
@@ -122,11 +120,7 @@ impl Networks {
     /// a list of IPv4 networks says nothing about IPv6.
     #[must_use]
     pub fn inverted(mut self, line: &LineCode) -> Self {
-        let mut outside = Self {
-            format: self.format,
-            is_inverted: true,
-            ..Self::default()
-        };
+        let mut outside = Self { format: self.format, is_inverted: true, ..Self::default() };
         let is_listed = self.spans.each_ref().map(|spans| !spans.is_empty());
         for network in NOT_PUBLIC.iter().filter_map(|it| it.parse::<IpNet>().ok()) {
             self.push(network.into(), line);
@@ -139,14 +133,7 @@ impl Networks {
             for &Span { first, last, .. } in spans.iter() {
                 if covered < highest(family) && covered + 1 < first {
                     let (first, last) = (covered + 1, first - 1);
-                    outside.push(
-                        AddressRange {
-                            family,
-                            first,
-                            last,
-                        },
-                        line,
-                    );
+                    outside.push(AddressRange { family, first, last }, line);
                 }
                 covered = covered.max(last);
             }

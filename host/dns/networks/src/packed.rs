@@ -19,12 +19,8 @@ use crate::read::LineFormat;
 /// No text begins like this. The last byte is the version.
 pub(crate) const SIGNATURE: &[u8] = b"\x89lines\x00\x01";
 /// By their numbers, so new ones go at the end.
-const FORMATS: [LineFormat; 4] = [
-    LineFormat::List,
-    LineFormat::Ip2region,
-    LineFormat::Delegated,
-    LineFormat::Mmdb,
-];
+const FORMATS: [LineFormat; 4] =
+    [LineFormat::List, LineFormat::Ip2region, LineFormat::Delegated, LineFormat::Mmdb];
 
 /// The most networks in one source, and in all of them together.
 pub const MAX_NETWORKS: usize = 4_000_000;
@@ -69,13 +65,7 @@ impl PackedNetworks {
             }
             section
         });
-        Self {
-            bytes,
-            format,
-            is_inverted: networks.is_inverted,
-            lines: networks.lines,
-            sections,
-        }
+        Self { bytes, format, is_inverted: networks.is_inverted, lines: networks.lines, sections }
     }
 
     /// Reads what [`Self::bytes`] has given, and checks all of it.
@@ -121,10 +111,7 @@ impl PackedNetworks {
     /// Refuses what is too much for one source.
     pub fn check_limits(&self) -> Result<(), NetworksError> {
         let networks = self.counts().iter().sum();
-        let limits = [
-            ("networks", networks, MAX_NETWORKS),
-            ("lines", self.lines.len(), MAX_LINES),
-        ];
+        let limits = [("networks", networks, MAX_NETWORKS), ("lines", self.lines.len(), MAX_LINES)];
         if let Some((what, count, most)) = limits.iter().find(|(_, count, most)| count > most) {
             let reason = format!("it has {count} {what}; the limit is {most}");
             return Err(NetworksError::new(reason));
@@ -175,10 +162,7 @@ impl PackedNetworks {
     /// The number of networks on each line.
     pub fn by_line(&self) -> BTreeMap<LineCode, usize> {
         let mut counts = vec![0; self.lines.len()];
-        for span in Family::ALL
-            .into_iter()
-            .flat_map(|family| self.spans(family))
-        {
+        for span in Family::ALL.into_iter().flat_map(|family| self.spans(family)) {
             counts[span.line as usize] += 1;
         }
         self.lines.iter().cloned().zip(counts).collect()
@@ -198,15 +182,9 @@ impl PackedNetworks {
     /// The ranges that have an address.
     pub(crate) fn around(&self, client: IpAddr) -> impl Iterator<Item = (AddressRange, &LineCode)> {
         let (family, client) = (Family::of(client), number(client));
-        let begun = self
-            .spans(family)
-            .take_while(move |it| { it.first } <= client);
+        let begun = self.spans(family).take_while(move |it| { it.first } <= client);
         begun.filter_map(move |Span { first, last, line }| {
-            let range = AddressRange {
-                family,
-                first,
-                last,
-            };
+            let range = AddressRange { family, first, last };
             (last >= client).then(|| (range, &self.lines[line as usize]))
         })
     }

@@ -6,14 +6,8 @@ use portolan_dns::LineCode;
 const ISPS: [(&str, &[&str]); 4] = [
     ("CT", &["电信", "chinanet", "china telecom", "chinatelecom"]),
     ("CU", &["联通", "网通", "unicom", "china169"]),
-    (
-        "CMCC",
-        &["移动", "铁通", "china mobile", "chinamobile", "tietong"],
-    ),
-    (
-        "CNEdu",
-        &["教育网", "cernet", "china education and research"],
-    ),
+    ("CMCC", &["移动", "铁通", "china mobile", "chinamobile", "tietong"]),
+    ("CNEdu", &["教育网", "cernet", "china education and research"]),
 ];
 
 /// Some databases have these as provinces of `CN`. Their networks are not those of the mainland's ISPs.

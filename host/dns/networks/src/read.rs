@@ -153,9 +153,7 @@ pub(crate) fn rows(text: &str) -> impl Iterator<Item = (usize, &str)> {
 
 /// The format of a text that is a table of many columns, and what separates those.
 fn table_format(text: &str) -> Option<(LineFormat, char)> {
-    let rows = text
-        .lines()
-        .filter(|row| !row.trim_start().starts_with('#'));
+    let rows = text.lines().filter(|row| !row.trim_start().starts_with('#'));
     let mut rows = rows.take(FIRST_ROWS);
     rows.find_map(|row| {
         SEPARATORS.into_iter().find_map(|separator| {

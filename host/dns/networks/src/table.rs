@@ -69,12 +69,7 @@ impl LineTable {
                 known.push(first);
             }
         }
-        Self {
-            v4,
-            v6,
-            lines,
-            examples,
-        }
+        Self { v4, v6, lines, examples }
     }
 
     /// The line of an address, if it has one, and the scope: all addresses that share this many leading bits with it
@@ -110,9 +105,7 @@ impl LineTable {
         let lines = self.lines.iter().zip(&self.examples);
         let clients = lines.filter_map(|(line, examples)| {
             let is_certain = |it: IpAddr| !line.is_default() || private_prefix(it).is_none();
-            let client = examples
-                .iter()
-                .find(|it| is_certain(**it) && is_usable(**it))?;
+            let client = examples.iter().find(|it| is_certain(**it) && is_usable(**it))?;
             Some((line.clone(), *client))
         });
         clients.collect()
@@ -124,14 +117,8 @@ impl<A: Copy + Default + Ord + Into<u128>> Partition<A> {
     /// would for a moment take thrice its size.
     pub(crate) fn new(networks: usize) -> Self {
         let mut starts = Vec::with_capacity(2 * networks + 1);
-        starts.push(Start {
-            first: A::default(),
-            line: NO_LINE,
-        });
-        Self {
-            starts,
-            index: Vec::new(),
-        }
+        starts.push(Start { first: A::default(), line: NO_LINE });
+        Self { starts, index: Vec::new() }
     }
 
     /// Puts all addresses from `first` on, which is not before the last start, on a line.
@@ -144,12 +131,7 @@ impl<A: Copy + Default + Ord + Into<u128>> Partition<A> {
 
     fn finish(&mut self) {
         self.starts.shrink_to_fit();
-        self.index = self
-            .starts
-            .iter()
-            .step_by(BLOCK)
-            .map(|it| it.first)
-            .collect();
+        self.index = self.starts.iter().step_by(BLOCK).map(|it| it.first).collect();
     }
 
     fn iter(&self, family: Family) -> impl Iterator<Item = (IpAddr, u32)> {

@@ -33,10 +33,7 @@ apnic|JP|ipv6|2001:db8::|32|19990813|allocated
 ";
 
 fn read(bytes: impl AsRef<[u8]>, line: Option<&str>) -> Result<PackedNetworks, NetworksError> {
-    let options = ReadOptions {
-        line: line.map(|line| line_code(line).unwrap()),
-        invert: false,
-    };
+    let options = ReadOptions { line: line.map(|line| line_code(line).unwrap()), invert: false };
     options.read(bytes.as_ref().to_vec())
 }
 
@@ -49,9 +46,7 @@ fn table(networks: &PackedNetworks) -> LineTable {
 fn lines_at(networks: &PackedNetworks, clients: &str) -> String {
     let table = table(networks);
     let line = |client: &str| table.locate(client.parse().unwrap()).0;
-    let lines = clients
-        .split(' ')
-        .map(|it| line(it).map_or("-", |line| line.as_str()));
+    let lines = clients.split(' ').map(|it| line(it).map_or("-", |line| line.as_str()));
     Vec::from_iter(lines).join(" ")
 }
 
@@ -63,11 +58,7 @@ fn mmdb(records: [&[(&str, &str)]; 8]) -> Vec<u8> {
     };
     let (mut pointers, mut data) = (Vec::from_iter(1..7_u32), Vec::new());
     for record in records {
-        pointers.push(if record.is_empty() {
-            7
-        } else {
-            7 + 16 + data.len() as u32
-        });
+        pointers.push(if record.is_empty() { 7 } else { 7 + 16 + data.len() as u32 });
         data.push(0xe0 | record.len() as u8);
         for (path, value) in record {
             let keys = Vec::from_iter(path.split('.').map(text));
@@ -75,17 +66,8 @@ fn mmdb(records: [&[(&str, &str)]; 8]) -> Vec<u8> {
             data.extend(text(value));
         }
     }
-    let mut file = Vec::from_iter(
-        pointers
-            .iter()
-            .flat_map(|it| it.to_be_bytes()[1..].to_vec()),
-    );
-    file.extend(
-        [0; 16]
-            .iter()
-            .chain(&data)
-            .chain(b"\xab\xcd\xefMaxMind.com\xe9"),
-    );
+    let mut file = Vec::from_iter(pointers.iter().flat_map(|it| it.to_be_bytes()[1..].to_vec()));
+    file.extend([0; 16].iter().chain(&data).chain(b"\xab\xcd\xefMaxMind.com\xe9"));
     let metadata: [(&str, &[u8]); 9] = [
         ("binary_format_major_version", b"\xa1\x02"),
         ("binary_format_minor_version", b"\xa0"),
@@ -108,16 +90,9 @@ fn database() -> Vec<u8> {
         &[("country.iso_code", "JP")],
         &[("country_code", "JP")],
         &[],
-        &[
-            ("country", "CN"),
-            ("province", "广东省"),
-            ("isp", "中国移动"),
-        ],
+        &[("country", "CN"), ("province", "广东省"), ("isp", "中国移动")],
         &[("autonomous_system_organization", "CHINANET-BACKBONE")],
-        &[
-            ("country_code", "US"),
-            ("as_name", "China Telecom Americas"),
-        ],
+        &[("country_code", "US"), ("as_name", "China Telecom Americas")],
         &[("registered_country.iso_code", "CN")],
         &[("autonomous_system_organization", "Somebody")],
     ])
@@ -132,12 +107,7 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
 fn tar(files: &[(&str, &[u8])]) -> Vec<u8> {
     let mut archive = Vec::new();
     for (name, content) in files {
-        let header = format!(
-            "{name:\0<124}{:011o}{:\0<122}{:\0<255}",
-            content.len(),
-            "",
-            "ustar"
-        );
+        let header = format!("{name:\0<124}{:011o}{:\0<122}{:\0<255}", content.len(), "", "ustar");
         archive.extend(header.as_bytes().iter().chain(*content));
         archive.resize(archive.len().next_multiple_of(512), 0);
     }
@@ -172,10 +142,7 @@ fn a_table_may_have_been_through_a_spreadsheet() {
 fn a_delegation_need_not_be_a_network() {
     let networks = read(DELEGATED, None).unwrap();
     assert_eq!(
-        lines_at(
-            &networks,
-            "198.18.2.255 198.18.3.0 203.0.113.1 192.0.2.1 2001:db8::1"
-        ),
+        lines_at(&networks, "198.18.2.255 198.18.3.0 203.0.113.1 192.0.2.1 2001:db8::1"),
         "country-CN - country-AU - country-JP"
     );
     let (client, priority) = ("198.18.2.1".parse().unwrap(), 7);
@@ -201,13 +168,8 @@ fn an_mmdb_is_read_in_the_spelling_and_the_packing_of_each_publisher() {
 
 #[test]
 fn an_inverted_list_has_the_other_public_addresses_of_its_families() {
-    let options = ReadOptions {
-        line: line_code("海外").ok(),
-        invert: true,
-    };
-    let networks = options
-        .read(b"198.18.0.0/15\n198.18.0.0/24\n".into())
-        .unwrap();
+    let options = ReadOptions { line: line_code("海外").ok(), invert: true };
+    let networks = options.read(b"198.18.0.0/15\n198.18.0.0/24\n".into()).unwrap();
     let clients = "198.17.255.255 198.19.0.0 198.20.0.0 10.0.0.1 127.0.0.1 240.0.0.1 2001:db8::1";
     assert_eq!(lines_at(&networks, clients), "OverSea - OverSea - - - -");
     assert_eq!(options.read(Vec::new()).unwrap().counts(), [0, 0]);
@@ -218,39 +180,18 @@ fn what_is_wrong_is_named_with_its_row() {
     let overlapping = (0..=200).map(|it| format!("192.0.2.{it}|192.0.2.255|Japan|0|0|0|JP\n"));
     let cut = |text: &str, bytes: usize| text.as_bytes()[..text.len() - bytes].to_vec();
     let cases: [(Vec<u8>, &str); 12] = [
-        (
-            b"CT 192.0.2.0/24\nCT 192.0.2".into(),
-            "line 2: `192.0.2` is not a network",
-        ),
+        (b"CT 192.0.2.0/24\nCT 192.0.2".into(), "line 2: `192.0.2` is not a network"),
         (cut(IP2REGION, 4), "line 9: it has 6 fields, not 7"),
-        (
-            IP2REGION.replace("2.19|", "2.1|").into(),
-            "line 3: 192.0.2.10 to 192.0.2.1 is not",
-        ),
-        (
-            DELEGATED.replace("|768|", "|0|").into(),
-            "line 6: `198.18.0.0` and `0` are not",
-        ),
-        (
-            cut(DELEGATED, 20),
-            "line 9: `apnic|JP|ipv6|2001:db8::|32` is no row",
-        ),
-        (
-            cut(DELEGATED, 85),
-            "announces 3 rows for IPv4, and it has 2",
-        ),
-        (
-            String::from_iter(overlapping).into(),
-            "overlap at 192.0.2.200",
-        ),
+        (IP2REGION.replace("2.19|", "2.1|").into(), "line 3: 192.0.2.10 to 192.0.2.1 is not"),
+        (DELEGATED.replace("|768|", "|0|").into(), "line 6: `198.18.0.0` and `0` are not"),
+        (cut(DELEGATED, 20), "line 9: `apnic|JP|ipv6|2001:db8::|32` is no row"),
+        (cut(DELEGATED, 85), "announces 3 rows for IPv4, and it has 2"),
+        (String::from_iter(overlapping).into(), "overlap at 192.0.2.200"),
         (b"\n<!DOCTYPE html>".into(), "a web page"),
         (b"\x02\0\x01\0\xff\xff\xff".into(), "not the .xdb"),
         (gzip(DELEGATED.as_bytes())[..40].into(), "cut short"),
         (database()[150..].into(), "the MMDB is damaged"),
-        (
-            mmdb([&[("city", "Paris")]; 8]),
-            "no record of the MMDB names a country",
-        ),
+        (mmdb([&[("city", "Paris")]; 8]), "no record of the MMDB names a country"),
     ];
     for (file, words) in cases {
         let error = read(file, None).unwrap_err().to_string();
@@ -273,13 +214,7 @@ fn networks_in_several_sources_are_settled_and_counted() {
         Vec::from_iter(sources.map(|(networks, priority)| RankedNetworks { priority, networks }));
     let (table, overruled) = merge(&sources);
     assert_eq!(overruled, [1, 1, 1]);
-    let clients = [
-        "198.18.0.1",
-        "198.18.1.1",
-        "192.0.2.1",
-        "203.0.113.1",
-        "198.19.0.1",
-    ];
+    let clients = ["198.18.0.1", "198.18.1.1", "192.0.2.1", "203.0.113.1", "198.19.0.1"];
     let lines = clients.map(|it| table.locate(it.parse().unwrap()).0.unwrap().as_str());
     assert_eq!(lines, ["CT", "CU", "CT", "CU", "country-JP"]);
 }

@@ -35,10 +35,7 @@ impl ZoneCopy {
     /// The copies in all slots, whether a binding has them or not.
     pub fn all(zone: &ZoneName) -> impl Iterator<Item = Self> + use<> {
         let zone = zone.clone();
-        (0..MAX_COPIES).map(move |slot| Self {
-            zone: zone.clone(),
-            slot,
-        })
+        (0..MAX_COPIES).map(move |slot| Self { zone: zone.clone(), slot })
     }
 
     /// The copy that a part of a key names.
@@ -281,10 +278,7 @@ mod tests {
         let mut index = CopyIndex::default();
         index.set(&zone, Some(serves));
         let copies = index.of(&zone);
-        assert_eq!(
-            keys::names_in("ours/", &copies[0].copy),
-            "ours/0%2F25.2.0.192.in-addr.arpa#1/"
-        );
+        assert_eq!(keys::names_in("ours/", &copies[0].copy), "ours/0%2F25.2.0.192.in-addr.arpa#1/");
         for ActiveCopy { copy, .. } in copies {
             assert_eq!(ZoneCopy::from_key(&copy.to_string()), Some(copy));
         }

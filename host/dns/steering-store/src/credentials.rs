@@ -89,14 +89,8 @@ impl Sealed for Binding {
     fn visit(&mut self, binding: &str, secrets: &mut Secrets<'_>) {
         let credentials = self.credentials.iter_mut();
         let credentials = credentials.map(|(name, it)| (BindingSecret::Credential(name), it));
-        let login = self
-            .proxy_login
-            .as_mut()
-            .map(|it| (BindingSecret::ProxyLogin, it));
-        let key = self
-            .client_key
-            .as_mut()
-            .map(|it| (BindingSecret::ClientKey, it));
+        let login = self.proxy_login.as_mut().map(|it| (BindingSecret::ProxyLogin, it));
+        let key = self.client_key.as_mut().map(|it| (BindingSecret::ClientKey, it));
         for (secret, sealed) in credentials.chain(login).chain(key) {
             let name = || format!("the {secret} of the provider {binding}");
             secrets.visit(name, &context(binding, secret), sealed);
@@ -135,9 +129,7 @@ fn open(
         ))
     };
     let sealed = BASE64.decode(sealed).map_err(|_| fail())?;
-    let plain = key
-        .open(&context(binding, secret), &sealed)
-        .map_err(|_| fail())?;
+    let plain = key.open(&context(binding, secret), &sealed).map_err(|_| fail())?;
     let text = std::str::from_utf8(&plain).map_err(|_| fail())?;
     Ok(SecretString::from(text))
 }

@@ -27,9 +27,7 @@ impl Document for DetectedAddresses {}
 impl DetectedAddresses {
     /// The addresses of a family that are in use.
     pub fn addresses(&self, family: Family) -> &[IpAddr] {
-        self.known
-            .get(&family)
-            .map_or(&[], |known| &known.addresses)
+        self.known.get(&family).map_or(&[], |known| &known.addresses)
     }
 
     /// Why they cannot be confirmed, in the first family where that is so.
@@ -62,15 +60,11 @@ impl SteeringSnapshot {
     /// When the router of a site last pushed an address.
     pub fn pushed_ms(&self, site: &Site) -> Option<u64> {
         let families = pushed_families(site).into_keys();
-        families
-            .filter_map(|family| self.known_at(site, family)?.pushed_ms)
-            .max()
+        families.filter_map(|family| self.known_at(site, family)?.pushed_ms).max()
     }
 
     fn known_at(&self, site: &Site, family: Family) -> Option<&KnownAddresses> {
-        let stored = self
-            .detected
-            .get(&site.code.as_str().to_ascii_lowercase())?;
+        let stored = self.detected.get(&site.code.as_str().to_ascii_lowercase())?;
         stored.document.known.get(&family)
     }
 }

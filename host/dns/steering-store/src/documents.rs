@@ -164,10 +164,8 @@ impl OwnedSets {
         for set in self.sets {
             let origin = &self.origin;
             let at_name = names.entry(set.key.name.clone());
-            let at_name = at_name.or_insert_with(|| Self {
-                origin: origin.clone(),
-                sets: Vec::new(),
-            });
+            let at_name =
+                at_name.or_insert_with(|| Self { origin: origin.clone(), sets: Vec::new() });
             at_name.sets.push(set);
         }
         names
@@ -177,11 +175,7 @@ impl OwnedSets {
     pub fn at(self, origin: &BindingIdentity) -> Ownership {
         let certain = self.origin == *origin;
         let sets = self.sets.into_iter().map(|set| {
-            let owned = Owned {
-                last: set.last,
-                pending: set.pending,
-                at_ms: set.at_ms,
-            };
+            let owned = Owned { last: set.last, pending: set.pending, at_ms: set.at_ms };
             (set.key, if certain { owned } else { owned.in_doubt() })
         });
         sets.collect()
@@ -253,10 +247,7 @@ mod tests {
             since: 1,
             plugin: "powerdns".to_owned(),
         };
-        let ours = Owned {
-            last: Some(data("192.0.2.1")),
-            ..Owned::default()
-        };
+        let ours = Owned { last: Some(data("192.0.2.1")), ..Owned::default() };
         let mut owned = OwnedSets::new(&origin, [(&key, &ours)].into_iter()).unwrap();
         let mut change = |before: &str, after: &str| {
             owned.follow(&HistoryEntry {

@@ -81,10 +81,7 @@ pub enum ErrorKind {
 impl SteeringError {
     /// An error about a wrong field.
     pub fn invalid(at: impl Into<String>, message: impl Into<String>) -> Self {
-        Self::Invalid {
-            at: at.into(),
-            message: message.into(),
-        }
+        Self::Invalid { at: at.into(), message: message.into() }
     }
 
     /// No provider serves the zone.
@@ -96,9 +93,7 @@ impl SteeringError {
 
     /// There is no such service.
     pub fn no_service(name: &ServiceName) -> Self {
-        Self::NotFound(format!(
-            "no service is called {name}; GET /api/v1/dns/services lists them"
-        ))
+        Self::NotFound(format!("no service is called {name}; GET /api/v1/dns/services lists them"))
     }
 
     /// The zone cannot be in survivor mode.
@@ -168,10 +163,7 @@ impl From<InvalidField> for SteeringError {
 
 impl LostRace for SteeringError {
     fn is_lost_race(&self) -> bool {
-        matches!(
-            self,
-            Self::Store(portolan_consensus::Error::GuardFailed { .. })
-        )
+        matches!(self, Self::Store(portolan_consensus::Error::GuardFailed { .. }))
     }
 }
 

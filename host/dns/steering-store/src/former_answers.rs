@@ -36,11 +36,7 @@ impl FormerAnswers {
         let is_address = ["A", "AAAA", "CNAME"].iter().any(|it| key.rtype.is(it));
         if let Some(before) = before.filter(|_| is_address) {
             for value in before.values.iter().filter(|it| it.enabled) {
-                self.note(
-                    &value.content,
-                    at_ms + u64::from(before.ttl) * 1_000,
-                    is_of_service,
-                );
+                self.note(&value.content, at_ms + u64::from(before.ttl) * 1_000, is_of_service);
             }
         }
     }
@@ -56,11 +52,7 @@ impl FormerAnswers {
     }
 
     fn note(&mut self, value: &str, until_ms: u64, is_of_service: bool) {
-        let values = if is_of_service {
-            &mut self.of_services
-        } else {
-            &mut self.of_records
-        };
+        let values = if is_of_service { &mut self.of_services } else { &mut self.of_records };
         let has_room = values.len() < MAX_VALUES;
         let known = match values.get_mut(value) {
             Some(known) => known,
@@ -82,10 +74,7 @@ impl FormerAnswers {
     pub fn until_ms(&self, counts: impl Fn(&str, bool) -> bool) -> u64 {
         let steered = self.of_services.iter().filter(|it| counts(it.0, true));
         let fixed = self.of_records.iter().filter(|it| counts(it.0, false));
-        steered
-            .chain(fixed)
-            .map(|it| *it.1)
-            .fold(self.of_others, u64::max)
+        steered.chain(fixed).map(|it| *it.1).fold(self.of_others, u64::max)
     }
 }
 

@@ -169,10 +169,9 @@ impl<'a> ZoneHistories<'a> {
                 break;
             }
             let entries = history.shown(&copies.of(&zone), provider.as_ref());
-            changes.extend(entries.into_iter().map(|change| ZoneChange {
-                zone: zone.clone(),
-                change,
-            }));
+            changes.extend(
+                entries.into_iter().map(|change| ZoneChange { zone: zone.clone(), change }),
+            );
             changes.sort_by_key(|it| std::cmp::Reverse(it.change.at_ms));
             changes.truncate(limit);
         }
@@ -193,18 +192,10 @@ impl<'a> ZoneHistories<'a> {
     /// What resolvers may still have of a zone. It looks at the listed changes, too, which an earlier release or a site
     /// without the group may have made.
     pub async fn former_answers(self, zone: &ZoneName) -> Result<FormerAnswers, SteeringError> {
-        let stored = self
-            .store
-            .load::<History>(&keys::history(zone), Stale)
-            .await?;
-        let History {
-            entries,
-            mut former_answers,
-        } = stored.map(|it| it.document).unwrap_or_default();
-        for HistoryEntry {
-            at_ms, key, before, ..
-        } in &entries
-        {
+        let stored = self.store.load::<History>(&keys::history(zone), Stale).await?;
+        let History { entries, mut former_answers } =
+            stored.map(|it| it.document).unwrap_or_default();
+        for HistoryEntry { at_ms, key, before, .. } in &entries {
             former_answers.add(key, before.as_ref(), *at_ms, false);
         }
         Ok(former_answers)
@@ -214,8 +205,7 @@ impl<'a> ZoneHistories<'a> {
     pub async fn zones(self) -> Result<Vec<ZoneName>, SteeringError> {
         let state = self.store.member.state(Stale).await?;
         let rows = state.list(Space::Steering, keys::HISTORIES);
-        rows.map(|row| zone_name(&row.key[keys::HISTORIES.len()..]))
-            .collect()
+        rows.map(|row| zone_name(&row.key[keys::HISTORIES.len()..])).collect()
     }
 
     /// Adds a change of a zone's history to a transaction, which then fails if somebody else changes the

@@ -121,13 +121,7 @@ pub fn names_in(prefix: &str, zone: &impl Display) -> String {
 
 /// The key of a `NameDocument`.
 pub fn at_name(prefix: &str, zone: &impl Display, name: &DomainName) -> String {
-    [
-        prefix,
-        &to_key_part(&zone.to_string()),
-        "/",
-        &to_key_part(name.as_str()),
-    ]
-    .concat()
+    [prefix, &to_key_part(&zone.to_string()), "/", &to_key_part(name.as_str())].concat()
 }
 
 /// Parses the name at the end of a document's key.
@@ -138,10 +132,7 @@ pub fn parse_name(rest: &str) -> Option<DomainName> {
 /// Parses the zone and the name in the key of a document. `prefix` is that of its kind.
 pub fn parse_zone_and_name(prefix: &str, key: &str) -> Option<(ZoneName, DomainName)> {
     let (zone, name) = key.strip_prefix(prefix)?.split_once('/')?;
-    Some((
-        ZoneName::parse(&from_key_part(zone)).ok()?,
-        parse_name(name)?,
-    ))
+    Some((ZoneName::parse(&from_key_part(zone)).ok()?, parse_name(name)?))
 }
 
 /// Parses the name of a zone in a request or a key.
@@ -152,8 +143,7 @@ pub fn zone_name(text: &str) -> Result<ZoneName, SteeringError> {
 /// Parses the `provider` in the query of a request. An empty one selects all, like none.
 pub fn provider_filter(text: Option<&str>) -> Result<Option<BindingName>, SteeringError> {
     let name = text.filter(|it| !it.is_empty()).map(BindingName::parse);
-    name.transpose()
-        .map_err(|message| SteeringError::invalid("provider", message))
+    name.transpose().map_err(|message| SteeringError::invalid("provider", message))
 }
 
 /// Parses the name of a binding in a request or a key.

@@ -77,11 +77,7 @@ impl SteeringStore {
     /// Steering's documents on this member.
     pub fn new(member: Member) -> Self {
         let documents = Documents::new(member.clone(), Space::Steering);
-        Self {
-            member,
-            documents,
-            snapshots: SnapshotFeed::default(),
-        }
+        Self { member, documents, snapshots: SnapshotFeed::default() }
     }
 
     /// The sites, the services and the decisions on them, as this member has them in memory now.
@@ -101,10 +97,7 @@ impl SteeringStore {
 
     /// The last changes of each zone.
     pub fn histories(&self) -> ZoneHistories<'_> {
-        ZoneHistories {
-            store: self,
-            provider: None,
-        }
+        ZoneHistories { store: self, provider: None }
     }
 
     /// A binding, as stored.
@@ -122,9 +115,7 @@ impl SteeringStore {
         consistency: Consistency,
     ) -> Result<BTreeMap<BindingName, Stored<Binding>>, SteeringError> {
         let stored = self.list(keys::BINDINGS, consistency).await?;
-        let stored = stored
-            .into_iter()
-            .map(|(name, stored)| Ok((binding_name(&name)?, stored?)));
+        let stored = stored.into_iter().map(|(name, stored)| Ok((binding_name(&name)?, stored?)));
         stored.collect()
     }
 
@@ -174,9 +165,7 @@ impl SteeringStore {
         zone: &ZoneName,
         consistency: Consistency,
     ) -> Result<Option<(BindingName, Revision)>, SteeringError> {
-        let serves = self
-            .load::<Serves>(&keys::serves(zone), consistency)
-            .await?;
+        let serves = self.load::<Serves>(&keys::serves(zone), consistency).await?;
         Ok(serves.map(|stored| (stored.document.first.binding, stored.modified)))
     }
 
@@ -212,13 +201,8 @@ impl SteeringStore {
         rtype: &str,
     ) -> Result<Option<portolan_dns::Desired>, SteeringError> {
         let scope = Scope::Names([portolan_dns::DomainName::apex(zone)].into());
-        let sets = self
-            .at_names::<DesiredSets>(zone, &scope, Consistency::Stale)
-            .await?;
-        Ok(sets
-            .into_documents()
-            .flat_map(|it| it.records)
-            .find(|it| it.key.rtype.is(rtype)))
+        let sets = self.at_names::<DesiredSets>(zone, &scope, Consistency::Stale).await?;
+        Ok(sets.into_documents().flat_map(|it| it.records).find(|it| it.key.rtype.is(rtype)))
     }
 
     /// A zone's documents of one kind, at the names in `scope`.
@@ -258,9 +242,7 @@ impl SteeringStore {
 
 /// The revision to guard, whether the document exists or not.
 pub fn revision_of<D>(stored: &Option<Stored<D>>) -> Revision {
-    stored
-        .as_ref()
-        .map_or(Revision::ZERO, |stored| stored.modified)
+    stored.as_ref().map_or(Revision::ZERO, |stored| stored.modified)
 }
 
 /// A transaction that writes a document, if its key is still at the revision `read`.

@@ -27,18 +27,14 @@ impl MergedActions {
         &'a self,
         action: &'a SurvivorAction,
     ) -> impl Iterator<Item = &'a SurvivorAction> {
-        let later = self
-            .actions
-            .range((Bound::Excluded(action), Bound::Unbounded));
+        let later = self.actions.range((Bound::Excluded(action), Bound::Unbounded));
         later.filter(|it| it.line == action.line && it.is_move())
     }
 
     /// Merges actions. Returns the new ones, in order.
     pub fn merge(&mut self, actions: &[SurvivorAction]) -> Vec<SurvivorAction> {
         let given: BTreeSet<&SurvivorAction> = actions.iter().collect();
-        let new = given
-            .into_iter()
-            .filter(|action| !self.actions.contains(action));
+        let new = given.into_iter().filter(|action| !self.actions.contains(action));
         let new: Vec<SurvivorAction> = new.cloned().collect();
         self.actions.extend(new.iter().cloned());
         while self.actions.len() > MAX_ENTRIES {

@@ -40,9 +40,7 @@ impl<P: NameDocument> NameDocuments<P> {
     /// The revision at which each was written.
     pub fn revisions(&self) -> HashMap<DomainName, Revision> {
         let stored = self.0.iter();
-        stored
-            .map(|(name, it)| (name.clone(), it.modified))
-            .collect()
+        stored.map(|(name, it)| (name.clone(), it.modified)).collect()
     }
 
     /// All documents, by name.

@@ -86,10 +86,7 @@ impl SteeringSnapshot {
     /// Reads the documents below these prefixes, as this member has them now.
     pub async fn load(member: &Member, prefixes: &[&str]) -> Result<Self, SteeringError> {
         let state = member.state(Consistency::Stale).await?;
-        let mut snapshot = Self {
-            revision: state.revision(),
-            ..Self::default()
-        };
+        let mut snapshot = Self { revision: state.revision(), ..Self::default() };
         for prefix in prefixes {
             for (key, record) in state.range(Space::Steering, prefix, "") {
                 snapshot.apply(&key, Some(&record));
@@ -136,40 +133,29 @@ impl SteeringSnapshot {
 
     /// Sets or deletes a document in this copy alone, to see what would follow.
     pub fn assume(&mut self, key: &str, value: Option<Bytes>) {
-        let record = value.map(|value| Record {
-            value,
-            created: self.revision,
-            modified: self.revision,
-        });
+        let record =
+            value.map(|value| Record { value, created: self.revision, modified: self.revision });
         self.apply(key, record.as_ref());
     }
 
     /// Fails if a document cannot be read.
     pub fn check_readable(&self) -> Result<(), SteeringError> {
-        self.unreadable
-            .iter()
-            .next()
-            .map_or(Ok(()), |(key, reason)| {
-                Err(SteeringError::Document {
-                    key: key.clone(),
-                    message: format!("{reason}; until this is repaired, no line moves"),
-                })
+        self.unreadable.iter().next().map_or(Ok(()), |(key, reason)| {
+            Err(SteeringError::Document {
+                key: key.clone(),
+                message: format!("{reason}; until this is repaired, no line moves"),
             })
+        })
     }
 
     /// The site that is evacuated now.
     pub fn evacuated(&self) -> Option<&EvacuatedSite> {
-        self.evacuation
-            .get("")
-            .map(|it| &it.document)
-            .filter(|it| !it.has_returned)
+        self.evacuation.get("").map(|it| &it.document).filter(|it| !it.has_returned)
     }
 
     /// The site with this code, in whatever case.
     pub fn site(&self, code: &str) -> Option<&Site> {
-        self.sites
-            .get(&code.to_ascii_lowercase())
-            .map(|it| &it.document)
+        self.sites.get(&code.to_ascii_lowercase()).map(|it| &it.document)
     }
 
     /// Whether the same targets are checked as in another snapshot.
@@ -295,9 +281,7 @@ impl SteeringSnapshot {
     /// The weights of the sites that have one.
     pub fn weights(&self) -> BTreeMap<SiteCode, u32> {
         let sites = self.sites.values().map(|it| &it.document);
-        sites
-            .filter_map(|site| Some((site.code.clone(), site.weight?)))
-            .collect()
+        sites.filter_map(|site| Some((site.code.clone(), site.weight?))).collect()
     }
 
     /// Why no site serves a service, or some of its lines.
@@ -353,10 +337,6 @@ fn update<D: Document + Clone>(
 }
 
 fn insert<D: Clone>(documents: &mut DocumentMap<D>, rest: &str, record: &Record, document: D) {
-    let stored = Stored {
-        document,
-        created: record.created,
-        modified: record.modified,
-    };
+    let stored = Stored { document, created: record.created, modified: record.modified };
     documents.insert(rest.to_owned(), stored);
 }

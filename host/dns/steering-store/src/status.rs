@@ -60,12 +60,7 @@ pub struct RecordTrouble {
 impl RecordTrouble {
     /// A trouble that is no rejection.
     pub fn new(key: RecordKey, kind: RecordTroubleKind, reason: String) -> Self {
-        Self {
-            key,
-            kind,
-            reason,
-            rejected_ms: None,
-        }
+        Self { key, kind, reason, rejected_ms: None }
     }
 }
 
@@ -159,10 +154,9 @@ impl ZoneStatus {
         };
         let errors = each().filter_map(|it| Some(at(it, it.error.as_ref()?)));
         let troubles = each().flat_map(|copy| {
-            copy.troubles.iter().map(move |it| RecordTrouble {
-                reason: at(copy, &it.reason),
-                ..it.clone()
-            })
+            copy.troubles
+                .iter()
+                .map(move |it| RecordTrouble { reason: at(copy, &it.reason), ..it.clone() })
         });
         let worst = [ZoneState::Failing, ZoneState::Pending, ZoneState::Unknown]
             .into_iter()
@@ -203,19 +197,13 @@ impl ZoneStatus {
 
     /// Replaces the record sets in trouble in a part of the zone, up to the number that a status lists.
     pub fn name_troubles(&mut self, scope: &Scope, troubles: impl Iterator<Item = RecordTrouble>) {
-        self.troubles
-            .retain(|trouble| !scope.has(&trouble.key.name));
+        self.troubles.retain(|trouble| !scope.has(&trouble.key.name));
         let room = NAMED - self.troubles.len().min(NAMED);
         self.troubles.extend(troubles.take(room));
     }
 
     /// Without its times. The status is stored only if this changes.
     pub fn timeless(&self) -> Self {
-        Self {
-            last_reconcile_ms: None,
-            last_good_ms: None,
-            next_attempt_ms: None,
-            ..self.clone()
-        }
+        Self { last_reconcile_ms: None, last_good_ms: None, next_attempt_ms: None, ..self.clone() }
     }
 }

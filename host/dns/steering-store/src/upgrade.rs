@@ -23,13 +23,7 @@ pub async fn split_old_documents(store: &SteeringStore) -> Result<(), SteeringEr
         let (zone, stored) = (zone_name(&zone)?, stored?);
         let key = format!("{OWNED}{zone}");
         let txn = delete_if(key, stored.modified);
-        commit_split(
-            store,
-            txn,
-            &ZoneCopy::first(&zone),
-            stored.document.by_name(),
-        )
-        .await?;
+        commit_split(store, txn, &ZoneCopy::first(&zone), stored.document.by_name()).await?;
     }
     let records = store.list::<ZoneRecords>(keys::ZONES, consistency);
     for (zone, stored) in records.await? {
@@ -78,11 +72,7 @@ async fn commit_split<P: NameDocument>(
 ) -> Result<(), SteeringError> {
     let count = documents.len();
     let txn = documents.into_iter().fold(txn, |txn, (name, document)| {
-        let write = NameWrite {
-            name,
-            read: Revision::ZERO,
-            after: Some(document),
-        };
+        let write = NameWrite { name, read: Revision::ZERO, after: Some(document) };
         per_name::write(txn, zone, &write)
     });
     store.commit(txn).await?;

@@ -48,18 +48,9 @@ impl Catalogue {
         policies: &Policies,
     ) -> Self {
         Self {
-            bindings: Bindings {
-                store: store.clone(),
-                connections: Arc::clone(connections),
-            },
-            records: Records {
-                store: store.clone(),
-                connections: Arc::clone(connections),
-            },
-            sites: Sites {
-                store: store.clone(),
-                connections: Arc::clone(connections),
-            },
+            bindings: Bindings { store: store.clone(), connections: Arc::clone(connections) },
+            records: Records { store: store.clone(), connections: Arc::clone(connections) },
+            sites: Sites { store: store.clone(), connections: Arc::clone(connections) },
             services: Services {
                 policies: policies.clone(),
                 store: store.clone(),

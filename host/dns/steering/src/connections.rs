@@ -164,9 +164,7 @@ impl Connections {
     ) -> Result<Vec<(BindingName, Arc<Stored<Binding>>)>, SteeringError> {
         let mut bindings = Vec::new();
         for active in self.store.copies_of(zone, consistency).await? {
-            let name = active
-                .binding
-                .ok_or_else(|| SteeringError::not_served(zone))?;
+            let name = active.binding.ok_or_else(|| SteeringError::not_served(zone))?;
             let binding = self.load(&name, zone).await?;
             bindings.push((name, binding));
         }
@@ -186,11 +184,7 @@ impl Connections {
         if !stored.document.zones.contains(&copy.zone) {
             return Err(SteeringError::not_served(&copy.zone));
         }
-        Ok(CopyBinding {
-            name,
-            stored,
-            is_mirrored,
-        })
+        Ok(CopyBinding { name, stored, is_mirrored })
     }
 
     /// A binding of `zone`. It lists all of its zones, so it is not decoded for each of them.

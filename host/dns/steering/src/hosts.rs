@@ -38,11 +38,7 @@ pub(crate) async fn resolve_hosts(verifier: &Arc<ZoneVerifier>) {
                 tasks.insert(key.clone(), (host.clone(), task));
             }
         }
-        if snapshots
-            .wait_for(|it| !it.sites.ptr_eq(&sites))
-            .await
-            .is_err()
-        {
+        if snapshots.wait_for(|it| !it.sites.ptr_eq(&sites)).await.is_err() {
             return;
         }
     }
@@ -125,10 +121,8 @@ pub(crate) fn cname_targets(snapshot: &SteeringSnapshot) -> BTreeMap<SiteCode, C
     let targets = snapshot.sites.iter().filter_map(|(key, site)| {
         site.document.host.as_ref().filter(|host| !host.flatten)?;
         let resolved = &snapshot.detected.get(key)?.document;
-        let target = CnameTarget {
-            name: resolved.host.clone()?,
-            resolves: resolved.failure().is_none(),
-        };
+        let target =
+            CnameTarget { name: resolved.host.clone()?, resolves: resolved.failure().is_none() };
         Some((site.document.code.clone(), target))
     });
     targets.collect()

@@ -43,9 +43,7 @@ impl LineCopies<'_> {
     /// Keeps all copies equal to the data.
     pub(crate) async fn run(mut self, worker: Worker) {
         let mut bindings =
-            self.store
-                .member
-                .watch(Space::Steering, keys::BINDINGS, Revision::LATEST);
+            self.store.member.watch(Space::Steering, keys::BINDINGS, Revision::LATEST);
         loop {
             let table = Arc::clone(&self.table.borrow_and_update());
             let result = self.copy_all(&table).await;
@@ -136,9 +134,7 @@ fn parts(table: &LineTable, lines: &BTreeSet<LineCode>) -> Result<Vec<String>, S
         table.lines().map(|line| (line, chain(line))).collect();
     let (mut entries, mut bytes, mut before) = (Vec::new(), 0, None);
     for (first, line) in table.ranges() {
-        let chain = line
-            .and_then(|line| chains.get(line))
-            .filter(|it| !it.is_empty());
+        let chain = line.and_then(|line| chains.get(line)).filter(|it| !it.is_empty());
         let chain = chain.map_or("default", String::as_str);
         if before.replace(chain) == Some(chain) {
             continue;
@@ -157,8 +153,5 @@ fn parts(table: &LineTable, lines: &BTreeSet<LineCode>) -> Result<Vec<String>, S
         }
         entries.push(entry);
     }
-    Ok(entries
-        .chunks(RANGES_PER_PART)
-        .map(|part| part.join(" "))
-        .collect())
+    Ok(entries.chunks(RANGES_PER_PART).map(|part| part.join(" ")).collect())
 }

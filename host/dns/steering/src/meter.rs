@@ -67,9 +67,7 @@ impl Meter {
     }
 
     pub(crate) fn changed(&self, binding: &BindingName, action: &str, outcome: &str) {
-        self.changes
-            .with_label_values(&[binding.as_str(), action, outcome])
-            .inc();
+        self.changes.with_label_values(&[binding.as_str(), action, outcome]).inc();
     }
 
     pub(crate) fn drift_repaired(&self, zone: &ZoneName) {
@@ -77,9 +75,7 @@ impl Meter {
     }
 
     pub(crate) fn good(&self, zone: &ZoneName, at_ms: u64) {
-        self.last_good
-            .with_label_values(&[zone.as_str()])
-            .set(at_ms as f64 / 1_000.0);
+        self.last_good.with_label_values(&[zone.as_str()]).set(at_ms as f64 / 1_000.0);
     }
 
     /// Removes the metrics that only a leader has.

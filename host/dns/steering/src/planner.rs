@@ -133,16 +133,8 @@ impl Planner {
         if *scope == Scope::Zone {
             self.check_desired(zone).await?;
         }
-        let Composition {
-            names,
-            services,
-            composed,
-            unheld,
-            provider,
-            caps,
-            snapshot,
-            basis,
-        } = self.compose(zone, scope, held).await?;
+        let Composition { names, services, composed, unheld, provider, caps, snapshot, basis } =
+            self.compose(zone, scope, held).await?;
         let origin = held.identity();
         let index = OwnershipIndex::load(&self.store, copy, scope, &origin).await?;
 
@@ -165,17 +157,9 @@ impl Planner {
             snapshot: &snapshot,
             pinned: &permit.pinned,
         };
-        let Compared {
-            mut plan,
-            mut desired,
-            kept,
-            nested_lines,
-        } = comparer
-            .compare(composed, &mut observed, &index.owned)
-            .await?;
-        let unheld = unheld
-            .iter()
-            .map(|set| mirror_limits::warning(set, &caps.features));
+        let Compared { mut plan, mut desired, kept, nested_lines } =
+            comparer.compare(composed, &mut observed, &index.owned).await?;
+        let unheld = unheld.iter().map(|set| mirror_limits::warning(set, &caps.features));
         plan.warnings.extend(unheld);
         let strays = observed.strays.iter().take(STRAYS_NAMED);
         plan.warnings.extend(strays.map(|key| Refusal {
@@ -231,11 +215,7 @@ impl Planner {
         let provider = self.connections.connect(name, binding)?;
         let caps = provider.describe().await;
         let caps = caps.map_err(|error| provider.failed("describe", error))?;
-        let own = records
-            .into_documents()
-            .flat_map(|it| it.records)
-            .chain(cnames)
-            .collect();
+        let own = records.into_documents().flat_map(|it| it.records).chain(cnames).collect();
         let mut snapshot = self.store.snapshot();
         // A service may be stored together with new sites. Without those, its records would lose their addresses.
         let mut read = basis.others.values().flatten();
@@ -250,16 +230,7 @@ impl Planner {
         let unheld = full.map_or_else(Vec::new, |full| {
             mirror_limits::unheld(compose_for(Vec::new(), &full), &composed, &caps.features)
         });
-        Ok(Composition {
-            names,
-            composed,
-            unheld,
-            services,
-            provider,
-            caps,
-            snapshot,
-            basis,
-        })
+        Ok(Composition { names, composed, unheld, services, provider, caps, snapshot, basis })
     }
 
     /// Fails if nobody ever set desired records for the zone. An empty list of them is a document too.
@@ -290,10 +261,9 @@ impl Planner {
             let service = self.store.load_or_copy(&service_key, known, Stale).await?;
             let known = snapshot.owners.get(name.as_str());
             let owners = self.store.load_or_copy(&owners_key, known, Stale).await?;
-            read.entry(at.clone()).or_default().extend([
-                (service_key, revision_of(&service)),
-                (owners_key, revision_of(&owners)),
-            ]);
+            read.entry(at.clone())
+                .or_default()
+                .extend([(service_key, revision_of(&service)), (owners_key, revision_of(&owners))]);
             let Some(service) = service.map(|stored| stored.document) else {
                 continue;
             };

@@ -81,12 +81,7 @@ impl Steering {
     ) -> Result<Arc<Self>, prometheus::Error> {
         let store = SteeringStore::new(member);
         let meter = Arc::new(Meter::new(registry)?);
-        let connections = Arc::new(Connections::new(
-            &store,
-            ports.providers,
-            &options,
-            registry,
-        )?);
+        let connections = Arc::new(Connections::new(&store, ports.providers, &options, registry)?);
         let health = HealthMonitor::new(&store, ports.prober, &options);
         let addresses = AddressTracker {
             store: store.clone(),
@@ -145,17 +140,11 @@ impl Steering {
         &self,
         providers: Arc<dyn Providers>,
     ) -> Result<Catalogue, SteeringError> {
-        let options = SteeringOptions {
-            calls_per_second: u32::MAX,
-            ..self.reconciler.options.clone()
-        };
+        let options =
+            SteeringOptions { calls_per_second: u32::MAX, ..self.reconciler.options.clone() };
         let connections = Connections::new(&self.store, providers, &options, &Registry::new());
         let connections = connections.map_err(|it| SteeringError::Unavailable(it.to_string()))?;
-        Ok(Catalogue::new(
-            &self.store,
-            &Arc::new(connections),
-            &self.policies,
-        ))
+        Ok(Catalogue::new(&self.store, &Arc::new(connections), &self.policies))
     }
 
     /// The member of the group on which steering runs.
@@ -187,9 +176,8 @@ impl Steering {
             connections: &self.connections,
             table: self.line_data.table(),
         };
-        let copying = term
-            .clone()
-            .run_until_cancelled_owned(copies.run(worker.part("line-copies")));
+        let copying =
+            term.clone().run_until_cancelled_owned(copies.run(worker.part("line-copies")));
         let sweeping = crate::changes::sweep_histories(&self.store, worker.part("history"));
         let sweeping = term.clone().run_until_cancelled_owned(sweeping);
         let advising = self.policies.lead(term.clone(), worker.part("policies"));
@@ -202,10 +190,8 @@ impl Steering {
         };
         tokio::join!(
             evaluator.run(term.clone(), health),
-            term.clone()
-                .run_until_cancelled_owned(resolve_hosts(&self.verifier)),
-            term.clone()
-                .run_until_cancelled_owned(measure_delays(&self.verifier)),
+            term.clone().run_until_cancelled_owned(resolve_hosts(&self.verifier)),
+            term.clone().run_until_cancelled_owned(measure_delays(&self.verifier)),
             advising,
             copying,
             sweeping,

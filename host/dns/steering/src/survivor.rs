@@ -120,18 +120,13 @@ impl SurvivorSupervisor {
             loop {
                 let snapshot = Arc::clone(&snapshots.borrow_and_update());
                 let local = self.plans_of_this_member(plans(&snapshot));
-                let members = local
-                    .values()
-                    .flat_map(|it| it.plan.members.values().copied());
+                let members = local.values().flat_map(|it| it.plan.members.values().copied());
                 let members: BTreeSet<MemberId> = members.collect();
                 if watching.as_ref().map(|it| &it.members) != Some(&members) {
                     watching = (!members.is_empty()).then(|| {
                         let watch = Arc::clone(&self.quorum).run(members.clone(), quorums.clone());
                         let task = AbortOnDropHandle::new(tokio::spawn(watch));
-                        QuorumTask {
-                            members,
-                            _task: task,
-                        }
+                        QuorumTask { members, _task: task }
                     });
                 }
                 self.start_and_end_runners(local, &quorum, &mut runners);
@@ -166,9 +161,7 @@ impl SurvivorSupervisor {
         runners: &mut BTreeMap<ZoneName, RunnerHandle>,
     ) {
         runners.retain(|zone, runner| {
-            let stays = local
-                .get(zone)
-                .is_some_and(|local| local.site == runner.site);
+            let stays = local.get(zone).is_some_and(|local| local.site == runner.site);
             if !stays {
                 self.zones.lock().remove(zone);
             }

@@ -87,10 +87,7 @@ impl ZoneVerifier {
     ) -> Servers {
         let binding = &held.stored.document;
         let mut hosts = binding.hosts.iter();
-        let keys = self
-            .store
-            .member
-            .peek(Space::Steering, &ZoneKeys::key(zone));
+        let keys = self.store.member.peek(Space::Steering, &ZoneKeys::key(zone));
         let setup = ZoneSetup {
             zone,
             verify: &binding.verify,
@@ -116,9 +113,7 @@ impl ZoneVerifier {
     async fn name_servers(&self, zone: &ZoneName, setting: Option<&Value>) -> Vec<DomainName> {
         if let Ok(Some(own)) = self.store.desired_at_apex(zone, "NS").await {
             let served = own.values.iter().filter(|it| it.enabled);
-            return served
-                .flat_map(|it| DomainName::parse_plain(&it.content))
-                .collect();
+            return served.flat_map(|it| DomainName::parse_plain(&it.content)).collect();
         }
         let names = match setting.and_then(Value::as_array) {
             Some(names) => names.iter().filter_map(Value::as_str).collect(),

@@ -150,11 +150,7 @@ impl Survivor {
         let living = before.filter(|site| self.presence(site).is_live()).count() as u64;
         let times = &self.plan.timing;
         let needed = times.patience() + 2 * living * times.interval;
-        living == 0
-            || self
-                .sightings
-                .unchanged_for(&rule.home, self.acts_from_ms())
-                >= needed
+        living == 0 || self.sightings.unchanged_for(&rule.home, self.acts_from_ms()) >= needed
     }
 
     /// Continues a claim: holds the line, waits, or withdraws.
@@ -247,11 +243,7 @@ impl Survivor {
     /// Whether a live member shows that it has a quorum. Then the group decides.
     fn group_is_seen(&self) -> bool {
         let mut living = self.others().filter(|site| self.presence(site).is_live());
-        living.any(|site| {
-            self.sightings
-                .value(site)
-                .is_some_and(|it| it.summary.group)
-        })
+        living.any(|site| self.sightings.value(site).is_some_and(|it| it.summary.group))
     }
 
     /// The held lines whose records point to another site.
@@ -271,13 +263,8 @@ impl Survivor {
         let settle = self.plan.timing.settle;
         let mut first = None;
         for (&at, claim) in &mut self.claims {
-            if let OwnClaim::Wanting {
-                shown_ms: shown @ None,
-            } = claim
-            {
-                let stands = self
-                    .own_value
-                    .stands_ms(|summary| summary.want.contains(at));
+            if let OwnClaim::Wanting { shown_ms: shown @ None } = claim {
+                let stands = self.own_value.stands_ms(|summary| summary.want.contains(at));
                 *shown = stands.map(|stands| stands + settle);
                 first = first.or(*shown);
             }
@@ -354,8 +341,7 @@ impl Survivor {
 
     fn cool(&mut self, at: usize, rank: usize, now_ms: u64) {
         if rank != 0 {
-            self.cooling
-                .insert(at, now_ms + 2 * self.plan.timing.interval);
+            self.cooling.insert(at, now_ms + 2 * self.plan.timing.interval);
         }
     }
 
@@ -368,8 +354,7 @@ impl Survivor {
     }
 
     pub(super) fn presence(&self, site: &SiteName) -> Presence {
-        self.sightings
-            .presence(&self.plan, site, self.acts_from_ms())
+        self.sightings.presence(&self.plan, site, self.acts_from_ms())
     }
 
     fn owner(&self, at: usize) -> Option<&RecordOwner> {

@@ -189,10 +189,7 @@ impl Survivor {
     /// Whether this member has a quorum, does not claim the line, has no write in flight that concerns lines,
     /// and has told the group which lines it moved.
     pub fn is_free(&self, line: &LineKey, now_ms: u64) -> bool {
-        let claimed = self
-            .plan
-            .position(line)
-            .is_some_and(|at| self.claims.contains_key(&at));
+        let claimed = self.plan.position(line).is_some_and(|at| self.claims.contains_key(&at));
         let former_life_is_over = now_ms >= self.started_ms + self.plan.timing.flight;
         let is_done = former_life_is_over && self.lines_are_quiet(now_ms);
         self.quorum.stands() && !claimed && is_done && !self.has_unmerged_moves(now_ms)
@@ -255,8 +252,7 @@ impl Survivor {
                 }
             }
             Input::Answered(id, answer) => {
-                self.own_value
-                    .answered(&self.plan.timing, now_ms, id, answer);
+                self.own_value.answered(&self.plan.timing, now_ms, id, answer);
                 self.take_pointed(now_ms, id, answer);
             }
             Input::Merged(merged) => {
@@ -286,8 +282,7 @@ impl Survivor {
         self.learned = true;
         self.provider_time = zone.provider_time.or(self.provider_time);
         self.take_own_value(asked_ms, now_ms, &zone);
-        self.sightings
-            .interrupt_after_gap(2 * times.interval, now_ms);
+        self.sightings.interrupt_after_gap(2 * times.interval, now_ms);
         if self.quorum == Quorum::Lost && !self.writes_arrive(now_ms) {
             // A member that cannot write cannot tell whether others have stopped writing.
             self.sightings.interrupt();
@@ -330,18 +325,14 @@ impl Survivor {
         let shown = latest(&self.key, &self.plan, &self.me, texts, self.flaws);
         let times = self.plan.timing;
         let displaced =
-            self.own_value
-                .read_back(&times, asked_ms, now_ms, self.tag, shown.as_ref());
+            self.own_value.read_back(&times, asked_ms, now_ms, self.tag, shown.as_ref());
         if displaced {
             self.group_shown_ms = None;
             self.shown.clear();
             self.claims_are_hidden();
         }
         let Some(shown) = shown else { return };
-        let since_start = self
-            .own_value
-            .first_seq
-            .is_some_and(|first| shown.seq >= first);
+        let since_start = self.own_value.first_seq.is_some_and(|first| shown.seq >= first);
         if since_start && shown.tag != self.tag {
             self.twin_ms = Some(now_ms);
             self.give_all_up();
@@ -398,9 +389,7 @@ impl Survivor {
         if late.is_some() {
             self.read_again(now_ms);
         }
-        let over = self
-            .pointing
-            .take_if(|(call, _)| call.is_over(&times, now_ms));
+        let over = self.pointing.take_if(|(call, _)| call.is_over(&times, now_ms));
         if let Some((_, lines)) = over {
             self.unsure.extend(lines);
             self.point_shown_ms = now_ms + times.settle;
@@ -494,9 +483,7 @@ impl Survivor {
     }
 
     pub(super) fn health(&self, site: &SiteName, line: usize) -> OwnVerdict {
-        let LineKey {
-            service, family, ..
-        } = self.line(line);
+        let LineKey { service, family, .. } = self.line(line);
         let of = (site.clone(), Arc::clone(service), *family);
         let verdict = self.verdicts.get(&of);
         verdict.copied().unwrap_or_default()

@@ -72,11 +72,7 @@ impl Survivor {
                 false => self.provider_time,
             },
             plan: self.plan_mark,
-            saw: self
-                .plan
-                .sites()
-                .map(|site| self.sightings.seq(site))
-                .collect(),
+            saw: self.plan.sites().map(|site| self.sightings.seq(site)).collect(),
             summary,
         };
         Order::Publish {
@@ -102,17 +98,10 @@ impl Survivor {
             return;
         }
         let id = self.fresh_id();
-        let call = Call {
-            id,
-            ordered_ms: now_ms,
-        };
+        let call = Call { id, ordered_ms: now_ms };
         self.pointing = Some((call, lines.clone()));
         self.point_quiet_ms = now_ms + self.plan.timing.send_window + self.plan.timing.flight;
-        orders.push(Order::Point {
-            id,
-            lines,
-            not_after_ms,
-        });
+        orders.push(Order::Point { id, lines, not_after_ms });
     }
 
     /// The latest time to send a change of records, so that it takes effect before another site can hold the
@@ -136,10 +125,7 @@ impl Survivor {
         let soon = self.read_soon_ms.is_some_and(|soon| now_ms >= soon);
         if due || soon {
             let id = self.fresh_id();
-            self.reading = Some(Call {
-                id,
-                ordered_ms: now_ms,
-            });
+            self.reading = Some(Call { id, ordered_ms: now_ms });
             self.read_ms = Some(now_ms);
             self.read_soon_ms = None;
             orders.push(Order::Read { id });

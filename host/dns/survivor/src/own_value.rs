@@ -59,10 +59,7 @@ pub(crate) struct OwnValue {
 
 impl OwnValue {
     pub(crate) fn after(seq: u64) -> Self {
-        Self {
-            seq,
-            ..Self::default()
-        }
+        Self { seq, ..Self::default() }
     }
 
     /// Whether no earlier write can still take effect.
@@ -78,16 +75,9 @@ impl OwnValue {
     pub(crate) fn write(&mut self, id: CallId, now_ms: u64, summary: ClaimSummary) -> u64 {
         self.seq += 1;
         self.first_seq.get_or_insert(self.seq);
-        self.call = Some(Call {
-            id,
-            ordered_ms: now_ms,
-        });
-        self.written = Some(Written {
-            seq: self.seq,
-            ordered_ms: now_ms,
-            summary,
-            stands_ms: None,
-        });
+        self.call = Some(Call { id, ordered_ms: now_ms });
+        self.written =
+            Some(Written { seq: self.seq, ordered_ms: now_ms, summary, stands_ms: None });
         self.again = false;
         self.in_zone = true;
         self.seq
@@ -95,10 +85,7 @@ impl OwnValue {
 
     /// Notes that the value is about to be removed.
     pub(crate) fn withdraw(&mut self, id: CallId, now_ms: u64) {
-        self.call = Some(Call {
-            id,
-            ordered_ms: now_ms,
-        });
+        self.call = Some(Call { id, ordered_ms: now_ms });
         self.forget();
     }
 
@@ -161,9 +148,8 @@ impl OwnValue {
             self.again = false;
             return false;
         }
-        let must_show = written
-            .stands_ms
-            .is_some_and(|stands_ms| asked_ms >= stands_ms + times.settle);
+        let must_show =
+            written.stands_ms.is_some_and(|stands_ms| asked_ms >= stands_ms + times.settle);
         if must_show {
             written.stands_ms = None;
             self.acknowledged_ms = self.read_back_ms;

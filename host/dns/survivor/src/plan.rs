@@ -135,11 +135,7 @@ pub enum PlanError {
     },
     /// There are two rules for one line, or a rule has a site twice.
     #[error("survivor mode in {zone}: {line} is listed with {site} twice")]
-    Twice {
-        zone: ZoneName,
-        line: LineKey,
-        site: SiteName,
-    },
+    Twice { zone: ZoneName, line: LineKey, site: SiteName },
     /// A signed value would not fit into one TXT string.
     #[error(
         "survivor mode in {zone}: {lines} lines do not fit into the value of site {site}, which is at \
@@ -154,11 +150,7 @@ pub enum PlanError {
     },
     /// `_portolan.<site>.<zone>` is not a valid name.
     #[error("survivor mode in {zone}: site {site}: {message}")]
-    Name {
-        zone: ZoneName,
-        site: SiteName,
-        message: String,
-    },
+    Name { zone: ZoneName, site: SiteName, message: String },
 }
 
 /// The sites and lines of one zone with survivor mode, as the group last agreed on them.
@@ -222,14 +214,7 @@ impl ProtocolPlan {
                 });
             }
         }
-        Ok(Self {
-            zone,
-            revision,
-            floor,
-            lines,
-            sites,
-            timing: times,
-        })
+        Ok(Self { zone, revision, floor, lines, sites, timing: times })
     }
 
     /// The name of a site's value: `_portolan.<site>.<zone>`.
@@ -256,12 +241,7 @@ impl ProtocolPlan {
     pub(crate) fn fingerprint(&self) -> String {
         let mut text = String::new();
         for rule in &self.lines {
-            text.push_str(&format!(
-                "{:?} {} {}",
-                rule.key,
-                rule.home,
-                rule.takers.len()
-            ));
+            text.push_str(&format!("{:?} {} {}", rule.key, rule.home, rule.takers.len()));
             for taker in &rule.takers {
                 text.push_str(&format!(" {taker}"));
             }
@@ -308,11 +288,8 @@ impl Times {
         check("flight time", timing.flight, 8)?;
         check("settle time", timing.settle, 4)?;
         let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX >> 8);
-        let (interval, flight, settle) = (
-            ms(timing.interval),
-            ms(timing.flight).max(1),
-            ms(timing.settle),
-        );
+        let (interval, flight, settle) =
+            (ms(timing.interval), ms(timing.flight).max(1), ms(timing.settle));
         Ok(Self {
             interval,
             quorum_delay: ms(timing.quorum_delay),

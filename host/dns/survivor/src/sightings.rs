@@ -58,16 +58,10 @@ pub(crate) struct Sightings {
 impl Sightings {
     pub(crate) fn remembering(seen: &BTreeMap<SiteName, u64>) -> Self {
         let sites = seen.iter().map(|(site, &seen_seq)| {
-            let sighting = Sighting {
-                seen_seq,
-                ..Sighting::default()
-            };
+            let sighting = Sighting { seen_seq, ..Sighting::default() };
             (site.clone(), sighting)
         });
-        Self {
-            sites: sites.collect(),
-            ..Self::default()
-        }
+        Self { sites: sites.collect(), ..Self::default() }
     }
 
     /// The last sequence that counted, by site.

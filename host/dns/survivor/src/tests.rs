@@ -16,12 +16,7 @@ fn two(seed: u64) -> Simulator {
 
 /// The site that each site's line points to.
 fn owners(simulator: &Simulator) -> Vec<usize> {
-    simulator
-        .provider
-        .records
-        .iter()
-        .map(|it| *it.now())
-        .collect()
+    simulator.provider.records.iter().map(|it| *it.now()).collect()
 }
 
 fn cut(simulator: &mut Simulator) {
@@ -55,10 +50,7 @@ fn when_one_of_them_dies_its_lines_move_and_come_home_with_it() {
     simulator.revive(BJ);
     pass(&mut simulator, 12);
     assert_eq!(owners(&simulator), [BJ, SH]);
-    assert_eq!(
-        (simulator.invariants.takeovers, simulator.invariants.returns),
-        (1, 1)
-    );
+    assert_eq!((simulator.invariants.takeovers, simulator.invariants.returns), (1, 1));
 }
 
 #[test]
@@ -93,24 +85,15 @@ fn whenever_it_heals_each_line_has_one_owner_and_there_is_one_history() {
         pass(&mut simulator, 14);
         assert_eq!(owners(&simulator), [BJ, SH], "step {step}");
         assert!(simulator.invariants.takeovers <= 1, "step {step}");
-        assert_eq!(
-            simulator.invariants.takeovers, simulator.invariants.returns,
-            "step {step}"
-        );
-        assert_eq!(
-            moves_reported(&simulator, SH),
-            simulator.invariants.takeovers,
-            "step {step}"
-        );
+        assert_eq!(simulator.invariants.takeovers, simulator.invariants.returns, "step {step}");
+        assert_eq!(moves_reported(&simulator, SH), simulator.invariants.takeovers, "step {step}");
     }
 }
 
 /// How many moves of a site the group's history has.
 fn moves_reported(simulator: &Simulator, at: usize) -> usize {
     let moves = simulator.history.iter().filter(|action| action.is_move());
-    moves
-        .filter(|action| action.site == simulator.setup.sites[at])
-        .count()
+    moves.filter(|action| action.site == simulator.setup.sites[at]).count()
 }
 
 /// Runs until something holds, and stops right after that.
@@ -127,9 +110,7 @@ fn pass_until(simulator: &mut Simulator, holds: impl Fn(&Simulator) -> bool) {
 fn healed_after_a_takeover(mut simulator: Simulator) -> Simulator {
     cut(&mut simulator);
     simulator.kill(BJ);
-    pass_until(&mut simulator, |simulator| {
-        simulator.invariants.takeovers == 1
-    });
+    pass_until(&mut simulator, |simulator| simulator.invariants.takeovers == 1);
     simulator.sites[SH].link = Link::Good;
     simulator.revive(BJ);
     simulator.heal();
@@ -181,10 +162,7 @@ fn a_plan_that_cannot_work_says_what_to_change() {
     let plan = |lines: Vec<LineRule>, timing| ProtocolPlan::new(zone.clone(), 1, 0, lines, timing);
     let error = plan(setup.lines.clone(), timing).unwrap_err().to_string();
     assert!(error.contains("set the interval to 12s or more"), "{error}");
-    let timing = Timing {
-        settle: std::time::Duration::from_secs(2),
-        ..timing
-    };
+    let timing = Timing { settle: std::time::Duration::from_secs(2), ..timing };
     assert!(plan(setup.lines.clone(), timing).is_ok());
     let twice = [setup.lines.clone(), setup.lines.clone()].concat();
     assert!(matches!(plan(twice, timing), Err(PlanError::Twice { .. })));

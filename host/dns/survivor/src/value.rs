@@ -69,15 +69,7 @@ impl Value {
     }
 
     fn unsigned(&self, site: &SiteName) -> String {
-        let Self {
-            revision,
-            seq,
-            tag,
-            at,
-            plan,
-            saw,
-            summary,
-        } = self;
+        let Self { revision, seq, tag, at, plan, saw, summary } = self;
         let mut text = format!("v=portolan1 site={site} rev={revision} seq={seq} tag={tag:08x}");
         if let Some(at) = at {
             // Writing to a string never fails.
@@ -166,11 +158,7 @@ impl<'a> Words<'a> {
 
 /// What a signature covers besides the text.
 fn context(plan: &ProtocolPlan, site: &SiteName) -> String {
-    format!(
-        "steering/survivor/zone/{}/site/{site}/name/{}",
-        plan.zone,
-        plan.value_name(site)
-    )
+    format!("steering/survivor/zone/{}/site/{site}/name/{}", plan.zone, plan.value_name(site))
 }
 
 /// Whether the longest value of a site fits when there are this many lines.
@@ -185,11 +173,7 @@ pub(crate) fn fits(site: &SiteName, sites: usize, lines: usize) -> bool {
         at: Some(99_999_999_999),
         plan: u32::MAX,
         saw: vec![99_999_999; sites],
-        summary: ClaimSummary {
-            group: true,
-            want: all.clone(),
-            hold: all,
-        },
+        summary: ClaimSummary { group: true, want: all.clone(), hold: all },
     };
     let mac = " mac=".len() + (MAC_BYTES * 4).div_ceil(3);
     longest.unsigned(site).len() + mac <= MAX_BYTES
@@ -226,10 +210,7 @@ mod tests {
             assert!(text.len() <= MAX_BYTES && text.is_ascii(), "{text}");
             assert_eq!(Value::read(&setup.key, &plan, site, &text), Some(value));
         }
-        let plain = Value {
-            summary: ClaimSummary::default(),
-            ..value()
-        };
+        let plain = Value { summary: ClaimSummary::default(), ..value() };
         let text = plain.write(&setup.key, &plan, site);
         assert!(!text.contains("group") && !text.contains("want") && !text.contains("hold"));
         assert_eq!(Value::read(&setup.key, &plan, site, &text), Some(plain));

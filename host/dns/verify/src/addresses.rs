@@ -104,8 +104,7 @@ impl AddressSets {
     fn lines(&self) -> BTreeSet<(Family, LineCode)> {
         let sets = self.sets.iter().map(|set| (set.family, set.line.clone()));
         let aliases = self.aliases.iter();
-        sets.chain(aliases.map(|it| (Family::Ipv4, it.line.clone())))
-            .collect()
+        sets.chain(aliases.map(|it| (Family::Ipv4, it.line.clone()))).collect()
     }
 
     pub(crate) fn alias(&self, line: &LineCode) -> Option<&Alias> {

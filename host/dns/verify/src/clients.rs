@@ -32,10 +32,7 @@ pub struct Client {
 impl Client {
     /// A client that the server must take to be on its line.
     pub fn certain(subnet: IpNet) -> Self {
-        Self {
-            subnet: Some(subnet),
-            is_certain: true,
-        }
+        Self { subnet: Some(subnet), is_certain: true }
     }
 }
 
@@ -56,9 +53,7 @@ pub(crate) fn of(setup: &ZoneSetup<'_>) -> BTreeMap<LineCode, Client> {
 pub fn imported_lines(settings: &Map<String, Value>) -> BTreeSet<LineCode> {
     let codes = settings.get("imported_lines").and_then(Value::as_array);
     let codes = codes.into_iter().flatten();
-    codes
-        .filter_map(|code| LineCode::parse(code.as_str()?).ok())
-        .collect()
+    codes.filter_map(|code| LineCode::parse(code.as_str()?).ok()).collect()
 }
 
 /// Adds clients from the imported line data. A server that has this data must put them on their lines. For a vendor
@@ -94,10 +89,7 @@ pub(crate) fn add_imported(found: &mut Servers, setup: &ZoneSetup<'_>, table: &L
             let usual = IpNet::new(*address, if address.is_ipv4() { 24 } else { 48 });
             let client = match is_certain {
                 true => Client::certain((*address).into()),
-                false => Client {
-                    subnet: usual.ok().map(|it| it.trunc()),
-                    is_certain,
-                },
+                false => Client { subnet: usual.ok().map(|it| it.trunc()), is_certain },
             };
             server.clients.entry(line.clone()).or_insert(client);
         }
@@ -117,10 +109,7 @@ pub(crate) fn within(
 }
 
 fn typical((line, subnet): &(&str, &str)) -> Option<(LineCode, Client)> {
-    let client = Client {
-        subnet: Some(subnet.parse().ok()?),
-        is_certain: false,
-    };
+    let client = Client { subnet: Some(subnet.parse().ok()?), is_certain: false };
     Some((LineCode::parse(line).ok()?, client))
 }
 
@@ -186,12 +175,7 @@ mod tests {
         let samples = samples(&networks(Some(&lines)));
         let shown = samples.iter();
         let shown = shown.map(|(line, it)| format!("{line} {}", it.subnet.unwrap().addr()));
-        let expected = [
-            "CT 203.0.113.255",
-            "CT-zj 203.0.113.0",
-            "CU 0.0.0.0",
-            "default 2.1.2.3",
-        ];
+        let expected = ["CT 203.0.113.255", "CT-zj 203.0.113.0", "CU 0.0.0.0", "default 2.1.2.3"];
         assert_eq!(shown.collect::<Vec<_>>(), expected);
     }
 }

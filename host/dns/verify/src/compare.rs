@@ -52,10 +52,7 @@ pub(crate) fn compare(
     servers: &Servers,
     asked: &[Exchange<'_>],
 ) -> NameReport {
-    let mut comparison = Comparison {
-        expected,
-        notes: Vec::new(),
-    };
+    let mut comparison = Comparison { expected, notes: Vec::new() };
     for problem in &servers.problems {
         match problem {
             Problem::Unserved(why) => {
@@ -172,27 +169,16 @@ impl<'a> Comparison<'a> {
             Ok(Reply::Alias(target)) if self.expected.provider_fails => {
                 let got = format!("a CNAME to {target}");
                 let what = format!("{} get {got}", clients(&asked.line, asked.family));
-                (
-                    vec![],
-                    Some(got),
-                    self.note(Verdict::NotVerified, what, NOT_ASKED),
-                )
+                (vec![], Some(got), self.note(Verdict::NotVerified, what, NOT_ASKED))
             }
             Ok(Reply::Alias(target)) => {
                 let got = format!("a CNAME to {target}");
                 let verdict = self.judge(asked, &[], &got, true);
                 (vec![], Some(got), verdict)
             }
-            Ok(Reply::Addresses {
-                addresses,
-                echoes_subnet,
-            }) => {
-                let verdict = self.judge(
-                    asked,
-                    addresses,
-                    &first_addresses(addresses),
-                    *echoes_subnet,
-                );
+            Ok(Reply::Addresses { addresses, echoes_subnet }) => {
+                let verdict =
+                    self.judge(asked, addresses, &first_addresses(addresses), *echoes_subnet);
                 (addresses.clone(), None, verdict)
             }
         };
@@ -217,9 +203,7 @@ impl<'a> Comparison<'a> {
         let fits = |line: &LineCode| match (self.alias(family, line), &asked.reply) {
             (Some(alias), Ok(Reply::Alias(target))) => alias.target == *target,
             (Some(alias), _) if answered.is_empty() => self.hides(line, alias),
-            (Some(alias), _) => self
-                .stored_alias(&alias.line)
-                .is_some_and(|it| it.is_proxied),
+            (Some(alias), _) => self.stored_alias(&alias.line).is_some_and(|it| it.is_proxied),
             // Without desired addresses a CNAME fits: the line may well belong to a CDN.
             (None, _) => match self.target(family, line) {
                 Some(set) => set.explains(answered),

@@ -101,10 +101,8 @@ impl<'a> Resolvers<'a> {
     pub(crate) async fn denies(&self, host: &DomainName, family: Family) -> bool {
         let response = self.resolve(host.as_str(), record_type(family)).await;
         response.is_ok_and(|it| {
-            let is_known = matches!(
-                it.metadata.response_code,
-                ResponseCode::NoError | ResponseCode::NXDomain
-            );
+            let is_known =
+                matches!(it.metadata.response_code, ResponseCode::NoError | ResponseCode::NXDomain);
             is_known && it.answers.iter().all(|it| address(it).is_none())
         })
     }
@@ -244,10 +242,7 @@ mod tests {
         let resolvers = Resolvers::new(Some(&[address]), &admit).await;
         let servers_of = async |zone| resolvers.servers_of(&ZoneName::parse(zone).unwrap()).await;
 
-        assert!(matches!(
-            servers_of("shop.test").await,
-            Err(Problem::Unknown(_))
-        ));
+        assert!(matches!(servers_of("shop.test").await, Err(Problem::Unknown(_))));
         assert!(resolvers.addresses_of("ns.example.com").await.is_err());
         assert!(heard.lock().is_empty());
         for zone in ["shop.cn", "paused.cn"] {
@@ -256,9 +251,6 @@ mod tests {
         let expired = servers_of("a.expired.cn").await;
         assert!(matches!(expired, Err(Problem::Unserved(why)) if why.starts_with("cn does not")));
         // This resolver does not know `org` either, so it says nothing about the zone.
-        assert!(matches!(
-            servers_of("shop.org").await,
-            Err(Problem::Unknown(_))
-        ));
+        assert!(matches!(servers_of("shop.org").await, Err(Problem::Unknown(_))));
     }
 }

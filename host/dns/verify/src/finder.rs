@@ -49,11 +49,7 @@ impl ServerFinder {
         port: u16,
         private: bool,
     ) -> Result<Vec<SocketAddr>, String> {
-        let reach = Reach {
-            family: None,
-            private,
-            networks: self.private_networks.clone(),
-        };
+        let reach = Reach { family: None, private, networks: self.private_networks.clone() };
         match reach.admit("", addresses) {
             Ok(admitted) => Ok(admitted.into_iter().map(|ip| (ip, port).into()).collect()),
             Err(OutOfReach::Private(address)) => Err(format!(

@@ -89,9 +89,9 @@ impl Network {
                     is_delegated,
                     clients: clients.clone(),
                 }),
-                Err(why) => found
-                    .problems
-                    .push(Problem::Unknown(format!("{name} cannot be asked: {why}"))),
+                Err(why) => {
+                    found.problems.push(Problem::Unknown(format!("{name} cannot be asked: {why}")))
+                }
             }
         }
         found
@@ -151,14 +151,10 @@ impl NameServers for Network {
         let mut found = self.servers(setup).await;
         let (configured, admit) = (self.finder.resolvers.as_deref(), |_| Ok(Vec::new()));
         let resolvers = Resolvers::new(configured, &admit).await;
-        let mut members = found
-            .servers
-            .iter()
-            .filter(|it| matches!(it.endpoint, Endpoint::Member(_)));
+        let mut members =
+            found.servers.iter().filter(|it| matches!(it.endpoint, Endpoint::Member(_)));
         if let Some(own) = members.next() {
-            found
-                .problems
-                .extend(lost_server(self, &resolvers, setup, own).await);
+            found.problems.extend(lost_server(self, &resolvers, setup, own).await);
         }
         // A zone with servers of the operator's choice may be a private view of one that is signed in public.
         let is_public = !is_reserved(setup.zone.as_str()) && setup.verify.servers.is_empty();
@@ -194,8 +190,6 @@ impl NameServers for Network {
                 Err(why) => failure = failure.or(Some(why)),
             }
         }
-        Err(NoReply(
-            failure.unwrap_or_else(|| "it has no address".to_owned()),
-        ))
+        Err(NoReply(failure.unwrap_or_else(|| "it has no address".to_owned())))
     }
 }

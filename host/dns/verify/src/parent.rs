@@ -115,10 +115,7 @@ mod tests {
             let mut buffer = [0; 512];
             while let Ok((length, client)) = socket.recv_from(&mut buffer).await {
                 let response = respond(Message::from_vec(&buffer[..length]).unwrap());
-                socket
-                    .send_to(&response.to_vec().unwrap(), client)
-                    .await
-                    .unwrap();
+                socket.send_to(&response.to_vec().unwrap(), client).await.unwrap();
             }
         });
         let admit = |_| Ok(vec![address]);

@@ -37,13 +37,7 @@ mod tests {
 
     #[test]
     fn only_whole_labels_count() {
-        for name in [
-            "test",
-            "a.test",
-            "example.com",
-            "a.b.example.org",
-            "nas.lan",
-        ] {
+        for name in ["test", "a.test", "example.com", "a.b.example.org", "nas.lan"] {
             assert!(is_reserved(name), "{name}");
         }
         for name in ["a.contest", "my-example.com", "test.cn", "example.cn"] {

@@ -75,11 +75,8 @@ pub struct Schedule {
 impl Schedule {
     /// Continues from what an earlier leader has found. That stays reported until it is verified again.
     pub fn new(interval: Duration, earlier: Findings, now: Instant) -> Self {
-        let mut schedule = Self {
-            interval,
-            queues: Default::default(),
-            differences: BTreeMap::new(),
-        };
+        let mut schedule =
+            Self { interval, queues: Default::default(), differences: BTreeMap::new() };
         for finding in earlier.listed {
             let name = finding.name.clone();
             let difference = Difference {
@@ -150,9 +147,7 @@ impl Schedule {
                 has_recovered |= reported.is_some();
                 continue;
             }
-            let is_reported = reported
-                .as_ref()
-                .is_some_and(|it| it.verdict == report.verdict);
+            let is_reported = reported.as_ref().is_some_and(|it| it.verdict == report.verdict);
             let has_lasted = is_reported || now >= since.0 + grace;
             let verdict = report.verdict;
             if has_lasted {
@@ -171,11 +166,7 @@ impl Schedule {
                 let pause = (grace / 2).clamp(LEAST_PAUSE, LONGEST_PAUSE);
                 self.add(name.clone(), now + pause, true);
             }
-            let difference = Difference {
-                since,
-                verdict,
-                reported,
-            };
+            let difference = Difference { since, verdict, reported };
             self.differences.insert(name, difference);
         }
         if has_recovered {

@@ -32,12 +32,7 @@ pub struct VerifySettings {
 
 impl Default for VerifySettings {
     fn default() -> Self {
-        Self {
-            enabled: true,
-            servers: Vec::new(),
-            subnets: BTreeMap::new(),
-            allow_private: false,
-        }
+        Self { enabled: true, servers: Vec::new(), subnets: BTreeMap::new(), allow_private: false }
     }
 }
 
@@ -122,10 +117,7 @@ mod tests {
         for (settings, path) in [
             (json!({"servers": ["a", "b c"]}), "verify.servers[1]"),
             (json!({"servers": vec!["a"; 17]}), "verify.servers"),
-            (
-                json!({"subnets": {"ct": "192.0.2.0/24"}}),
-                "verify.subnets.ct",
-            ),
+            (json!({"subnets": {"ct": "192.0.2.0/24"}}), "verify.subnets.ct"),
         ] {
             let settings: VerifySettings = serde_json::from_value(settings).unwrap();
             assert_eq!(settings.check().unwrap_err().at, path);

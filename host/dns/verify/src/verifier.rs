@@ -170,23 +170,14 @@ impl Verifier {
                 let Some(client) = client(server, &line).or_else(nested) else {
                     continue;
                 };
-                let question = AddressQuery {
-                    name: expected.name.clone(),
-                    family,
-                    subnet: client.subnet,
-                };
+                let question =
+                    AddressQuery { name: expected.name.clone(), family, subnet: client.subnet };
                 let reply = match failure.take() {
                     Some(why) => Err(why),
                     None => self.servers.ask(server, &question).await.map_err(|it| it.0),
                 };
                 failure = reply.as_ref().err().cloned();
-                let asked = Exchange {
-                    server,
-                    family,
-                    line,
-                    client,
-                    reply,
-                };
+                let asked = Exchange { server, family, line, client, reply };
                 all.push((index, asked));
             }
         }

@@ -38,9 +38,7 @@ pub(crate) async fn broken_chain(
     servers: &[Server],
 ) -> Result<Option<Problem>, String> {
     let zone = setup.zone;
-    let at_parent = resolvers
-        .send(unchecked(zone, RecordType::DS)?, answered)
-        .await?;
+    let at_parent = resolvers.send(unchecked(zone, RecordType::DS)?, answered).await?;
     let Some(anchors) = Anchors::of(zone, &at_parent) else {
         return Ok(None);
     };
@@ -50,12 +48,8 @@ pub(crate) async fn broken_chain(
         _ => None,
     });
     let responses = join_all(direct.map(|address| exchange(address, query, PATIENCE))).await;
-    let mut responses = Vec::from_iter(
-        responses
-            .into_iter()
-            .flatten()
-            .filter(|it| it.metadata.authoritative),
-    );
+    let mut responses =
+        Vec::from_iter(responses.into_iter().flatten().filter(|it| it.metadata.authoritative));
     if responses.is_empty() && !setup.is_local {
         responses.push(resolvers.send(query.clone(), answered).await?);
     }
@@ -80,16 +74,7 @@ pub(crate) async fn lost_server(
     let is_missing = async |name: &DomainName, family| match name.is_within(setup.zone) {
         true => {
             let (name, subnet) = (name.clone(), None);
-            let reply = network
-                .ask(
-                    own,
-                    &AddressQuery {
-                        name,
-                        family,
-                        subnet,
-                    },
-                )
-                .await;
+            let reply = network.ask(own, &AddressQuery { name, family, subnet }).await;
             matches!(reply, Ok(Reply::Addresses { addresses, .. }) if addresses.is_empty())
         }
         false if is_reserved(name.as_str()) => false,

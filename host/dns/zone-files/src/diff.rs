@@ -68,11 +68,7 @@ impl ZoneDiff {
         }
         let lines = BTreeSet::from_iter(deleted.iter().map(|key| &key.line));
         let exposed = old.keys().filter(|key| lines.contains(&key.line)).count();
-        Self {
-            changes,
-            counts,
-            exposed,
-        }
+        Self { changes, counts, exposed }
     }
 
     /// Says how much is deleted, if that is most of the zone or of the lines that are affected.
@@ -104,9 +100,6 @@ impl fmt::Display for DiffCounts {
             added => format!("{added} record sets"),
         };
         let (changed, deleted, unchanged) = (self.changed, self.deleted, self.unchanged);
-        write!(
-            f,
-            "{added} to add, {changed} to change, {deleted} to delete, {unchanged} unchanged"
-        )
+        write!(f, "{added} to add, {changed} to change, {deleted} to delete, {unchanged} unchanged")
     }
 }

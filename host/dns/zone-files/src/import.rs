@@ -155,14 +155,9 @@ impl FileImport {
             let merged = self.merge(existing);
             checks += 1;
             let refusals = match dry_run(to_specs(&merged.sets)).await {
-                CheckAnswer::Accepted {
-                    unsupported,
-                    refused,
-                } => {
+                CheckAnswer::Accepted { unsupported, refused } => {
                     let mut refusals = self.refused_aliases(|rtype| unsupported.contains(rtype));
-                    let refused = refused
-                        .into_iter()
-                        .filter(|(key, _)| self.is_new(key, &merged));
+                    let refused = refused.into_iter().filter(|(key, _)| self.is_new(key, &merged));
                     refusals
                         .extend(refused.map(|(key, why)| (key.clone(), format!("{key}: {why}"))));
                     if refusals.is_empty() {
@@ -196,11 +191,7 @@ impl FileImport {
     }
 
     fn read_options(&self) -> ReadOptions<'_> {
-        ReadOptions {
-            zone: &self.zone,
-            line: &self.line,
-            with_ns: self.options.with_ns,
-        }
+        ReadOptions { zone: &self.zone, line: &self.line, with_ns: self.options.with_ns }
     }
 
     fn merge(&self, existing: &ZoneSets) -> Merged {
@@ -308,8 +299,7 @@ fn with_keys<'a>(message: &str, sets: &'a ZoneSets) -> (Vec<&'a RecordKey>, Stri
                 keys.push(key);
                 text += &format!(
                     "{key}{}",
-                    rest.strip_prefix('.')
-                        .map_or(rest.into(), |field| format!(", {field}"))
+                    rest.strip_prefix('.').map_or(rest.into(), |field| format!(", {field}"))
                 );
             }
             None => text += &format!("records[{part}"),

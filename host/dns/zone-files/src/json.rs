@@ -30,10 +30,7 @@ pub(crate) fn read_json(text: &str, options: ReadOptions<'_>) -> Result<FileReco
     if items.len() > MAX_ENTRIES {
         return Err(too_many());
     }
-    let mut file = FileRecords {
-        is_complete: named.is_some(),
-        ..FileRecords::default()
-    };
+    let mut file = FileRecords { is_complete: named.is_some(), ..FileRecords::default() };
     for (index, item) in items.iter().enumerate() {
         let place = Place::Item(index);
         if let Err(reason) = add(&mut file, item, &place, options) {
@@ -61,23 +58,11 @@ fn add(
     let desired = spec.check(options.zone).map_err(|it| it.to_string())?;
     if let Some(first) = file.sets.get(&desired.key) {
         let first = &first.place;
-        return Err(format!(
-            "has the name, type, line and set_id of {first}; join their values"
-        ));
+        return Err(format!("has the name, type, line and set_id of {first}; join their values"));
     }
-    let set = DesiredSet {
-        ttl: desired.ttl.seconds(),
-        values: desired.values,
-        adopt: desired.adopt,
-    };
+    let set =
+        DesiredSet { ttl: desired.ttl.seconds(), values: desired.values, adopt: desired.adopt };
     let (place, was_cname) = (place.clone(), false);
-    file.join(
-        desired.key,
-        FileSet {
-            set,
-            place,
-            was_cname,
-        },
-    );
+    file.join(desired.key, FileSet { set, place, was_cname });
     Ok(())
 }

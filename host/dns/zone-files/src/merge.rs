@@ -34,10 +34,7 @@ pub(crate) fn merge(
             key.name.is_apex(options.zone) && file.providers_own.contains(key.rtype.as_str());
         (file.has_all_lines || lines.contains(&key.line)) && key.set_id.is_none() && !is_left_out
     };
-    let sets = file
-        .sets
-        .iter()
-        .map(|(key, it)| (key.clone(), it.set.clone()));
+    let sets = file.sets.iter().map(|(key, it)| (key.clone(), it.set.clone()));
     let (mut sets, mut kept): (ZoneSets, _) = (sets.collect(), Vec::new());
     for (key, old) in existing {
         let is_in_doubt = match sets.get_mut(key) {

@@ -37,19 +37,12 @@ pub(crate) enum Place {
 impl Place {
     pub(crate) fn note(&self, reason: impl Into<String>) -> ImportNote {
         let (Self::Line(line) | Self::Row(_, line) | Self::Item(line)) = *self;
-        ImportNote {
-            line,
-            place: self.to_string(),
-            reason: reason.into(),
-        }
+        ImportNote { line, place: self.to_string(), reason: reason.into() }
     }
 
     /// A remark on one cell. `column` is its letter.
     pub(crate) fn note_in(&self, column: &str, reason: impl Into<String>) -> ImportNote {
-        ImportNote {
-            place: format!("{self}, column {column}"),
-            ..self.note(reason)
-        }
+        ImportNote { place: format!("{self}, column {column}"), ..self.note(reason) }
     }
 }
 

@@ -37,31 +37,17 @@ pub(crate) fn read_route53(
     let routings = Vec::from_iter(sets.iter().map(routing));
     let mut entries = Vec::new();
     for (line, (set, routing)) in sets.iter().zip(&routings).enumerate() {
-        let name = set["Name"]
-            .as_str()
-            .map(|it| decimal(it.strip_suffix('.').unwrap_or(it)));
+        let name = set["Name"].as_str().map(|it| decimal(it.strip_suffix('.').unwrap_or(it)));
         let rtype = set["Type"].as_str().map(str::to_owned);
         match records(line, name.as_deref().zip(rtype.as_deref()), set) {
             Ok(records) => entries.extend(records.into_iter().map(|it| Entry::Record(it, routing))),
             Err(reason) => {
-                let problem = Problem {
-                    line,
-                    reason: reason.to_owned(),
-                };
-                entries.push(Entry::Problem {
-                    problem,
-                    name,
-                    rtype,
-                });
+                let problem = Problem { line, reason: reason.to_owned() };
+                entries.push(Entry::Problem { problem, name, rtype });
             }
         }
     }
-    Ok(read_entries(
-        entries,
-        Place::Item,
-        options,
-        ImportContext::default(),
-    ))
+    Ok(read_entries(entries, Place::Item, options, ImportContext::default()))
 }
 
 fn records(
@@ -85,19 +71,13 @@ fn records(
             content: decimal(value["Value"].as_str()?),
         })
     };
-    let values = set["ResourceRecords"]
-        .as_array()
-        .filter(|it| !it.is_empty());
-    values
-        .and_then(|it| it.iter().map(record).collect())
-        .ok_or(INCOMPLETE)
+    let values = set["ResourceRecords"].as_array().filter(|it| !it.is_empty());
+    values.and_then(|it| it.iter().map(record).collect()).ok_or(INCOMPLETE)
 }
 
 /// Tools that convert the list write numbers as texts.
 fn number(value: &Value) -> Option<u32> {
-    let text = value
-        .as_str()
-        .map_or_else(|| value.to_string(), str::to_owned);
+    let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     whole_number(text.trim()).ok()
 }
 

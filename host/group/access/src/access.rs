@@ -130,9 +130,7 @@ impl Access {
             (None, _) if self.lets_all_in => Ok(Identity::anonymous()),
             (None, None) => Err(LoginError::Missing),
             (None, Some(_)) if !cache.is_current => Err(LoginError::NotReady),
-            (None, Some(subject)) => Err(LoginError::Stranger {
-                subject: subject.to_owned(),
-            }),
+            (None, Some(subject)) => Err(LoginError::Stranger { subject: subject.to_owned() }),
         }
     }
 

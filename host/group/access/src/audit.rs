@@ -101,9 +101,7 @@ impl Access {
             after: after.map(key_of),
             limit: after.map(|_| limit),
         };
-        let scan = self
-            .member
-            .scan(Space::System, scan, Consistency::Linearizable);
+        let scan = self.member.scan(Space::System, scan, Consistency::Linearizable);
         let mut page = scan.await?;
         let surplus = page.items.len().saturating_sub(limit);
         let items = page.items.split_off(surplus);
@@ -124,9 +122,7 @@ impl Access {
     ) -> Result<impl Stream<Item = AuditEntry> + Send + use<>, AccessError> {
         let mut last_seen = Position::default();
         if let Some(key) = last.map(key_of) {
-            let record = self
-                .member
-                .get(Space::System, &key, Consistency::Linearizable);
+            let record = self.member.get(Space::System, &key, Consistency::Linearizable);
             let record = record.await?;
             // An entry that is gone was among the oldest.
             if let Some(record) = record {

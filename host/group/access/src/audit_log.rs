@@ -57,10 +57,7 @@ impl Default for AuditLog {
         let (sender, receiver) = mpsc::channel(WAITING);
         Self {
             sender,
-            pending: Mutex::new(PendingEntries {
-                receiver,
-                batch: Vec::new(),
-            }),
+            pending: Mutex::new(PendingEntries { receiver, batch: Vec::new() }),
             dropped: AtomicU64::default(),
             number: AtomicU64::default(),
             exports: parking_lot::Mutex::default(),
@@ -198,11 +195,7 @@ impl Access {
             batch.iter_mut().for_each(move_details_to_note);
         }
         let txn = batch.iter().fold(Txn::new(), |txn, entry| {
-            txn.put(
-                Space::System,
-                format!("{PREFIX}{}", entry.id),
-                encode(entry),
-            )
+            txn.put(Space::System, format!("{PREFIX}{}", entry.id), encode(entry))
         });
         match self.member.txn(txn).await {
             Ok(_) => {}
@@ -252,12 +245,10 @@ fn shorten(batch: &mut [AuditEntry], limit: u64) -> bool {
 /// A path for the audit: short, and without anything that looks like a token. People paste one where its name
 /// belongs.
 fn shown(path: &str) -> String {
-    let parts = path
-        .split('/')
-        .map(|part| match part.contains(token::PREFIX) {
-            true => MASK,
-            false => part,
-        });
+    let parts = path.split('/').map(|part| match part.contains(token::PREFIX) {
+        true => MASK,
+        false => part,
+    });
     cut(parts.collect::<Vec<_>>().join("/"), MAX_PATH)
 }
 

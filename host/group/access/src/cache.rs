@@ -49,11 +49,7 @@ pub(crate) struct CachedHolder {
 
 impl AccessCache {
     pub(crate) fn new(page: &Page, is_current: bool) -> Self {
-        let mut cache = Self {
-            revision: page.revision,
-            is_current,
-            ..Self::default()
-        };
+        let mut cache = Self { revision: page.revision, is_current, ..Self::default() };
         for (key, record) in &page.items {
             cache.take(key, Some(record));
         }
@@ -93,8 +89,7 @@ impl AccessCache {
         match &known.holder.credential {
             Credential::Token(hash) => drop(self.tokens.insert(*hash, Arc::clone(&known))),
             Credential::Certificate(subject) => {
-                self.certificates
-                    .insert(subject.clone(), Arc::clone(&known));
+                self.certificates.insert(subject.clone(), Arc::clone(&known));
             }
         }
         self.holders.insert(Arc::clone(&known.name), known);
@@ -131,10 +126,7 @@ impl AccessCache {
     pub(crate) fn admit(&self, known: &CachedHolder, now_ms: u64) -> Result<Identity, LoginError> {
         let CachedHolder { name, holder, .. } = known;
         if holder.has_expired(now_ms) {
-            return Err(LoginError::Expired {
-                name: name.to_string(),
-                role: holder.role.clone(),
-            });
+            return Err(LoginError::Expired { name: name.to_string(), role: holder.role.clone() });
         }
         let kind = match holder.credential {
             Credential::Token(_) => IdentityKind::Token,
@@ -152,10 +144,7 @@ impl AccessCache {
                 identity.role_since = role_since;
                 Ok(identity)
             }
-            None => Err(LoginError::NoRole {
-                name: name.to_string(),
-                role: holder.role.clone(),
-            }),
+            None => Err(LoginError::NoRole { name: name.to_string(), role: holder.role.clone() }),
         }
     }
 }
@@ -206,10 +195,7 @@ mod tests {
         let error = cache.admit(&known, 0).unwrap_err();
         assert!(matches!(error, LoginError::NoRole { .. }), "{error}");
 
-        let role = Role {
-            description: String::new(),
-            rules: vec!["dns:read".parse().unwrap()],
-        };
+        let role = Role { description: String::new(), rules: vec!["dns:read".parse().unwrap()] };
         cache.take("access/roles/shop", Some(&record(&role, 2)));
         let identity = cache.admit(&known, 0).unwrap();
         assert_eq!((&**identity.name(), identity.role_name()), ("ci", "shop"));

@@ -197,9 +197,7 @@ impl Access {
         }
         let key = format!("{TOKENS}{name}");
         let revoked = until_settled(|| async {
-            let stored = self
-                .documents
-                .load::<Holder>(&key, Consistency::Linearizable);
+            let stored = self.documents.load::<Holder>(&key, Consistency::Linearizable);
             let stored = stored.await?.ok_or_else(|| {
                 let message = format!("there is no token {name}; `portolan token list` shows all");
                 AccessError::NotFound(message)
@@ -225,9 +223,7 @@ impl Access {
             Some(RoleView::new(name, &role))
         });
         let mut roles: Vec<RoleView> = common.collect();
-        let own = self
-            .documents
-            .list::<Role>(ROLES, Consistency::Linearizable);
+        let own = self.documents.list::<Role>(ROLES, Consistency::Linearizable);
         for (name, role) in own.await? {
             roles.push(RoleView::new(&name, &role?.document));
         }
@@ -266,8 +262,7 @@ impl Access {
     ) -> Result<(RoleView, Revision), AccessError> {
         check_name(name)?;
         refuse_built_in(name)?;
-        role.check()
-            .map_err(|(at, message)| AccessError::invalid(at, message))?;
+        role.check().map_err(|(at, message)| AccessError::invalid(at, message))?;
         let has_sites = role.rules.iter().any(|it| it.scope == Scope::Sites);
         if has_sites && !self.member.has_feature(Feature::Evacuations) {
             return Err(AccessError::Upgrading);
@@ -275,9 +270,7 @@ impl Access {
         let key = format!("{ROLES}{name}");
         let set = until_settled(|| async {
             // So that the audit names the version that this one replaces.
-            let old = self
-                .member
-                .get(Space::System, &key, Consistency::Linearizable);
+            let old = self.member.get(Space::System, &key, Consistency::Linearizable);
             let old = old.await?.map_or(Revision::ZERO, |record| record.modified);
             check_revision(format!("the role {name}"), expected, old)?;
             let txn = guarded_put(&key, old, &role);
@@ -305,18 +298,15 @@ impl Access {
             )));
         }
         let key = format!("{ROLES}{name}");
-        let txn = Txn::new()
-            .guard(Space::System, key.as_str(), role.modified)
-            .delete(Space::System, key);
+        let txn =
+            Txn::new().guard(Space::System, key.as_str(), role.modified).delete(Space::System, key);
         let revision = self.documents.commit(txn).await?;
         self.copied(revision).await;
         Ok(())
     }
 
     async fn holders(&self) -> Result<Vec<(String, Holder)>, AccessError> {
-        let stored = self
-            .documents
-            .list::<Holder>(TOKENS, Consistency::Linearizable);
+        let stored = self.documents.list::<Holder>(TOKENS, Consistency::Linearizable);
         let stored = stored.await?.into_iter();
         let holders = stored.map(|(name, stored)| Ok((name, stored?.document)));
         holders.collect()

@@ -126,13 +126,7 @@ impl Clearance {
         let mut txn = Arc::new(txn);
         loop {
             let committed = next.commit(Arc::clone(&txn)).await;
-            let Err(StoreError::GuardFailed {
-                space,
-                key,
-                expected,
-                actual,
-            }) = &committed
-            else {
+            let Err(StoreError::GuardFailed { space, key, expected, actual }) = &committed else {
                 if committed.is_ok() && !txn.ops.is_empty() {
                     *self.status.lock() = Status::Used;
                 }

@@ -93,10 +93,7 @@ mod tests {
         );
         assert_eq!(
             allowed("reader"),
-            (
-                "status members dns shards sites plugins metrics audit".into(),
-                String::new()
-            )
+            ("status members dns shards sites plugins metrics audit".into(), String::new())
         );
         assert_eq!(allowed("metrics"), ("metrics".into(), String::new()));
     }
@@ -130,10 +127,7 @@ mod tests {
         assert_eq!(may(Scope::Shards, Target::One("shopping/cart")), outside);
         let one = self::role(&["shards:read:shop/cart"]);
         let whole = decide(&one, Scope::Shards, Verb::Read, Target::One("shop/"));
-        assert_eq!(
-            whole, outside,
-            "a namespace is more than one of its clusters"
-        );
+        assert_eq!(whole, outside, "a namespace is more than one of its clusters");
     }
 
     #[test]
@@ -142,10 +136,7 @@ mod tests {
         let missing = Err(MissingRight::Rule);
         assert_eq!(decide(&role, Scope::Dns, Verb::Write, Target::All), missing);
         assert_eq!(decide(&role, Scope::Keys, Verb::Read, Target::All), missing);
-        assert_eq!(
-            decide(&role, Scope::Keys, Verb::Read, Target::Unread),
-            missing
-        );
+        assert_eq!(decide(&role, Scope::Keys, Verb::Read, Target::Unread), missing);
         assert_eq!(decide(&role, Scope::Own, Verb::Read, Target::All), Ok(()));
     }
 }

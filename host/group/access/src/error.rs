@@ -95,10 +95,7 @@ pub enum AccessError {
 
 impl AccessError {
     pub(crate) fn invalid(at: impl Into<String>, message: impl Into<String>) -> Self {
-        Self::Invalid {
-            at: at.into(),
-            message: message.into(),
-        }
+        Self::Invalid { at: at.into(), message: message.into() }
     }
 }
 

@@ -44,10 +44,7 @@ impl FirstToken {
     /// If the file cannot be written.
     pub fn leave_in(data: &Path) -> io::Result<Token> {
         let token = Token::random();
-        let waiting = Self {
-            token: token.hash(),
-            created_ms: now_ms(),
-        };
+        let waiting = Self { token: token.hash(), created_ms: now_ms() };
         write_atomically(&path(data), &serde_json::to_vec(&waiting)?, 0o600)?;
         Ok(token)
     }

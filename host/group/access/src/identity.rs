@@ -48,14 +48,7 @@ impl Identity {
         role_name: Arc<str>,
         role: Arc<Role>,
     ) -> Self {
-        Self {
-            kind,
-            name,
-            role_name,
-            role,
-            since: Revision::ZERO,
-            role_since: None,
-        }
+        Self { kind, name, role_name, role, since: Revision::ZERO, role_since: None }
     }
 
     /// The holder of the token in this member's configuration: an administrator.
@@ -75,16 +68,8 @@ impl Identity {
     /// A client that nobody has asked who it is, because the route is public.
     pub fn nobody() -> Self {
         static NOBODY: LazyLock<Identity> = LazyLock::new(|| {
-            let none = Role {
-                description: "does what anybody may".to_owned(),
-                rules: Vec::new(),
-            };
-            Identity::new(
-                IdentityKind::Nobody,
-                "nobody".into(),
-                "none".into(),
-                Arc::new(none),
-            )
+            let none = Role { description: "does what anybody may".to_owned(), rules: Vec::new() };
+            Identity::new(IdentityKind::Nobody, "nobody".into(), "none".into(), Arc::new(none))
         });
         NOBODY.clone()
     }
@@ -142,10 +127,9 @@ impl Identity {
             Target::Prefix(prefix) => {
                 format!("{may_not} every {item} that begins with {prefix:?}, only {only}")
             }
-            Target::All | Target::Unread => format!(
-                "may only {} {only}, and this request is not about one {item}",
-                verb.word()
-            ),
+            Target::All | Target::Unread => {
+                format!("may only {} {only}, and this request is not about one {item}", verb.word())
+            }
         }
     }
 }
@@ -158,9 +142,7 @@ fn administrator(kind: IdentityKind, name: &str) -> Identity {
 /// For sentences: `token ops (role reader)`.
 impl fmt::Display for Identity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            name, role_name, ..
-        } = self;
+        let Self { name, role_name, .. } = self;
         match self.kind {
             IdentityKind::Token => write!(f, "token {name} (role {role_name})"),
             IdentityKind::Certificate => write!(f, "certificate {name} (role {role_name})"),

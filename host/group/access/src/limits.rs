@@ -202,18 +202,11 @@ mod tests {
     const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
     fn takes(permit: &Permit, bytes: usize) -> bool {
-        permit
-            .memory()
-            .unwrap()
-            .try_take(crate::MemoryUse::Body, bytes)
+        permit.memory().unwrap().try_take(crate::MemoryUse::Body, bytes)
     }
 
     fn limits(requests: usize, streams: usize) -> Arc<Limits> {
-        Limits::new(LimitOptions {
-            requests,
-            streams,
-            ..LimitOptions::default()
-        })
+        Limits::new(LimitOptions { requests, streams, ..LimitOptions::default() })
     }
 
     #[test]
@@ -238,10 +231,7 @@ mod tests {
         let (a, b): (Arc<str>, Arc<str>) = ("a".into(), "b".into());
         let _held = limits.enter(Some(&a), Some(HERE), true).unwrap();
         let error = limits.enter(Some(&b), Some(HERE), true).unwrap_err();
-        assert!(
-            error.to_string().contains("the address 127.0.0.1"),
-            "{error}"
-        );
+        assert!(error.to_string().contains("the address 127.0.0.1"), "{error}");
         limits.enter(None, Some(HERE), false).unwrap();
     }
 
@@ -257,10 +247,7 @@ mod tests {
 
     #[test]
     fn bodies_of_one_client_share_their_room() {
-        let limits = Limits::new(LimitOptions {
-            body_bytes: 8 << 10,
-            ..LimitOptions::default()
-        });
+        let limits = Limits::new(LimitOptions { body_bytes: 8 << 10, ..LimitOptions::default() });
         let [first, second, third] =
             [(); 3].map(|()| limits.enter(None, Some(HERE), true).unwrap());
         assert!(takes(&first, 6 << 10) && !takes(&second, 4 << 10) && takes(&second, 2 << 10));

@@ -64,9 +64,8 @@ impl Logins {
     pub(crate) fn is_news(&self, address: IpAddr) -> bool {
         let now = Instant::now();
         self.with(network(address), |failures| {
-            let is_news = failures
-                .reported
-                .is_none_or(|at| now.duration_since(at) >= REPORTED_EVERY);
+            let is_news =
+                failures.reported.is_none_or(|at| now.duration_since(at) >= REPORTED_EVERY);
             if is_news {
                 failures.reported = Some(now);
             }

@@ -55,12 +55,7 @@ pub struct LimitOptions {
 
 impl Default for LimitOptions {
     fn default() -> Self {
-        Self {
-            requests: 4_096,
-            streams: 256,
-            body_bytes: 32 << 20,
-            handshakes: 256,
-        }
+        Self { requests: 4_096, streams: 256, body_bytes: 32 << 20, handshakes: 256 }
     }
 }
 
@@ -108,10 +103,8 @@ impl AccessOptions {
         let Some(path) = &self.admin_token_file else {
             return Ok(None);
         };
-        let text = SecretText::read(path).map_err(|source| OptionError::Read {
-            path: path.clone(),
-            source,
-        })?;
+        let text = SecretText::read(path)
+            .map_err(|source| OptionError::Read { path: path.clone(), source })?;
         let token = text.expose().trim();
         if token.len() < SHORTEST || token.contains(char::is_whitespace) {
             return Err(OptionError::Weak { path: path.clone() });
@@ -128,15 +121,10 @@ mod tests {
     fn a_token_comes_from_its_file_if_nobody_can_guess_it() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join("token");
-        let options = AccessOptions {
-            admin_token_file: Some(path.clone()),
-            ..AccessOptions::default()
-        };
+        let options =
+            AccessOptions { admin_token_file: Some(path.clone()), ..AccessOptions::default() };
         let missing = options.read_token().unwrap_err().to_string();
-        assert!(
-            missing.contains("cannot read access.admin_token_file"),
-            "{missing}"
-        );
+        assert!(missing.contains("cannot read access.admin_token_file"), "{missing}");
         let secret = "0123456789abcdef0123456789abcdef";
         std::fs::write(&path, format!("{secret}\n")).unwrap();
         let read = options.read_token().unwrap();

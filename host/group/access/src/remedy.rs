@@ -21,9 +21,7 @@ pub(crate) fn remedy(identity: &Identity, scope: Scope, verb: Verb, target: Targ
             ));
         }
         (Scope::Push, _) => {
-            return new_token(&format!(
-                "portolan token create NAME --role {SITE_ROLE}CODE"
-            ));
+            return new_token(&format!("portolan token create NAME --role {SITE_ROLE}CODE"));
         }
         // Only routers lack it, and every other role has it.
         (Scope::Own, _) => return new_token("portolan token create NAME --role metrics"),
@@ -39,15 +37,9 @@ pub(crate) fn remedy(identity: &Identity, scope: Scope, verb: Verb, target: Targ
         "" => format!("{scope}:{verb}"),
         pattern => format!("{scope}:{verb}:{pattern}"),
     };
-    let rules = identity
-        .role()
-        .rules
-        .iter()
-        .filter(|it| it.scope != Scope::Push);
+    let rules = identity.role().rules.iter().filter(|it| it.scope != Scope::Push);
     let rules = rules.flat_map(Rule::texts).chain([more]);
-    let rules: String = rules
-        .map(|it| format!(" --allow {}", quoted(&it)))
-        .collect();
+    let rules: String = rules.map(|it| format!(" --allow {}", quoted(&it))).collect();
     let role = identity.role_name();
     if built_in(role).is_none() {
         return format!("an administrator can allow it with `portolan role set {role}{rules}`");
@@ -70,10 +62,7 @@ fn name(parts: &[&str]) -> String {
     }
     let digest = Sha256::digest(&whole);
     let end = format!("-{:02x}{:02x}{:02x}", digest[0], digest[1], digest[2]);
-    let beginning = whole
-        .chars()
-        .filter(|it| is_plain(*it))
-        .take(MAX_NAME - end.len());
+    let beginning = whole.chars().filter(|it| is_plain(*it)).take(MAX_NAME - end.len());
     String::from_iter(beginning) + &end
 }
 

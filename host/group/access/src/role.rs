@@ -107,11 +107,7 @@ impl Role {
 
 impl Rule {
     fn new(scope: Scope, verbs: &[Verb]) -> Self {
-        Self {
-            scope,
-            verbs: verbs.iter().copied().collect(),
-            only: Vec::new(),
-        }
+        Self { scope, verbs: verbs.iter().copied().collect(), only: Vec::new() }
     }
 
     fn check(&self) -> Result<(), (String, String)> {
@@ -214,10 +210,7 @@ static ROLES: LazyLock<[Arc<Role>; 4]> = LazyLock::new(|| {
     const BOTH: &[Verb] = &[Verb::Read, Verb::Write];
     let role = |description: &str, rules: &[(Scope, &[Verb])]| {
         let rules = rules.iter().map(|(scope, verbs)| Rule::new(*scope, verbs));
-        Arc::new(Role {
-            description: description.to_owned(),
-            rules: rules.collect(),
-        })
+        Arc::new(Role { description: description.to_owned(), rules: rules.collect() })
     };
     [
         role("reads metrics", &[(Scope::Metrics, READ)]),
@@ -249,10 +242,7 @@ static ROLES: LazyLock<[Arc<Role>; 4]> = LazyLock::new(|| {
                 (Scope::Backup, READ),
             ],
         ),
-        role(
-            "does everything",
-            &Scope::GRANTABLE.map(|scope| (scope, BOTH)),
-        ),
+        role("does everything", &Scope::GRANTABLE.map(|scope| (scope, BOTH))),
     ]
 });
 
@@ -262,11 +252,7 @@ mod tests {
 
     #[test]
     fn a_rule_is_its_text() {
-        for text in [
-            "dns:read,write",
-            "dns:write:example.com",
-            "keys:read:a:b,c*",
-        ] {
+        for text in ["dns:read,write", "dns:write:example.com", "keys:read:a:b,c*"] {
             let rule: Rule = text.parse().unwrap();
             assert_eq!(rule.texts(), [text]);
         }
@@ -291,10 +277,7 @@ mod tests {
             let error = text.parse::<Rule>().unwrap_err();
             assert!(error.0.contains(expected), "{text}: {error}");
         }
-        let empty = Role {
-            description: String::new(),
-            rules: Vec::new(),
-        };
+        let empty = Role { description: String::new(), rules: Vec::new() };
         assert_eq!(empty.check().unwrap_err().0, "rules");
     }
 

@@ -16,14 +16,7 @@ const TEXT_BYTES: usize = 400;
 /// Stands for a secret.
 pub(crate) const MASK: &str = "***";
 /// A field whose name has one of these holds secrets, sealed ones, or their hashes.
-const SECRET_NAMES: [&str; 6] = [
-    "credentials",
-    "hash",
-    "password",
-    "sealed",
-    "secret",
-    "token",
-];
+const SECRET_NAMES: [&str; 6] = ["credentials", "hash", "password", "sealed", "secret", "token"];
 
 /// One field that a request has changed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -62,10 +55,7 @@ impl AuditEntry {
             return;
         }
         let (before, after) = versions();
-        let field = Field {
-            name: format!("{document} "),
-            is_secret: false,
-        };
+        let field = Field { name: format!("{document} "), is_secret: false };
         self.compare_values(&field, &before, &after);
     }
 
@@ -156,10 +146,7 @@ impl Field {
     fn item(&self, item: &Value) -> Self {
         let label = item["addr"].as_str().map(str::to_owned);
         let label = label.unwrap_or_else(|| item["id"].to_string());
-        Self {
-            name: format!("{}[{label}]", self.name),
-            is_secret: self.is_secret,
-        }
+        Self { name: format!("{}[{label}]", self.name), is_secret: self.is_secret }
     }
 }
 

@@ -33,12 +33,7 @@ impl Rig {
         let access = Access::new(member.clone(), options, false, data).unwrap();
         let stop = CancellationToken::new();
         let work = tokio::spawn(Arc::clone(&access).run(stop.clone()));
-        let rig = Self {
-            access,
-            member,
-            stop,
-            work,
-        };
+        let rig = Self { access, member, stop, work };
         until("the tokens are known", || rig.access.is_ready()).await;
         rig
     }
@@ -51,29 +46,17 @@ impl Rig {
     }
 
     async fn token(&self, name: &str, role: &str) -> Token {
-        let (_, token) = self
-            .access
-            .create_token(new(name, role), "admin")
-            .await
-            .unwrap();
+        let (_, token) = self.access.create_token(new(name, role), "admin").await.unwrap();
         token.unwrap()
     }
 
     fn identify(&self, token: &Token) -> Result<Identity, LoginError> {
-        self.access.identify(Credentials {
-            token: Some(token.expose()),
-            certificate: None,
-        })
+        self.access.identify(Credentials { token: Some(token.expose()), certificate: None })
     }
 }
 
 fn new(name: &str, role: &str) -> NewToken {
-    NewToken {
-        name: name.into(),
-        role: role.into(),
-        expires_s: None,
-        certificate: None,
-    }
+    NewToken { name: name.into(), role: role.into(), expires_s: None, certificate: None }
 }
 
 async fn until(what: &str, holds: impl Fn() -> bool) {
@@ -96,10 +79,7 @@ async fn a_token_holds_at_once_and_until_it_is_revoked() {
     let again = rig.access.create_token(new("ops", "reader"), "admin").await;
     assert!(matches!(again, Err(AccessError::Conflict(_))), "{again:?}");
     let nowhere = rig.access.create_token(new("b", "no-role"), "admin").await;
-    assert!(
-        matches!(nowhere, Err(AccessError::NotFound(_))),
-        "{nowhere:?}"
-    );
+    assert!(matches!(nowhere, Err(AccessError::NotFound(_))), "{nowhere:?}");
 
     let listed = rig.access.tokens().await.unwrap();
     assert_eq!((listed.len(), listed[0].created_by.as_str()), (1, "admin"));
@@ -122,10 +102,7 @@ async fn a_token_holds_at_once_and_until_it_is_revoked() {
 async fn a_role_of_ones_own_changes_for_its_tokens() {
     let home = TempDir::new().unwrap();
     let rig = Rig::start(home.path(), AccessOptions::default()).await;
-    let role = |rule: &str| Role {
-        description: String::new(),
-        rules: vec![rule.parse().unwrap()],
-    };
+    let role = |rule: &str| Role { description: String::new(), rules: vec![rule.parse().unwrap()] };
     rig.access.set_role("shop", role("dns:read")).await.unwrap();
     let token = rig.token("ci", "shop").await;
     let may = |verb| {
@@ -134,18 +111,12 @@ async fn a_role_of_ones_own_changes_for_its_tokens() {
     };
     assert!(may(Verb::Read) && !may(Verb::Write));
     let before = rig.identify(&token).unwrap();
-    rig.access
-        .set_role("shop", role("dns:write"))
-        .await
-        .unwrap();
+    rig.access.set_role("shop", role("dns:write")).await.unwrap();
     assert!(!may(Verb::Read) && may(Verb::Write));
     assert!(!rig.access.still_admits(&before));
 
     let used = rig.access.delete_role("shop").await.unwrap_err();
-    assert!(
-        used.to_string().ends_with("revoke them first: ci"),
-        "{used}"
-    );
+    assert!(used.to_string().ends_with("revoke them first: ci"), "{used}");
     rig.access.revoke_token("ci").await.unwrap();
     rig.access.delete_role("shop").await.unwrap();
     for kept in ["admin", "reader"] {
@@ -159,32 +130,17 @@ async fn a_role_of_ones_own_changes_for_its_tokens() {
 async fn a_certificate_lets_in_whom_it_names() {
     let home = TempDir::new().unwrap();
     let rig = Rig::start(home.path(), AccessOptions::default()).await;
-    let shown = Credentials {
-        token: None,
-        certificate: Some("ops.example"),
-    };
+    let shown = Credentials { token: None, certificate: Some("ops.example") };
     let stranger = rig.access.identify(shown).unwrap_err();
-    assert!(
-        matches!(stranger, LoginError::Stranger { .. }),
-        "{stranger}"
-    );
-    let certificate = |name: &str| NewToken {
-        certificate: Some("ops.example".into()),
-        ..new(name, "operator")
-    };
-    let (view, token) = rig
-        .access
-        .create_token(certificate("ops"), "admin")
-        .await
-        .unwrap();
+    assert!(matches!(stranger, LoginError::Stranger { .. }), "{stranger}");
+    let certificate =
+        |name: &str| NewToken { certificate: Some("ops.example".into()), ..new(name, "operator") };
+    let (view, token) = rig.access.create_token(certificate("ops"), "admin").await.unwrap();
     assert!(token.is_none() && view.certificate.as_deref() == Some("ops.example"));
     let identity = rig.access.identify(shown).unwrap();
     assert_eq!(identity.to_string(), "certificate ops (role operator)");
     let second = rig.access.create_token(certificate("two"), "admin").await;
-    assert!(
-        matches!(second, Err(AccessError::Conflict(_))),
-        "{second:?}"
-    );
+    assert!(matches!(second, Err(AccessError::Conflict(_))), "{second:?}");
     let nothing = rig.access.identify(Credentials::default());
     assert_eq!(nothing.unwrap_err(), LoginError::Missing);
     rig.stop().await;
@@ -214,10 +170,7 @@ async fn the_first_token_comes_from_its_file_once() {
 #[tokio::test]
 async fn the_audit_is_stored_followed_and_trimmed() {
     let home = TempDir::new().unwrap();
-    let options = AccessOptions {
-        audit_keep: 3,
-        ..AccessOptions::default()
-    };
+    let options = AccessOptions { audit_keep: 3, ..AccessOptions::default() };
     let rig = Rig::start(home.path(), options).await;
     let record = |path: &str| {
         rig.access.record(AuditEntry {
@@ -260,10 +213,7 @@ async fn the_audit_is_stored_followed_and_trimmed() {
 #[tokio::test]
 async fn refused_requests_push_no_change_out_of_the_audit() {
     let home = TempDir::new().unwrap();
-    let options = AccessOptions {
-        audit_keep: 2,
-        ..AccessOptions::default()
-    };
+    let options = AccessOptions { audit_keep: 2, ..AccessOptions::default() };
     let rig = Rig::start(home.path(), options).await;
     let record = |path: &str, status| {
         rig.access.record(AuditEntry {

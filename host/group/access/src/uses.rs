@@ -32,9 +32,7 @@ impl PendingUses {
         }
         // Of several requests at the same time, one notes it.
         let noted =
-            known
-                .used_ms
-                .compare_exchange(last, now_ms, Ordering::Relaxed, Ordering::Relaxed);
+            known.used_ms.compare_exchange(last, now_ms, Ordering::Relaxed, Ordering::Relaxed);
         if noted.is_ok() {
             let use_of = (known.modified, now_ms);
             self.waiting.lock().insert(Arc::clone(&known.name), use_of);
@@ -49,13 +47,11 @@ impl PendingUses {
             let waiting = std::mem::take(&mut *self.waiting.lock());
             for (name, (token, at_ms)) in waiting {
                 // The guard keeps a use from outliving its token.
-                let txn = Txn::new()
-                    .guard(Space::System, format!("{TOKENS}{name}"), token)
-                    .put(
-                        Space::System,
-                        format!("{USES}{name}"),
-                        encode(&LastUse { at_ms }),
-                    );
+                let txn = Txn::new().guard(Space::System, format!("{TOKENS}{name}"), token).put(
+                    Space::System,
+                    format!("{USES}{name}"),
+                    encode(&LastUse { at_ms }),
+                );
                 if let Err(error) = documents.commit(txn).await {
                     tracing::debug!(%name, %error, "the use of a token was not written");
                 }
@@ -88,9 +84,7 @@ mod tests {
         let uses = PendingUses::default();
         let noted = |now_ms| {
             uses.note(&known, now_ms);
-            std::mem::take(&mut *uses.waiting.lock())
-                .into_values()
-                .next()
+            std::mem::take(&mut *uses.waiting.lock()).into_values().next()
         };
         let hour = WRITTEN_EVERY_MS;
         assert_eq!(noted(5 * hour), Some((Revision(7), 5 * hour)));

@@ -88,12 +88,7 @@ impl Backups {
             "When this member made its newest automatic backup; 0 without one.",
         )?;
         registry.register(Box::new(last_success.clone()))?;
-        Ok(Arc::new(Self {
-            member,
-            options,
-            state: Mutex::default(),
-            last_success,
-        }))
+        Ok(Arc::new(Self { member, options, state: Mutex::default(), last_success }))
     }
 
     /// When the newest good backup was made, in milliseconds since 1970.
@@ -111,10 +106,7 @@ impl Backups {
         let Some(directory) = self.options.directory.clone() else {
             return;
         };
-        let backups = BackupDirectory {
-            directory,
-            member: self.member.id(),
-        };
+        let backups = BackupDirectory { directory, member: self.member.id() };
         stop.run_until_cancelled(self.repeat(&backups)).await;
     }
 
@@ -142,9 +134,7 @@ impl Backups {
     /// The time until the next backup. A clock that was turned back does not put it off for long.
     fn pause(&self) -> Duration {
         let every_ms = self.options.every_ms.get();
-        let due_ms = self
-            .last_ms()
-            .map_or(0, |made| made.saturating_add(every_ms));
+        let due_ms = self.last_ms().map_or(0, |made| made.saturating_add(every_ms));
         Duration::from_millis(due_ms.saturating_sub(now_ms()).min(every_ms))
     }
 
@@ -162,10 +152,7 @@ impl Backups {
     fn succeeded(&self, at_ms: u64) {
         let seconds = i64::try_from(at_ms / 1_000).unwrap_or(i64::MAX);
         self.last_success.set(seconds);
-        *self.state.lock() = State {
-            made_ms: Some(at_ms),
-            failure: None,
-        };
+        *self.state.lock() = State { made_ms: Some(at_ms), failure: None };
     }
 
     fn failed(&self, reason: String) {
@@ -281,10 +268,7 @@ mod tests {
 
     #[test]
     fn a_name_tells_the_time_and_whose_it_is() {
-        let backups = |member| BackupDirectory {
-            directory: PathBuf::new(),
-            member,
-        };
+        let backups = |member| BackupDirectory { directory: PathBuf::new(), member };
         let name = backups(1).name(1_795_292_134_999, Revision(1042));
         assert_eq!(name, "member-1-2026-11-21T20-15-34Z-r1042.backup");
         assert_eq!(backups(1).parse(&name), Some(1_795_292_134_000));
@@ -302,17 +286,10 @@ mod tests {
     #[test]
     fn the_newest_are_kept_and_other_files_stay() {
         let temp = tempfile::tempdir().unwrap();
-        let backups = BackupDirectory {
-            directory: temp.path().to_owned(),
-            member: 1,
-        };
-        let other = BackupDirectory {
-            member: 2,
-            ..backups.clone()
-        };
-        let names: Vec<String> = (1..=4)
-            .map(|day| backups.name(day * 86_400_000, Revision(9 - day)))
-            .collect();
+        let backups = BackupDirectory { directory: temp.path().to_owned(), member: 1 };
+        let other = BackupDirectory { member: 2, ..backups.clone() };
+        let names: Vec<String> =
+            (1..=4).map(|day| backups.name(day * 86_400_000, Revision(9 - day))).collect();
         let others = [other.name(0, Revision(1)), "notes".to_owned()];
         let unfinished = [format!("{}{UNFINISHED}", names[0])];
         for name in names.iter().chain(&others).chain(&unfinished) {

@@ -26,12 +26,7 @@ impl BackupFile {
     /// Begins a file that only its owner can read.
     pub fn create(path: &Path) -> io::Result<Self> {
         let (file, temporary) = create_unfinished(path, 0o600)?;
-        Ok(Self {
-            file,
-            temporary,
-            path: path.to_owned(),
-            unsynced: 0,
-        })
+        Ok(Self { file, temporary, path: path.to_owned(), unsynced: 0 })
     }
 
     /// Writes the next bytes.

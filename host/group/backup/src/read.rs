@@ -54,8 +54,7 @@ pub enum BackupError {
 }
 
 fn behind(row: Option<&String>) -> String {
-    row.map(|row| format!(", after the row {row}"))
-        .unwrap_or_default()
+    row.map(|row| format!(", after the row {row}")).unwrap_or_default()
 }
 
 /// A whole backup, in short.
@@ -115,11 +114,7 @@ impl Reader {
         let bytes = self.offset + self.pending.len() as u64;
         let after = self.last_row();
         match self.header {
-            Some(header) if self.has_ended => Ok(Summary {
-                header,
-                rows: self.rows,
-                bytes,
-            }),
+            Some(header) if self.has_ended => Ok(Summary { header, rows: self.rows, bytes }),
             _ => Err(BackupError::CutShort { bytes, after }),
         }
     }
@@ -194,10 +189,7 @@ impl Reader {
     }
 
     fn take_end(&mut self, body: &[u8]) -> Result<(), BackupError> {
-        let found = Trailer {
-            rows: self.rows,
-            sha256: hex::encode(self.hash.finalize_reset()),
-        };
+        let found = Trailer { rows: self.rows, sha256: hex::encode(self.hash.finalize_reset()) };
         let written: Trailer = self.json(body)?;
         if found != written {
             return Err(self.damaged("the backup is not the one that was written"));

@@ -54,9 +54,8 @@ async fn a_backup_shows_one_revision_while_writes_go_on() {
     let backup = streamed.concat();
 
     let rows = contents.rows_after(None);
-    let expected: Vec<Row> = rows
-        .map(|(space, key, record)| (space, key.clone(), record.clone()))
-        .collect();
+    let expected: Vec<Row> =
+        rows.map(|(space, key, record)| (space, key.clone(), record.clone())).collect();
     for piece in [1_000, 300_000, backup.len()] {
         let (summary, rows) = read(&backup, piece).unwrap();
         assert_eq!(rows, expected);

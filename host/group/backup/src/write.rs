@@ -55,14 +55,7 @@ impl Backup {
             rows: rows.into(),
             keys: member.cluster_key().map_or_else(Vec::new, |key| key.ids()),
         };
-        Ok(Self {
-            header,
-            contents,
-            next: Next::Header,
-            after: None,
-            rows: 0,
-            hash: Sha256::new(),
-        })
+        Ok(Self { header, contents, next: Next::Header, after: None, rows: 0, hash: Sha256::new() })
     }
 
     /// What it says about itself.
@@ -131,10 +124,7 @@ impl Backup {
 
     fn end(&mut self) -> io::Result<Bytes> {
         self.next = Next::Nothing;
-        let end = Trailer {
-            rows: self.rows,
-            sha256: hex::encode(self.hash.finalize_reset()),
-        };
+        let end = Trailer { rows: self.rows, sha256: hex::encode(self.hash.finalize_reset()) };
         Ok(json_part(END, &end)?.into())
     }
 

@@ -371,10 +371,7 @@ fn progress(heard_ms: Option<u64>, lag: u64) -> String {
 }
 
 fn list(ids: &[MemberId]) -> String {
-    ids.iter()
-        .map(ToString::to_string)
-        .collect::<Vec<_>>()
-        .join(", ")
+    ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
 /// Why a member could not start.

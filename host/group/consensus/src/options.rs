@@ -112,10 +112,7 @@ impl RaftOptions {
             Profile::Lan => (100, (300, 350)),
             Profile::Wan => (500, (2_000, 2_500)),
         };
-        (
-            self.heartbeat_ms.unwrap_or(heartbeat),
-            self.election_ms.unwrap_or(election),
-        )
+        (self.heartbeat_ms.unwrap_or(heartbeat), self.election_ms.unwrap_or(election))
     }
 
     pub(crate) fn to_openraft(&self) -> Result<openraft::Config, StartError> {
@@ -172,10 +169,6 @@ pub struct Limits {
 
 impl Default for Limits {
     fn default() -> Self {
-        Self {
-            max_key_bytes: 4 << 10,
-            max_value_bytes: 3 << 19,
-            max_live_bytes: 2 << 30,
-        }
+        Self { max_key_bytes: 4 << 10, max_value_bytes: 3 << 19, max_live_bytes: 2 << 30 }
     }
 }

@@ -1,10 +1,6 @@
 //! A group of one member, for tests of this crate and of those above it.
 
-#![allow(
-    clippy::expect_used,
-    clippy::unwrap_used,
-    reason = "helpers of tests fail like tests"
-)]
+#![allow(clippy::expect_used, clippy::unwrap_used, reason = "helpers of tests fail like tests")]
 
 use std::path::Path;
 use std::time::Duration;
@@ -51,7 +47,5 @@ pub async fn until_ready(member: &Member) {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(READY_TIMEOUT, ready)
-        .await
-        .expect("the member leads alone");
+    tokio::time::timeout(READY_TIMEOUT, ready).await.expect("the member leads alone");
 }

@@ -37,17 +37,9 @@ struct Cost {
 }
 
 /// The second recommendation of RFC 9106 §4: 64 MiB.
-const COST: Cost = Cost {
-    memory_kib: 64 << 10,
-    passes: 3,
-    lanes: 4,
-};
+const COST: Cost = Cost { memory_kib: 64 << 10, passes: 3, lanes: 4 };
 /// The most that a file may ask for. More is damage, or an attempt to exhaust this machine.
-const MOST: Cost = Cost {
-    memory_kib: 1 << 20,
-    passes: 64,
-    lanes: 64,
-};
+const MOST: Cost = Cost { memory_kib: 1 << 20, passes: 64, lanes: 64 };
 
 /// Why an exported key cannot be written or read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -74,20 +66,13 @@ pub fn export(key: &ClusterKey, passphrase: &str) -> Result<String, ExportError>
 fn export_at(cost: Cost, key: &ClusterKey, passphrase: &str) -> Result<String, ExportError> {
     let salt: [u8; 16] = rand::random();
     let nonce: [u8; NONCE_BYTES] = rand::random();
-    let Cost {
-        memory_kib,
-        passes,
-        lanes,
-    } = cost;
+    let Cost { memory_kib, passes, lanes } = cost;
     let ids = key.ids().into_iter().map(|id| format!("key {id}\n"));
     let salt_text = BASE64.encode(salt);
     let head =
         ids.collect::<String>() + &format!("argon2id {memory_kib} {passes} {lanes} {salt_text}\n");
     let keys = key.to_bytes();
-    let payload = Payload {
-        msg: &keys,
-        aad: head.as_bytes(),
-    };
+    let payload = Payload { msg: &keys, aad: head.as_bytes() };
     let cipher = cipher(cost, passphrase, &salt)?;
     let sealed = cipher.encrypt(XNonce::from_slice(&nonce), payload);
     let sealed = sealed.map_err(|_| ExportError::Stretching("it is too long".into()))?;
@@ -130,13 +115,9 @@ pub fn import(text: &str, passphrase: &str) -> Result<ClusterKey, ExportError> {
     }
     let (cost, salt) = stretching.ok_or(Malformed("the line argon2id"))?;
     let body = BASE64.decode(body).map_err(|_| Malformed("the base64"))?;
-    let (nonce, msg) = body
-        .split_first_chunk::<NONCE_BYTES>()
-        .ok_or(Malformed("the ciphertext"))?;
-    let payload = Payload {
-        msg,
-        aad: head.as_bytes(),
-    };
+    let (nonce, msg) =
+        body.split_first_chunk::<NONCE_BYTES>().ok_or(Malformed("the ciphertext"))?;
+    let payload = Payload { msg, aad: head.as_bytes() };
     let opened = cipher(cost, passphrase, &salt)?.decrypt(XNonce::from_slice(nonce), payload);
     let keys = Zeroizing::new(opened.map_err(|_| ExportError::Passphrase)?);
     ClusterKey::from_bytes(&keys).ok_or(Malformed("the keys"))
@@ -168,9 +149,7 @@ fn cipher(cost: Cost, passphrase: &str, salt: &[u8]) -> Result<XChaCha20Poly1305
     let mut key = Zeroizing::new([0; 32]);
     let params = Params::new(cost.memory_kib, cost.passes, cost.lanes, Some(key.len()));
     let argon2 = Argon2::new(Algorithm::Argon2id, Version::V0x13, params.map_err(failed)?);
-    argon2
-        .hash_password_into(passphrase.as_bytes(), salt, key.as_mut_slice())
-        .map_err(failed)?;
+    argon2.hash_password_into(passphrase.as_bytes(), salt, key.as_mut_slice()).map_err(failed)?;
     Ok(XChaCha20Poly1305::new((&*key).into()))
 }
 
@@ -179,11 +158,7 @@ mod tests {
     use super::*;
 
     /// Fast enough for many attempts.
-    const CHEAP: Cost = Cost {
-        memory_kib: 8,
-        passes: 1,
-        lanes: 1,
-    };
+    const CHEAP: Cost = Cost { memory_kib: 8, passes: 1, lanes: 1 };
 
     #[test]
     fn an_exported_key_opens_with_its_passphrase_alone() {
@@ -209,10 +184,7 @@ mod tests {
             text.replace("argon2id 8", "argon2id 4294967295"),
             text.replace("argon2id", "argon2"),
             text.replace(END, ""),
-            text.lines()
-                .filter(|it| it.len() != WIDTH)
-                .collect::<Vec<_>>()
-                .join("\n"),
+            text.lines().filter(|it| it.len() != WIDTH).collect::<Vec<_>>().join("\n"),
             "ab".repeat(32),
         ] {
             import(&changed, "p").unwrap_err();

@@ -30,9 +30,7 @@ pub struct KeyOptions {
 
 impl Default for KeyOptions {
     fn default() -> Self {
-        Self {
-            keep_old_ms: 120_000,
-        }
+        Self { keep_old_ms: 120_000 }
     }
 }
 

@@ -64,10 +64,7 @@ fn others(member: &Member) -> Vec<MemberId> {
 
 fn reply(key: &ClusterKey, question: &[u8]) -> Vec<u8> {
     match parse_ids(question).as_deref() {
-        Some([id]) => key
-            .only(&[*id])
-            .map(|key| key.to_bytes().to_vec())
-            .unwrap_or_default(),
+        Some([id]) => key.only(&[*id]).map(|key| key.to_bytes().to_vec()).unwrap_or_default(),
         _ => key.ids().iter().flat_map(|id| *id.as_bytes()).collect(),
     }
 }

@@ -88,11 +88,7 @@ pub(crate) enum Next {
 impl KeyPlan {
     /// The plan of a group that has not rotated its key yet.
     pub(crate) fn new(keys: Vec<KeyId>) -> Self {
-        Self {
-            keys,
-            rotation: None,
-            rotated_ms: None,
-        }
+        Self { keys, rotation: None, rotated_ms: None }
     }
 
     /// Whether a rotation waits for this member.
@@ -166,11 +162,8 @@ mod tests {
 
     fn requested(without: impl Into<BTreeSet<MemberId>>) -> KeyPlan {
         let mut plan = KeyPlan::new(vec![OLD]);
-        plan.rotation = Some(Rotation {
-            began_ms: 1,
-            step: RotationStep::Requested,
-            without: without.into(),
-        });
+        plan.rotation =
+            Some(Rotation { began_ms: 1, step: RotationStep::Requested, without: without.into() });
         plan
     }
 

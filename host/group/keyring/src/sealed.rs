@@ -31,11 +31,7 @@ type Visit = fn(&str, &[u8], &mut Secrets<'_>) -> Result<Option<Bytes>, Document
 impl SealedDocuments {
     /// Those of the type `D`.
     pub const fn of<D: Sealed>() -> Self {
-        Self {
-            space: D::SPACE,
-            prefix: D::PREFIX,
-            visit: visit::<D>,
-        }
+        Self { space: D::SPACE, prefix: D::PREFIX, visit: visit::<D> }
     }
 }
 
@@ -65,12 +61,7 @@ pub struct Secrets<'a> {
 impl<'a> Secrets<'a> {
     /// Visits secrets with these keys.
     pub fn new(key: &'a ClusterKey) -> Self {
-        Self {
-            key,
-            total: 0,
-            outdated: 0,
-            locked: Vec::new(),
-        }
+        Self { key, total: 0, outdated: 0, locked: Vec::new() }
     }
 
     /// Visits one secret. `sealed` is what [`ClusterKey::seal`] returned for `context`, in base64, and changes if

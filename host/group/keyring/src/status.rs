@@ -92,10 +92,7 @@ fn rotation_status(plan: &KeyPlan, held: &MemberKeys) -> Option<RotationStatus> 
             Ok(_) => "it has not taken over the keys yet".to_owned(),
             Err(reason) => reason.clone(),
         };
-        Some(Awaited {
-            member: *member,
-            reason,
-        })
+        Some(Awaited { member: *member, reason })
     });
     Some(RotationStatus {
         step: rotation.step.name().into(),

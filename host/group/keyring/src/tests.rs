@@ -35,9 +35,7 @@ impl Sealed for Account {
 const DOCUMENTS: [SealedDocuments; 1] = [SealedDocuments::of::<Account>()];
 
 fn sealed(key: &ClusterKey, name: &str) -> Account {
-    Account {
-        secret: BASE64.encode(key.seal(name, b"hunter2")),
-    }
+    Account { secret: BASE64.encode(key.seal(name, b"hunter2")) }
 }
 
 async fn done(keyring: &Keyring) -> KeyStatus {

@@ -77,9 +77,7 @@ impl Changes {
 
     /// The same compressed, also for the first watcher only.
     pub async fn deflated(&self, encode: impl FnOnce(&[Change]) -> Bytes) -> &Deflated {
-        self.deflated
-            .get_or_init(|| Deflated::of(self.encoded(encode)))
-            .await
+        self.deflated.get_or_init(|| Deflated::of(self.encoded(encode))).await
     }
 }
 
@@ -120,10 +118,7 @@ impl Batch {
         let mut changes = Vec::with_capacity(events.len());
         for together in events.chunk_by(|a, b| a.revision == b.revision) {
             for (place, event) in (1..).zip(together) {
-                changes.push(Change::new(
-                    event,
-                    (place < together.len()).then_some(place),
-                ));
+                changes.push(Change::new(event, (place < together.len()).then_some(place)));
             }
         }
         let first = changes.first().map(|change| change.position);

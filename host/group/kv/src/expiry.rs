@@ -131,11 +131,7 @@ impl Kv {
             // Whoever has ended it is deleting its keys, or has died.
             return deadlines.set(id, Instant::now() + RETRY, renewal);
         };
-        if deadlines
-            .of
-            .get(&id)
-            .is_some_and(|(_, known)| *known == renewal)
-        {
+        if deadlines.of.get(&id).is_some_and(|(_, known)| *known == renewal) {
             return;
         }
         match decode::<Lease>(&id.granted(), &granted.value) {

@@ -62,10 +62,7 @@ pub(crate) struct Feed {
 
 impl Feed {
     pub(crate) fn start(member: Member, from: Revision, stop: CancellationToken) -> Self {
-        let recent = watch::Sender::new(RecentBatches {
-            up_to: from,
-            ..RecentBatches::default()
-        });
+        let recent = watch::Sender::new(RecentBatches { up_to: from, ..RecentBatches::default() });
         let shared = recent.clone();
         let reader = tokio::spawn(async move {
             let end = tokio::select! {
@@ -75,10 +72,7 @@ impl Feed {
             };
             shared.send_modify(|recent| recent.end = Some(end));
         });
-        Self {
-            recent,
-            _reader: AbortOnDropHandle::new(reader),
-        }
+        Self { recent, _reader: AbortOnDropHandle::new(reader) }
     }
 }
 

@@ -30,10 +30,7 @@ impl Deflated {
         let mut compressed = None;
         if text.len() >= MIN_COMPRESSED {
             let text = text.clone();
-            compressed = spawn_blocking(move || compress(&text))
-                .await
-                .ok()
-                .and_then(Result::ok);
+            compressed = spawn_blocking(move || compress(&text)).await.ok().and_then(Result::ok);
         }
         Self {
             blocks: compressed.unwrap_or_else(|| store(&text)),
@@ -71,8 +68,7 @@ impl GzipStream {
 
     /// The bytes to send for the next piece.
     pub fn add(&mut self, piece: &Deflated) -> Bytes {
-        self.crc
-            .combine(&Hasher::new_with_initial_len(piece.crc, piece.text_bytes));
+        self.crc.combine(&Hasher::new_with_initial_len(piece.crc, piece.text_bytes));
         self.text_bytes += piece.text_bytes;
         piece.blocks.clone()
     }

@@ -18,10 +18,7 @@ impl Kv {
     pub async fn grant(&self, ttl_s: u32, holder: &str) -> Result<Lease, KvError> {
         if !(1..=Lease::MAX_TTL_S).contains(&ttl_s) {
             let message = format!("a lease lasts from a second to a year, not {ttl_s} s");
-            return Err(KvError::Invalid {
-                at: "ttl_s",
-                message,
-            });
+            return Err(KvError::Invalid { at: "ttl_s", message });
         }
         let (id, holder) = (LeaseId(rand::random()), holder.to_owned());
         let lease = Lease { id, ttl_s, holder };
@@ -37,8 +34,7 @@ impl Kv {
     pub async fn leases(&self) -> Result<Vec<Lease>, KvError> {
         let state = self.member.state(Consistency::Linearizable).await?;
         let all = state.range(Space::System, GRANTED, "");
-        all.map(|(key, record)| Ok(decode(&key, &record.value)?))
-            .collect()
+        all.map(|(key, record)| Ok(decode(&key, &record.value)?)).collect()
     }
 
     /// One lease.
@@ -47,9 +43,7 @@ impl Kv {
     /// [`KvError::NoLease`], and the store's.
     pub async fn lease(&self, id: LeaseId) -> Result<Lease, KvError> {
         let key = id.granted();
-        let record = self
-            .member
-            .get(Space::System, &key, Consistency::Linearizable);
+        let record = self.member.get(Space::System, &key, Consistency::Linearizable);
         let record = record.await?.ok_or(KvError::NoLease(id))?;
         Ok(decode(&key, &record.value)?)
     }
@@ -72,9 +66,11 @@ impl Kv {
     pub async fn keep_alive(&self, &Lease { id, .. }: &Lease) -> Result<(), KvError> {
         let granted = self.member.peek(Space::System, &id.granted());
         let granted = granted.ok_or(KvError::NoLease(id))?;
-        let txn = Txn::new()
-            .guard(Space::System, id.granted(), granted.modified)
-            .put(Space::System, id.renewed(), "");
+        let txn = Txn::new().guard(Space::System, id.granted(), granted.modified).put(
+            Space::System,
+            id.renewed(),
+            "",
+        );
         match self.member.txn(txn).await {
             Err(StoreError::GuardFailed { .. }) => Err(KvError::NoLease(id)),
             renewed => Ok(renewed.map(drop)?),
@@ -126,7 +122,5 @@ fn sweep(state: &State, id: LeaseId) -> Txn {
 }
 
 fn is_at(state: &State, space: Space, key: &str, revision: Revision) -> bool {
-    state
-        .get(space, key)
-        .is_some_and(|record| record.modified == revision)
+    state.get(space, key).is_some_and(|record| record.modified == revision)
 }

@@ -18,10 +18,7 @@ impl Position {
 
     /// After all changes of a revision.
     pub fn after(revision: Revision) -> Self {
-        Self {
-            revision,
-            changes: Self::ALL,
-        }
+        Self { revision, changes: Self::ALL }
     }
 
     /// The last revision that lies before it entirely.

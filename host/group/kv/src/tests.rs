@@ -42,23 +42,13 @@ fn leased(key: &str, lease: &Lease) -> KeyOperation {
 
 async fn run(kv: &Kv, steps: impl IntoIterator<Item = KeyOperation>) -> Result<Revision, KvError> {
     let then = steps.into_iter().collect();
-    let transaction = Transaction {
-        then,
-        ..Transaction::default()
-    };
+    let transaction = Transaction { then, ..Transaction::default() };
     Ok(kv.transact(&transaction).await?.revision)
 }
 
 async fn keys(kv: &Kv, space: Space, prefix: &str) -> Vec<String> {
-    let page = kv
-        .member
-        .scan(space, Scan::prefix(prefix), Consistency::Linearizable);
-    page.await
-        .unwrap()
-        .items
-        .iter()
-        .map(|it| it.0.to_string())
-        .collect()
+    let page = kv.member.scan(space, Scan::prefix(prefix), Consistency::Linearizable);
+    page.await.unwrap().items.iter().map(|it| it.0.to_string()).collect()
 }
 
 async fn changes(watcher: &mut Watcher, count: usize) -> Vec<Change> {
@@ -82,10 +72,7 @@ async fn clients_that_count_together_lose_no_step() {
         let mut known = 0;
         loop {
             let transaction = Transaction {
-                compare: vec![Comparison(
-                    "n".into(),
-                    Expectation::Value(vec![known].into()),
-                )],
+                compare: vec![Comparison("n".into(), Expectation::Value(vec![known].into()))],
                 then: vec![put("n", vec![known + 1])],
                 otherwise: vec![KeyOperation::Get("n".into())],
             };
@@ -118,61 +105,31 @@ async fn a_transaction_that_is_refused_changes_nothing() {
 #[tokio::test]
 async fn pages_show_one_revision_or_say_that_they_cannot() {
     let (kv, _data) = start().await;
-    run(&kv, ["p/a", "p/b", "p/c", "q"].map(|key| put(key, "old")))
-        .await
-        .unwrap();
-    let first = Listing {
-        prefix: "p/",
-        limit: 2,
-        ..Listing::default()
-    };
+    run(&kv, ["p/a", "p/b", "p/c", "q"].map(|key| put(key, "old"))).await.unwrap();
+    let first = Listing { prefix: "p/", limit: 2, ..Listing::default() };
     let page = kv.list(first).await.unwrap();
     assert_eq!((page.items.len(), page.next.as_deref()), (2, Some("p/c")));
-    let second = Listing {
-        start: "p/c",
-        revision: Some(page.revision),
-        ..first
-    };
+    let second = Listing { start: "p/c", revision: Some(page.revision), ..first };
     let rest = kv.list(second).await.unwrap();
     assert_eq!((rest.items.len(), &rest.next), (1, &None));
 
-    run(&kv, [put("p/a", "new"), put("q", "new")])
-        .await
-        .unwrap();
+    run(&kv, [put("p/a", "new"), put("q", "new")]).await.unwrap();
     assert_eq!(elsewhere(&kv).list(second).await.unwrap(), rest);
 
-    run(&kv, [KeyOperation::Delete("p/c".into()), put("p/d", "new")])
-        .await
-        .unwrap();
+    run(&kv, [KeyOperation::Delete("p/c".into()), put("p/d", "new")]).await.unwrap();
     assert_eq!(kv.list(second).await.unwrap(), rest);
-    assert_eq!(
-        elsewhere(&kv).list(second).await,
-        Err(KvError::PageGone(page.revision))
-    );
+    assert_eq!(elsewhere(&kv).list(second).await, Err(KvError::PageGone(page.revision)));
 }
 
 #[tokio::test]
 async fn a_watch_resumes_after_any_change_even_within_a_transaction() {
     let (kv, _data) = start().await;
     let mut live = kv.watch("w/".into(), None).await.unwrap();
-    run(
-        &kv,
-        ["w/z", "x", "w/a", "w/m", "v"].map(|key| put(key, "1")),
-    )
-    .await
-    .unwrap();
-    run(&kv, [KeyOperation::Delete("w/a".into())])
-        .await
-        .unwrap();
+    run(&kv, ["w/z", "x", "w/a", "w/m", "v"].map(|key| put(key, "1"))).await.unwrap();
+    run(&kv, [KeyOperation::Delete("w/a".into())]).await.unwrap();
     let all = changes(&mut live, 4).await;
-    let seen: Vec<_> = all
-        .iter()
-        .map(|it| (&*it.key, it.value.is_some()))
-        .collect();
-    assert_eq!(
-        seen,
-        [("w/z", true), ("w/a", true), ("w/m", true), ("w/a", false)]
-    );
+    let seen: Vec<_> = all.iter().map(|it| (&*it.key, it.value.is_some())).collect();
+    assert_eq!(seen, [("w/z", true), ("w/a", true), ("w/m", true), ("w/a", false)]);
     for last in 0..3 {
         let after = all[last].position.to_string().parse().unwrap();
         let mut resumed = kv.watch("w/".into(), Some(after)).await.unwrap();
@@ -194,10 +151,7 @@ async fn watchers_that_begin_during_writes_get_each_change_once() {
     assert_eq!(kv.watchers.get(), 100);
     for mut watcher in watchers {
         let seen = changes(&mut watcher, 100).await;
-        assert_eq!(
-            Vec::from_iter(seen.iter().map(|it| it.position.revision)),
-            written
-        );
+        assert_eq!(Vec::from_iter(seen.iter().map(|it| it.position.revision)), written);
     }
     assert_eq!((kv.watchers.get(), kv.feed.lock().strong_count()), (0, 0));
 }
@@ -219,44 +173,20 @@ async fn a_slow_watcher_is_cut_off_while_writers_and_other_watchers_go_on() {
     let Err(KvError::Compacted { oldest }) = kv.watch(String::new(), Some(began)).await else {
         panic!("the history is bounded")
     };
-    assert!(
-        kv.watch(String::new(), Some(Position::after(oldest)))
-            .await
-            .is_ok()
-    );
+    assert!(kv.watch(String::new(), Some(Position::after(oldest))).await.is_ok());
 }
 
 #[tokio::test]
 async fn a_lease_takes_only_its_own_keys_along_and_leaves_nothing_behind() {
     let (kv, _data) = start().await;
-    let (lease, other) = (
-        kv.grant(60, "me").await.unwrap(),
-        kv.grant(60, "me").await.unwrap(),
-    );
+    let (lease, other) = (kv.grant(60, "me").await.unwrap(), kv.grant(60, "me").await.unwrap());
     for round in 0..3 {
-        run(
-            &kv,
-            (0..100).map(|n| leased(&format!("{round}/{n}"), &lease)),
-        )
-        .await
-        .unwrap();
+        run(&kv, (0..100).map(|n| leased(&format!("{round}/{n}"), &lease))).await.unwrap();
     }
     let longest = "k".repeat(4096);
-    run(
-        &kv,
-        [
-            put("0/0", ""),
-            leased("0/1", &other),
-            leased(&longest, &lease),
-        ],
-    )
-    .await
-    .unwrap();
+    run(&kv, [put("0/0", ""), leased("0/1", &other), leased(&longest, &lease)]).await.unwrap();
     // As the KV contract writes, which knows no leases.
-    kv.member
-        .txn(Txn::new().put(Space::User, "0/2", ""))
-        .await
-        .unwrap();
+    kv.member.txn(Txn::new().put(Space::User, "0/2", "")).await.unwrap();
     assert_eq!(kv.keys_of(lease.id).await.unwrap().len(), 298);
 
     kv.revoke(lease.id).await.unwrap();
@@ -286,9 +216,6 @@ async fn the_leader_completes_a_revocation_that_was_interrupted() {
     let lease = kv.grant(3_600, "me").await.unwrap();
     run(&kv, [leased("k", &lease)]).await.unwrap();
     let mut watcher = kv.watch("k".into(), None).await.unwrap();
-    kv.member
-        .txn(Txn::new().delete(Space::System, lease.id.granted()))
-        .await
-        .unwrap();
+    kv.member.txn(Txn::new().delete(Space::System, lease.id.granted())).await.unwrap();
     assert_eq!(changes(&mut watcher, 1).await[0].value, None);
 }

@@ -87,10 +87,7 @@ impl Kv {
                     }
                     committed => {
                         let revision = committed?.revision;
-                        return Ok(Outcome {
-                            revision,
-                            ..outcome
-                        });
+                        return Ok(Outcome { revision, ..outcome });
                     }
                 },
                 _ if consistency == Consistency::Stale => {}
@@ -109,11 +106,7 @@ impl Kv {
             KeyOperation::Put(..) | KeyOperation::Delete(_) => None,
         };
         let steps = transaction.then.iter().chain(&transaction.otherwise);
-        steps
-            .take(2 * MAX_STEPS)
-            .filter_map(length)
-            .sum::<usize>()
-            .min(MAX_READ)
+        steps.take(2 * MAX_STEPS).filter_map(length).sum::<usize>().min(MAX_READ)
     }
 }
 
@@ -121,10 +114,7 @@ impl Transaction {
     fn check(&self) -> Result<(), KvError> {
         let invalid = |at, message| Err(KvError::Invalid { at, message });
         if self.compare.len() > MAX_STEPS {
-            return invalid(
-                "compare",
-                format!("at most {MAX_STEPS} comparisons are possible"),
-            );
+            return invalid("compare", format!("at most {MAX_STEPS} comparisons are possible"));
         }
         for (at, steps) in [("then", &self.then), ("else", &self.otherwise)] {
             if steps.len() > MAX_STEPS {
@@ -178,24 +168,12 @@ impl Transaction {
                 }
             };
         }
-        if items
-            .iter()
-            .flatten()
-            .map(|item| item.value.len())
-            .sum::<usize>()
-            > MAX_READ
-        {
-            let message = format!(
-                "the values have more than {} MiB; get fewer keys",
-                MAX_READ >> 20
-            );
+        if items.iter().flatten().map(|item| item.value.len()).sum::<usize>() > MAX_READ {
+            let message =
+                format!("the values have more than {} MiB; get fewer keys", MAX_READ >> 20);
             return Err(KvError::Invalid { at, message });
         }
-        let outcome = Outcome {
-            succeeded: failed.is_none(),
-            revision: state.revision(),
-            items,
-        };
+        let outcome = Outcome { succeeded: failed.is_none(), revision: state.revision(), items };
         Ok((outcome, txn))
     }
 }
@@ -219,17 +197,13 @@ fn attach(txn: Txn, state: &State, key: &str, lease: Option<LeaseId>) -> Result<
     let Some(id) = lease else { return Ok(txn) };
     let granted = state.get(Space::System, &id.granted());
     let granted = granted.ok_or(KvError::NoLease(id))?;
-    Ok(id
-        .attach(txn, key)
-        .guard(Space::System, id.granted(), granted.modified))
+    Ok(id.attach(txn, key).guard(Space::System, id.granted(), granted.modified))
 }
 
 /// Deletes the records that a change of the key makes void, so that they do not pile up under a long lease.
 fn detach(txn: Txn, state: &State, key: &Key) -> Txn {
     match Item::find(state, key).and_then(|item| item.lease) {
-        Some(id) => txn
-            .delete(Space::System, id.keys() + key)
-            .delete(Space::System, lease_of(key)),
+        Some(id) => txn.delete(Space::System, id.keys() + key).delete(Space::System, lease_of(key)),
         None => txn,
     }
 }

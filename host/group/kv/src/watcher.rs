@@ -47,11 +47,7 @@ impl Kv {
     /// [`KvError::Compacted`] and [`KvError::Future`] for a position that is not in this member's history, and the
     /// store's.
     pub async fn watch(&self, prefix: String, after: Option<Position>) -> Result<Watcher, KvError> {
-        let current = self
-            .member
-            .state(Consistency::Linearizable)
-            .await?
-            .revision();
+        let current = self.member.state(Consistency::Linearizable).await?.revision();
         let position = after.unwrap_or(Position::after(current));
         if position.revision > current {
             let asked = position.revision;
@@ -63,9 +59,7 @@ impl Kv {
             let recent = recent.borrow();
             (recent.first + recent.batches.len(), recent.up_to)
         };
-        let history = self
-            .member
-            .watch(Space::User, &*prefix, position.complete());
+        let history = self.member.watch(Space::User, &*prefix, position.complete());
         self.watchers.inc();
         let mut watcher = Watcher {
             prefix,
@@ -86,15 +80,9 @@ impl Kv {
     /// The feed that runs, or a new one.
     fn feed_from(&self, revision: Revision) -> Arc<Feed> {
         let mut known = self.feed.lock();
-        let running = known
-            .upgrade()
-            .filter(|feed| feed.recent.borrow().end.is_none());
+        let running = known.upgrade().filter(|feed| feed.recent.borrow().end.is_none());
         running.unwrap_or_else(|| {
-            let feed = Arc::new(Feed::start(
-                self.member.clone(),
-                revision,
-                self.stop.clone(),
-            ));
+            let feed = Arc::new(Feed::start(self.member.clone(), revision, self.stop.clone()));
             *known = Arc::downgrade(&feed);
             feed
         })
@@ -118,11 +106,7 @@ impl Watcher {
             }
             match self.next_batch()? {
                 Some(batch) => self.take(&batch),
-                None => self
-                    .recent
-                    .changed()
-                    .await
-                    .map_err(|_| StoreError::ShuttingDown)?,
+                None => self.recent.changed().await.map_err(|_| StoreError::ShuttingDown)?,
             }
         }
     }
@@ -131,10 +115,7 @@ impl Watcher {
         if let Some(position) = self.progress.take() {
             return Ok(Some(WatchUpdate::Progress(position)));
         }
-        let changes = self
-            .queue
-            .pop_front()
-            .map(|it| it.take().ok_or(KvError::TooSlow));
+        let changes = self.queue.pop_front().map(|it| it.take().ok_or(KvError::TooSlow));
         Ok(changes.transpose()?.map(WatchUpdate::Changes))
     }
 

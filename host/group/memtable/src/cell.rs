@@ -1,9 +1,6 @@
 //! One row as bytes: its difference from the sample of its leaf.
 
-#![allow(
-    clippy::expect_used,
-    reason = "it reads only what it has written in this process"
-)]
+#![allow(clippy::expect_used, reason = "it reads only what it has written in this process")]
 
 use std::cmp::Ordering;
 use std::iter::zip;
@@ -70,10 +67,7 @@ pub(crate) struct Encoded {
 impl Sample {
     pub(crate) fn new(key: &[u8], value: Option<&[u8]>) -> Self {
         let fitting = |value: &[u8]| value[..value.len().min(MAX_SAMPLED)].into();
-        Self {
-            key: key.into(),
-            value: value.map(fitting),
-        }
+        Self { key: key.into(), value: value.map(fitting) }
     }
 
     pub(crate) fn compresses(&self) -> bool {
@@ -109,10 +103,7 @@ impl Sample {
         };
         match is_sampled {
             true => self.encode(&key, meta.revisions, &old.value()),
-            false => Encoded {
-                cell: self.write(&key, &meta, inline),
-                apart: old.apart.cloned(),
-            },
+            false => Encoded { cell: self.write(&key, &meta, inline), apart: old.apart.cloned() },
         }
     }
 
@@ -134,12 +125,7 @@ impl Sample {
             postcard::take_from_bytes(cell).expect("the lengths of a key");
         let (middle, rest) = rest.split_at(middle);
         let tail = &self.key[self.key.len() - tail..];
-        Cell {
-            sample: self,
-            key: [&self.key[..head], middle, tail],
-            rest,
-            apart,
-        }
+        Cell { sample: self, key: [&self.key[..head], middle, tail], rest, apart }
     }
 
     #[cfg(test)]

@@ -161,9 +161,7 @@ impl Leaf {
         if cell.len() == end - start {
             return self.cells[start..end].copy_from_slice(&cell);
         }
-        self.cells = [&self.cells[..start], &cell, &self.cells[end..]]
-            .concat()
-            .into();
+        self.cells = [&self.cells[..start], &cell, &self.cells[end..]].concat().into();
         let new_end = (start + cell.len()) as u32;
         let later = self.ends[rows.end..].iter();
         let earlier = self.ends[..rows.start].iter().copied();

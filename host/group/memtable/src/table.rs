@@ -25,11 +25,7 @@ pub struct Table {
 impl Table {
     /// An empty table. If it `compresses` its values, each read of one makes a copy.
     pub fn new(compresses: bool) -> Self {
-        Self {
-            leaves: OrdMap::new(),
-            len: 0,
-            compresses,
-        }
+        Self { leaves: OrdMap::new(), len: 0, compresses }
     }
 
     /// The number of rows.
@@ -52,11 +48,7 @@ impl Table {
     pub fn rows_from(&self, key: &str) -> Rows<'_> {
         let leaf = self.leaves.get_prev(key);
         let at = leaf.map_or(0, |(_, leaf)| leaf.rank(key));
-        Rows {
-            table: self,
-            leaf,
-            at,
-        }
+        Rows { table: self, leaf, at }
     }
 
     /// Writes a row. It may keep `value`, which should be no slice of a larger buffer. `revisions` gets the row that it replaces.
@@ -93,10 +85,7 @@ impl Table {
     }
 
     fn begin_leaf(&mut self, least: String, key: &str, value: &Bytes, revisions: Revisions) {
-        let mut leaf = Leaf::new(Sample::new(
-            key.as_bytes(),
-            self.compresses.then_some(value),
-        ));
+        let mut leaf = Leaf::new(Sample::new(key.as_bytes(), self.compresses.then_some(value)));
         leaf.insert(0, key, revisions, value);
         self.leaves.insert(least.into(), Arc::new(leaf));
         self.len += 1;
@@ -123,9 +112,7 @@ impl Table {
     #[cfg(test)]
     pub(crate) fn heap_bytes(&self) -> usize {
         let leaves = self.leaves.iter();
-        leaves
-            .map(|(key, leaf)| key.len() + leaf.heap_bytes())
-            .sum()
+        leaves.map(|(key, leaf)| key.len() + leaf.heap_bytes()).sum()
     }
 }
 

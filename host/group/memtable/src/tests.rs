@@ -18,10 +18,7 @@ fn rows_from(table: &Table, key: &str) -> Vec<(String, (Revisions, Vec<u8>))> {
 
 fn put(table: &mut Table, key: &str, value: &str) {
     let (created, modified) = (1_000_000, 2_000_000);
-    table.put(key, &value.to_owned().into(), &mut |_| Revisions {
-        created,
-        modified,
-    });
+    table.put(key, &value.to_owned().into(), &mut |_| Revisions { created, modified });
 }
 
 /// Of each size that is stored in another way, and more or less compressible.

@@ -27,11 +27,7 @@ pub fn create_unfinished(path: &Path, mode: u32) -> io::Result<(File, PathBuf)> 
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
     }
-    let file = OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(mode)
-        .open(&temporary)?;
+    let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&temporary)?;
     Ok((file, temporary.into()))
 }
 

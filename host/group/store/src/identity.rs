@@ -90,10 +90,7 @@ pub struct Boot {
 impl Boot {
     /// The next boot of a directory whose last boot was `last`.
     pub fn after(last: Option<Boot>) -> Self {
-        Self {
-            number: last.map_or(0, |last| last.number) + 1,
-            token: rand::random(),
-        }
+        Self { number: last.map_or(0, |last| last.number) + 1, token: rand::random() }
     }
 
     /// Whether a directory in this boot is a copy from before the boot `known`.
@@ -112,15 +109,9 @@ mod tests {
         let second = Boot::after(Some(first));
         let third = Boot::after(Some(second));
         assert!(!second.has_forgotten(first), "the next start");
-        assert!(
-            !third.has_forgotten(first),
-            "one that the group never heard of"
-        );
+        assert!(!third.has_forgotten(first), "one that the group never heard of");
         assert!(!second.has_forgotten(second), "told twice");
         assert!(first.has_forgotten(third), "a copy from long ago");
-        assert!(
-            Boot::after(Some(first)).has_forgotten(second),
-            "a copy from before this start"
-        );
+        assert!(Boot::after(Some(first)).has_forgotten(second), "a copy from before this start");
     }
 }

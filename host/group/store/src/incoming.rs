@@ -52,11 +52,7 @@ impl IncomingSnapshot {
                 *shared.lock().await = None;
             }
         });
-        *current = Some(Transfer {
-            number,
-            assembler,
-            _expiry: AbortOnDropHandle::new(expiry),
-        });
+        *current = Some(Transfer { number, assembler, _expiry: AbortOnDropHandle::new(expiry) });
         Ok(())
     }
 
@@ -66,10 +62,7 @@ impl IncomingSnapshot {
     /// When its last chunk has not arrived.
     pub async fn finish(&self, number: u64, meta: &SnapshotMeta) -> Result<Image, SnapshotError> {
         let transfer = self.0.lock().await.take().filter(|it| it.number == number);
-        transfer
-            .ok_or(SnapshotError::Incomplete)?
-            .assembler
-            .finish(meta)
+        transfer.ok_or(SnapshotError::Incomplete)?.assembler.finish(meta)
     }
 }
 
@@ -87,10 +80,7 @@ mod tests {
         }
         let (image, incoming) = (Image(state.into()), IncomingSnapshot::default());
         let first = Chunker::new(image.clone()).next().unwrap();
-        incoming
-            .push(1, first.clone(), State::default())
-            .await
-            .unwrap();
+        incoming.push(1, first.clone(), State::default()).await.unwrap();
         for chunk in Chunker::new(image.clone()) {
             incoming.push(2, chunk, State::default()).await.unwrap();
             sleep(ABANDONED_AFTER / 2).await;

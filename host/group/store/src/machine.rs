@@ -24,11 +24,7 @@ impl IoError {
         path: impl Into<PathBuf>,
     ) -> impl FnOnce(io::Error) -> Self {
         let path = path.into();
-        move |source| Self {
-            action,
-            path,
-            source,
-        }
+        move |source| Self { action, path, source }
     }
 }
 
@@ -71,9 +67,7 @@ pub fn remedy(error: &io::Error) -> &'static str {
 fn os_code(error: &io::Error) -> Option<i32> {
     error.raw_os_error().or_else(|| {
         let text = error.to_string();
-        let (_, rest) = text
-            .split_once("(os error ")
-            .or_else(|| text.split_once("Os { code: "))?;
+        let (_, rest) = text.split_once("(os error ").or_else(|| text.split_once("Os { code: "))?;
         let digits = rest.split(|c: char| !c.is_ascii_digit()).next()?;
         digits.parse().ok()
     })
@@ -118,11 +112,7 @@ mod tests {
 
     #[test]
     fn what_a_decoder_says_is_damage() {
-        for kind in [
-            ErrorKind::InvalidData,
-            ErrorKind::UnexpectedEof,
-            ErrorKind::Other,
-        ] {
+        for kind in [ErrorKind::InvalidData, ErrorKind::UnexpectedEof, ErrorKind::Other] {
             assert!(is_damage(&io::Error::new(kind, "a wrong checksum")));
         }
     }

@@ -24,10 +24,7 @@ pub struct MemberNode {
 impl MemberNode {
     /// A member with this data directory.
     pub fn new(addr: impl Into<String>, incarnation: Incarnation) -> Self {
-        Self {
-            addr: addr.into(),
-            incarnation: Some(incarnation),
-        }
+        Self { addr: addr.into(), incarnation: Some(incarnation) }
     }
 
     /// Whether this is the data directory that the group added.
@@ -60,17 +57,11 @@ impl<'de> Deserialize<'de> for MemberNode {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         if deserializer.is_human_readable() {
             let JsonNode { addr } = JsonNode::deserialize(deserializer)?;
-            return Ok(Self {
-                addr,
-                incarnation: None,
-            });
+            return Ok(Self { addr, incarnation: None });
         }
         let text = String::deserialize(deserializer)?;
         let Some((addr, incarnation)) = text.split_once(SEPARATOR) else {
-            return Ok(Self {
-                addr: text,
-                incarnation: None,
-            });
+            return Ok(Self { addr: text, incarnation: None });
         };
         Ok(Self {
             addr: addr.to_owned(),

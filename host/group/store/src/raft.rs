@@ -25,12 +25,7 @@ pub struct Command(pub Arc<Txn>);
 
 impl fmt::Display for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "txn of {} guards, {} ops",
-            self.0.guards.len(),
-            self.0.ops.len()
-        )
+        write!(f, "txn of {} guards, {} ops", self.0.guards.len(), self.0.ops.len())
     }
 }
 

@@ -27,10 +27,7 @@ pub(crate) struct VoidOps {
 
 impl VoidOps {
     pub(crate) fn starting_after(revision: Revision) -> Self {
-        Self {
-            after: revision.0,
-            ops: VecDeque::new(),
-        }
+        Self { after: revision.0, ops: VecDeque::new() }
     }
 
     /// Forgets those of later entries, which are applied again.
@@ -43,10 +40,7 @@ impl VoidOps {
     /// Notes which operations of an entry are missing among its events.
     pub(crate) fn note(&mut self, entry: &Entry, events: &[Event]) {
         let index = entry.log_id.index;
-        let mut events = events
-            .iter()
-            .filter(|it| it.space == Space::User)
-            .peekable();
+        let mut events = events.iter().filter(|it| it.space == Space::User).peekable();
         for (place, op) in users_ops(entry) {
             let is_its = |event: &&Event| {
                 op.key_in(Space::User) == Some(&event.key)
@@ -102,17 +96,8 @@ fn event(op: &Op, revision: Revision) -> Event {
         Op::Put { key, value, .. } => (key, Some(value)),
         Op::Delete { key, .. } => (key, None),
     };
-    let record = value.map(|value| Record {
-        value,
-        created: Revision::ZERO,
-        modified: revision,
-    });
-    Event {
-        revision,
-        space: Space::User,
-        key,
-        record,
-    }
+    let record = value.map(|value| Record { value, created: Revision::ZERO, modified: revision });
+    Event { revision, space: Space::User, key, record }
 }
 
 #[cfg(test)]

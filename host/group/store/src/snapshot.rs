@@ -20,10 +20,7 @@ pub struct Image(pub Arc<State>);
 impl Image {
     /// The entry and the membership that it reflects.
     pub fn meta(&self) -> SnapshotMeta {
-        SnapshotMeta {
-            last_log_id: self.0.applied,
-            last_membership: (*self.0.membership).clone(),
-        }
+        SnapshotMeta { last_log_id: self.0.applied, last_membership: (*self.0.membership).clone() }
     }
 }
 
@@ -75,12 +72,7 @@ pub struct Chunker {
 impl Chunker {
     /// The chunks of `image`, from the first one on.
     pub fn new(image: Image) -> Self {
-        Self {
-            image,
-            after: None,
-            sums: Sums::default(),
-            ended: false,
-        }
+        Self { image, after: None, sums: Sums::default(), ended: false }
     }
 }
 
@@ -105,10 +97,7 @@ impl Iterator for Chunker {
         let full = bytes >= CHUNK_BYTES;
         drop(rows);
         if full {
-            self.after = chunk
-                .rows
-                .last()
-                .map(|(space, key, _)| (*space, key.clone()));
+            self.after = chunk.rows.last().map(|(space, key, _)| (*space, key.clone()));
         } else {
             chunk.end = Some(self.sums);
             self.ended = true;
@@ -141,10 +130,7 @@ pub struct Assembler {
 impl Assembler {
     /// Begins with the state that the image is to replace. The rows that both have are in memory once.
     pub fn over(state: State) -> Self {
-        Self {
-            state,
-            ..Self::default()
-        }
+        Self { state, ..Self::default() }
     }
 
     /// Adds a chunk.
@@ -232,31 +218,16 @@ mod tests {
         assert!(chunks.len() > 2);
 
         let mut lost = Assembler::default();
-        assert!(
-            chunks[1..]
-                .iter()
-                .cloned()
-                .try_for_each(|chunk| lost.push(chunk))
-                .is_err()
-        );
+        assert!(chunks[1..].iter().cloned().try_for_each(|chunk| lost.push(chunk)).is_err());
 
         let mut short = Assembler::default();
-        chunks[..2]
-            .iter()
-            .cloned()
-            .try_for_each(|chunk| short.push(chunk))
-            .unwrap();
+        chunks[..2].iter().cloned().try_for_each(|chunk| short.push(chunk)).unwrap();
         assert!(short.finish(&SnapshotMeta::default()).is_err());
 
         let mut changed = Assembler::default();
         let mut chunks = chunks;
         chunks[0].rows[0].2.value = Bytes::from_static(b"flipped");
-        assert!(
-            chunks
-                .into_iter()
-                .try_for_each(|chunk| changed.push(chunk))
-                .is_err()
-        );
+        assert!(chunks.into_iter().try_for_each(|chunk| changed.push(chunk)).is_err());
     }
 
     #[test]

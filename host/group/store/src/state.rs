@@ -153,11 +153,7 @@ impl State {
         let rows = self.range(space, &scan.prefix, after.map_or("", |key| key));
         let mut rows = rows.skip_while(|(key, _)| Some(key) == after);
         let items = rows.by_ref().take(scan.limit.unwrap_or(usize::MAX));
-        Page {
-            items: items.collect(),
-            more: rows.next().is_some(),
-            revision: self.revision(),
-        }
+        Page { items: items.collect(), more: rows.next().is_some(), revision: self.revision() }
     }
 
     /// All rows, space by space in key order.
@@ -171,15 +167,12 @@ impl State {
         after: Option<&'a (Space, Key)>,
     ) -> impl Iterator<Item = (Space, Key, Record)> {
         let first = after.map_or(Space::ALL[0], |(space, _)| *space);
-        Space::ALL
-            .into_iter()
-            .filter(move |space| *space >= first)
-            .flat_map(move |space| {
-                let after = after.filter(|_| space == first).map(|(_, key)| key);
-                self.range(space, "", after.map_or("", |key| key))
-                    .skip_while(move |(key, _)| Some(key) == after)
-                    .map(move |(key, record)| (space, key, record))
-            })
+        Space::ALL.into_iter().filter(move |space| *space >= first).flat_map(move |space| {
+            let after = after.filter(|_| space == first).map(|(_, key)| key);
+            self.range(space, "", after.map_or("", |key| key))
+                .skip_while(move |(key, _)| Some(key) == after)
+                .map(move |(key, record)| (space, key, record))
+        })
     }
 
     /// Sets or removes a row as it was stored elsewhere (when loading, or installing a snapshot).
@@ -206,10 +199,7 @@ impl State {
                 *live -= row_bytes(key, old.value_len());
                 created.get_or_insert(Revision(old.revisions().created));
             }
-            Revisions {
-                created: created.unwrap_or(modified).0,
-                modified: modified.0,
-            }
+            Revisions { created: created.unwrap_or(modified).0, modified: modified.0 }
         });
         created.unwrap_or(modified)
     }
@@ -265,12 +255,7 @@ impl State {
                 Op::Delete { space, key } if self.remove(*space, key) => (space, key, None),
                 Op::Delete { .. } => continue,
             };
-            changed(Event {
-                revision,
-                space: *space,
-                key: key.clone(),
-                record,
-            });
+            changed(Event { revision, space: *space, key: key.clone(), record });
         }
         Outcome::Applied
     }
@@ -278,11 +263,7 @@ impl State {
 
 fn record(row: &Row<'_>) -> Record {
     let Revisions { created, modified } = row.revisions();
-    Record {
-        value: row.value(),
-        created: Revision(created),
-        modified: Revision(modified),
-    }
+    Record { value: row.value(), created: Revision(created), modified: Revision(modified) }
 }
 
 fn row_bytes(key: &str, value_bytes: usize) -> u64 {
@@ -304,10 +285,7 @@ mod tests {
         put(&mut state, 3, "k", "a");
         put(&mut state, 5, "k", "b");
         let record = state.get(Space::User, "k").unwrap();
-        assert_eq!(
-            (record.created, record.modified),
-            (Revision(3), Revision(5))
-        );
+        assert_eq!((record.created, record.modified), (Revision(3), Revision(5)));
 
         state.apply(Revision(6), &Txn::new().delete(Space::User, "k"), |_| ());
         put(&mut state, 7, "k", "c");
@@ -318,10 +296,11 @@ mod tests {
     fn a_guard_that_fails_changes_nothing_and_says_what_it_found() {
         let mut state = State::default();
         put(&mut state, 3, "k", "a");
-        let txn = Txn::new()
-            .guard(Space::User, "k", Revision(2))
-            .put(Space::User, "k", "b")
-            .put(Space::User, "other", "b");
+        let txn = Txn::new().guard(Space::User, "k", Revision(2)).put(Space::User, "k", "b").put(
+            Space::User,
+            "other",
+            "b",
+        );
         let mut changes = 0;
         let outcome = state.apply(Revision(4), &txn, |_| changes += 1);
         let expected = Outcome::GuardFailed {
@@ -369,35 +348,13 @@ mod tests {
         for key in ["a", "p/1", "p/2", "p/3", "q"] {
             put(&mut state, 1, key, "v");
         }
-        let keys = |page: &Page| {
-            page.items
-                .iter()
-                .map(|(key, _)| key.to_string())
-                .collect::<Vec<_>>()
-        };
-        let first = state.scan(
-            Space::User,
-            &Scan {
-                limit: Some(2),
-                ..Scan::prefix("p/")
-            },
-        );
-        assert_eq!(
-            (keys(&first), first.more),
-            (vec!["p/1".to_owned(), "p/2".to_owned()], true)
-        );
+        let keys =
+            |page: &Page| page.items.iter().map(|(key, _)| key.to_string()).collect::<Vec<_>>();
+        let first = state.scan(Space::User, &Scan { limit: Some(2), ..Scan::prefix("p/") });
+        assert_eq!((keys(&first), first.more), (vec!["p/1".to_owned(), "p/2".to_owned()], true));
         let after = Some(first.items[1].0.clone());
-        let second = state.scan(
-            Space::User,
-            &Scan {
-                after,
-                ..Scan::prefix("p/")
-            },
-        );
-        assert_eq!(
-            (keys(&second), second.more),
-            (vec!["p/3".to_owned()], false)
-        );
+        let second = state.scan(Space::User, &Scan { after, ..Scan::prefix("p/") });
+        assert_eq!((keys(&second), second.more), (vec!["p/3".to_owned()], false));
     }
 
     #[test]
@@ -429,10 +386,7 @@ mod tests {
             after = Some(last.clone());
             rows.extend(chunk);
         }
-        let all: Vec<_> = state
-            .iter()
-            .map(|(space, key, _)| (space, key.clone()))
-            .collect();
+        let all: Vec<_> = state.iter().map(|(space, key, _)| (space, key.clone())).collect();
         assert_eq!(rows, all);
     }
 }

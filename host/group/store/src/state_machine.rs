@@ -37,21 +37,13 @@ impl StateMachine {
         log: LogStore,
         retention: LogRetention,
     ) -> Self {
-        Self {
-            store,
-            checkpointer,
-            log,
-            retention,
-        }
+        Self { store, checkpointer, log, retention }
     }
 
     /// A snapshot lets the log be purged up to its entry, so the checkpoint must cover that entry durably.
     async fn durable_snapshot(&self) -> io::Result<Snapshot> {
         let image = self.checkpointer.commit().await.map_err(io::Error::other)?;
-        Ok(Snapshot {
-            meta: image.meta(),
-            snapshot: image,
-        })
+        Ok(Snapshot { meta: image.meta(), snapshot: image })
     }
 }
 
@@ -108,10 +100,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             rows = snapshot.0.rows(),
             "installing a snapshot"
         );
-        self.checkpointer
-            .install(snapshot)
-            .await
-            .map_err(io::Error::other)
+        self.checkpointer.install(snapshot).await.map_err(io::Error::other)
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {

@@ -26,13 +26,8 @@ pub enum Space {
 
 impl Space {
     /// All spaces, in the order of their discriminants.
-    pub const ALL: [Space; 5] = [
-        Space::User,
-        Space::Shards,
-        Space::Steering,
-        Space::Plugins,
-        Space::System,
-    ];
+    pub const ALL: [Space; 5] =
+        [Space::User, Space::Shards, Space::Steering, Space::Plugins, Space::System];
 }
 
 impl fmt::Display for Space {
@@ -130,22 +125,14 @@ impl Txn {
     /// Adds "`key` still has revision `expected`" ([`Revision::ZERO`]: does not exist).
     #[must_use]
     pub fn guard(mut self, space: Space, key: impl Into<Key>, expected: Revision) -> Self {
-        self.guards.push(Guard {
-            space,
-            key: key.into(),
-            expected,
-        });
+        self.guards.push(Guard { space, key: key.into(), expected });
         self
     }
 
     /// Adds a put.
     #[must_use]
     pub fn put(mut self, space: Space, key: impl Into<Key>, value: impl Into<Bytes>) -> Self {
-        self.ops.push(Op::Put {
-            space,
-            key: key.into(),
-            value: value.into(),
-        });
+        self.ops.push(Op::Put { space, key: key.into(), value: value.into() });
         self
     }
 
@@ -162,10 +149,7 @@ impl Txn {
     /// Adds a delete.
     #[must_use]
     pub fn delete(mut self, space: Space, key: impl Into<Key>) -> Self {
-        self.ops.push(Op::Delete {
-            space,
-            key: key.into(),
-        });
+        self.ops.push(Op::Delete { space, key: key.into() });
         self
     }
 }
@@ -196,10 +180,7 @@ pub struct Scan {
 impl Scan {
     /// All keys that begin with `prefix`.
     pub fn prefix(prefix: impl Into<String>) -> Self {
-        Self {
-            prefix: prefix.into(),
-            ..Self::default()
-        }
+        Self { prefix: prefix.into(), ..Self::default() }
     }
 }
 

@@ -41,13 +41,7 @@ struct EventRing {
 
 impl EventRing {
     fn starting_after(revision: Revision, first: u64) -> Self {
-        Self {
-            events: VecDeque::new(),
-            bytes: 0,
-            first,
-            complete_after: revision,
-            closed: false,
-        }
+        Self { events: VecDeque::new(), bytes: 0, first, complete_after: revision, closed: false }
     }
 
     fn next(&self) -> u64 {
@@ -115,11 +109,7 @@ impl WatchHistory {
             let seen = ring.events.partition_point(|event| event.revision <= from);
             Cursor::At(ring.first + seen as u64)
         };
-        Watch {
-            ring: space.subscribe(),
-            prefix,
-            cursor,
-        }
+        Watch { ring: space.subscribe(), prefix, cursor }
     }
 }
 
@@ -178,9 +168,7 @@ impl Watch {
     pub fn try_next_placed(&mut self) -> Result<Option<(Event, Option<usize>)>, WatchError> {
         self.take_next(|ring, offset| {
             let revision = ring[offset].revision;
-            let has_more = ring
-                .get(offset + 1)
-                .is_some_and(|it| it.revision == revision);
+            let has_more = ring.get(offset + 1).is_some_and(|it| it.revision == revision);
             let place = || offset + 1 - ring.partition_point(|it| it.revision < revision);
             (ring[offset].clone(), has_more.then(place))
         })
@@ -194,9 +182,7 @@ impl Watch {
         if ring.closed {
             return Err(WatchError::Closed);
         }
-        let lost = WatchError::Compacted {
-            oldest: ring.complete_after,
-        };
+        let lost = WatchError::Compacted { oldest: ring.complete_after };
         let Cursor::At(at) = self.cursor else {
             return Err(lost);
         };
@@ -220,12 +206,7 @@ mod tests {
     use super::*;
 
     fn event(revision: u64, space: Space, key: &str) -> Event {
-        Event {
-            revision: Revision(revision),
-            space,
-            key: key.into(),
-            record: None,
-        }
+        Event { revision: Revision(revision), space, key: key.into(), record: None }
     }
 
     #[tokio::test]
@@ -233,10 +214,7 @@ mod tests {
         let history = WatchHistory::starting_after(Revision(10));
         history.extend([event(11, Space::User, "a/1"), event(11, Space::User, "b/1")]);
         let mut watch = history.watch(Space::User, "a/".into(), Revision(10));
-        history.extend([
-            event(12, Space::System, "a/2"),
-            event(13, Space::User, "a/3"),
-        ]);
+        history.extend([event(12, Space::System, "a/2"), event(13, Space::User, "a/3")]);
         assert_eq!(watch.next().await.unwrap(), event(11, Space::User, "a/1"));
         assert_eq!(watch.next().await.unwrap(), event(13, Space::User, "a/3"));
     }
@@ -255,12 +233,7 @@ mod tests {
     async fn a_watch_from_before_the_history_is_told_to_read_again() {
         let history = WatchHistory::starting_after(Revision(10));
         let mut watch = history.watch(Space::User, String::new(), Revision(9));
-        assert_eq!(
-            watch.next().await,
-            Err(WatchError::Compacted {
-                oldest: Revision(10)
-            })
-        );
+        assert_eq!(watch.next().await, Err(WatchError::Compacted { oldest: Revision(10) }));
     }
 
     #[tokio::test]
@@ -270,12 +243,7 @@ mod tests {
         for revision in 1..=MAX_EVENTS as u64 + 5 {
             history.extend([event(revision, Space::User, "k")]);
         }
-        assert_eq!(
-            watch.next().await,
-            Err(WatchError::Compacted {
-                oldest: Revision(5)
-            })
-        );
+        assert_eq!(watch.next().await, Err(WatchError::Compacted { oldest: Revision(5) }));
         // The next one can begin right there.
         let mut again = history.watch(Space::User, String::new(), Revision(5));
         assert_eq!(again.next().await.unwrap().revision, Revision(6));
@@ -297,12 +265,7 @@ mod tests {
         let history = WatchHistory::starting_after(Revision(0));
         let mut watch = history.watch(Space::User, String::new(), Revision(0));
         history.restart_after(Revision(50));
-        assert_eq!(
-            watch.next().await,
-            Err(WatchError::Compacted {
-                oldest: Revision(50)
-            })
-        );
+        assert_eq!(watch.next().await, Err(WatchError::Compacted { oldest: Revision(50) }));
     }
 
     #[test]

@@ -57,9 +57,7 @@ fn complete(
     // A noun shows the example of its first verb.
     let first = successors(Some(&command), |it| shown(it).next());
     let first = Vec::from_iter(first.map(Command::get_name)).join(" ");
-    let example = examples
-        .iter()
-        .find(|(of, _)| of.strip_prefix(above) == Some(first.as_str()));
+    let example = examples.iter().find(|(of, _)| of.strip_prefix(above) == Some(first.as_str()));
     parts.extend(example.map(|(_, example)| examples::help(example)));
     if !parts.is_empty() {
         command = command.after_help(parts.join("\n\n"));
@@ -107,8 +105,5 @@ pub fn parse(line: &[OsString]) -> Result<Cli, Error> {
 fn local_command(matches: &ArgMatches) -> Option<&'static str> {
     let words = successors(matches.subcommand(), |(_, below)| below.subcommand());
     let path: String = words.flat_map(|(word, _)| [word, " "]).collect();
-    LOCAL
-        .iter()
-        .copied()
-        .find(|it| path.starts_with(&format!("{it} ")))
+    LOCAL.iter().copied().find(|it| path.starts_with(&format!("{it} ")))
 }

@@ -17,10 +17,7 @@ use crate::contract_options::SecretError;
 pub enum DaemonError {
     /// The address cannot be used.
     #[error("cannot listen on {address}")]
-    Listen {
-        address: SocketAddr,
-        source: std::io::Error,
-    },
+    Listen { address: SocketAddr, source: std::io::Error },
     /// The member did not start.
     #[error(transparent)]
     Member(#[from] StartError),

@@ -29,10 +29,7 @@ impl SentinelPort {
             options: config.sentinel.clone(),
             defaults: config.shards.clone(),
             certificates,
-            is_open: config
-                .sentinel
-                .listen
-                .is_some_and(|it| config.is_open_at(it)),
+            is_open: config.sentinel.listen.is_some_and(|it| config.is_open_at(it)),
             handshakes: config.access.limits.handshakes,
         }
     }
@@ -58,10 +55,7 @@ impl SentinelPort {
             bind(address).map_err(failed)?
         };
         let listen = listener.local_addr().map_err(failed)?;
-        advertise(
-            member,
-            Some(self.options.advertised(listen, member.advertise())),
-        );
+        advertise(member, Some(self.options.advertised(listen, member.advertise())));
         let max_connections = descriptors::sentinel_connections().min(self.options.max_connections);
         self.options.max_connections = max_connections;
         let security = PortSecurity {
@@ -72,11 +66,7 @@ impl SentinelPort {
             handshakes: self.handshakes,
         };
         let server = SentinelServer::new(member.clone(), &self.options, security, &state.registry)?;
-        let follower = Follower::new(
-            Arc::clone(&server),
-            Arc::clone(&state.shards),
-            self.defaults,
-        );
+        let follower = Follower::new(Arc::clone(&server), Arc::clone(&state.shards), self.defaults);
         parts.spawn(until(stop.clone(), follower.run()));
         parts.spawn_on(until(stop.clone(), server.serve(listener)), &runtime.handle);
         tracing::info!(%listen, max_connections, "answering sentinel clients");

@@ -24,12 +24,7 @@ pub(super) fn ports(
     Ok(Ports {
         traffic: Arc::new(SiteTraffic::new(Arc::clone(steering))),
         data: Arc::new(SiteData::new(member.clone(), Arc::clone(shards))),
-        caller: HookCaller::new(
-            notify.extra_ca_file.as_deref(),
-            notify.private_networks.clone(),
-        )?,
-        sentinel_port: sentinel
-            .listen
-            .map(|it| sentinel.advertised(it, member.advertise())),
+        caller: HookCaller::new(notify.extra_ca_file.as_deref(), notify.private_networks.clone())?,
+        sentinel_port: sentinel.listen.map(|it| sentinel.advertised(it, member.advertise())),
     })
 }

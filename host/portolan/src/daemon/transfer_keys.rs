@@ -20,9 +20,7 @@ pub(super) async fn serve(nameserver: Nameserver, member: Member, stop: Cancella
     let following = async {
         // A read of the member's own store fails only during shutdown.
         while let Ok((revision, is_complete)) = loaded {
-            let mut watch = store
-                .member
-                .watch(Space::Steering, keys::BINDINGS, revision);
+            let mut watch = store.member.watch(Space::Steering, keys::BINDINGS, revision);
             tokio::select! {
                 () = stop.cancelled() => return,
                 () = sleep(AGAIN), if !is_complete => {}
@@ -46,9 +44,7 @@ async fn load(
     let (_, revision) = store.names(keys::BINDINGS, Stale).await?;
     let all = store.list::<Binding>(keys::BINDINGS, Stale).await?;
     // Steering reports a binding that cannot be read.
-    let readable = all
-        .into_iter()
-        .filter_map(|(name, it)| Some((name, it.ok()?.document)));
+    let readable = all.into_iter().filter_map(|(name, it)| Some((name, it.ok()?.document)));
     let keyed = readable.filter(|(_, it)| it.plugin == PLUGIN && !it.credentials.is_empty());
     let keyed = keyed.map(|(name, binding)| {
         let unsealed = binding_name(&name).and_then(|name| store.unseal(&name, &binding));

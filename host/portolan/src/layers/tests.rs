@@ -15,10 +15,7 @@ fn file(text: &str) -> (tempfile::TempDir, PathBuf) {
 }
 
 fn variables(pairs: &[(&str, &str)]) -> Vec<(String, String)> {
-    pairs
-        .iter()
-        .map(|(name, value)| (name.to_string(), value.to_string()))
-        .collect()
+    pairs.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect()
 }
 
 fn from_file(text: &str) -> Result<Loaded, ConfigError> {
@@ -33,8 +30,7 @@ fn from_variables(pairs: &[(&str, &str)]) -> Result<Loaded, ConfigError> {
 /// The error's sentence, without the directory that the file stands in.
 fn sentence(outcome: Result<Loaded, ConfigError>) -> String {
     let text = outcome.unwrap_err().to_string();
-    text.rfind("/portolan.toml")
-        .map_or(text.clone(), |at| text[at + 1..].to_owned())
+    text.rfind("/portolan.toml").map_or(text.clone(), |at| text[at + 1..].to_owned())
 }
 
 #[test]
@@ -52,11 +48,7 @@ fn flags_win_over_variables_over_the_file_over_defaults() {
         ("PORTOLAN_DATA", "/variable"),
         ("PORTOLAN_RAFT_LOG_KEEP", "2"),
     ]);
-    let flag = Flag {
-        path: "listen",
-        name: "--listen",
-        value: "127.0.0.1:3".into(),
-    };
+    let flag = Flag { path: "listen", name: "--listen", value: "127.0.0.1:3".into() };
     let loaded = load(Some(&path), environment, vec![flag]).unwrap();
 
     assert_eq!(loaded.config.listen.port(), 3);
@@ -64,10 +56,7 @@ fn flags_win_over_variables_over_the_file_over_defaults() {
     assert_eq!(loaded.config.id, Some(7));
     assert_eq!(loaded.config.raft.log_keep, 2);
     assert_eq!(loaded.config.raft.profile, portolan_consensus::Profile::Wan);
-    assert_eq!(
-        loaded.config.raft.snapshot_after,
-        Config::default().raft.snapshot_after
-    );
+    assert_eq!(loaded.config.raft.snapshot_after, Config::default().raft.snapshot_after);
 
     let shown = loaded.to_string();
     let path = path.display();
@@ -80,10 +69,7 @@ fn flags_win_over_variables_over_the_file_over_defaults() {
         "standby = false  # default".to_owned(),
         "# advertise: not set".to_owned(),
     ] {
-        assert!(
-            shown.lines().any(|shown| shown == line),
-            "{line:?} in\n{shown}"
-        );
+        assert!(shown.lines().any(|shown| shown == line), "{line:?} in\n{shown}");
     }
 }
 
@@ -124,13 +110,7 @@ fn variables_take_the_type_of_their_option() {
     assert_eq!(config.plugins, None);
     assert_eq!(config.plugins_trust, portolan_plugins::TrustMode::Directory);
     assert_eq!(config.plugins_keys[0].to_string(), SIGNER);
-    assert_eq!(
-        from_variables(&[("PORTOLAN_JOIN", "a:1")])
-            .unwrap()
-            .config
-            .join,
-        ["a:1"]
-    );
+    assert_eq!(from_variables(&[("PORTOLAN_JOIN", "a:1")]).unwrap().config.join, ["a:1"]);
 }
 
 #[test]
@@ -141,10 +121,7 @@ fn a_wrong_variable_is_named_with_what_it_should_be() {
         "{error}"
     );
     let error = sentence(from_variables(&[("PORTOLAN_LISTEN", "localhost")]));
-    assert!(
-        error.starts_with("PORTOLAN_LISTEN: invalid socket address"),
-        "{error}"
-    );
+    assert!(error.starts_with("PORTOLAN_LISTEN: invalid socket address"), "{error}");
     let error = sentence(from_variables(&[("PORTOLAN_RAFT_PROFILE", "moon")]));
     assert!(error.contains("expected `lan` or `wan`"), "{error}");
 }
@@ -194,58 +171,32 @@ fn what_is_wrong_in_the_file_is_shown_with_line_and_column() {
     let error = sentence(from_file("id = 1\ndata = \n"));
     assert!(error.starts_with("portolan.toml:2:"), "{error}");
     let error = sentence(from_file("[raft]\nlog_keep = \"many\""));
-    assert_eq!(
-        error,
-        "portolan.toml:2:12: invalid type: string \"many\", expected u64"
-    );
+    assert_eq!(error, "portolan.toml:2:12: invalid type: string \"many\", expected u64");
     let error = sentence(from_file("raft = 3"));
     assert!(error.starts_with("portolan.toml:1:"), "{error}");
     let error = load(Some(Path::new("/nowhere/portolan.toml")), [], vec![]).unwrap_err();
     assert!(
-        error
-            .to_string()
-            .starts_with("cannot read the configuration /nowhere/portolan.toml: ")
+        error.to_string().starts_with("cannot read the configuration /nowhere/portolan.toml: ")
     );
 }
 
 #[test]
 fn rules_among_options_are_kept() {
     for (text, expected) in [
-        (
-            "listen = \"0.0.0.0:1\"",
-            "names no address that other members can dial",
-        ),
-        (
-            "listen = \"[::]:1\"\ninsecure = true\nadvertise = \"0.0.0.0:1\"",
-            "cannot dial it",
-        ),
-        (
-            "advertise = \"host\"",
-            "advertise: \"host\" is not an address of the form host:port",
-        ),
+        ("listen = \"0.0.0.0:1\"", "names no address that other members can dial"),
+        ("listen = \"[::]:1\"\ninsecure = true\nadvertise = \"0.0.0.0:1\"", "cannot dial it"),
+        ("advertise = \"host\"", "advertise: \"host\" is not an address of the form host:port"),
         ("join = [\"a:1\", \"b\"]", "join: \"b\" is not an address"),
         ("join = [\"a:1\"]\nstandby = true", "exclude one another"),
-        (
-            "join = [\"portolan-invite-AAAA\"]",
-            "this is no invitation, or not all of it",
-        ),
-        (
-            "join = [\"portolan-invite-AAAA\", \"a:1\"]",
-            "one invitation and nothing else",
-        ),
+        ("join = [\"portolan-invite-AAAA\"]", "this is no invitation, or not all of it"),
+        ("join = [\"portolan-invite-AAAA\", \"a:1\"]", "one invitation and nothing else"),
         ("[tls]\nkey = \"key.pem\"", "belong together"),
         ("[tls]\nmember_key = \"key.pem\"", "need tls.member_ca"),
         ("[tls]\nmember_ca = \"ca.pem\"", "access.required"),
-        (
-            "plugins_require_signature = true",
-            "`portolan plugin keygen`",
-        ),
+        ("plugins_require_signature = true", "`portolan plugin keygen`"),
         ("plugins_keys = [\"RWQ\"]", "\"RWQ\" is no public key"),
         ("id = 0", "they start at 1"),
-        (
-            "[log]\nlevel = \"loud=loud\"",
-            "log.level = \"loud=loud\" cannot be understood",
-        ),
+        ("[log]\nlevel = \"loud=loud\"", "log.level = \"loud=loud\" cannot be understood"),
     ] {
         let error = from_file(text).unwrap_err().to_string();
         assert!(error.contains(expected), "{text:?} says {error:?}");
@@ -277,10 +228,7 @@ fn the_example_shows_every_option_at_its_default() {
     keys("", document.get_ref(), &options(), &mut found);
     let found: Vec<String> = found.into_iter().map(|(key, _)| key).collect();
     for option in options().keys() {
-        assert!(
-            found.contains(option),
-            "{option} is missing from examples/portolan.toml"
-        );
+        assert!(found.contains(option), "{option} is missing from examples/portolan.toml");
     }
     for option in found {
         assert!(options().contains_key(&option), "{option} is no option");
@@ -310,11 +258,7 @@ fn secrets_are_never_shown() {
 
 #[test]
 fn a_wrong_flag_is_refused_by_its_name() {
-    let flag = Flag {
-        path: "steering.line",
-        name: "--line",
-        value: "default".into(),
-    };
+    let flag = Flag { path: "steering.line", name: "--line", value: "default".into() };
     let error = load(None, [], vec![flag]).unwrap_err().to_string();
     assert!(error.starts_with("--line: the voters decide"), "{error}");
 }

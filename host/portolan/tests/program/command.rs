@@ -43,18 +43,12 @@ impl Daemon {
     fn start() -> Self {
         let data = tempfile::tempdir().unwrap();
         let path = data.path().join("data");
-        let mut child = portolan(&[
-            "serve",
-            "--listen",
-            "127.0.0.1:0",
-            "--log-format",
-            "json",
-            "--data",
-        ])
-        .arg(path)
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
+        let mut child =
+            portolan(&["serve", "--listen", "127.0.0.1:0", "--log-format", "json", "--data"])
+                .arg(path)
+                .stderr(Stdio::piped())
+                .spawn()
+                .unwrap();
         let mut log = BufReader::new(child.stderr.take().unwrap());
         let mut seen = String::new();
         let ready = loop {
@@ -71,21 +65,11 @@ impl Daemon {
             seen += &line;
         };
         let address = ready["listen"].as_str().unwrap().parse().unwrap();
-        Self {
-            child,
-            log,
-            address,
-            ready,
-            _data: data,
-        }
+        Self { child, log, address, ready, _data: data }
     }
 
     fn signal(&self, signal: Signal) {
-        kill(
-            Pid::from_raw(i32::try_from(self.child.id()).unwrap()),
-            signal,
-        )
-        .unwrap();
+        kill(Pid::from_raw(i32::try_from(self.child.id()).unwrap()), signal).unwrap();
     }
 
     /// Its exit code and the rest of its log.
@@ -123,44 +107,20 @@ fn a_wrong_configuration_is_one_sentence_and_exit_code_2() {
     std::fs::write(&file, "[raft]\nheartbeat = 3\n").unwrap();
     let file = file.to_str().unwrap();
     for (arguments, sentence) in [
-        (
-            &["serve", "--listen", "0.0.0.0:0"][..],
-            "names no address that other members can dial",
-        ),
-        (
-            &["serve", "--standby", "--join", "127.0.0.1:1"],
-            "exclude one another",
-        ),
-        (
-            &["serve", "--config", "/nowhere.toml"],
-            "cannot read the configuration /nowhere.toml",
-        ),
-        (
-            &["serve", "--config", file],
-            ":2: there is no option \"raft.heartbeat\"",
-        ),
-        (
-            &["config", "check", "--config", file],
-            "the nearest is \"raft.heartbeat_ms\"",
-        ),
-        (
-            &["config", "show", "--advertise", "here"],
-            "advertise: \"here\" is not an address",
-        ),
+        (&["serve", "--listen", "0.0.0.0:0"][..], "names no address that other members can dial"),
+        (&["serve", "--standby", "--join", "127.0.0.1:1"], "exclude one another"),
+        (&["serve", "--config", "/nowhere.toml"], "cannot read the configuration /nowhere.toml"),
+        (&["serve", "--config", file], ":2: there is no option \"raft.heartbeat\""),
+        (&["config", "check", "--config", file], "the nearest is \"raft.heartbeat_ms\""),
+        (&["config", "show", "--advertise", "here"], "advertise: \"here\" is not an address"),
     ] {
         let output = output(arguments);
         let text = stderr(&output);
         assert_eq!(output.status.code(), Some(2), "{arguments:?}: {text}");
-        assert!(
-            text.starts_with("portolan: ") && text.contains(sentence),
-            "{arguments:?}: {text}"
-        );
+        assert!(text.starts_with("portolan: ") && text.contains(sentence), "{arguments:?}: {text}");
         assert_eq!(text.lines().count(), 1, "{arguments:?}: {text}");
     }
-    assert_eq!(
-        output(&["serve", "--listne", "127.0.0.1:1"]).status.code(),
-        Some(2)
-    );
+    assert_eq!(output(&["serve", "--listne", "127.0.0.1:1"]).status.code(), Some(2));
 }
 
 #[test]
@@ -170,10 +130,7 @@ fn what_fails_at_run_time_is_one_sentence_and_exit_code_1() {
     let output = output(&["serve", "--listen", &address]);
     assert_eq!(output.status.code(), Some(1));
     let text = stderr(&output);
-    assert!(
-        text.starts_with(&format!("portolan: cannot listen on {address}: ")),
-        "{text}"
-    );
+    assert!(text.starts_with(&format!("portolan: cannot listen on {address}: ")), "{text}");
     assert_eq!(text.lines().count(), 1, "{text}");
 }
 
@@ -184,13 +141,7 @@ fn a_server_that_is_not_there_is_one_sentence_and_exit_code_5() {
     drop(taken);
     for arguments in [
         &["namespace", "list", "--server", &address.to_string()][..],
-        &[
-            "events",
-            "a/b",
-            "--follow",
-            "--server",
-            &format!("http://{address}"),
-        ],
+        &["events", "a/b", "--follow", "--server", &format!("http://{address}")],
     ] {
         let output = output(arguments);
         let text = stderr(&output);
@@ -208,24 +159,15 @@ fn shells_are_told_all_commands() {
         assert_eq!(output.status.code(), Some(0), "{shell}");
         let script = String::from_utf8(output.stdout).unwrap();
         assert!(script.contains("rebalance"), "{shell}: {script}");
-        assert!(
-            !script.contains("add-zone"),
-            "{shell} offers an old spelling"
-        );
+        assert!(!script.contains("add-zone"), "{shell} offers an old spelling");
     }
 }
 
 #[test]
 fn a_reader_that_has_seen_enough_is_no_error() {
-    for arguments in [
-        &["completions", "zsh"][..],
-        &["config", "show", "--default"],
-    ] {
-        let mut child = portolan(arguments)
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
+    for arguments in [&["completions", "zsh"][..], &["config", "show", "--default"]] {
+        let mut child =
+            portolan(arguments).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         drop(child.stdout.take());
         let output = child.wait_with_output().unwrap();
         assert_eq!(stderr(&output), "", "{arguments:?}");
@@ -241,27 +183,19 @@ fn config_prints_the_example_and_what_is_in_force() {
 
     let check = output(&["config", "check", "--config", example.to_str().unwrap()]);
     assert_eq!(check.status.code(), Some(0));
-    assert_eq!(
-        String::from_utf8(check.stdout).unwrap(),
-        "the configuration is valid\n"
-    );
+    assert_eq!(String::from_utf8(check.stdout).unwrap(), "the configuration is valid\n");
 
-    let show = portolan(&[
-        "config", "show", "--id", "4", "--join", "a:1", "--join", "b:2",
-    ])
-    .env("PORTOLAN_RAFT_PROFILE", "wan")
-    .output()
-    .unwrap();
+    let show = portolan(&["config", "show", "--id", "4", "--join", "a:1", "--join", "b:2"])
+        .env("PORTOLAN_RAFT_PROFILE", "wan")
+        .output()
+        .unwrap();
     let shown = String::from_utf8(show.stdout).unwrap();
     for line in [
         "id = 4  # --id",
         "join = [\"a:1\", \"b:2\"]  # --join",
         "profile = \"wan\"  # PORTOLAN_RAFT_PROFILE",
     ] {
-        assert!(
-            shown.lines().any(|shown| shown == line),
-            "{line:?} in\n{shown}"
-        );
+        assert!(shown.lines().any(|shown| shown == line), "{line:?} in\n{shown}");
     }
 }
 
@@ -297,10 +231,7 @@ fn a_second_signal_ends_the_daemon_in_the_middle_of_a_request() {
         assert_ne!(daemon.log.read_line(&mut line).unwrap(), 0);
     }
     std::thread::sleep(Duration::from_millis(500));
-    assert!(
-        daemon.child.try_wait().unwrap().is_none(),
-        "it waits for the request"
-    );
+    assert!(daemon.child.try_wait().unwrap().is_none(), "it waits for the request");
     daemon.signal(Signal::SIGTERM);
     let (code, log) = daemon.ended(Duration::from_secs(2));
     assert_eq!(code, Some(1), "{log}");
@@ -312,15 +243,10 @@ fn the_version_names_the_commit() {
     let (version, commit) = (env!("CARGO_PKG_VERSION"), portolan::cli::COMMIT);
     assert_eq!(printed, format!("portolan {version} ({commit})\n"));
     let mut git = Command::new("git");
-    let head = git
-        .args(["--git-dir=../../.git", "rev-parse", "HEAD"])
-        .output();
+    let head = git.args(["--git-dir=../../.git", "rev-parse", "HEAD"]).output();
     // Sources without their repository have nothing to compare with.
     if let Some(head) = head.ok().filter(|head| head.status.success()) {
         let head = String::from_utf8(head.stdout).unwrap();
-        assert!(
-            commit.len() == 7 && head.starts_with(commit),
-            "{commit} is not {head}"
-        );
+        assert!(commit.len() == 7 && head.starts_with(commit), "{commit} is not {head}");
     }
 }

@@ -29,11 +29,7 @@ fn crates() -> BTreeMap<String, Crate> {
         .current_dir(env!("CARGO_MANIFEST_DIR"))
         .output()
         .unwrap();
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let metadata: Value = serde_json::from_slice(&output.stdout).unwrap();
     let host = Path::new(metadata["workspace_root"].as_str().unwrap()).join("host");
     let packages = metadata["packages"].as_array().unwrap().iter();
@@ -50,9 +46,7 @@ fn crates() -> BTreeMap<String, Crate> {
 }
 
 fn rank(name: &str) -> usize {
-    let rank = FOLDERS
-        .split(' ')
-        .position(|folder| name.split('/').next() == Some(folder));
+    let rank = FOLDERS.split(' ').position(|folder| name.split('/').next() == Some(folder));
     rank.unwrap_or_else(|| {
         panic!("the folder of {name} has no place: put it into the list of this test")
     })

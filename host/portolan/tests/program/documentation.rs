@@ -21,9 +21,7 @@ fn root() -> PathBuf {
 fn pages_in(directory: &Path) -> Vec<PathBuf> {
     let files = fs::read_dir(directory).unwrap();
     let files = files.map(|entry| entry.unwrap().path());
-    files
-        .filter(|file| file.extension().is_some_and(|extension| extension == "md"))
-        .collect()
+    files.filter(|file| file.extension().is_some_and(|extension| extension == "md")).collect()
 }
 
 /// The pages of the book, and its summary.
@@ -57,13 +55,9 @@ fn outside_blocks(text: &str) -> impl Iterator<Item = &str> {
 /// Where the links of a text lead.
 fn links(text: &str) -> Vec<String> {
     // Brackets in code are no links. Code within a link's text may go.
-    let prose: String = outside_blocks(text)
-        .flat_map(|part| part.split('`').step_by(2))
-        .collect();
+    let prose: String = outside_blocks(text).flat_map(|part| part.split('`').step_by(2)).collect();
     let targets = prose.split("](").skip(1);
-    targets
-        .filter_map(|rest| Some(rest.split_once(')')?.0.to_owned()))
-        .collect()
+    targets.filter_map(|rest| Some(rest.split_once(')')?.0.to_owned())).collect()
 }
 
 /// The anchors of a page's headings, as GitHub and mdbook make them.
@@ -112,10 +106,8 @@ fn run(line: &str) -> Option<Vec<String>> {
 fn mentioned(span: &str) -> Option<Vec<Vec<String>>> {
     let words: Vec<&str> = span.split_whitespace().collect();
     let known = &*COMMAND;
-    let is_command = |word: &&str| {
-        word.split('|')
-            .all(|name| known.find_subcommand(name).is_some())
-    };
+    let is_command =
+        |word: &&str| word.split('|').all(|name| known.find_subcommand(name).is_some());
     let words = match words.split_first()? {
         (&"portolan", rest) => rest,
         (first, rest) if is_command(first) && !rest.is_empty() => &words[..],
@@ -138,9 +130,8 @@ fn every_command_in_the_documentation_is_one() {
         let text = fs::read_to_string(&file).unwrap();
         for (arguments, is_whole) in commands(&text) {
             shown += 1;
-            let tells_of_old = ["CHANGELOG.md", "command-line.md"]
-                .iter()
-                .any(|it| file.ends_with(it));
+            let tells_of_old =
+                ["CHANGELOG.md", "command-line.md"].iter().any(|it| file.ends_with(it));
             assert!(
                 tells_of_old || !grammar::is_old_spelling(&COMMAND, &arguments),
                 "{}: portolan {} is an old spelling",
@@ -158,10 +149,8 @@ fn every_command_in_the_documentation_is_one() {
                     | ErrorKind::MissingSubcommand
                     | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
             );
-            let is_help = matches!(
-                error.kind(),
-                ErrorKind::DisplayHelp | ErrorKind::DisplayVersion
-            );
+            let is_help =
+                matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);
             assert!(
                 is_help || is_part && !is_whole,
                 "{}: portolan {}: {error}",

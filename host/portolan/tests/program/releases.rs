@@ -71,9 +71,6 @@ fn this_release_has_fixtures_of_its_interfaces() {
             release.to_string_lossy().starts_with(&prefix)
         };
         let is_there = of_releases(name).iter().any(is_ours);
-        assert!(
-            is_there || !is_released,
-            "{VERSION} has no {name}: run `make fixtures`"
-        );
+        assert!(is_there || !is_released, "{VERSION} has no {name}: run `make fixtures`");
     }
 }

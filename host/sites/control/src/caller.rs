@@ -49,19 +49,13 @@ impl HookCaller {
             Some(file) => OnceLock::from(Ok(Outbound::new(Some(file))?)),
             None => OnceLock::new(),
         };
-        Ok(Self {
-            outbound,
-            networks: private_networks.map(Arc::from),
-        })
+        Ok(Self { outbound, networks: private_networks.map(Arc::from) })
     }
 
     /// Where a call may connect to. It is an error if its URL names another address.
     fn reach(&self, call: &HookCall) -> Result<Reach, SitesError> {
-        let reach = Reach {
-            family: None,
-            private: call.allow_private,
-            networks: self.networks.clone(),
-        };
+        let reach =
+            Reach { family: None, private: call.allow_private, networks: self.networks.clone() };
         reach
             .admit_url(&call.url()?)
             .map_err(|error| SitesError::invalid("call.url", error.to_string()))?;
@@ -71,22 +65,18 @@ impl HookCaller {
     /// Connects to the server of a call, as the call would. It sends nothing, because any request may have effects.
     pub(crate) async fn connect(&self, call: &HookCall) -> Result<(), SitesError> {
         let (reach, url) = (self.reach(call)?, call.url()?);
-        let (host, port) = (
-            url.host_str().unwrap_or_default(),
-            url.port_or_known_default().unwrap_or_default(),
-        );
+        let (host, port) =
+            (url.host_str().unwrap_or_default(), url.port_or_known_default().unwrap_or_default());
         let connected = async {
             let found = lookup_host((host.trim_matches(['[', ']']), port)).await?;
-            let admitted = reach
-                .admit(host, found.map(|it| it.ip()).collect())
-                .map_err(io::Error::other)?;
+            let admitted =
+                reach.admit(host, found.map(|it| it.ip()).collect()).map_err(io::Error::other)?;
             let addresses =
                 Vec::from_iter(admitted.into_iter().map(|it| SocketAddr::new(it, port)));
             TcpStream::connect(addresses.as_slice()).await
         };
-        let connected = timeout(CONNECT_WITHIN, connected)
-            .await
-            .unwrap_or_else(|late| Err(late.into()));
+        let connected =
+            timeout(CONNECT_WITHIN, connected).await.unwrap_or_else(|late| Err(late.into()));
         connected.map(drop).map_err(|error| {
             SitesError::Unavailable(format!("no connection to {host}:{port}: {error}"))
         })
@@ -98,19 +88,10 @@ impl HookCaller {
         call: &HookCall,
         attempt: Attempt<'_>,
     ) -> Result<(), SitesError> {
-        let Attempt {
-            plan,
-            index,
-            fence,
-            timeout,
-            ..
-        } = attempt;
+        let Attempt { plan, index, fence, timeout, .. } = attempt;
         let (reach, method) = (self.reach(call)?, call.method()?);
-        let outbound = self
-            .outbound
-            .get_or_init(|| Outbound::new(None))
-            .as_ref()
-            .map_err(Clone::clone);
+        let outbound =
+            self.outbound.get_or_init(|| Outbound::new(None)).as_ref().map_err(Clone::clone);
         let client = outbound.and_then(|it| it.client(reach, timeout));
         let client = client.map_err(|error| SitesError::Conflict(error.to_string()))?;
         let deadline_ms = now_ms() + millis(timeout);
@@ -118,10 +99,7 @@ impl HookCaller {
             .request(method.clone(), call.url()?)
             .header("portolan-fence", fence.0)
             .header("portolan-deadline", deadline_ms)
-            .header(
-                "idempotency-key",
-                format!("{}-{}-{index}", plan.created_ms, plan.id),
-            );
+            .header("idempotency-key", format!("{}-{}-{index}", plan.created_ms, plan.id));
         if let Some(credential) = &attempt.credential {
             let (name, value) = credential.header()?;
             request = request.header(name, value);
@@ -130,10 +108,8 @@ impl HookCaller {
         if let Some(body) = call.body.clone().or(description) {
             request = request.header(CONTENT_TYPE, "application/json").body(body);
         }
-        let answer = request
-            .send()
-            .await
-            .map_err(|error| SitesError::Unavailable(why(error, timeout)))?;
+        let answer =
+            request.send().await.map_err(|error| SitesError::Unavailable(why(error, timeout)))?;
         let status = answer.status();
         let reason = format!("its server has answered {status}");
         match status {

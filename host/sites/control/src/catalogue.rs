@@ -38,10 +38,7 @@ async fn load<D: NamedDocument>(
     if_match: Option<Revision>,
 ) -> Result<Option<Stored<D>>, SitesError> {
     check_name("name", name)?;
-    let stored = store
-        .documents
-        .load::<D>(&D::key(name), Linearizable)
-        .await?;
+    let stored = store.documents.load::<D>(&D::key(name), Linearizable).await?;
     let revision = stored.as_ref().map_or(Revision::ZERO, |it| it.modified);
     check_revision(name, if_match, revision)?;
     Ok(stored)
@@ -83,14 +80,8 @@ async fn put<D: NamedDocument>(
             }
             None => (None, Revision::ZERO),
         };
-        let modified = store
-            .commit(guarded_put(&D::key(name), read, &document))
-            .await?;
-        Ok(Stored {
-            document,
-            created: created.unwrap_or(modified),
-            modified,
-        })
+        let modified = store.commit(guarded_put(&D::key(name), read, &document)).await?;
+        Ok(Stored { document, created: created.unwrap_or(modified), modified })
     })
     .await
 }
@@ -102,9 +93,7 @@ async fn delete<D: NamedDocument>(
 ) -> Result<(), SitesError> {
     until_settled(|| async move {
         let read = find::<D>(store, name, if_match).await?.modified;
-        let txn = Txn::new()
-            .guard(SPACE, D::key(name), read)
-            .delete(SPACE, D::key(name));
+        let txn = Txn::new().guard(SPACE, D::key(name), read).delete(SPACE, D::key(name));
         store.commit(txn).await.map(drop)
     })
     .await
@@ -124,9 +113,5 @@ async fn check_site(
 }
 
 fn view<D: Into<V>, V>(stored: Stored<D>) -> Stored<V> {
-    Stored {
-        document: stored.document.into(),
-        created: stored.created,
-        modified: stored.modified,
-    }
+    Stored { document: stored.document.into(), created: stored.created, modified: stored.modified }
 }

@@ -116,11 +116,7 @@ impl Forecaster {
         };
         // Plain data, so serde_json cannot fail on it.
         let question = serde_json::to_vec(&(scenario, effort == Effort::Full)).unwrap_or_default();
-        let answer: Answer = match self
-            .member
-            .ask(leader, TOPIC, question, ANSWER_WITHIN)
-            .await
-        {
+        let answer: Answer = match self.member.ask(leader, TOPIC, question, ANSWER_WITHIN).await {
             Ok(answer) => {
                 serde_json::from_slice(&answer).unwrap_or_else(|error| Err(error.to_string()))
             }
@@ -134,10 +130,9 @@ impl Forecaster {
     /// Answers the question of another member.
     pub(crate) async fn answer(&self, question: &[u8]) -> Vec<u8> {
         let answer: Answer = match serde_json::from_slice(question) {
-            Ok((scenario, asks_providers)) => self
-                .here(&scenario, effort_of(asks_providers))
-                .await
-                .map_err(|it| it.to_string()),
+            Ok((scenario, asks_providers)) => {
+                self.here(&scenario, effort_of(asks_providers)).await.map_err(|it| it.to_string())
+            }
             Err(error) => Err(error.to_string()),
         };
         serde_json::to_vec(&answer).unwrap_or_default()
@@ -160,16 +155,9 @@ impl Forecaster {
         let whole = quorum::without(&view, &sites, BTreeSet::new(), election_ms);
         let rest = quorum::without(&view, &sites, quorum::members_at(&sites, site), election_ms);
         // A planned move stops no member.
-        let acting = if scenario.change == SiteChange::Loss {
-            &rest
-        } else {
-            &whole
-        };
+        let acting = if scenario.change == SiteChange::Loss { &rest } else { &whole };
         let data = self.data.forecast(scenario, acting, &book, effort).await?;
-        let traffic = self
-            .traffic
-            .forecast(scenario, acting, &data, effort)
-            .await?;
+        let traffic = self.traffic.forecast(scenario, acting, &data, effort).await?;
         let mut risks = [traffic.risks, data.risks].concat();
         risks.extend(quorum::risk(&view, site, acting));
         if self.member.quota().is_reserve_spent() {
@@ -183,11 +171,7 @@ impl Forecaster {
             risks,
             lines: traffic.lines,
             masters: data.masters,
-            quorum: if scenario.change == SiteChange::Return {
-                whole
-            } else {
-                rest
-            },
+            quorum: if scenario.change == SiteChange::Return { whole } else { rest },
             dependencies: Vec::new(),
             unknowable: vec!["whether the other sites can carry the load".to_owned()],
         };
@@ -200,31 +184,20 @@ impl Forecaster {
         let mut survivors = forecast.quorum.left.clone();
         // A plan begins on this member.
         survivors.extend((scenario.change != SiteChange::Loss).then_some(self.member.id()));
-        let hearing = self
-            .witness
-            .hear(evidence.needs, &survivors, &answering, effort)
-            .await;
+        let hearing = self.witness.hear(evidence.needs, &survivors, &answering, effort).await;
         let lost = &forecast.quorum.lost;
         match group_evidence::discovery(&hearing.sentinel_ports, lost, (&book, site)) {
-            Some(discovery) => evidence
-                .decided
-                .extend(data.replica_sets.first().map(|_| discovery)),
+            Some(discovery) => {
+                evidence.decided.extend(data.replica_sets.first().map(|_| discovery))
+            }
             None => {
-                let unnamed = data
-                    .replica_sets
-                    .iter()
-                    .find(|it| !traffic.published.contains(*it));
+                let unnamed = data.replica_sets.iter().find(|it| !traffic.published.contains(*it));
                 forecast.unknowable.extend(unnamed.map(|name| {
                     format!("how clients find the master of a replica set such as {name}, with neither a Sentinel port nor a record")
                 }));
             }
         }
-        conclude(
-            &mut forecast,
-            self.member.id(),
-            evidence.decided,
-            hearing.dependencies,
-        );
+        conclude(&mut forecast, self.member.id(), evidence.decided, hearing.dependencies);
         Ok(forecast)
     }
 
@@ -235,10 +208,8 @@ impl Forecaster {
         book: &AddressBook,
     ) -> Result<Evidence, SitesError> {
         let store = &self.witness.store;
-        let (hooks, (_, state)) = (
-            store.list::<Hook>(Hook::KEYS, Stale).await?,
-            store.state(Stale).await?,
-        );
+        let (hooks, (_, state)) =
+            (store.list::<Hook>(Hook::KEYS, Stale).await?, store.state(Stale).await?);
         let mut evidence = Evidence {
             needs: group_evidence::hooks(
                 &hooks,
@@ -249,11 +220,8 @@ impl Forecaster {
         };
         if scenario.change == SiteChange::Loss {
             evidence.needs.extend(group_evidence::quorum(quorum));
-            for (id, address) in self
-                .member
-                .addresses()
-                .iter()
-                .filter(|(id, _)| quorum.left.contains(id))
+            for (id, address) in
+                self.member.addresses().iter().filter(|(id, _)| quorum.left.contains(id))
             {
                 evidence.decided.extend(book.contradiction(
                     &format!("member {id}"),
@@ -283,10 +251,7 @@ fn conclude(
         ));
     }
     let is_loss = forecast.scenario.change == SiteChange::Loss;
-    let in_the_way = decided
-        .iter()
-        .chain(&tried)
-        .filter(|it| is_loss || it.state == Proof::Failed);
+    let in_the_way = decided.iter().chain(&tried).filter(|it| is_loss || it.state == Proof::Failed);
     let risks = Vec::from_iter(in_the_way.filter_map(Dependency::risk));
     decided.extend(forecast.risks.iter().map(Dependency::from));
     for dependency in &mut decided {
@@ -300,27 +265,17 @@ fn conclude(
 
 /// The effort for a forecast that somebody has asked for.
 pub(crate) fn effort_of(asks_providers: bool) -> Effort {
-    if asks_providers {
-        Effort::Full
-    } else {
-        Effort::Afresh
-    }
+    if asks_providers { Effort::Full } else { Effort::Afresh }
 }
 
 pub(crate) fn loss_of(site: &str) -> Scenario {
-    Scenario {
-        site: site.to_owned(),
-        change: SiteChange::Loss,
-        to: None,
-    }
+    Scenario { site: site.to_owned(), change: SiteChange::Loss, to: None }
 }
 
 pub(crate) fn find<'a>(sites: &'a [SiteView], name: &str) -> Result<&'a SiteView, SitesError> {
     let found = sites.iter().find(|it| is_same_site(&it.name, name));
     found.ok_or_else(|| {
-        SitesError::NotFound(format!(
-            "there is no site {name}; `portolan site list` shows them"
-        ))
+        SitesError::NotFound(format!("there is no site {name}; `portolan site list` shows them"))
     })
 }
 
@@ -330,10 +285,7 @@ pub(crate) fn objection(plan: &Plan, forecast: &Forecast) -> Option<String> {
         |risk: &&Risk| !plan.force && (plan.rolls_back.is_none() || risk.kind == RiskKind::Unfit);
     let mut risks = forecast.risks.iter().filter(stops);
     let first = risks.next()?;
-    Some(with_others(
-        &sentence(&first.subject, &first.message),
-        risks.count(),
-    ))
+    Some(with_others(&sentence(&first.subject, &first.message), risks.count()))
 }
 
 /// A message that names its subject.

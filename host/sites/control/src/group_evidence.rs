@@ -40,10 +40,7 @@ pub(crate) fn hooks(
         kind: DependencyKind::Hook,
         subject: it.document.name.clone(),
         claim: "its server takes connections".to_owned(),
-        trial: Trial::Hook {
-            name: it.document.name.clone(),
-            revision: it.modified.0,
-        },
+        trial: Trial::Hook { name: it.document.name.clone(), revision: it.modified.0 },
     });
     needs.collect()
 }
@@ -68,10 +65,5 @@ pub(crate) fn discovery(
             ),
         ),
     };
-    Some(Dependency::new(
-        DependencyKind::Discovery,
-        "Sentinel port",
-        state,
-        message,
-    ))
+    Some(Dependency::new(DependencyKind::Discovery, "Sentinel port", state, message))
 }

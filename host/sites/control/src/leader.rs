@@ -38,12 +38,8 @@ pub(crate) async fn lead(sites: &Sites, term: CancellationToken, worker: Worker)
     let background = async {
         tokio::join!(
             on_change(sites, worker.part("windows"), || schedule::turn(sites)),
-            on_change(sites, worker.part("leadership"), || leadership::stay_away(
-                sites
-            )),
-            on_change(sites, worker.part("metrics"), || sites
-                .gauges
-                .update(&sites.store)),
+            on_change(sites, worker.part("leadership"), || leadership::stay_away(sites)),
+            on_change(sites, worker.part("metrics"), || sites.gauges.update(&sites.store)),
             readiness::run(sites, worker.part("readiness")),
             follow::run(sites, worker.part("follow")),
         );

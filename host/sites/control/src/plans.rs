@@ -56,18 +56,13 @@ impl Plans {
         let mut all = Vec::from_iter(state.range(SPACE, PLANS, ""));
         all.sort_by_key(|(_, record)| record.modified);
         let latest = all.iter().rev().take(LATEST);
-        latest
-            .map(|(key, record)| Ok((decode(key, &record.value)?, record.modified)))
-            .collect()
+        latest.map(|(key, record)| Ok((decode(key, &record.value)?, record.modified))).collect()
     }
 
     /// A plan with its forecast.
     pub async fn show(&self, id: u64) -> Result<PlanView, SitesError> {
         self.store.state(Linearizable).await?;
-        Ok(PlanView {
-            plan: self.store.plan(id).await?,
-            forecast: self.store.forecast(id).await?,
-        })
+        Ok(PlanView { plan: self.store.plan(id).await?, forecast: self.store.forecast(id).await? })
     }
 
     /// Makes a plan and stores it, as proposed or as running. One against the direction of the site's open plan takes
@@ -81,17 +76,10 @@ impl Plans {
         request.check(site, direction)?;
         self.store.check_upgraded()?;
         let first = self.draft(site, direction, request).await?.progress;
-        self.forecaster
-            .check_known(&first.plan.scenario, &first.state)
-            .await?;
+        self.forecaster.check_known(&first.plan.scenario, &first.state).await?;
         first.admit()?;
-        self.forecaster
-            .check_successor(&first.plan.scenario)
-            .await?;
-        let forecast = &self
-            .forecaster
-            .one(&first.plan.scenario, Effort::Full)
-            .await?;
+        self.forecaster.check_successor(&first.plan.scenario).await?;
+        let forecast = &self.forecaster.one(&first.plan.scenario, Effort::Full).await?;
         if let Some(objection) = objection(&first.plan, forecast).filter(|_| request.apply) {
             return Err(SitesError::Conflict(format!(
                 "{objection}; nothing was changed: remove the cause, or force the plan"
@@ -103,9 +91,7 @@ impl Plans {
                 true => draft.start(&author())?,
                 false => draft.progress.record(format!("proposed by {}", author())),
             }
-            let txn = self
-                .store
-                .put_forecast(draft.progress.plan.id, forecast.clone());
+            let txn = self.store.put_forecast(draft.progress.plan.id, forecast.clone());
             self.save(txn, draft).await
         });
         self.show(id.await?).await
@@ -126,9 +112,9 @@ impl Plans {
                 until_settled(|| self.roll_back(id, by, |plan| check_step(plan, step))).await?
             }
             _ => {
-                let acted = self.store.update(id, |it| {
-                    check_step(&it.plan, step).and_then(|()| it.act(action, by))
-                });
+                let acted = self
+                    .store
+                    .update(id, |it| check_step(&it.plan, step).and_then(|()| it.act(action, by)));
                 acted.await?.1.id
             }
         };
@@ -142,9 +128,7 @@ impl Plans {
         if plan.state != PlanState::Proposed {
             return Err(not_possible(&plan, PlanAction::Apply));
         }
-        let fresh = self
-            .draft(&plan.scenario.site, plan.direction(), &request_of(&plan))
-            .await?;
+        let fresh = self.draft(&plan.scenario.site, plan.direction(), &request_of(&plan)).await?;
         fresh.progress.admit()?;
         if (&fresh.progress.plan.steps, fresh.progress.plan.rolls_back)
             != (&plan.steps, plan.rolls_back)
@@ -154,11 +138,7 @@ impl Plans {
             )));
         }
         self.forecaster.check_successor(&plan.scenario).await?;
-        let mut draft = PlanDraft {
-            progress: Progress::new(state, plan, now_ms()),
-            read,
-            ..fresh
-        };
+        let mut draft = PlanDraft { progress: Progress::new(state, plan, now_ms()), read, ..fresh };
         draft.start(by)?;
         self.save(Txn::new(), draft).await
     }
@@ -178,31 +158,20 @@ impl Plans {
         if has_no_effect || plan.state == PlanState::Proposed {
             let mut progress = Progress::new(state, plan, now_ms());
             progress.abandon(by);
-            return self
-                .store
-                .save(Txn::new(), read, &progress)
-                .await
-                .map(|_| id);
+            return self.store.save(Txn::new(), read, &progress).await.map(|_| id);
         }
         let evacuation = state.evacuation.filter(|it| is_open || it.plan == id);
         let evacuation = evacuation.ok_or_else(|| not_possible(&plan, PlanAction::Rollback))?;
         let (direction, request) = match plan.direction() {
-            Direction::Evacuate => (
-                Direction::Return,
-                PlanRequest {
-                    force: plan.force,
-                    ..PlanRequest::default()
-                },
-            ),
-            Direction::Return => (
-                Direction::Evacuate,
-                request_of(&self.store.plan(evacuation.plan).await?),
-            ),
+            Direction::Evacuate => {
+                (Direction::Return, PlanRequest { force: plan.force, ..PlanRequest::default() })
+            }
+            Direction::Return => {
+                (Direction::Evacuate, request_of(&self.store.plan(evacuation.plan).await?))
+            }
         };
-        let mut draft = PlanDraft {
-            read,
-            ..self.draft(&evacuation.site, direction, &request).await?
-        };
+        let mut draft =
+            PlanDraft { read, ..self.draft(&evacuation.site, direction, &request).await? };
         draft.progress.plan.window = plan.window;
         draft.start(by)?;
         self.save(Txn::new(), draft).await
@@ -221,11 +190,7 @@ impl Plans {
             Direction::Evacuate if request.traffic_only => SiteChange::Drain,
             Direction::Evacuate => SiteChange::Evacuation,
         };
-        let scenario = Scenario {
-            site: site.to_owned(),
-            change,
-            to: request.to.clone(),
-        };
+        let scenario = Scenario { site: site.to_owned(), change, to: request.to.clone() };
         let scenario = self.forecaster.spell(scenario).await?;
         let out = state.evacuation.as_ref();
         let open = self.store.plan_if(state.open_plan).await?;
@@ -234,10 +199,7 @@ impl Plans {
         let (mut phases, order) = match (change, out) {
             (SiteChange::Return, Some(out)) => (out.phases.clone(), out.order.reversed()),
             (SiteChange::Drain, _) => ([Phase::Traffic].into(), Order::TrafficFirst),
-            _ => (
-                [Phase::Traffic, Phase::Data, Phase::Leadership].into(),
-                Order::TrafficFirst,
-            ),
+            _ => ([Phase::Traffic, Phase::Data, Phase::Leadership].into(), Order::TrafficFirst),
         };
         phases.insert(Phase::Verify);
         let mut hooks = all_hooks(&self.store).await?;
@@ -250,13 +212,9 @@ impl Plans {
                     || returned.contains(&it.phase)
             });
         }
-        let (order, rolls_back) = (
-            request.order.unwrap_or(order),
-            opposed.as_ref().map(|it| it.id),
-        );
-        let ended = out
-            .filter(|_| direction == Direction::Return)
-            .map(|it| it.plan);
+        let (order, rolls_back) =
+            (request.order.unwrap_or(order), opposed.as_ref().map(|it| it.id));
+        let ended = out.filter(|_| direction == Direction::Return).map(|it| it.plan);
         let undone = self.store.plan_if(rolls_back.or(ended)).await?;
         state.last_plan += 1;
         let plan = Plan {
@@ -276,11 +234,7 @@ impl Plans {
             undone_by: None,
             report: Report::default(),
         };
-        Ok(PlanDraft {
-            progress: Progress::new(state, plan, now_ms()),
-            read,
-            undone,
-        })
+        Ok(PlanDraft { progress: Progress::new(state, plan, now_ms()), read, undone })
     }
 
     /// Stores a plan together with a transaction, and drops the oldest plans. Returns its id.
@@ -293,24 +247,12 @@ impl Plans {
             state.evacuation.as_ref().map(|it| it.plan),
         ];
         let all = self.store.list::<Plan>(PLANS, Stale).await?;
-        let others = all
-            .iter()
-            .rev()
-            .map(|it| &it.document)
-            .filter(|it| it.id != plan.id);
-        let (proposals, runs): (Vec<_>, Vec<_>) = [plan]
-            .into_iter()
-            .chain(others)
-            .partition(|it| it.state == PlanState::Proposed);
-        for old in proposals
-            .iter()
-            .skip(KEPT_PROPOSALS)
-            .chain(runs.iter().skip(KEPT_RUNS))
-        {
+        let others = all.iter().rev().map(|it| &it.document).filter(|it| it.id != plan.id);
+        let (proposals, runs): (Vec<_>, Vec<_>) =
+            [plan].into_iter().chain(others).partition(|it| it.state == PlanState::Proposed);
+        for old in proposals.iter().skip(KEPT_PROPOSALS).chain(runs.iter().skip(KEPT_RUNS)) {
             if !needed.contains(&Some(old.id)) {
-                txn = txn
-                    .delete(SPACE, plan_key(old.id))
-                    .delete(SPACE, forecast_key(old.id));
+                txn = txn.delete(SPACE, plan_key(old.id)).delete(SPACE, forecast_key(old.id));
             }
         }
         if let Some(undone) = draft.undone.filter(|it| it.undone_by == Some(plan.id)) {
@@ -326,11 +268,7 @@ fn author() -> String {
 }
 
 fn begun_phases(plan: &Plan) -> BTreeSet<Phase> {
-    plan.steps
-        .iter()
-        .filter(|it| it.attempts > 0)
-        .filter_map(|it| it.phase)
-        .collect()
+    plan.steps.iter().filter(|it| it.attempts > 0).filter_map(|it| it.phase).collect()
 }
 
 fn request_of(plan: &Plan) -> PlanRequest {

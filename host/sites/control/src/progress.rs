@@ -59,11 +59,7 @@ pub(crate) struct Progress {
 
 impl Progress {
     pub(crate) fn new(state: SitesState, plan: Plan, now_ms: u64) -> Self {
-        Self {
-            state,
-            plan,
-            now_ms,
-        }
+        Self { state, plan, now_ms }
     }
 
     pub(crate) fn record(&mut self, text: String) {
@@ -78,11 +74,7 @@ impl Progress {
                 && !out.phases.contains(&Phase::Data)
                 && plan.window.is_none()
         };
-        let refusal = match (
-            &self.state.evacuation,
-            plan.direction(),
-            self.state.open_plan,
-        ) {
+        let refusal = match (&self.state.evacuation, plan.direction(), self.state.open_plan) {
             (Some(out), Direction::Evacuate, _) if !is_same_site(&out.site, site) => format!(
                 "{} is out of service, and two sites cannot be at once: return it first",
                 out.site
@@ -137,10 +129,8 @@ impl Progress {
 
     /// Begins the current step of a running plan, on the leader `member`.
     pub(crate) fn begin_step(&mut self, member: MemberId) {
-        let Some((index, _)) = self
-            .plan
-            .current()
-            .filter(|_| self.plan.state == PlanState::Running)
+        let Some((index, _)) =
+            self.plan.current().filter(|_| self.plan.state == PlanState::Running)
         else {
             return;
         };
@@ -149,11 +139,7 @@ impl Progress {
         (step.state, step.note, step.ended_ms) = (StepState::Running, None, None);
         step.attempts += 1;
         step.started_ms.get_or_insert(self.now_ms);
-        if let Some(hook) = step
-            .hook
-            .as_ref()
-            .filter(|_| step.kind == StepKind::Approval)
-        {
+        if let Some(hook) = step.hook.as_ref().filter(|_| step.kind == StepKind::Approval) {
             step.until_ms = Some(self.now_ms + millis(hook.timeout()));
             step.note.clone_from(&hook.approval);
             self.plan.state = PlanState::AwaitingApproval;
@@ -175,9 +161,8 @@ impl Progress {
         let plan = &self.plan;
         if plan.direction() == Direction::Evacuate {
             let before = self.state.evacuation.take();
-            let (mut phases, since_ms) = before.map_or((BTreeSet::new(), self.now_ms), |it| {
-                (it.phases, it.since_ms)
-            });
+            let (mut phases, since_ms) =
+                before.map_or((BTreeSet::new(), self.now_ms), |it| (it.phases, it.since_ms));
             phases.insert(phase);
             let (site, to) = (plan.scenario.site.clone(), plan.scenario.to.clone());
             self.state.evacuation = Some(Evacuation {
@@ -226,9 +211,7 @@ impl Progress {
                 report.unproven.push(text.clone());
             }
         }
-        report
-            .differences
-            .extend(findings.differences.iter().take(MAX_DIFFERENCES).cloned());
+        report.differences.extend(findings.differences.iter().take(MAX_DIFFERENCES).cloned());
         if let more @ 1.. = findings.differences.len().saturating_sub(MAX_DIFFERENCES) {
             report.differences.push(format!("{more} more differences"));
         }
@@ -261,11 +244,8 @@ impl Progress {
 
     fn fail(&mut self, index: usize, reason: &str) {
         let step = &mut self.plan.steps[index];
-        (step.state, step.note, step.ended_ms) = (
-            StepState::Failed,
-            Some(reason.to_owned()),
-            Some(self.now_ms),
-        );
+        (step.state, step.note, step.ended_ms) =
+            (StepState::Failed, Some(reason.to_owned()), Some(self.now_ms));
         let text = format!("{} has failed: {reason}", step.name());
         // A site that is out of service must not be forgotten there, so such a plan stays open.
         if step.kind == StepKind::Check && self.state.evacuation.is_none() && self.is_open() {
@@ -291,10 +271,7 @@ impl Progress {
     pub(crate) fn act(&mut self, action: PlanAction, by: &str) -> Result<(), SitesError> {
         use PlanState::{AwaitingApproval, Failed, Paused, Running};
         self.expire_approval();
-        let (index, step) = self
-            .plan
-            .current()
-            .ok_or_else(|| not_possible(&self.plan, action))?;
+        let (index, step) = self.plan.current().ok_or_else(|| not_possible(&self.plan, action))?;
         let (name, note) = (step.name(), step.note.clone());
         match (action, self.plan.state) {
             (PlanAction::Pause, Paused) | (PlanAction::Resume, Running) => {}
@@ -337,11 +314,7 @@ impl Progress {
 
 fn take_back(plan: &mut Plan, by: &str, now_ms: u64) {
     plan.state = PlanState::RolledBack;
-    for step in plan
-        .steps
-        .iter_mut()
-        .filter(|it| it.state == StepState::Running)
-    {
+    for step in plan.steps.iter_mut().filter(|it| it.state == StepState::Running) {
         step.state = StepState::Pending;
     }
     plan.record(now_ms, format!("taken back by {by}"));

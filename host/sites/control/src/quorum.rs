@@ -14,18 +14,14 @@ pub(crate) fn members_at(sites: &[TrafficSite], site: &str) -> BTreeSet<MemberId
     let (here, elsewhere): (Vec<_>, Vec<_>) =
         sites.iter().partition(|it| is_same_site(&it.name, site));
     let members = here.into_iter().flat_map(|it| &it.members).copied();
-    members
-        .filter(|id| !elsewhere.iter().any(|it| it.members.contains(id)))
-        .collect()
+    members.filter(|id| !elsewhere.iter().any(|it| it.members.contains(id))).collect()
 }
 
 /// The members that the leader has lately heard from, and itself.
 pub(crate) fn answering(view: &GroupView, election_ms: u64) -> BTreeSet<MemberId> {
     let is_recent = |ms| ms <= SILENT_MS.max(election_ms);
-    let heard = view
-        .members
-        .iter()
-        .filter(|it| it.id == view.id || it.heard_ms.is_some_and(is_recent));
+    let heard =
+        view.members.iter().filter(|it| it.id == view.id || it.heard_ms.is_some_and(is_recent));
     heard.map(|it| it.id).collect()
 }
 
@@ -41,20 +37,10 @@ pub(crate) fn without(
     left.retain(|id| view.is_voter(*id) && !lost.contains(id));
     let is_placed = |id: &MemberId| sites.iter().any(|site| site.members.contains(id));
     QuorumForecast {
-        is_kept: view
-            .voters
-            .iter()
-            .all(|set| 2 * set.intersection(&left).count() > set.len()),
+        is_kept: view.voters.iter().all(|set| 2 * set.intersection(&left).count() > set.len()),
         voters: voters().count(),
-        unplaced: voters()
-            .map(|it| it.id)
-            .filter(|id| !is_placed(id))
-            .collect(),
-        election_ms: if lost.contains(&view.id) {
-            election_ms
-        } else {
-            0
-        },
+        unplaced: voters().map(|it| it.id).filter(|id| !is_placed(id)).collect(),
+        election_ms: if lost.contains(&view.id) { election_ms } else { 0 },
         left,
         lost,
     }

@@ -76,19 +76,10 @@ impl Sites {
             data: ports.data,
         };
         Ok(Arc::new(Self {
-            plans: Plans {
-                store: store.clone(),
-                forecaster: forecaster.clone(),
-            },
-            hooks: Hooks {
-                store: store.clone(),
-                forecaster: forecaster.clone(),
-            },
+            plans: Plans { store: store.clone(), forecaster: forecaster.clone() },
+            hooks: Hooks { store: store.clone(), forecaster: forecaster.clone() },
             credentials: Credentials(store.clone()),
-            windows: Windows {
-                store: store.clone(),
-                forecaster: forecaster.clone(),
-            },
+            windows: Windows { store: store.clone(), forecaster: forecaster.clone() },
             store,
             forecaster,
             watched: OwnWatch::default(),
@@ -98,9 +89,10 @@ impl Sites {
 
     /// Answers other members, and does the leader's work whenever this member leads, until `shutdown`.
     pub async fn run(self: Arc<Self>, shutdown: CancellationToken) {
-        self.answer(TOPIC, |sites, question| async move {
-            sites.forecaster.answer(&question).await
-        });
+        self.answer(
+            TOPIC,
+            |sites, question| async move { sites.forecaster.answer(&question).await },
+        );
         self.answer(witness::TOPIC, |sites, question| async move {
             sites.forecaster.witness.answer(&question).await
         });
@@ -111,9 +103,7 @@ impl Sites {
         let lead = |term, worker| leader::lead(&self, term, worker);
         tokio::join!(
             shutdown.run_until_cancelled(Box::pin(stalls::watch(&self))),
-            self.store
-                .member
-                .while_leading("sites", shutdown.clone(), lead),
+            self.store.member.while_leading("sites", shutdown.clone(), lead),
         );
     }
 
@@ -132,29 +122,17 @@ impl Sites {
     pub async fn list(&self) -> Result<Vec<SiteView>, SitesError> {
         let (_, state) = self.store.state(Linearizable).await?;
         let open = self.store.plan_if(state.open_plan).await?;
-        let (_, readiness) = self
-            .store
-            .load_or_default::<StoredReadiness>(READINESS, Stale)
-            .await?;
+        let (_, readiness) =
+            self.store.load_or_default::<StoredReadiness>(READINESS, Stale).await?;
         let mut sites = self.forecaster.sites().await?;
-        if let Some(out) = state
-            .evacuation
-            .as_ref()
-            .filter(|it| find(&sites, &it.site).is_err())
-        {
-            sites.push(SiteView {
-                name: out.site.clone(),
-                ..SiteView::default()
-            });
+        if let Some(out) = state.evacuation.as_ref().filter(|it| find(&sites, &it.site).is_err()) {
+            sites.push(SiteView { name: out.site.clone(), ..SiteView::default() });
         }
         for site in &mut sites {
             let is_it = |name: &str| is_same_site(name, &site.name);
             site.readiness = readiness.sites.iter().find(|it| is_it(&it.site)).cloned();
             site.evacuation = state.evacuation.clone().filter(|it| is_it(&it.site));
-            site.plan = open
-                .as_ref()
-                .filter(|it| is_it(&it.scenario.site))
-                .map(|it| it.id);
+            site.plan = open.as_ref().filter(|it| is_it(&it.scenario.site)).map(|it| it.id);
         }
         Ok(sites)
     }
@@ -177,11 +155,8 @@ impl Sites {
         };
         let mut forecasts = Vec::new();
         for site in sites {
-            forecasts.push(
-                self.forecaster
-                    .one(&loss_of(&site.name), effort_of(asks_providers))
-                    .await?,
-            );
+            forecasts
+                .push(self.forecaster.one(&loss_of(&site.name), effort_of(asks_providers)).await?);
         }
         Ok(forecasts)
     }
@@ -198,33 +173,17 @@ impl Sites {
             status.evacuated_members =
                 members_at(&self.forecaster.traffic.sites().await?, &out.site);
         } else {
-            let (_, readiness) = self
-                .store
-                .load_or_default::<StoredReadiness>(READINESS, Stale)
-                .await?;
-            status.at_risk = readiness
-                .sites
-                .into_iter()
-                .filter(|it| it.count > 0)
-                .collect();
+            let (_, readiness) =
+                self.store.load_or_default::<StoredReadiness>(READINESS, Stale).await?;
+            status.at_risk = readiness.sites.into_iter().filter(|it| it.count > 0).collect();
         }
-        for window in self
-            .store
-            .list::<ScheduledWindow>(ScheduledWindow::KEYS, Stale)
-            .await?
-        {
-            let ScheduledWindow {
-                after_ms,
-                last_plan,
-                ..
-            } = window.document;
+        for window in self.store.list::<ScheduledWindow>(ScheduledWindow::KEYS, Stale).await? {
+            let ScheduledWindow { after_ms, last_plan, .. } = window.document;
             let recent = last_plan
                 .filter(|id| now_ms() < after_ms + FAILED_RUN_MS && state.open_plan != Some(*id));
             // The plan may have been dropped for newer ones.
             let run = self.store.plan_if(recent).await.unwrap_or_default();
-            status
-                .failed_runs
-                .extend(run.filter(|it| it.reason.is_some()));
+            status.failed_runs.extend(run.filter(|it| it.reason.is_some()));
         }
         Ok(status)
     }

@@ -35,10 +35,7 @@ pub(crate) async fn watch(sites: &Sites) {
             changes.changed().await;
             continue;
         };
-        let mut steps = plan
-            .steps
-            .iter()
-            .filter(|it| it.kind == StepKind::MoveMasters);
+        let mut steps = plan.steps.iter().filter(|it| it.kind == StepKind::MoveMasters);
         let began_ms = steps.find_map(|it| it.started_ms);
         sites.watched.send_replace(Watched {
             plan: plan.id,
@@ -47,28 +44,17 @@ pub(crate) async fn watch(sites: &Sites) {
         });
         let note = |stall: Stall| {
             sites.watched.send_modify(|it| {
-                it.longest = it
-                    .longest
-                    .take()
-                    .into_iter()
-                    .chain([stall])
-                    .max_by_key(|it| it.duration_ms);
+                it.longest =
+                    it.longest.take().into_iter().chain([stall]).max_by_key(|it| it.duration_ms);
             });
         };
         let ends = async {
-            while !moving(sites)
-                .await
-                .is_ok_and(|it| it.is_none_or(|it| it.id != plan.id))
-            {
+            while !moving(sites).await.is_ok_and(|it| it.is_none_or(|it| it.id != plan.id)) {
                 changes.changed().await;
             }
         };
         let watches = async {
-            sites
-                .forecaster
-                .data
-                .watch_writes(&plan.scenario, &note)
-                .await;
+            sites.forecaster.data.watch_writes(&plan.scenario, &note).await;
             std::future::pending().await
         };
         tokio::select! {
@@ -82,9 +68,7 @@ pub(crate) async fn watch(sites: &Sites) {
 async fn moving(sites: &Sites) -> Result<Option<Plan>, SitesError> {
     let (store, member) = (&sites.store, &sites.store.member);
     let open = store.state(Stale).await?.1.open_plan;
-    let plan = store
-        .plan_if(open.filter(|_| member.voters().contains(&member.id())))
-        .await?;
+    let plan = store.plan_if(open.filter(|_| member.voters().contains(&member.id()))).await?;
     Ok(plan.filter(|it| it.steps.iter().any(|it| it.kind == StepKind::MoveMasters)))
 }
 
@@ -97,10 +81,7 @@ pub(crate) async fn longest(
     plan: &Plan,
 ) -> Result<(Option<Stall>, bool), SitesError> {
     let member = &sites.store.member;
-    let at_site = members_at(
-        &sites.forecaster.traffic.sites().await?,
-        &plan.scenario.site,
-    );
+    let at_site = members_at(&sites.forecaster.traffic.sites().await?, &plan.scenario.site);
     let mut voters = member.voters();
     if voters.iter().any(|id| !at_site.contains(id)) {
         voters.retain(|id| !at_site.contains(id));
@@ -112,21 +93,11 @@ pub(crate) async fn longest(
         let answer = member.ask(id, TOPIC, Vec::new(), ANSWER_WITHIN).await;
         serde_json::from_slice::<Watched>(&answer.ok()?).ok()
     });
-    let accounts = join_all(asked)
-        .await
-        .into_iter()
-        .flatten()
-        .filter(|it| it.plan == plan.id);
+    let accounts = join_all(asked).await.into_iter().flatten().filter(|it| it.plan == plan.id);
     let (whole, parts): (Vec<_>, Vec<_>) = accounts.partition(|it| it.is_whole);
     let duration = |it: &Watched| it.longest.as_ref().map(|it| it.duration_ms);
     Ok(match whole.into_iter().min_by_key(duration) {
         Some(account) => (account.longest, true),
-        None => (
-            parts
-                .into_iter()
-                .max_by_key(duration)
-                .and_then(|it| it.longest),
-            false,
-        ),
+        None => (parts.into_iter().max_by_key(duration).and_then(|it| it.longest), false),
     })
 }

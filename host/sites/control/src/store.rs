@@ -47,10 +47,7 @@ pub(crate) struct SiteStore {
 
 impl SiteStore {
     pub(crate) fn new(member: Member) -> Self {
-        Self {
-            documents: Documents::new(member.clone(), SPACE),
-            member,
-        }
+        Self { documents: Documents::new(member.clone(), SPACE), member }
     }
 
     pub(crate) fn is_upgraded(&self) -> bool {
@@ -60,9 +57,9 @@ impl SiteStore {
     pub(crate) fn check_upgraded(&self) -> Result<(), SitesError> {
         match self.is_upgraded() {
             true => Ok(()),
-            false => Err(SitesError::Conflict(
-                "moving sites needs all members to be upgraded".into(),
-            )),
+            false => {
+                Err(SitesError::Conflict("moving sites needs all members to be upgraded".into()))
+            }
         }
     }
 
@@ -104,10 +101,7 @@ impl SiteStore {
         consistency: Consistency,
     ) -> Result<(Revision, D), SitesError> {
         let stored = self.documents.load(key, consistency).await?;
-        Ok(stored.map_or_else(
-            || (Revision::ZERO, D::default()),
-            |it| (it.modified, it.document),
-        ))
+        Ok(stored.map_or_else(|| (Revision::ZERO, D::default()), |it| (it.modified, it.document)))
     }
 
     pub(crate) async fn list<D: Document>(
@@ -128,10 +122,7 @@ impl SiteStore {
 
     /// A plan as this member has it, which is at least as new as a state that was read before.
     pub(crate) async fn plan(&self, id: u64) -> Result<Plan, SitesError> {
-        let stored = self
-            .documents
-            .load(&plan_key(id), Consistency::Stale)
-            .await?;
+        let stored = self.documents.load(&plan_key(id), Consistency::Stale).await?;
         stored.map(|it| it.document).ok_or_else(|| {
             SitesError::NotFound(format!(
                 "there is no plan {id}; `portolan site plan list` shows those that are kept"
@@ -148,10 +139,7 @@ impl SiteStore {
     }
 
     pub(crate) async fn forecast(&self, id: u64) -> Result<Option<Forecast>, SitesError> {
-        let stored = self
-            .documents
-            .load(&forecast_key(id), Consistency::Stale)
-            .await?;
+        let stored = self.documents.load(&forecast_key(id), Consistency::Stale).await?;
         Ok(stored.map(|it| it.document))
     }
 
@@ -162,11 +150,8 @@ impl SiteStore {
         read: Revision,
         progress: &Progress,
     ) -> Result<Revision, SitesError> {
-        let txn = txn
-            .guard(SPACE, STATE, read)
-            .put(SPACE, STATE, encode(&progress.state));
-        self.commit(txn.put(SPACE, plan_key(progress.plan.id), encode(&progress.plan)))
-            .await
+        let txn = txn.guard(SPACE, STATE, read).put(SPACE, STATE, encode(&progress.state));
+        self.commit(txn.put(SPACE, plan_key(progress.plan.id), encode(&progress.plan))).await
     }
 
     /// As [`Self::update`], for a change that is always possible.

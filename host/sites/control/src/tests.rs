@@ -39,9 +39,7 @@ async fn eventually<T>(look: impl AsyncFn() -> Option<T>) -> T {
             }
         }
     };
-    tokio::time::timeout(Duration::from_secs(90), found)
-        .await
-        .unwrap()
+    tokio::time::timeout(Duration::from_secs(90), found).await.unwrap()
 }
 
 #[track_caller]
@@ -61,21 +59,15 @@ impl Stage {
         };
         let sites = Sites::new(start_ready(data.path()).await, ports, &Default::default()).unwrap();
         eventually(async || sites.store.is_upgraded().then_some(())).await;
-        let mut stage = Self {
-            sites,
-            twin,
-            leader: None,
-            _data: data,
-        };
+        let mut stage = Self { sites, twin, leader: None, _data: data };
         stage.lead_anew();
         stage
     }
 
     /// Drops the leader's work wherever it is, and starts it with nothing but the store.
     fn lead_anew(&mut self) {
-        self.leader = Some(AbortOnDropHandle::new(tokio::spawn(
-            self.sites.clone().run(Default::default()),
-        )));
+        self.leader =
+            Some(AbortOnDropHandle::new(tokio::spawn(self.sites.clone().run(Default::default()))));
     }
 
     async fn create(
@@ -84,19 +76,11 @@ impl Stage {
         direction: Direction,
         request: Value,
     ) -> Result<u64, SitesError> {
-        Ok(self
-            .sites
-            .plans
-            .create(site, direction, &parsed(request))
-            .await?
-            .plan
-            .id)
+        Ok(self.sites.plans.create(site, direction, &parsed(request)).await?.plan.id)
     }
 
     async fn start(&self, direction: Direction) -> u64 {
-        self.create("east", direction, json!({"apply": true}))
-            .await
-            .unwrap()
+        self.create("east", direction, json!({"apply": true})).await.unwrap()
     }
 
     async fn act(&self, id: u64, action: PlanAction) -> Result<u64, SitesError> {

@@ -111,22 +111,14 @@ impl Witness {
         };
         let asked = BTreeSet::from_iter(survivors.union(others).copied().chain([own_id]));
         let heard = asked.into_iter().map(|id| {
-            let trials = needs
-                .iter()
-                .map(|it| &it.trial)
-                .filter(|it| is_asked(id, it));
-            let question = Question {
-                trials: trials.cloned().collect(),
-                effort,
-            };
+            let trials = needs.iter().map(|it| &it.trial).filter(|it| is_asked(id, it));
+            let question = Question { trials: trials.cloned().collect(), effort };
             async move { (id, self.ask(id, question).await) }
         });
         let heard = join_all(Vec::from_iter(heard)).await;
         let silent = |id| Finding::untried(format!("member {id} has not said whether it can"));
         let mut each = Vec::from_iter(
-            heard
-                .iter()
-                .map(|(id, it)| (*id, it.iter().flat_map(|it| &it.findings), silent(id))),
+            heard.iter().map(|(id, it)| (*id, it.iter().flat_map(|it| &it.findings), silent(id))),
         );
         let (now_ms, mut dependencies) = (now_ms(), Vec::with_capacity(needs.len()));
         for need in needs {
@@ -136,13 +128,9 @@ impl Witness {
             );
             dependencies.push(need.judge(findings.into_iter(), now_ms));
         }
-        let ports = heard
-            .iter()
-            .filter_map(|(id, it)| Some((*id, it.as_ref()?.sentinel_port.clone())));
-        Hearing {
-            dependencies,
-            sentinel_ports: ports.collect(),
-        }
+        let ports =
+            heard.iter().filter_map(|(id, it)| Some((*id, it.as_ref()?.sentinel_port.clone())));
+        Hearing { dependencies, sentinel_ports: ports.collect() }
     }
 
     async fn ask(&self, id: MemberId, question: Question) -> Option<Testimony> {
@@ -150,11 +138,7 @@ impl Witness {
         if id == member.id() {
             return Some(Box::pin(self.testify(question)).await);
         }
-        let within = if question.trials.is_empty() {
-            PING_WITHIN
-        } else {
-            ANSWER_WITHIN
-        };
+        let within = if question.trials.is_empty() { PING_WITHIN } else { ANSWER_WITHIN };
         let answer = member.ask(id, TOPIC, serde_json::to_vec(&question).ok()?, within);
         serde_json::from_slice(&answer.await.ok()?).ok()
     }
@@ -175,19 +159,14 @@ impl Witness {
         let [members, foreign, checks, nodes] = Batch::ALL
             .map(|batch| Vec::from_iter(trials.iter().filter(|it| Batch::of(it) == batch)));
         let parts = tokio::join!(
-            join_all(Vec::from_iter(
-                members.iter().map(|it| self.try_one(it, effort))
-            )),
+            join_all(Vec::from_iter(members.iter().map(|it| self.try_one(it, effort)))),
             self.try_sparingly(&foreign, effort),
             self.traffic.try_out(&checks, effort),
             self.data.try_out(&nodes, effort),
         );
         let mut parts = <[Vec<Finding>; 4]>::from(parts).map(Vec::into_iter);
         Testimony {
-            findings: trials
-                .iter()
-                .map_while(|it| parts[Batch::of(it) as usize].next())
-                .collect(),
+            findings: trials.iter().map_while(|it| parts[Batch::of(it) as usize].next()).collect(),
             sentinel_port: self.sentinel_port.clone(),
         }
     }
@@ -205,23 +184,14 @@ impl Witness {
         for (trial, effort, finding) in join_all(Vec::from_iter(due)).await {
             // Where the quota has no room for a trial, the last one stands.
             if finding.age_ms.is_some()
-                || remembered
-                    .get(trial)
-                    .is_none_or(|it| it.finding.age_ms.is_none())
+                || remembered.get(trial).is_none_or(|it| it.finding.age_ms.is_none())
             {
-                remembered.insert(
-                    trial.clone(),
-                    Remembered {
-                        at: Instant::now(),
-                        effort,
-                        finding,
-                    },
-                );
+                remembered
+                    .insert(trial.clone(), Remembered { at: Instant::now(), effort, finding });
             }
         }
         let last = trials.iter().filter_map(|it| remembered.get(*it));
-        last.map(|it| it.finding.clone().aged(millis(it.at.elapsed())))
-            .collect()
+        last.map(|it| it.finding.clone().aged(millis(it.at.elapsed()))).collect()
     }
 
     async fn try_one(&self, trial: &Trial, effort: Effort) -> Finding {
@@ -230,25 +200,19 @@ impl Witness {
             Trial::Member(id) if *id == member.id() => Ok(()),
             Trial::Member(id) => match member.ask(*id, PING, Vec::new(), PING_WITHIN).await {
                 Ok(_) => Ok(()),
-                Err(_) => Err(format!(
-                    "member {id} cannot be reached, so the two cannot elect a leader"
-                )),
+                Err(_) => {
+                    Err(format!("member {id} cannot be reached, so the two cannot elect a leader"))
+                }
             },
-            Trial::Hook { name, .. } => match self
-                .store
-                .documents
-                .load::<Hook>(&[Hook::KEYS, name].concat(), Stale)
-                .await
-            {
-                Ok(Some(stored)) => self.try_hook(&stored.document).await,
-                _ => return Finding::untried("it has changed meanwhile: ask again"),
-            },
+            Trial::Hook { name, .. } => {
+                match self.store.documents.load::<Hook>(&[Hook::KEYS, name].concat(), Stale).await {
+                    Ok(Some(stored)) => self.try_hook(&stored.document).await,
+                    _ => return Finding::untried("it has changed meanwhile: ask again"),
+                }
+            }
             _ => return self.traffic.try_out(&[trial], effort).await.swap_remove(0),
         };
-        outcome.map_or_else(
-            |reason| Finding::new(Proof::Failed, reason),
-            |()| Finding::proven(),
-        )
+        outcome.map_or_else(|reason| Finding::new(Proof::Failed, reason), |()| Finding::proven())
     }
 
     /// Why this member cannot call a hook.
@@ -260,9 +224,7 @@ impl Witness {
             Credentials(self.store.clone()).of(call).await?;
             self.caller.connect(call).await
         };
-        tried
-            .await
-            .map_err(|error| format!("the hook {} cannot be called: {error}", hook.name))
+        tried.await.map_err(|error| format!("the hook {} cannot be called: {error}", hook.name))
     }
 }
 

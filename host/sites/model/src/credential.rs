@@ -12,14 +12,8 @@ use crate::names::{check_line, check_name};
 const MAX_VALUE_BYTES: usize = 8_192;
 const MAX_HEADER_BYTES: usize = 64;
 /// The beginnings of headers that frame a request, or that a call sets itself.
-const RESERVED_HEADERS: [&str; 6] = [
-    "host",
-    "connection",
-    "content-",
-    "transfer-",
-    "portolan-",
-    "idempotency-key",
-];
+const RESERVED_HEADERS: [&str; 6] =
+    ["host", "connection", "content-", "transfer-", "portolan-", "idempotency-key"];
 
 /// A header with a secret. It is set as a whole, so nobody can send a stored value to another server.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -73,11 +67,8 @@ impl Credential {
     pub fn header(&self) -> Result<(HeaderName, HeaderValue), SitesError> {
         let name = self.header.as_deref().unwrap_or("authorization");
         check_line("header", name, MAX_HEADER_BYTES)?;
-        let is_free = |name: &HeaderName| {
-            !RESERVED_HEADERS
-                .iter()
-                .any(|it| name.as_str().starts_with(it))
-        };
+        let is_free =
+            |name: &HeaderName| !RESERVED_HEADERS.iter().any(|it| name.as_str().starts_with(it));
         let name = name.parse().ok().filter(is_free);
         let name = name.ok_or_else(|| {
             SitesError::invalid("header", "is not a header that can carry a credential")

@@ -29,18 +29,12 @@ pub enum SitesError {
 impl SitesError {
     /// An error about a wrong field.
     pub fn invalid(at: impl Into<String>, message: impl Into<String>) -> Self {
-        Self::Invalid {
-            at: at.into(),
-            message: message.into(),
-        }
+        Self::Invalid { at: at.into(), message: message.into() }
     }
 
     /// Whether another attempt may succeed.
     pub fn is_transient(&self) -> bool {
-        matches!(
-            self,
-            Self::Unavailable(_) | Self::Store(DocumentError::Store(_))
-        )
+        matches!(self, Self::Unavailable(_) | Self::Store(DocumentError::Store(_)))
     }
 }
 

@@ -268,29 +268,18 @@ impl Finding {
 
     /// Of a trial that has just ended.
     pub fn new(state: Proof, reason: String) -> Self {
-        Self {
-            state,
-            reason,
-            age_ms: Some(0),
-        }
+        Self { state, reason, age_ms: Some(0) }
     }
 
     /// Of a trial that could not be made.
     pub fn untried(reason: impl Into<String>) -> Self {
-        Self {
-            state: Proof::Unproven,
-            reason: reason.into(),
-            age_ms: None,
-        }
+        Self { state: Proof::Unproven, reason: reason.into(), age_ms: None }
     }
 
     /// The same, found so long ago.
     #[must_use]
     pub fn aged(self, age_ms: u64) -> Self {
-        Self {
-            age_ms: self.age_ms.map(|it| it + age_ms),
-            ..self
-        }
+        Self { age_ms: self.age_ms.map(|it| it + age_ms), ..self }
     }
 }
 
@@ -302,26 +291,15 @@ impl Need {
         now_ms: u64,
     ) -> Dependency {
         let worst = findings.clone().min_by_key(|(_, it)| it.state);
-        let is_disputed = findings
-            .clone()
-            .any(|(_, it)| Some(it.state) != worst.map(|it| it.1.state));
+        let is_disputed =
+            findings.clone().any(|(_, it)| Some(it.state) != worst.map(|it| it.1.state));
         // Clients may well reach a spare that one member does not.
         let is_about_clients = matches!(self.trial, Trial::Check(_) | Trial::Unchecked { .. });
         let (state, message) = match worst {
             None => (Proof::Unproven, "no member is left to try it".to_owned()),
-            Some((
-                _,
-                Finding {
-                    state: Proof::Proven,
-                    ..
-                },
-            )) => (Proof::Proven, self.claim),
+            Some((_, Finding { state: Proof::Proven, .. })) => (Proof::Proven, self.claim),
             Some((id, Finding { state, reason, .. })) if is_disputed => (
-                if is_about_clients {
-                    Proof::Unproven
-                } else {
-                    *state
-                },
+                if is_about_clients { Proof::Unproven } else { *state },
                 format!("{reason} (tried from member {id})"),
             ),
             Some((_, Finding { state, reason, .. })) => (*state, reason.clone()),

@@ -79,9 +79,7 @@ impl Document for Forecast {}
 impl Forecast {
     /// The dependencies without evidence.
     pub fn unproven(&self) -> impl Iterator<Item = &Dependency> {
-        self.dependencies
-            .iter()
-            .filter(|it| it.state == Proof::Unproven)
+        self.dependencies.iter().filter(|it| it.state == Proof::Unproven)
     }
 }
 
@@ -173,11 +171,7 @@ pub struct Risk {
 impl Risk {
     /// A risk.
     pub fn new(kind: RiskKind, subject: impl Into<String>, message: impl Into<String>) -> Self {
-        Self {
-            kind,
-            subject: subject.into(),
-            message: message.into(),
-        }
+        Self { kind, subject: subject.into(), message: message.into() }
     }
 }
 

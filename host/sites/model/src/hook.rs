@@ -89,19 +89,14 @@ impl Hook {
     /// Checks the values.
     pub fn check(&self) -> Result<(), SitesError> {
         check_name("name", &self.name)?;
-        self.site
-            .iter()
-            .try_for_each(|site| check_name("site", site))?;
+        self.site.iter().try_for_each(|site| check_name("site", site))?;
         let longest_ms = match (&self.call, &self.approval) {
             (Some(call), None) => call.check().map(|()| HOUR_MS)?,
             (None, Some(question)) => {
                 check_line("approval", question, MAX_QUESTION_BYTES).map(|()| 7 * 24 * HOUR_MS)?
             }
             _ => {
-                return Err(SitesError::invalid(
-                    "call",
-                    "give either `call` or `approval`",
-                ));
+                return Err(SitesError::invalid("call", "give either `call` or `approval`"));
             }
         };
         check_range("timeout_ms", self.timeout_ms, 100..=longest_ms)
@@ -109,27 +104,17 @@ impl Hook {
 
     /// The deadline of an attempt, or of the approval.
     pub fn timeout(&self) -> Duration {
-        let default_ms = if self.call.is_some() {
-            30_000
-        } else {
-            24 * HOUR_MS
-        };
+        let default_ms = if self.call.is_some() { 30_000 } else { 24 * HOUR_MS };
         Duration::from_millis(self.timeout_ms.unwrap_or(default_ms))
     }
 
     pub(crate) fn kind(&self) -> StepKind {
-        if self.call.is_some() {
-            StepKind::Call
-        } else {
-            StepKind::Approval
-        }
+        if self.call.is_some() { StepKind::Call } else { StepKind::Approval }
     }
 
     /// Whether the plans of a site in this direction have it.
     pub fn runs_for(&self, site: &str, direction: Direction) -> bool {
-        self.site
-            .as_deref()
-            .is_none_or(|own| is_same_site(own, site))
+        self.site.as_deref().is_none_or(|own| is_same_site(own, site))
             && self.on.is_none_or(|on| on == direction)
     }
 }
@@ -146,10 +131,7 @@ impl HookCall {
         let known = METHODS.iter().find(|it| it.eq_ignore_ascii_case(name));
         let method = known.and_then(|it| it.parse().ok());
         method.ok_or_else(|| {
-            SitesError::invalid(
-                "call.method",
-                format!("must be one of {}", METHODS.join(", ")),
-            )
+            SitesError::invalid("call.method", format!("must be one of {}", METHODS.join(", ")))
         })
     }
 
@@ -167,9 +149,7 @@ impl HookCall {
                 SitesError::invalid("call.body", format!("is not JSON: {error}"))
             })?;
         }
-        self.credential
-            .iter()
-            .try_for_each(|name| check_name("call.credential", name))?;
+        self.credential.iter().try_for_each(|name| check_name("call.credential", name))?;
         check_range("call.attempts", self.attempts.map(u64::from), 1..=10)
     }
 }
@@ -177,9 +157,7 @@ impl HookCall {
 /// Errors do not repeat the text, which may have a password.
 pub(crate) fn parse_url(at: &str, text: &str) -> Result<Url, SitesError> {
     check_line(at, text, MAX_URL_BYTES)?;
-    let url = Url::parse(text)
-        .ok()
-        .filter(|it| matches!(it.scheme(), "http" | "https"));
+    let url = Url::parse(text).ok().filter(|it| matches!(it.scheme(), "http" | "https"));
     let url = url.ok_or_else(|| {
         SitesError::invalid(at, "must be a URL that begins with https:// or http://")
     })?;

@@ -13,9 +13,7 @@ pub fn is_same_site(one: &str, other: &str) -> bool {
 
 /// Checks the name of a site, a hook, a credential or a window. `at` is its field.
 pub fn check_name(at: &str, name: &str) -> Result<(), SitesError> {
-    let is_plain = name
-        .bytes()
-        .all(|it| it.is_ascii_alphanumeric() || b"-_.".contains(&it));
+    let is_plain = name.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_.".contains(&it));
     if is_plain && name.len() <= MAX_NAME_BYTES && name.bytes().any(|it| it != b'.') {
         return Ok(());
     }
@@ -28,10 +26,7 @@ pub fn check_name(at: &str, name: &str) -> Result<(), SitesError> {
 /// Checks a text of one line.
 pub(crate) fn check_line(at: &str, text: &str, max_bytes: usize) -> Result<(), SitesError> {
     if text.trim().is_empty() || text.len() > max_bytes || text.contains(char::is_control) {
-        return Err(SitesError::invalid(
-            at,
-            format!("must be one line of 1 to {max_bytes} bytes"),
-        ));
+        return Err(SitesError::invalid(at, format!("must be one line of 1 to {max_bytes} bytes")));
     }
     Ok(())
 }
@@ -43,10 +38,9 @@ pub(crate) fn check_range(
 ) -> Result<(), SitesError> {
     let (least, most) = (range.start(), range.end());
     match value.filter(|it| !range.contains(it)) {
-        Some(value) => Err(SitesError::invalid(
-            at,
-            format!("{value} is not between {least} and {most}"),
-        )),
+        Some(value) => {
+            Err(SitesError::invalid(at, format!("{value} is not between {least} and {most}")))
+        }
         None => Ok(()),
     }
 }

@@ -80,18 +80,11 @@ impl PlanRequest {
         if let Some(to) = &self.to {
             check_name("to", to)?;
             if is_same_site(site, to) {
-                return Err(SitesError::invalid(
-                    "to",
-                    "is the site itself; name another one",
-                ));
+                return Err(SitesError::invalid("to", "is the site itself; name another one"));
             }
         }
         if direction == Direction::Return && (self.to.is_some() || self.traffic_only) {
-            let at = if self.traffic_only {
-                "traffic_only"
-            } else {
-                "to"
-            };
+            let at = if self.traffic_only { "traffic_only" } else { "to" };
             return Err(SitesError::invalid(
                 at,
                 "is for an evacuation: a return restores all that has moved",

@@ -118,9 +118,7 @@ impl Step {
 
     /// Its name in the timeline: that of its hook, or its kind.
     pub fn name(&self) -> String {
-        self.hook
-            .as_ref()
-            .map_or_else(|| self.kind.to_string(), |hook| hook.name.clone())
+        self.hook.as_ref().map_or_else(|| self.kind.to_string(), |hook| hook.name.clone())
     }
 }
 
@@ -136,14 +134,7 @@ pub fn steps(
     let mut all: [(Phase, &[StepKind]); 4] = [
         (Phase::Traffic, &[MoveLines, VerifyAnswers, WaitTtl]),
         (Phase::Data, &[MoveMasters, VerifyAnswers, WaitTtl]),
-        (
-            Phase::Leadership,
-            if direction == Direction::Evacuate {
-                &[MoveLeadership]
-            } else {
-                &[]
-            },
-        ),
+        (Phase::Leadership, if direction == Direction::Evacuate { &[MoveLeadership] } else { &[] }),
         (Phase::Verify, &[Verify]),
     ];
     if order == Order::DataFirst {

@@ -106,9 +106,7 @@ impl Window {
                 let next = |time: &DateTime<Tz>| cron.find_next_occurrence(time, false).ok();
                 // In the hour that clocks repeat, the next time of day may lie in its first pass.
                 let times = successors(after.map(|it| it.with_timezone(&zone)), next);
-                times
-                    .take(MOST_REPEATED_MINUTES)
-                    .find(|it| Some(it.to_utc()) > after)
+                times.take(MOST_REPEATED_MINUTES).find(|it| Some(it.to_utc()) > after)
             }
             _ => return Err(SitesError::invalid("at", "give either `at` or `cron`")),
         };
@@ -121,14 +119,9 @@ impl Window {
 fn local_time(text: &str, zone: Tz) -> Result<DateTime<Tz>, SitesError> {
     check_line("at", text, MAX_TEXT_BYTES)?;
     let text = text.trim().replace('T', " ");
-    let time = TIME_FORMATS
-        .iter()
-        .find_map(|it| NaiveDateTime::parse_from_str(&text, it).ok());
+    let time = TIME_FORMATS.iter().find_map(|it| NaiveDateTime::parse_from_str(&text, it).ok());
     let time = time.ok_or_else(|| {
-        SitesError::invalid(
-            "at",
-            "is not a date with a time, such as `2031-03-09 02:00`",
-        )
+        SitesError::invalid("at", "is not a date with a time, such as `2031-03-09 02:00`")
     })?;
     let local = zone.from_local_datetime(&time).earliest();
     local.ok_or_else(|| SitesError::invalid("at", format!("the clocks in {zone} skip this time")))
@@ -142,6 +135,5 @@ fn parse_cron(text: &str) -> Result<Cron, SitesError> {
             "must have five fields: minute, hour, day, month and weekday",
         ));
     }
-    text.parse::<Cron>()
-        .map_err(|error| SitesError::invalid("cron", error.to_string()))
+    text.parse::<Cron>().map_err(|error| SitesError::invalid("cron", error.to_string()))
 }

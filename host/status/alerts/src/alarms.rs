@@ -24,10 +24,7 @@ pub struct AlarmOptions {
 
 impl Default for AlarmOptions {
     fn default() -> Self {
-        Self {
-            hold_ms: 0,
-            repeat_ms: 4 * 3_600_000,
-        }
+        Self { hold_ms: 0, repeat_ms: 4 * 3_600_000 }
     }
 }
 
@@ -93,10 +90,8 @@ impl Alarms {
         self.take_in(open);
         let due = self.alarms.values().filter_map(|alarm| {
             let state = alarm.due(options, now_ms)?;
-            (alarm.not_before_ms <= now_ms).then(|| Message {
-                state,
-                condition: alarm.condition.clone(),
-            })
+            (alarm.not_before_ms <= now_ms)
+                .then(|| Message { state, condition: alarm.condition.clone() })
         });
         due.collect()
     }
@@ -142,10 +137,8 @@ impl Alarms {
     }
 
     fn take_in(&mut self, open: &[Condition]) {
-        let mut present: BTreeMap<Identity, &Condition> = open
-            .iter()
-            .map(|condition| (identity(condition), condition))
-            .collect();
+        let mut present: BTreeMap<Identity, &Condition> =
+            open.iter().map(|condition| (identity(condition), condition)).collect();
         for (identity, alarm) in &mut self.alarms {
             let was_open = alarm.open;
             alarm.open = false;
@@ -159,8 +152,7 @@ impl Alarms {
                 alarm.open = true;
             }
         }
-        self.alarms
-            .retain(|_, alarm| alarm.open || alarm.told != Reported::No);
+        self.alarms.retain(|_, alarm| alarm.open || alarm.told != Reported::No);
         let new = present.into_iter();
         self.alarms
             .extend(new.map(|(identity, condition)| (identity, Alarm::new(condition.clone()))));
@@ -196,11 +188,7 @@ impl Alarm {
 impl From<Vec<Alarm>> for Alarms {
     fn from(alarms: Vec<Alarm>) -> Self {
         let alarms = alarms.into_iter();
-        Self {
-            alarms: alarms
-                .map(|alarm| (identity(&alarm.condition), alarm))
-                .collect(),
-        }
+        Self { alarms: alarms.map(|alarm| (identity(&alarm.condition), alarm)).collect() }
     }
 }
 
@@ -216,7 +204,5 @@ fn identity(condition: &Condition) -> Identity {
 
 fn pause_ms(failures: u32) -> u64 {
     let doublings = failures.saturating_sub(1).min(20);
-    PAUSE_MIN_MS
-        .saturating_mul(1 << doublings)
-        .min(PAUSE_MAX_MS)
+    PAUSE_MIN_MS.saturating_mul(1 << doublings).min(PAUSE_MAX_MS)
 }

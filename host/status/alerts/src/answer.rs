@@ -55,11 +55,7 @@ fn judge_status(status: StatusCode, body: &str) -> Rejection {
     let transient = status.is_server_error()
         || status == StatusCode::TOO_MANY_REQUESTS
         || status == StatusCode::REQUEST_TIMEOUT;
-    if transient {
-        Rejection::Transient(reason)
-    } else {
-        Rejection::Permanent(reason)
-    }
+    if transient { Rejection::Transient(reason) } else { Rejection::Permanent(reason) }
 }
 
 /// Slack returns `ok`, and errors with another status. In a JSON answer, the field `ok` says whether it
@@ -73,10 +69,7 @@ fn judge_slack(body: &str) -> Result<(), Rejection> {
     if is_ok {
         Ok(())
     } else {
-        Err(Rejection::Permanent(format!(
-            "it does not answer `ok`{}",
-            shown(body)
-        )))
+        Err(Rejection::Permanent(format!("it does not answer `ok`{}", shown(body))))
     }
 }
 
@@ -98,10 +91,7 @@ fn judge_code(
     if code == 0 {
         return Ok(());
     }
-    let message = json
-        .get(message)
-        .and_then(Value::as_str)
-        .unwrap_or_default();
+    let message = json.get(message).and_then(Value::as_str).unwrap_or_default();
     let reason = format!("it answers with error {code}{}", shown(message));
     Err(if transient.contains(&code) {
         Rejection::Transient(reason)
@@ -112,11 +102,7 @@ fn judge_code(
 
 fn shown(text: &str) -> String {
     let text: String = text.trim().chars().take(SHOWN).collect();
-    if text.is_empty() {
-        text
-    } else {
-        format!(": {text}")
-    }
+    if text.is_empty() { text } else { format!(": {text}") }
 }
 
 #[cfg(test)]
@@ -132,31 +118,20 @@ mod tests {
             (Slack, r#"{"ok":true}"#),
             (Dingtalk, r#"{"errcode":0,"errmsg":"ok"}"#),
             (Feishu, r#"{"code":0,"msg":"success","data":{}}"#),
-            (
-                Feishu,
-                r#"{"Extra":null,"StatusCode":0,"StatusMessage":"success"}"#,
-            ),
+            (Feishu, r#"{"Extra":null,"StatusCode":0,"StatusMessage":"success"}"#),
         ];
         for (format, body) in taken {
             assert_eq!(judge(format, StatusCode::OK, body), Ok(()), "{body}");
         }
         let rejected = [
-            (
-                Slack,
-                "invalid_token",
-                "does not answer `ok`: invalid_token",
-            ),
+            (Slack, "invalid_token", "does not answer `ok`: invalid_token"),
             (Slack, r#"{"ok":false,"error":"x"}"#, "does not answer `ok`"),
             (
                 Dingtalk,
                 r#"{"errcode":310000,"errmsg":"sign not match"}"#,
                 "error 310000: sign not match",
             ),
-            (
-                Feishu,
-                r#"{"code":19021,"msg":"sign match fail"}"#,
-                "error 19021: sign match fail",
-            ),
+            (Feishu, r#"{"code":19021,"msg":"sign match fail"}"#, "error 19021: sign match fail"),
             (Feishu, "<html>", "does not answer like such a bot"),
         ];
         for (format, body, sentence) in rejected {
@@ -171,27 +146,15 @@ mod tests {
     fn too_many_messages_pass_by() {
         use WebhookFormat::{Dingtalk, Feishu, Generic};
         let passing = [
-            (
-                Dingtalk,
-                StatusCode::OK,
-                r#"{"errcode":130101,"errmsg":"send too fast"}"#,
-            ),
-            (
-                Feishu,
-                StatusCode::OK,
-                r#"{"code":11232,"msg":"frequency limited"}"#,
-            ),
+            (Dingtalk, StatusCode::OK, r#"{"errcode":130101,"errmsg":"send too fast"}"#),
+            (Feishu, StatusCode::OK, r#"{"code":11232,"msg":"frequency limited"}"#),
             // The codes and statuses are documented; the texts are guesses.
             (
                 Dingtalk,
                 StatusCode::OK,
                 r#"{"errcode":660026,"errmsg":"sending too many messages"}"#,
             ),
-            (
-                Feishu,
-                StatusCode::BAD_REQUEST,
-                r#"{"code":9499,"msg":"too many request"}"#,
-            ),
+            (Feishu, StatusCode::BAD_REQUEST, r#"{"code":9499,"msg":"too many request"}"#),
             (Generic, StatusCode::TOO_MANY_REQUESTS, ""),
             (Generic, StatusCode::BAD_GATEWAY, "<html>"),
         ];

@@ -32,10 +32,8 @@ pub struct NotifierBinding {
 impl NotifierBinding {
     /// Checks what does not depend on the plugin's manifest.
     pub(crate) fn check(&self) -> Result<(), WebhookError> {
-        for (field, count) in [
-            ("credentials", self.credentials.len()),
-            ("hosts", self.hosts.len()),
-        ] {
+        for (field, count) in [("credentials", self.credentials.len()), ("hosts", self.hosts.len())]
+        {
             if count > MAX_ITEMS {
                 let message = format!("has more than {MAX_ITEMS} entries");
                 return Err(WebhookError::new(field, message));
@@ -71,13 +69,8 @@ impl NotifierBinding {
 
     /// The secrets of its connection that it has, by the names of their fields.
     pub fn connection_secrets(&self) -> impl Iterator<Item = (&'static str, &SecretString)> {
-        let secrets = [
-            ("proxy_login", &self.proxy_login),
-            ("client_key", &self.client_key),
-        ];
-        secrets
-            .into_iter()
-            .filter_map(|(field, secret)| Some((field, secret.as_ref()?)))
+        let secrets = [("proxy_login", &self.proxy_login), ("client_key", &self.client_key)];
+        secrets.into_iter().filter_map(|(field, secret)| Some((field, secret.as_ref()?)))
     }
 
     /// A hash of all of it, and of the digest of its plugin.
@@ -86,13 +79,7 @@ impl NotifierBinding {
             (field, Sha256::digest(secret.expose_secret()).to_vec())
         };
         let secrets = Vec::from_iter(self.connection_secrets().map(hashed));
-        self.fingerprint(&json!([
-            digest,
-            self.settings,
-            self.hosts,
-            self.access,
-            secrets
-        ]))
+        self.fingerprint(&json!([digest, self.settings, self.hosts, self.access, secrets]))
     }
 
     /// A hash of the plugin's name, the credentials and `more`.
@@ -185,18 +172,8 @@ mod tests {
             (wecom(), "template", json!({"a": 1}), "template"),
             (wecom(), "hosts", json!(["ftp://a"]), "hosts[0]"),
             (wecom(), "hosts", json!(vec!["a.example"; 65]), "hosts"),
-            (
-                wecom(),
-                "settings",
-                json!({"a": "a".repeat(MAX_BYTES)}),
-                "settings",
-            ),
-            (
-                wecom(),
-                "credentials",
-                json!({"key": ""}),
-                "credentials.key",
-            ),
+            (wecom(), "settings", json!({"a": "a".repeat(MAX_BYTES)}), "settings"),
+            (wecom(), "credentials", json!({"key": ""}), "credentials.key"),
             (url.clone(), "hosts", json!(["a.example"]), "plugin"),
             (url.clone(), "url", json!(null), "url"),
         ] {

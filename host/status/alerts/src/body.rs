@@ -83,9 +83,7 @@ fn generic(message: &Message, text: &str) -> Value {
 /// Escapes the three characters that are markup in Slack's texts. The template itself is not escaped: an
 /// operator may want a link or a mention.
 fn slack_escaped(text: &str) -> String {
-    text.replace('&', "&amp;")
-        .replace('<', "&lt;")
-        .replace('>', "&gt;")
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
 
 /// Feishu finds tags such as `<at user_id="all">` in its texts, and shows entities as they are. So a `<` that could
@@ -94,9 +92,8 @@ fn feishu_escaped(text: &str) -> String {
     let mut parts = text.split('<');
     let first = parts.next().unwrap_or_default().to_owned();
     parts.fold(first, |escaped, part| {
-        let may_be_tag = part
-            .trim_start()
-            .starts_with(|it: char| it.is_ascii_alphabetic() || it == '/');
+        let may_be_tag =
+            part.trim_start().starts_with(|it: char| it.is_ascii_alphabetic() || it == '/');
         escaped + if may_be_tag { "＜" } else { "<" } + part
     })
 }
@@ -144,14 +141,8 @@ mod tests {
                 json!({"text": "[resolved] site-down sh: 2 &lt; 3 &amp; \"quoted\" \
                                 (since 2026-02-03T04:05:06Z)"}),
             ),
-            (
-                "dingtalk",
-                json!({"msgtype": "text", "text": {"content": text}}),
-            ),
-            (
-                "feishu",
-                json!({"msg_type": "text", "content": {"text": text}}),
-            ),
+            ("dingtalk", json!({"msgtype": "text", "text": {"content": text}})),
+            ("feishu", json!({"msg_type": "text", "content": {"text": text}})),
         ];
         for (format, body) in expected {
             let webhook = json!({"url": url, "format": format});
@@ -175,10 +166,7 @@ mod tests {
                 "https://oapi.dingtalk.com/robot/send?access_token=t&timestamp=1577262236757&sign={sign}"
             )
         );
-        assert_eq!(
-            body,
-            json!({"msgtype": "text", "text": {"content": "resolved"}})
-        );
+        assert_eq!(body, json!({"msgtype": "text", "text": {"content": "resolved"}}));
     }
 
     #[test]

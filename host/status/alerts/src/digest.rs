@@ -69,10 +69,7 @@ impl Digest {
 
     /// The message for one alarm.
     pub fn alone(message: Message) -> Self {
-        Self {
-            covers: vec![message.clone()],
-            message,
-        }
+        Self { covers: vec![message.clone()], message }
     }
 
     /// `covers` is not empty.
@@ -89,10 +86,8 @@ impl Digest {
             separator = ", ";
         }
         if rest.len() > 0 {
-            summary += &format!(
-                "\n- and {} more; `portolan status` lists what is in trouble",
-                rest.len()
-            );
+            summary +=
+                &format!("\n- and {} more; `portolan status` lists what is in trouble", rest.len());
         }
         let message = Message {
             state: covers[0].state,

@@ -17,10 +17,7 @@ pub struct WebhookError {
 impl WebhookError {
     /// The field at this path is wrong.
     pub fn new(at: impl Into<String>, message: impl Into<String>) -> Self {
-        Self {
-            at: at.into(),
-            message: message.into(),
-        }
+        Self { at: at.into(), message: message.into() }
     }
 }
 

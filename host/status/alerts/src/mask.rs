@@ -42,9 +42,6 @@ mod tests {
                              "format": "dingtalk", "secret": "SEC-0123456"});
         let webhook = Webhook::parse("ops", webhook, None).unwrap();
         let echo = "POST /robot/send?access_token=0123456789: token 0123456789, key SEC-0123456";
-        assert_eq!(
-            masked(echo, &webhook),
-            "POST [masked]: token [masked], key [masked]"
-        );
+        assert_eq!(masked(echo, &webhook), "POST [masked]: token [masked], key [masked]");
     }
 }

@@ -112,10 +112,7 @@ fn unfit(error: BindingError) -> WebhookError {
 
 fn notification(webhook: &Webhook, digest: &Digest, max_text_bytes: usize) -> Notification {
     let Digest { message, covers } = digest;
-    let renderer = Renderer {
-        message,
-        escape: str::to_owned,
-    };
+    let renderer = Renderer { message, escape: str::to_owned };
     let mut text = renderer.text(Template::text_of(webhook.template.as_ref()));
     if text.len() > max_text_bytes {
         text.truncate(text.floor_char_boundary(max_text_bytes - '…'.len_utf8()));
@@ -167,11 +164,7 @@ mod tests {
         assert_eq!((storm.alarms.len(), storm.omitted), (500, 100));
         assert!(storm.text.len() <= 2_048);
         assert!(storm.text.contains("(600 alarms)"), "{}", storm.text);
-        assert!(
-            storm.text.ends_with("(since 1970-01-01T00:00:00Z)"),
-            "{}",
-            storm.text
-        );
+        assert!(storm.text.ends_with("(since 1970-01-01T00:00:00Z)"), "{}", storm.text);
     }
 
     #[test]

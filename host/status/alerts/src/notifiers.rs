@@ -25,10 +25,7 @@ pub(crate) struct Notifiers {
 
 impl Notifiers {
     pub(crate) fn new(plugins: Plugins) -> Self {
-        Self {
-            plugins: Some(plugins),
-            bound: Mutex::default(),
-        }
+        Self { plugins: Some(plugins), bound: Mutex::default() }
     }
 
     /// The running version of a webhook's plugin, bound to it. Its connections, tokens and cache last until one of
@@ -45,8 +42,7 @@ impl Notifiers {
             return Ok(kept);
         }
         let bound = Arc::new(BoundNotifier::new(&plugin, webhook, binding).await?);
-        self.lock()
-            .insert(webhook.to_owned(), (current, bound.clone()));
+        self.lock().insert(webhook.to_owned(), (current, bound.clone()));
         Ok(bound)
     }
 
@@ -75,9 +71,7 @@ impl Notifiers {
                 if is_coming && changes.changed().await.is_ok() {
                     continue;
                 }
-                let notifiers = known
-                    .iter()
-                    .filter(|it| it.kind == Some(PluginKind::Notifier));
+                let notifiers = known.iter().filter(|it| it.kind == Some(PluginKind::Notifier));
                 return Err(match own().find_map(|it| it.error.as_ref()) {
                     Some(error) => format!("the plugin {name} does not run: {error}"),
                     None => missing(name, &Vec::from_iter(notifiers.map(|it| &*it.name))),
@@ -85,11 +79,7 @@ impl Notifiers {
             }
         };
         let found = tokio::time::timeout(PATIENCE, waiting).await;
-        let late = |_| {
-            Err(format!(
-                "the plugin {name} is not ready on this member yet; try again"
-            ))
-        };
+        let late = |_| Err(format!("the plugin {name} is not ready on this member yet; try again"));
         found.unwrap_or_else(late).map_err(refuse)
     }
 

@@ -103,10 +103,7 @@ mod tests {
 
     #[test]
     fn a_robot_that_asks_for_a_pause_gets_nothing_until_it_is_over() {
-        let [asking, other] = [1, 2].map(|byte| Pace {
-            robot: [byte; 32],
-            limit: None,
-        });
+        let [asking, other] = [1, 2].map(|byte| Pace { robot: [byte; 32], limit: None });
         let (limiter, now) = (RateLimiter::default(), Instant::now());
         limiter.pause(&asking, now, Duration::from_secs(60));
         let room = |pace, second| limiter.room(pace, now + Duration::from_secs(second));

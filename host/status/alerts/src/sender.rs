@@ -89,10 +89,7 @@ impl SendError {
     /// The result of the delivery, for [`Alarms::record`](crate::Alarms::record).
     pub fn delivery(&self) -> Delivery {
         match self {
-            Self::Failed {
-                may_have_arrived: true,
-                ..
-            } => Delivery::Unknown,
+            Self::Failed { may_have_arrived: true, .. } => Delivery::Unknown,
             Self::Failed { .. } | Self::Refused { .. } => Delivery::NotDelivered,
         }
     }
@@ -123,10 +120,9 @@ struct AttemptError {
 impl Sender {
     /// An error names the option that is wrong.
     pub fn new(options: SendOptions) -> Result<Self, SetupError> {
-        for (option, value) in [
-            ("timeout_ms", options.timeout_ms),
-            ("attempts", options.attempts.into()),
-        ] {
+        for (option, value) in
+            [("timeout_ms", options.timeout_ms), ("attempts", options.attempts.into())]
+        {
             if value == 0 {
                 return Err(SetupError::option(option, "is 0; it must be 1 or more"));
             }
@@ -135,11 +131,7 @@ impl Sender {
         let timeout = Duration::from_millis(options.timeout_ms);
         let networks: Option<Arc<[IpNet]>> = options.private_networks.clone().map(Into::into);
         let client = |private| {
-            let reach = Reach {
-                family: None,
-                private,
-                networks: networks.clone(),
-            };
+            let reach = Reach { family: None, private, networks: networks.clone() };
             let client = outbound.client(reach.clone(), timeout)?;
             Ok::<_, SetupError>((reach, client))
         };
@@ -149,10 +141,7 @@ impl Sender {
             pace: RateLimiter::default(),
             options,
         };
-        Ok(Self {
-            inner: Arc::new(inner),
-            notifiers: Arc::default(),
-        })
+        Ok(Self { inner: Arc::new(inner), notifiers: Arc::default() })
     }
 
     /// The same, for webhooks that may have one of these plugins.
@@ -180,16 +169,13 @@ impl Sender {
             Some(version) => version.clone(),
             None => self.notifiers.plugin(&binding.plugin).await?,
         };
-        BoundNotifier::new(&plugin, webhook.name(), binding)
-            .await
-            .map(drop)
+        BoundNotifier::new(&plugin, webhook.name(), binding).await.map(drop)
     }
 
     /// Forgets the plugins' state for all other webhooks.
     pub fn keep_only(&self, webhooks: &[Webhook]) {
         let with_plugins = || webhooks.iter().filter(|it| it.binding().is_some());
-        self.notifiers
-            .retain(|name| with_plugins().any(|it| it.name() == name));
+        self.notifiers.retain(|name| with_plugins().any(|it| it.name() == name));
     }
 
     /// The messages for the alarms that are due, as many as the webhook's service takes now. Further alarms wait.
@@ -215,16 +201,11 @@ impl Sender {
     /// times the timeout, plus the pauses. Drop the future to stop.
     pub async fn deliver(&self, webhook: &Webhook, digest: &Digest) -> Result<(), SendError> {
         let inner = &self.inner;
-        let notifier = self
-            .notifier(webhook)
-            .await
-            .map_err(|error| SendError::Refused {
-                webhook: webhook.name().to_owned(),
-                reason: error.to_string(),
-            })?;
-        let pace = notifier
-            .as_ref()
-            .map_or_else(|| Pace::of(webhook), |it| it.pace);
+        let notifier = self.notifier(webhook).await.map_err(|error| SendError::Refused {
+            webhook: webhook.name().to_owned(),
+            reason: error.to_string(),
+        })?;
+        let pace = notifier.as_ref().map_or_else(|| Pace::of(webhook), |it| it.pace);
         let mut may_have_arrived = false;
         for attempt in 1.. {
             let tried = match &notifier {
@@ -244,10 +225,7 @@ impl Sender {
             };
             let webhook = || webhook.name().to_owned();
             if permanent && !may_have_arrived {
-                return Err(SendError::Refused {
-                    webhook: webhook(),
-                    reason,
-                });
+                return Err(SendError::Refused { webhook: webhook(), reason });
             }
             let asked = miss.retry_after.unwrap_or_default();
             let too_long = asked > Duration::from_millis(inner.options.backoff_max_ms);
@@ -269,11 +247,7 @@ impl Sender {
         webhook: &Webhook,
     ) -> Result<Option<Arc<BoundNotifier>>, WebhookError> {
         match webhook.binding() {
-            Some(binding) => self
-                .notifiers
-                .bound(webhook.name(), binding)
-                .await
-                .map(Some),
+            Some(binding) => self.notifiers.bound(webhook.name(), binding).await.map(Some),
             None => Ok(None),
         }
     }
@@ -298,10 +272,7 @@ impl Inner {
             }));
         }
         tokio::time::sleep(self.pace.take(&notifier.pace, Instant::now())).await;
-        let tried = notifier
-            .deliver(webhook, digest)
-            .await
-            .map_err(AttemptError::from);
+        let tried = notifier.deliver(webhook, digest).await.map_err(AttemptError::from);
         if let Some(pause) = tried.as_ref().err().and_then(|it| it.retry_after) {
             self.pace.pause(&notifier.pace, Instant::now(), pause);
         }
@@ -312,22 +283,14 @@ impl Inner {
         // Each attempt gets a new signature, because a signature is valid only for a short time.
         let prepared = prepare(webhook, message, now_ms());
         let Prepared { url, body } = prepared.map_err(AttemptError::never)?;
-        let (reach, client) = if webhook.allow_private {
-            &self.private
-        } else {
-            &self.public
-        };
-        reach
-            .admit_url(&url)
-            .map_err(|error| AttemptError::never(error.to_string()))?;
+        let (reach, client) = if webhook.allow_private { &self.private } else { &self.public };
+        reach.admit_url(&url).map_err(|error| AttemptError::never(error.to_string()))?;
         let timeout = Duration::from_millis(self.options.timeout_ms);
         let sent = client.post(url).json(&body).send().await;
         let response = sent.map_err(|error| AttemptError::broken(error, timeout))?;
         let status = response.status();
         let retry_after = retry_after(response.headers(), portolan_types::time_of_day());
-        let answer = text(response)
-            .await
-            .map_err(|error| AttemptError::broken(error, timeout))?;
+        let answer = text(response).await.map_err(|error| AttemptError::broken(error, timeout))?;
         judge(webhook.format, status, &answer).map_err(|rejection| AttemptError {
             rejection,
             retry_after,
@@ -339,11 +302,7 @@ impl Inner {
 
 impl AttemptError {
     fn never(reason: String) -> Self {
-        Self {
-            rejection: Rejection::Permanent(reason),
-            retry_after: None,
-            may_have_arrived: false,
-        }
+        Self { rejection: Rejection::Permanent(reason), retry_after: None, may_have_arrived: false }
     }
 
     fn broken(error: reqwest::Error, timeout: Duration) -> Self {
@@ -361,19 +320,14 @@ impl From<NotifyError> for AttemptError {
         let (rejection, retry_after, may_have_arrived) = match error {
             NotifyError::Permanent(reason) => (Permanent(reason), None, false),
             NotifyError::Transient(reason) => (Transient(reason), None, false),
-            NotifyError::Throttled {
-                message,
-                retry_after,
-            } => (Transient(message), retry_after, false),
+            NotifyError::Throttled { message, retry_after } => {
+                (Transient(message), retry_after, false)
+            }
             NotifyError::UnknownOutcome(reason) => (Transient(reason), None, true),
             // The same message would most likely crash it again, or take another whole deadline.
             NotifyError::Ended(reason) => (Permanent(reason), None, true),
         };
-        Self {
-            rejection,
-            retry_after,
-            may_have_arrived,
-        }
+        Self { rejection, retry_after, may_have_arrived }
     }
 }
 
@@ -382,10 +336,7 @@ impl SendOptions {
     /// time.
     fn pause(&self, attempt: u32) -> Duration {
         let doublings = attempt.saturating_sub(1).min(20);
-        let full = self
-            .backoff_min_ms
-            .saturating_mul(1 << doublings)
-            .min(self.backoff_max_ms);
+        let full = self.backoff_min_ms.saturating_mul(1 << doublings).min(self.backoff_max_ms);
         Duration::from_millis(rand::rng().random_range(full / 2..=full))
     }
 }

@@ -38,9 +38,6 @@ mod tests {
             dingtalk(1_577_262_236_757, "this is secret"),
             "hmPWwU+7lVdm3ZZz0r9tSfx0L4Q26jWOZr9+Gs6EZQM="
         );
-        assert_eq!(
-            feishu(1_599_360_473, "demo"),
-            "l1N0gAcBjdwBvGm1xMjOF0XSyaLRpR7tuO5dHfhAYc8="
-        );
+        assert_eq!(feishu(1_599_360_473, "demo"), "l1N0gAcBjdwBvGm1xMjOF0XSyaLRpR7tuO5dHfhAYc8=");
     }
 }

@@ -15,10 +15,7 @@ const DEFAULT: &str = "[{state}] {kind} {subject}: {summary} (since {since})";
 /// braces. A text becomes the text of the message. An object is sent as the whole body, in any format that
 /// the service accepts: Slack's blocks, DingTalk's markdown, Feishu's cards, or another service's own.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(
-    untagged,
-    expecting = "a template is a text, or a JSON object that is sent as the body"
-)]
+#[serde(untagged, expecting = "a template is a text, or a JSON object that is sent as the body")]
 pub enum Template {
     /// The text of the message.
     Text(String),
@@ -66,9 +63,7 @@ impl Renderer<'_> {
 
     pub(crate) fn object(&self, body: &Map<String, Value>) -> Map<String, Value> {
         let filled = body.iter();
-        filled
-            .map(|(name, value)| (name.clone(), self.json(value)))
-            .collect()
+        filled.map(|(name, value)| (name.clone(), self.json(value))).collect()
     }
 
     fn json(&self, value: &Value) -> Value {
@@ -94,8 +89,7 @@ impl Renderer<'_> {
 }
 
 fn check_object(body: &Map<String, Value>, at: &str) -> Result<(), (String, String)> {
-    body.iter()
-        .try_for_each(|(name, value)| check_json(value, &format!("{at}.{name}")))
+    body.iter().try_for_each(|(name, value)| check_json(value, &format!("{at}.{name}")))
 }
 
 fn check_json(value: &Value, at: &str) -> Result<(), (String, String)> {
@@ -168,18 +162,13 @@ mod tests {
     }
 
     fn filler(message: &Message) -> Renderer<'_> {
-        Renderer {
-            message,
-            escape: str::to_owned,
-        }
+        Renderer { message, escape: str::to_owned }
     }
 
     #[test]
     fn placeholders_are_filled_in_once() {
         let message = message();
-        let Template::Text(default) = Template::default() else {
-            unreachable!()
-        };
+        let Template::Text(default) = Template::default() else { unreachable!() };
         assert_eq!(
             filler(&message).text(&default),
             "[firing] site-down sh: no \"answer\" of {kind} (since 2026-02-03T04:05:06Z)"
@@ -190,9 +179,7 @@ mod tests {
     #[test]
     fn a_body_is_filled_in_wherever_it_has_texts() {
         let body = json!({"a": ["{state}", 1, {"b": "{summary}"}], "{kind}": null});
-        let Value::Object(body) = body else {
-            unreachable!()
-        };
+        let Value::Object(body) = body else { unreachable!() };
         assert_eq!(
             Value::Object(filler(&message()).object(&body)),
             json!({"a": ["firing", 1, {"b": "no \"answer\" of {kind}"}], "{kind}": null})

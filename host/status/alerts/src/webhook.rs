@@ -202,10 +202,7 @@ impl WebhookSpec {
                     ("plugin", !self.credentials.is_empty()),
                     ("plugin", !self.hosts.is_empty()),
                     ("plugin", self.access() != Access::default()),
-                    (
-                        "plugin",
-                        self.proxy_login.is_some() || self.client_key.is_some(),
-                    ),
+                    ("plugin", self.proxy_login.is_some() || self.client_key.is_some()),
                     ("url", self.url.is_none()),
                 ],
                 "is missing; a webhook has a url, or a plugin with settings, credentials and hosts",
@@ -231,16 +228,8 @@ impl Webhook {
                 return spec.unmask(&plugin, existing.and_then(Webhook::binding));
             }
             let existing = existing.filter(|it| it.binding.is_none());
-            spec.url = spec
-                .url
-                .as_ref()
-                .map(|url| kept_url(url, existing))
-                .transpose()?;
-            spec.secret = kept(
-                "secret",
-                spec.secret.take(),
-                existing.and_then(Webhook::secret),
-            )?;
+            spec.url = spec.url.as_ref().map(|url| kept_url(url, existing)).transpose()?;
+            spec.secret = kept("secret", spec.secret.take(), existing.and_then(Webhook::secret))?;
             Ok(())
         })
     }
@@ -441,10 +430,7 @@ mod tests {
                    "secret": "set", "kinds": ["site-down"], "allow_private": false})
         );
         let debug = format!("{webhook:?}");
-        assert!(
-            !debug.contains("t0ken") && !debug.contains("SECret"),
-            "{debug}"
-        );
+        assert!(!debug.contains("t0ken") && !debug.contains("SECret"), "{debug}");
     }
 
     #[test]
@@ -453,12 +439,7 @@ mod tests {
         let mut shown = serde_json::to_value(standing.view()).unwrap();
         shown["kinds"] = json!([]);
         let changed = Webhook::parse("ops", shown, Some(&standing)).unwrap();
-        assert!(
-            changed
-                .url()
-                .expose_secret()
-                .ends_with("access_token=t0ken")
-        );
+        assert!(changed.url().expose_secret().ends_with("access_token=t0ken"));
         assert_eq!(changed.secret().unwrap().expose_secret(), "SECret");
         assert!(changed.wants("anything") && !standing.wants("anything"));
         assert!(!changed.wants("node-drained"));
@@ -503,31 +484,16 @@ mod tests {
         };
         let cases = [
             (with("url", json!("hook")), "url: is not a URL"),
-            (
-                with("url", json!("ftp://x.example.com/")),
-                "url: is neither",
-            ),
+            (with("url", json!("ftp://x.example.com/")), "url: is neither"),
             (with("url", json!("http://x.example.com/")), "url: is http"),
-            (
-                with("url", json!("https://10.0.0.1/")),
-                "url: leads to a private",
-            ),
+            (with("url", json!("https://10.0.0.1/")), "url: leads to a private"),
             (with("url", json!("set")), "url: there is none stored"),
             (with("secret", json!("set")), "secret: there is none stored"),
             (with("secret", json!("")), "secret: is empty"),
-            (
-                with("format", json!("slack")),
-                "secret: signs messages to dingtalk",
-            ),
+            (with("format", json!("slack")), "secret: signs messages to dingtalk"),
             (with("format", json!("teams")), "format: unknown variant"),
-            (
-                with("template", json!("{sumary}")),
-                "template: has the placeholder {sumary}",
-            ),
-            (
-                with("template", json!({"a": ["{x}"]})),
-                "template.a[0]: has the placeholder",
-            ),
+            (with("template", json!("{sumary}")), "template: has the placeholder {sumary}"),
+            (with("template", json!({"a": ["{x}"]})), "template.a[0]: has the placeholder"),
             (with("template", json!(1)), "template: a template is a text"),
             (with("name", json!("other")), "name: the path says ops"),
             (with("knids", json!([])), "unknown field `knids`"),
@@ -538,14 +504,8 @@ mod tests {
         }
         assert!(error("a b", dingtalk()).starts_with("name: `a b`"));
         let webhook = Webhook::parse("ops", dingtalk(), None).unwrap();
-        let error = webhook
-            .check_kinds(&["zone-failing"])
-            .unwrap_err()
-            .to_string();
-        assert_eq!(
-            error,
-            "kinds: there is no kind `site-down`; there are zone-failing"
-        );
+        let error = webhook.check_kinds(&["zone-failing"]).unwrap_err().to_string();
+        assert_eq!(error, "kinds: there is no kind `site-down`; there are zone-failing");
         assert_eq!(webhook.check_kinds(&["site-down"]), Ok(()));
     }
 

@@ -58,10 +58,7 @@ impl Conditions {
 
 impl FromIterator<Trouble> for Conditions {
     fn from_iter<I: IntoIterator<Item = Trouble>>(troubles: I) -> Self {
-        Self {
-            troubles: Vec::from_iter(troubles),
-            warnings: Vec::new(),
-        }
+        Self { troubles: Vec::from_iter(troubles), warnings: Vec::new() }
     }
 }
 
@@ -87,20 +84,13 @@ mod tests {
     async fn a_source_that_fails_or_hangs_is_a_trouble() {
         let read = async |source| {
             let (view, found) = Conditions::of(&source, 1).await;
-            (
-                view,
-                Vec::from_iter(found.troubles.into_iter().map(|it| it.message)),
-            )
+            (view, Vec::from_iter(found.troubles.into_iter().map(|it| it.message)))
         };
         assert_eq!(read(Slow(2, Ok(()))).await, (Some(()), vec![]));
-        for (source, reason) in [
-            (Slow(0, Err("broken")), "broken"),
-            (Slow(4, Ok(())), "no answer within 3 s"),
-        ] {
-            assert_eq!(
-                read(source).await,
-                (None, vec![format!("things are not known: {reason}")])
-            );
+        for (source, reason) in
+            [(Slow(0, Err("broken")), "broken"), (Slow(4, Ok(())), "no answer within 3 s")]
+        {
+            assert_eq!(read(source).await, (None, vec![format!("things are not known: {reason}")]));
         }
     }
 }

@@ -34,10 +34,7 @@ pub(crate) fn silence_group(
     sites: &SitesStatus,
 ) -> BTreeSet<MemberId> {
     use TroubleKind::{Diverged, NoLeader, NoQuorum};
-    if troubles
-        .iter()
-        .any(|it| matches!(it.kind, NoLeader | NoQuorum | Diverged))
-    {
+    if troubles.iter().any(|it| matches!(it.kind, NoLeader | NoQuorum | Diverged)) {
         return BTreeSet::new();
     }
     let members = evacuated_members(sites);
@@ -51,19 +48,14 @@ pub(crate) fn silence_nodes(
     sites: &SitesStatus,
     clusters: &BTreeMap<String, ClusterView>,
 ) {
-    let Some(evacuation) = sites
-        .evacuation
-        .as_ref()
-        .filter(|it| it.phases.contains(&Phase::Data))
+    let Some(evacuation) = sites.evacuation.as_ref().filter(|it| it.phases.contains(&Phase::Data))
     else {
         return;
     };
     let mut subjects = BTreeSet::new();
     for (name, view) in clusters {
         let there = nodes(view).filter(|node| {
-            node.site
-                .as_ref()
-                .is_some_and(|site| is_same_site(site, &evacuation.site))
+            node.site.as_ref().is_some_and(|site| is_same_site(site, &evacuation.site))
         });
         subjects.extend(there.map(|node| format!("{name} {}", node.addr)));
     }
@@ -98,18 +90,9 @@ mod tests {
             silence_group(&mut troubles, &sites);
             Vec::from_iter(troubles.into_iter().map(|it| it.subject))
         };
-        assert_eq!(
-            reported(true, Phase::Leadership, TroubleKind::Disk),
-            ["3", "2"]
-        );
-        assert_eq!(
-            reported(false, Phase::Leadership, TroubleKind::Disk).len(),
-            3
-        );
+        assert_eq!(reported(true, Phase::Leadership, TroubleKind::Disk), ["3", "2"]);
+        assert_eq!(reported(false, Phase::Leadership, TroubleKind::Disk).len(), 3);
         assert_eq!(reported(true, Phase::Traffic, TroubleKind::Disk).len(), 3);
-        assert_eq!(
-            reported(true, Phase::Leadership, TroubleKind::NoQuorum).len(),
-            3
-        );
+        assert_eq!(reported(true, Phase::Leadership, TroubleKind::NoQuorum).len(), 3);
     }
 }

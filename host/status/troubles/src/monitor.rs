@@ -130,9 +130,8 @@ impl StatusMonitor {
                 serde_json::to_vec(&report).unwrap_or_default()
             }
         });
-        let notifying = member.while_leading(WORKER, stop.clone(), |term, worker| {
-            self.notify(term, worker)
-        });
+        let notifying =
+            member.while_leading(WORKER, stop.clone(), |term, worker| self.notify(term, worker));
         tokio::join!(stop.run_until_cancelled(self.watch()), notifying);
     }
 

@@ -53,12 +53,7 @@ impl Notifier {
         let name = Opts::new("portolan_dns_notifications_total", help);
         let notifications = IntCounterVec::new(name, &["webhook", "outcome"])?;
         registry.register(Box::new(notifications.clone()))?;
-        Ok(Self {
-            webhooks,
-            options,
-            notifications,
-            busy: Mutex::default(),
-        })
+        Ok(Self { webhooks, options, notifications, busy: Mutex::default() })
     }
 
     /// Returns a round, which sends the messages that are due. It leaves out the webhooks that are still in an earlier
@@ -70,10 +65,7 @@ impl Notifier {
         sites: impl Future<Output = Option<Vec<SiteAlarm>>>,
         lasting: Option<Vec<Condition>>,
     ) -> Result<BoxFuture<'_, Result<(), WebhooksError>>, WebhooksError> {
-        let loaded = self
-            .webhooks
-            .load_with_revisions(Consistency::Stale)
-            .await?;
+        let loaded = self.webhooks.load_with_revisions(Consistency::Stale).await?;
         let (webhooks, added): (Vec<Webhook>, Vec<Revision>) = loaded.into_iter().unzip();
         self.webhooks.sender.keep_only(&webhooks);
         if webhooks.is_empty() {
@@ -82,17 +74,15 @@ impl Notifier {
         let (confirmed, sites) = (confirmed.await?, sites.await);
         let knows_sites = sites.is_some();
         let confirmed = confirmed.into_iter().map(|it| (it, Revision::LATEST));
-        let confirmed = confirmed
-            .chain(sites.unwrap_or_default())
-            .map(|(trouble, until)| {
-                let condition = Condition {
-                    kind: trouble.kind.name().to_owned(),
-                    subject: trouble.subject,
-                    summary: trouble.message,
-                    since_ms: trouble.since_ms.unwrap_or_else(now_ms),
-                };
-                (condition, until)
-            });
+        let confirmed = confirmed.chain(sites.unwrap_or_default()).map(|(trouble, until)| {
+            let condition = Condition {
+                kind: trouble.kind.name().to_owned(),
+                subject: trouble.subject,
+                summary: trouble.message,
+                since_ms: trouble.since_ms.unwrap_or_else(now_ms),
+            };
+            (condition, until)
+        });
         let confirmed: Vec<(Condition, Revision)> = confirmed.collect();
         let free = webhooks
             .into_iter()
@@ -102,10 +92,8 @@ impl Notifier {
         Ok(Box::pin(async move {
             let mut running = Vec::new();
             for (turn, added) in turns {
-                let its_own = confirmed
-                    .iter()
-                    .filter(|(_, until)| added <= *until)
-                    .map(|(it, _)| it);
+                let its_own =
+                    confirmed.iter().filter(|(_, until)| added <= *until).map(|(it, _)| it);
                 running.push(self.notify_one(
                     turn,
                     its_own.collect(),
@@ -134,10 +122,7 @@ impl Notifier {
         let reported = before.alarms.open().filter(|it| {
             lasting.is_none() && !is_confirmed(&it.kind) || !knows_sites && is_of_sites(&it.kind)
         });
-        let open = confirmed
-            .into_iter()
-            .chain(lasting.unwrap_or_default())
-            .chain(reported);
+        let open = confirmed.into_iter().chain(lasting.unwrap_or_default()).chain(reported);
         let open: Vec<Condition> = open.filter(|it| webhook.wants(&it.kind)).cloned().collect();
         let mut after = before.clone();
         after.alarms.keep_kinds(|kind| webhook.wants(kind));
@@ -155,9 +140,7 @@ impl Notifier {
                 Delivery::NotDelivered => "failed",
                 Delivery::Unknown => "unknown",
             };
-            self.notifications
-                .with_label_values(&[webhook.name(), outcome])
-                .inc();
+            self.notifications.with_label_values(&[webhook.name(), outcome]).inc();
             for message in &digest.covers {
                 after.alarms.record(message, delivery, now_ms());
             }
@@ -185,39 +168,25 @@ mod tests {
         let data = tempfile::tempdir().unwrap();
         let member = testing::start_ready(data.path()).await;
         let webhooks = Webhooks::new(member, Sender::new(SendOptions::default()).unwrap());
-        let options = AlarmOptions {
-            hold_ms: 0,
-            repeat_ms: 0,
-        };
+        let options = AlarmOptions { hold_ms: 0, repeat_ms: 0 };
         let notifier = Notifier::new(webhooks, options, &Registry::new()).unwrap();
         let webhooks = &notifier.webhooks;
         let hook = Stub::new([Answer::ok("ok")]).await;
         // How many messages have said "firing", and how many "resolved".
         let notify = async |confirmed: &[Trouble], lasting| {
             let confirmed = async { Ok(confirmed.to_vec()) };
-            let round = notifier
-                .round(confirmed, async { None }, lasting)
-                .await
-                .unwrap();
+            let round = notifier.round(confirmed, async { None }, lasting).await.unwrap();
             round.await.unwrap();
             let asked = hook.asked();
-            ["firing", "resolved"].map(|state| {
-                asked
-                    .iter()
-                    .filter(|it| it.json()["state"] == state)
-                    .count()
-            })
+            ["firing", "resolved"]
+                .map(|state| asked.iter().filter(|it| it.json()["state"] == state).count())
         };
         let body = json!({"url": format!("{}token", hook.url()), "allow_private": true,
             "kinds": ["service-down"]});
         let (view, revision) = webhooks.put("ops", body, None).await.unwrap();
         assert!(!view.url.contains("token"), "{}", view.url);
 
-        let down = [Trouble::new(
-            TroubleKind::ServiceDown,
-            "shop at sh",
-            "it is down",
-        )];
+        let down = [Trouble::new(TroubleKind::ServiceDown, "shop at sh", "it is down")];
         assert_eq!(notify(&down, None).await, [1, 0]);
         assert_eq!(notify(&down, None).await, [1, 0], "once");
         let fired = hook.asked()[0].json();
@@ -240,26 +209,18 @@ mod tests {
         webhooks.delete("all", None).await.unwrap();
 
         // The JSON of an answer can be sent back, and the secret stays.
-        webhooks
-            .put("ops", json!(view), Some(revision))
-            .await
-            .unwrap();
+        webhooks.put("ops", json!(view), Some(revision)).await.unwrap();
         webhooks.test("ops").await.unwrap();
         assert!(hook.asked().last().unwrap().line.contains("/token"));
         let stale = webhooks.put("ops", json!(view), Some(revision)).await;
         assert!(matches!(
             stale,
-            Err(WebhooksError::Document(
-                portolan_consensus::documents::DocumentError::Changed(_)
-            ))
+            Err(WebhooksError::Document(portolan_consensus::documents::DocumentError::Changed(_)))
         ));
         let misspelt = json!({"url": hook.url(), "allow_private": true, "kinds": ["sight-down"]});
         let refused = webhooks.put("ops", misspelt, None).await.unwrap_err();
         assert!(refused.to_string().contains("site-down"), "{refused}");
         webhooks.delete("ops", None).await.unwrap();
-        assert!(matches!(
-            webhooks.get("ops").await,
-            Err(WebhooksError::NotFound(_))
-        ));
+        assert!(matches!(webhooks.get("ops").await, Err(WebhooksError::NotFound(_))));
     }
 }

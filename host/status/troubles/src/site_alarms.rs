@@ -31,13 +31,10 @@ pub(crate) async fn read(sites: &Sites) -> Option<Vec<SiteAlarm>> {
 
 fn due(status: &SitesStatus, plans: &[(Plan, Revision)], now_ms: u64) -> Vec<SiteAlarm> {
     let is_younger = |trouble: &Trouble, ms| {
-        trouble
-            .since_ms
-            .is_some_and(|since| now_ms.saturating_sub(since) < ms)
+        trouble.since_ms.is_some_and(|since| now_ms.saturating_sub(since) < ms)
     };
-    let ended = plans
-        .iter()
-        .filter(|(it, _)| it.state == PlanState::Done || it.undone_by.is_some());
+    let ended =
+        plans.iter().filter(|(it, _)| it.state == PlanState::Done || it.undone_by.is_some());
     let mut due = Vec::new();
     for (plan, ended_at) in ended {
         let moving = moving(plan);
@@ -66,24 +63,12 @@ mod tests {
     #[test]
     fn a_quick_drill_is_heard_of_and_a_brief_risk_is_not() {
         let risks = vec![Risk::new(RiskKind::Quorum, "bj", "no majority")];
-        let at_risk = vec![Readiness {
-            site: "bj".into(),
-            count: 1,
-            risks,
-            since_ms: 1_000,
-        }];
-        let status = SitesStatus {
-            at_risk,
-            ..SitesStatus::default()
-        };
+        let at_risk = vec![Readiness { site: "bj".into(), count: 1, risks, since_ms: 1_000 }];
+        let status = SitesStatus { at_risk, ..SitesStatus::default() };
         let plans =
             [plan(PlanState::Done), plan(PlanState::Refused)].map(|it| (it, Revision::ZERO));
         let kinds = |now_ms| {
-            Vec::from_iter(
-                due(&status, &plans, now_ms)
-                    .iter()
-                    .map(|(it, _)| it.kind.name()),
-            )
+            Vec::from_iter(due(&status, &plans, now_ms).iter().map(|(it, _)| it.kind.name()))
         };
         assert_eq!(kinds(3_000), ["site-evacuated", "site-moving"]);
         assert_eq!(kinds(1_000 + LASTS_MS), ["site-at-risk"]);

@@ -84,9 +84,7 @@ impl Status {
         whole_sites: (Option<SitesStatus>, Conditions),
     ) -> Self {
         let answered = || answered(own, reports);
-        let installed = answered()
-            .map(|(id, report)| (id, &*report.plugins))
-            .collect();
+        let installed = answered().map(|(id, report)| (id, &*report.plugins)).collect();
         let of_members = [
             group::troubles(own, reports),
             profile::troubles(own, reports),
@@ -107,8 +105,7 @@ impl Status {
         let warnings = answered().flat_map(|(_, report)| report.warnings.clone());
         found.warnings.extend(warnings);
         let (sites, zones, events) = dns.map_or((None, None, None), |mut dns| {
-            dns.events
-                .drain(..dns.events.len().saturating_sub(LAST_EVENTS));
+            dns.events.drain(..dns.events.len().saturating_sub(LAST_EVENTS));
             (Some(dns.sites), Some(dns.zones), Some(dns.events))
         });
         let workers = answered().flat_map(|(member, report)| {
@@ -158,9 +155,7 @@ fn answered<'a>(
     own: &'a Report,
     reports: &'a Reports,
 ) -> impl Iterator<Item = (MemberId, &'a Report)> {
-    let others = reports
-        .iter()
-        .filter_map(|(id, report)| Some((*id, report.as_ref().ok()?)));
+    let others = reports.iter().filter_map(|(id, report)| Some((*id, report.as_ref().ok()?)));
     others.chain([(own.group.id, own)])
 }
 
@@ -173,20 +168,14 @@ mod tests {
 
     #[test]
     fn any_member_shows_the_workers_of_the_leader() {
-        let error = WorkerFailure {
-            reason: "no answer".into(),
-            since_ms: 7,
-        };
+        let error = WorkerFailure { reason: "no answer".into(), since_ms: 7 };
         let worker = WorkerView {
             name: "steering/zones".into(),
             since_ms: 5,
             error: Some(error),
             progress: Some("1 of 3 under way".into()),
         };
-        let leader = Report {
-            workers: vec![worker],
-            ..Report::default()
-        };
+        let leader = Report { workers: vec![worker], ..Report::default() };
         let reports = Reports::from([(1, Ok(leader)), (3, Err("no answer".into()))]);
         let status = Status::new(
             &Report::default(),

@@ -59,11 +59,7 @@ impl Webhooks {
     /// The webhooks in the store of `member`, which get their messages through `sender`.
     pub fn new(member: Member, sender: Sender) -> Self {
         let documents = Documents::new(member.clone(), SPACE);
-        Self {
-            member,
-            documents,
-            sender,
-        }
+        Self { member, documents, sender }
     }
 
     /// All webhooks, by name, without their secrets.
@@ -173,9 +169,7 @@ impl Webhooks {
     }
 
     async fn load_existing(&self, name: &str) -> Result<Stored<SealedWebhook>, WebhooksError> {
-        self.load(name)
-            .await?
-            .ok_or_else(|| WebhooksError::NotFound(name.to_owned()))
+        self.load(name).await?.ok_or_else(|| WebhooksError::NotFound(name.to_owned()))
     }
 
     fn seal(&self, webhook: &Webhook) -> Result<SealedWebhook, WebhooksError> {
@@ -187,11 +181,7 @@ impl Webhooks {
         for (name, value) in webhook.binding().iter().flat_map(|it| &it.credentials) {
             document["credentials"][name] = value.expose_secret().into();
         }
-        for (field, value) in webhook
-            .binding()
-            .iter()
-            .flat_map(|it| it.connection_secrets())
-        {
+        for (field, value) in webhook.binding().iter().flat_map(|it| it.connection_secrets()) {
             document[field] = value.expose_secret().into();
         }
         let text = Zeroizing::new(document.to_string());

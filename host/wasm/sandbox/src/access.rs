@@ -49,10 +49,7 @@ pub struct AccessError {
 
 impl AccessError {
     pub(crate) fn new(at: impl Into<String>, reason: impl ToString) -> Self {
-        Self {
-            at: at.into(),
-            reason: reason.to_string(),
-        }
+        Self { at: at.into(), reason: reason.to_string() }
     }
 }
 

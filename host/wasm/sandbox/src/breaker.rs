@@ -45,11 +45,7 @@ impl Breaker {
 
 impl Breakers {
     pub(crate) fn new(threshold: u32, pause: Duration) -> Self {
-        Self {
-            threshold,
-            pause,
-            sites: Mutex::default(),
-        }
+        Self { threshold, pause, sites: Mutex::default() }
     }
 
     /// Whether this function may be called for this binding now. An open breaker allows one trial
@@ -98,11 +94,7 @@ mod tests {
     use super::*;
 
     fn at(binding: &str, function: &'static str) -> CallSite {
-        CallSite {
-            plugin: "p".into(),
-            binding: binding.into(),
-            function,
-        }
+        CallSite { plugin: "p".into(), binding: binding.into(), function }
     }
 
     #[test]
@@ -116,16 +108,10 @@ mod tests {
         assert!(!breakers.failed(&lines, start, "two".into()));
         assert!(breakers.failed(&lines, start, "three".into()));
 
-        let open = breakers
-            .admit(&lines, start + Duration::from_secs(4))
-            .unwrap_err();
+        let open = breakers.admit(&lines, start + Duration::from_secs(4)).unwrap_err();
         assert_eq!(
             open,
-            Open {
-                failures: 2,
-                retry_in: Duration::from_secs(6),
-                last: "three".into()
-            }
+            Open { failures: 2, retry_in: Duration::from_secs(6), last: "three".into() }
         );
         for other in [at("b", "lines"), at("a", "read")] {
             assert!(breakers.admit(&other, start).is_ok(), "{other}");

@@ -60,10 +60,8 @@ impl OwnCode {
 impl CodeCache {
     /// Opens `dir`, or creates it. Only this user may have write access to it.
     pub(crate) fn open(dir: &Path, engine: &Engine, max_bytes: u64) -> Result<Self, SetupError> {
-        let refused = |reason: String| SetupError::Cache {
-            path: dir.display().to_string(),
-            reason,
-        };
+        let refused =
+            |reason: String| SetupError::Cache { path: dir.display().to_string(), reason };
         fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
@@ -78,16 +76,11 @@ impl CodeCache {
         engine.precompile_compatibility_hash().hash(&mut hasher);
         DIGEST_BYTES.hash(&mut hasher);
         let engine = format!("{:016x}", hasher.finish());
-        Ok(Self {
-            dir: dir.to_owned(),
-            engine,
-            max_bytes,
-        })
+        Ok(Self { dir: dir.to_owned(), engine, max_bytes })
     }
 
     fn path(&self, digest: &str) -> PathBuf {
-        self.dir
-            .join(format!("{digest}-{}.{EXTENSION}", self.engine))
+        self.dir.join(format!("{digest}-{}.{EXTENSION}", self.engine))
     }
 
     /// The compiled form of the component with this digest, if the cache has an intact one.
@@ -172,10 +165,8 @@ mod tests {
     }
 
     fn only_file(dir: &Path) -> PathBuf {
-        let mut files: Vec<_> = fs::read_dir(dir)
-            .unwrap()
-            .map(|entry| entry.unwrap().path())
-            .collect();
+        let mut files: Vec<_> =
+            fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect();
         assert_eq!(files.len(), 1, "{files:?}");
         files.remove(0)
     }
@@ -226,9 +217,7 @@ mod tests {
     fn a_directory_that_others_write_to_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o777)).unwrap();
-        let error = CodeCache::open(dir.path(), &Engine::default(), 0)
-            .err()
-            .unwrap();
+        let error = CodeCache::open(dir.path(), &Engine::default(), 0).err().unwrap();
         assert!(error.to_string().contains("chmod 700"), "{error}");
     }
 }

@@ -88,10 +88,7 @@ impl BoundPlugin {
                 let error = match rejection {
                     Rejection::Provider(error) => CallError::Provider { at, error },
                     Rejection::Policy(error) => CallError::Policy { at, error },
-                    Rejection::Answer(reason) => CallError::Answer {
-                        at,
-                        reason: quoted(&reason),
-                    },
+                    Rejection::Answer(reason) => CallError::Answer { at, reason: quoted(&reason) },
                 };
                 error.with_denial(denial.as_deref())
             })
@@ -145,34 +142,25 @@ async fn admitted(
     run: Run,
 ) -> Result<(Untyped, Option<String>), CallError> {
     if let Err(error) = &binding.fits {
-        return Err(CallError::Binding {
-            at: at.clone(),
-            error: error.clone(),
-        });
+        return Err(CallError::Binding { at: at.clone(), error: error.clone() });
     }
     let options = &inner.sandbox.options;
     let limit = ("plugin_concurrency", options.plugin_concurrency);
     let share = slot(inner, at, &binding.slots, limit).await?;
     // Before the slots that others need, because a file may be slow.
     let credentials = binding.guard.credentials().await;
-    let credentials = credentials.map_err(|reason| CallError::Host {
-        at: at.clone(),
-        reason,
-    })?;
+    let credentials = credentials.map_err(|reason| CallError::Host { at: at.clone(), reason })?;
     let own = slot(inner, at, &inner.slots, limit).await?;
     let limit = ("concurrency", options.concurrency);
     let shared = slot(inner, at, &inner.sandbox.slots, limit).await?;
     // Ask the breaker last: an open one allows a single trial call, which must not be lost while
     // waiting.
-    inner
-        .breakers
-        .admit(at, Instant::now())
-        .map_err(|open| CallError::Breaker {
-            at: at.clone(),
-            retry_in: open.retry_in,
-            failures: open.failures,
-            last: open.last,
-        })?;
+    inner.breakers.admit(at, Instant::now()).map_err(|open| CallError::Breaker {
+        at: at.clone(),
+        retry_in: open.retry_in,
+        failures: open.failures,
+        last: open.last,
+    })?;
 
     let task = {
         let (inner, binding, at) = (inner.clone(), binding.clone(), at.clone());
@@ -190,10 +178,7 @@ async fn admitted(
     // The call ends if its caller stops waiting.
     match AbortOnDropHandle::new(task).await {
         Ok(result) => result,
-        Err(error) => Err(CallError::Host {
-            at: at.clone(),
-            reason: error.to_string(),
-        }),
+        Err(error) => Err(CallError::Host { at: at.clone(), reason: error.to_string() }),
     }
 }
 
@@ -207,12 +192,7 @@ async fn slot(
     let patience = Duration::from_millis(inner.limits.deadline_ms);
     match tokio::time::timeout(patience, slots.clone().acquire_owned()).await {
         Ok(Ok(permit)) => Ok(permit),
-        _ => Err(CallError::Busy {
-            at: at.clone(),
-            waited: patience,
-            option,
-            slots: count,
-        }),
+        _ => Err(CallError::Busy { at: at.clone(), waited: patience, option, slots: count }),
     }
 }
 
@@ -229,10 +209,7 @@ async fn instance(
 ) -> Result<(Untyped, Option<String>), CallError> {
     let _ticking = inner.sandbox.ticker.tick();
     let log = CallLog::new(at.clone(), limits, inner.sandbox.journal.clone());
-    let mut store = Store::new(
-        inner.sandbox.engine(),
-        State::new(binding, budget, log, limits),
-    );
+    let mut store = Store::new(inner.sandbox.engine(), State::new(binding, budget, log, limits));
     store.limiter(|state| &mut state.meter);
     let host_call_bytes = limits.sent_bytes.saturating_add(HOST_CALL_OVERHEAD);
     let result_bytes = inner.sandbox.options.result_bytes;
@@ -260,10 +237,7 @@ async fn instance(
         Ok(Some(Ok(value))) => return Ok((value, denial)),
         Ok(Some(Err(error))) => ended(inner, limits, at, store.data(), &error),
         Ok(None) => CallError::Compute { at, limit: compute },
-        Err(_) => CallError::Deadline {
-            at,
-            limit: deadline,
-        },
+        Err(_) => CallError::Deadline { at, limit: deadline },
     };
     Err(error.with_denial(denial.as_deref()))
 }

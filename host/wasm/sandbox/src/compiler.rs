@@ -187,9 +187,7 @@ mod tests {
     #[tokio::test]
     async fn a_program_that_does_not_exist_is_no_fault_of_the_component() {
         let compiler = Compiler::new("/nowhere/compiler", &[]);
-        let started = compiler
-            .compile(&SandboxOptions::default(), b"", Urgency::Spare)
-            .await;
+        let started = compiler.compile(&SandboxOptions::default(), b"", Urgency::Spare).await;
         assert_eq!(started.err().unwrap().kind(), io::ErrorKind::NotFound);
     }
 
@@ -197,13 +195,9 @@ mod tests {
     async fn a_program_that_is_no_compiler_gives_no_code() {
         let compiler = Compiler::new("/bin/sh", &["-c", "echo out of order >&2; exit 3"]);
         let component = vec![0; 1 << 20];
-        let started = compiler
-            .compile(&SandboxOptions::default(), &component, Urgency::Spare)
-            .await;
+        let started =
+            compiler.compile(&SandboxOptions::default(), &component, Urgency::Spare).await;
         let reason = started.unwrap().err().unwrap();
-        assert!(
-            reason.ends_with("(exit status: 3): out of order"),
-            "{reason}"
-        );
+        assert!(reason.ends_with("(exit status: 3): out of order"), "{reason}");
     }
 }

@@ -30,10 +30,7 @@ impl Plugin {
     /// same, because it has its connections, its tokens and its cache.
     pub fn dns(&self, grants: Arc<Grants>) -> DnsPlugin {
         let fits = self.check(&grants);
-        DnsPlugin(BoundPlugin {
-            plugin: self.clone(),
-            binding: self.bind(grants, fits),
-        })
+        DnsPlugin(BoundPlugin { plugin: self.clone(), binding: self.bind(grants, fits) })
     }
 }
 
@@ -63,8 +60,7 @@ impl DnsPlugin {
             let arguments = (zone.to_owned(),);
             return self.0.call("lines", Allowed, arguments, accept).await;
         }
-        self.in_zone(zone, |zone| self.0.call("lines", Allowed, (zone,), accept))
-            .await
+        self.in_zone(zone, |zone| self.0.call("lines", Allowed, (zone,), accept)).await
     }
 
     /// One page of the record sets of the zone, or of one name.
@@ -86,10 +82,7 @@ impl DnsPlugin {
             );
             return read.await;
         }
-        self.in_zone(zone, |zone| {
-            self.0.call("read", Allowed, (zone, name, cursor), accept)
-        })
-        .await
+        self.in_zone(zone, |zone| self.0.call("read", Allowed, (zone, name, cursor), accept)).await
     }
 
     /// Returns each desired set as it will read back once it is written, or why it cannot be
@@ -109,10 +102,7 @@ impl DnsPlugin {
             let arguments = (zone.to_owned(), sets);
             return self.0.call("normalize", Allowed, arguments, accept).await;
         }
-        self.in_zone(zone, |zone| {
-            self.0.call("normalize", Allowed, (zone, sets), accept)
-        })
-        .await
+        self.in_zone(zone, |zone| self.0.call("normalize", Allowed, (zone, sets), accept)).await
     }
 
     /// Makes changes, waits for those that are pending, and returns one result per change, in order.
@@ -123,15 +113,11 @@ impl DnsPlugin {
             let (arguments, accept) = ((zone.to_owned(), changes), one_each(count));
             return self.0.call("apply", Allowed, arguments, accept).await;
         }
-        let begun = self.in_zone(zone, |zone| {
-            self.0
-                .call("apply", Allowed, (zone, changes), one_each(count))
-        });
+        let begun = self
+            .in_zone(zone, |zone| self.0.call("apply", Allowed, (zone, changes), one_each(count)));
         let poll = |jobs: Vec<String>| {
             let accept = one_each(jobs.len());
-            self.in_zone(zone, |zone| {
-                self.0.call("poll", Allowed, (zone, jobs), accept)
-            })
+            self.in_zone(zone, |zone| self.0.call("poll", Allowed, (zone, jobs), accept))
         };
         let patience = Duration::from_millis(self.0.plugin.inner.sandbox.options.pending_ms);
         let results = pending::settled(begun.await?, patience, poll).await;

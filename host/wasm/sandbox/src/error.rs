@@ -154,11 +154,7 @@ pub struct CallSite {
 
 impl fmt::Display for CallSite {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "plugin `{}`, binding `{}`, {}",
-            self.plugin, self.binding, self.function
-        )
+        write!(f, "plugin `{}`, binding `{}`, {}", self.plugin, self.binding, self.function)
     }
 }
 

@@ -36,10 +36,7 @@ impl Exports {
     }
 
     fn function(&self, name: &str) -> wasmtime::Result<ComponentExportIndex> {
-        let index = self
-            .linked
-            .component()
-            .get_export_index(Some(&self.interface), name);
+        let index = self.linked.component().get_export_index(Some(&self.interface), name);
         index.ok_or_else(|| missing(name))
     }
 

@@ -223,10 +223,8 @@ impl TryFrom<WrittenGrant> for HostGrant {
 
     fn try_from(given: WrittenGrant) -> Result<Self, Self::Error> {
         let text = given.text();
-        let fail = |reason: &str| HostGrantError {
-            given: text.to_owned(),
-            reason: reason.to_owned(),
-        };
+        let fail =
+            |reason: &str| HostGrantError { given: text.to_owned(), reason: reason.to_owned() };
 
         let (scheme, rest) = match text.split_once("://") {
             None => (Scheme::Https, text),
@@ -259,12 +257,7 @@ impl TryFrom<WrittenGrant> for HostGrant {
             }
             (true, _) => return Err(fail("an address has no names below it")),
         };
-        Ok(Self {
-            given,
-            scheme,
-            host,
-            port,
-        })
+        Ok(Self { given, scheme, host, port })
     }
 }
 
@@ -307,18 +300,10 @@ mod tests {
             ("api.example.com", "http://api.example.com/", false),
             ("api.example.com", "https://api.example.com:8443/", false),
             ("api.example.com", "https://evil-api.example.com/", false),
-            (
-                "api.example.com",
-                "https://api.example.com.evil.net/",
-                false,
-            ),
+            ("api.example.com", "https://api.example.com.evil.net/", false),
             ("http://127.0.0.1:8081", "http://127.0.0.1:8081/", true),
             ("http://127.0.0.1:8081", "http://2130706433:8081/", true),
-            (
-                "http://127.0.0.1:8081",
-                "http://[::ffff:127.0.0.1]:8081/",
-                true,
-            ),
+            ("http://127.0.0.1:8081", "http://[::ffff:127.0.0.1]:8081/", true),
             ("http://127.0.0.1:8081", "http://127.0.0.1/", false),
             ("http://127.0.0.1", "http://127.0.0.1:80/", true),
             ("[::1]:8443", "https://[0:0:0:0:0:0:0:1]:8443/", true),
@@ -337,10 +322,7 @@ mod tests {
             ("ftp://example.com", "none of http, https and dns"),
             ("https://example.com/path", "more than a host and a port"),
             ("https://user@example.com", "more than a host and a port"),
-            (
-                "api.*.example.com",
-                "wildcard is allowed only at the beginning",
-            ),
+            ("api.*.example.com", "wildcard is allowed only at the beginning"),
             ("*", "wildcard is allowed only at the beginning"),
             ("*.127.0.0.1", "no names below it"),
             ("", "empty host"),
@@ -363,11 +345,7 @@ mod tests {
             ("http://127.0.0.1:53", "127.0.0.1", false),
         ] {
             let grant: HostGrant = grant.parse().unwrap();
-            assert_eq!(
-                grant.covers_server(&server.parse().unwrap()),
-                expected,
-                "{grant}"
-            );
+            assert_eq!(grant.covers_server(&server.parse().unwrap()), expected, "{grant}");
         }
         assert!(!covers("dns://127.0.0.1:80", "http://127.0.0.1/"));
     }
@@ -379,9 +357,7 @@ mod tests {
         assert_eq!(serde_json::to_string(&grants).unwrap(), given);
         assert!(grants[1].opens_private("intra.example"));
         assert!(!grants[0].opens_private("intra.example"));
-        let error = serde_json::from_str::<HostGrant>("7")
-            .unwrap_err()
-            .to_string();
+        let error = serde_json::from_str::<HostGrant>("7").unwrap_err().to_string();
         assert!(error.contains("a host grant is a text"), "{error}");
     }
 

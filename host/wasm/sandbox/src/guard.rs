@@ -129,10 +129,7 @@ impl Guard {
         let result = self.answer(budget, &request).await;
         // The target of a redirect may have a credential in it.
         let result = result.map_err(|error| error.map(|text| budget.credentials.mask().text(text)));
-        self.metrics.http(
-            &self.plugin,
-            result.as_ref().map_or_else(HttpError::kind, |_| "ok"),
-        );
+        self.metrics.http(&self.plugin, result.as_ref().map_or_else(HttpError::kind, |_| "ok"));
         if let Err(HttpError::Denied(reason)) = &result {
             self.denied(budget, "request", reason);
         }
@@ -234,12 +231,8 @@ impl Guard {
                 hop.target()
             )));
         }
-        budget.receive(
-            headers
-                .iter()
-                .map(|(name, value)| name.as_str().len() + value.len())
-                .sum(),
-        )?;
+        budget
+            .receive(headers.iter().map(|(name, value)| name.as_str().len() + value.len()).sum())?;
         let mut body = Vec::new();
         loop {
             match response.chunk().await {
@@ -251,11 +244,7 @@ impl Guard {
                     let headers = headers
                         .iter()
                         .map(|(name, value)| (name.to_string(), value.as_bytes().into()));
-                    return Ok(Response {
-                        status,
-                        headers: headers.collect(),
-                        body,
-                    });
+                    return Ok(Response { status, headers: headers.collect(), body });
                 }
                 Err(error) => return Err(self.failed(hop, &error.into())),
             }
@@ -317,17 +306,10 @@ fn masked(credentials: &Credentials, mut response: Response) -> Response {
         _ => (mask.text(&name), mask.apply(value)),
     };
     let headers = response.headers.into_iter().map(header).collect();
-    Response {
-        headers,
-        body,
-        ..response
-    }
+    Response { headers, body, ..response }
 }
 
 /// Some servers name their character set as the content's encoding.
 fn is_compression(encoding: &[u8]) -> bool {
-    !matches!(
-        &*encoding.to_ascii_lowercase(),
-        b"" | b"identity" | b"none" | b"utf-8"
-    )
+    !matches!(&*encoding.to_ascii_lowercase(), b"" | b"identity" | b"none" | b"utf-8")
 }

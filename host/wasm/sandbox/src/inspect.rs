@@ -83,11 +83,7 @@ const OFFERED: &[&str] = &[
 /// Reads the imports, exports and manifest of `component`, and rejects anything that cannot be a
 /// plugin.
 pub fn inspect(component: &[u8]) -> Result<Inspected, LoadError> {
-    let Outline {
-        export,
-        manifest,
-        imports,
-    } = outline(component)?;
+    let Outline { export, manifest, imports } = outline(component)?;
     Ok(Inspected {
         export,
         schema: Schema::compile(&manifest.settings)?,
@@ -122,10 +118,7 @@ pub(crate) fn outline(component: &[u8]) -> Result<Outline, LoadError> {
 
     for payload in Parser::new(0).parse_all(component) {
         match payload.map_err(broken)? {
-            Payload::Version {
-                encoding: Encoding::Module,
-                ..
-            } if depth == 0 => {
+            Payload::Version { encoding: Encoding::Module, .. } if depth == 0 => {
                 let text = "a core module; build it as a component (target wasm32-wasip2, or `wasm-tools component new`)";
                 return Err(LoadError::NotAComponent(text.to_owned()));
             }
@@ -151,10 +144,7 @@ pub(crate) fn outline(component: &[u8]) -> Result<Outline, LoadError> {
     imports.sort();
     if let Some(import) = imports.iter().find(|import| !is_offered(import)) {
         let nearest = nearest(import).to_owned();
-        return Err(LoadError::UnknownImport {
-            import: import.clone(),
-            nearest,
-        });
+        return Err(LoadError::UnknownImport { import: import.clone(), nearest });
     }
     let exported: Vec<Export> = Export::all()
         .filter(|known| {
@@ -177,9 +167,7 @@ pub(crate) fn outline(component: &[u8]) -> Result<Outline, LoadError> {
             return Err(LoadError::Manifest(reason));
         }
     };
-    let meant = exported
-        .iter()
-        .find(|export| compatible(&manifest.world, &export.world()));
+    let meant = exported.iter().find(|export| compatible(&manifest.world, &export.world()));
     let Some(&export) = meant else {
         let (world, exported) = (&manifest.world, first.world());
         return Err(LoadError::Manifest(format!(
@@ -197,11 +185,7 @@ pub(crate) fn outline(component: &[u8]) -> Result<Outline, LoadError> {
             });
         }
     }
-    Ok(Outline {
-        export,
-        manifest,
-        imports,
-    })
+    Ok(Outline { export, manifest, imports })
 }
 
 /// SHA-256 of a component, in hexadecimal.
@@ -264,10 +248,7 @@ mod tests {
 
     #[test]
     fn the_nearest_name_is_suggested() {
-        assert_eq!(
-            nearest("portolan:plugin/htpp@0.2.0"),
-            "portolan:plugin/http@0.2.0"
-        );
+        assert_eq!(nearest("portolan:plugin/htpp@0.2.0"), "portolan:plugin/http@0.2.0");
         assert_eq!(nearest("wasi:http/types@0.3.0"), "wasi:http/types@0.2.0");
     }
 }

@@ -51,10 +51,8 @@ impl Export {
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         let interfaces = [Interface::Provider, Interface::Records, Interface::Policy];
         let shared = |it| [Self(it, Version::V0_2), Self(it, Version::V0_1)];
-        let others = [
-            Self(Interface::Records, Version::V0_3),
-            Self(Interface::Notify, Version::V0_1),
-        ];
+        let others =
+            [Self(Interface::Records, Version::V0_3), Self(Interface::Notify, Version::V0_1)];
         others
             .into_iter()
             .chain(interfaces.into_iter().flat_map(shared))
@@ -198,42 +196,17 @@ mod tests {
             ("portolan:plugin/log@0.2.0", None),
             ("wasi:cli/environment@0.2.6", None),
             ("wasi:io/streams@0.2.6", None),
-            (
-                "wasi:clocks/monotonic-clock@0.2.6",
-                Some("take the time from the snapshot"),
-            ),
-            (
-                "portolan:plugin/clock@0.2.0",
-                Some("take the time from the snapshot"),
-            ),
-            (
-                "wasi:random/insecure-seed@0.2.6",
-                Some("the snapshot's seed"),
-            ),
-            (
-                "wasi:http/outgoing-handler@0.2.0",
-                Some("depends on nothing but the snapshot"),
-            ),
-            (
-                "portolan:plugin/http@0.2.0",
-                Some("depends on nothing but the snapshot"),
-            ),
-            (
-                "portolan:plugin/credentials@0.2.0",
-                Some("depends on nothing but"),
-            ),
-            (
-                "wasi:filesystem/preopens@0.2.6",
-                Some("depends on nothing but"),
-            ),
+            ("wasi:clocks/monotonic-clock@0.2.6", Some("take the time from the snapshot")),
+            ("portolan:plugin/clock@0.2.0", Some("take the time from the snapshot")),
+            ("wasi:random/insecure-seed@0.2.6", Some("the snapshot's seed")),
+            ("wasi:http/outgoing-handler@0.2.0", Some("depends on nothing but the snapshot")),
+            ("portolan:plugin/http@0.2.0", Some("depends on nothing but the snapshot")),
+            ("portolan:plugin/credentials@0.2.0", Some("depends on nothing but")),
+            ("wasi:filesystem/preopens@0.2.6", Some("depends on nothing but")),
         ] {
             let refusal = policy.refusal(import);
             assert_eq!(refusal.is_some(), expected.is_some(), "{import}");
-            assert!(
-                refusal
-                    .unwrap_or_default()
-                    .contains(expected.unwrap_or_default())
-            );
+            assert!(refusal.unwrap_or_default().contains(expected.unwrap_or_default()));
             assert_eq!(PluginKind::DnsProvider.refusal(import), None);
         }
     }

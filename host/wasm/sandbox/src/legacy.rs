@@ -65,10 +65,7 @@ impl From<HmacChain> for credentials::HmacChain {
     fn from(old: HmacChain) -> Self {
         let (name, encoding) = (old.credential, Encoding::Raw);
         let secret = Part::Secret(Secret { name, encoding });
-        let step = |message| HmacStep {
-            message: vec![Part::Bytes(message)],
-            encoding,
-        };
+        let step = |message| HmacStep { message: vec![Part::Bytes(message)], encoding };
         Self {
             hash: match old.algorithm {
                 Algorithm::Sha1 => Hash::Sha1,
@@ -119,11 +116,7 @@ pub(crate) struct RecordPage {
 
 impl From<RecordPage> for provider::RecordPage {
     fn from(old: RecordPage) -> Self {
-        Self {
-            sets: old.sets,
-            next: old.next,
-            total: None,
-        }
+        Self { sets: old.sets, next: old.next, total: None }
     }
 }
 

@@ -19,10 +19,7 @@
 //! [`IncludedComponent`] when that is first used. A [`Trust`] can say which versions run, and [`Signers`] whose
 //! signatures they need. No other crate of the daemon depends on wasmtime.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "plugins run on threads of their own, in real time"
-)]
+#![allow(clippy::disallowed_methods, reason = "plugins run on threads of their own, in real time")]
 
 mod access;
 mod binding;

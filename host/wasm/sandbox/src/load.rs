@@ -51,15 +51,9 @@ impl Sandbox {
         self.blocking(move |sandbox| {
             let (bytes, limit) = (read()?, sandbox.options.component_bytes);
             if bytes.len() > limit {
-                return Err(LoadError::TooLarge {
-                    size: bytes.len(),
-                    limit,
-                });
+                return Err(LoadError::TooLarge { size: bytes.len(), limit });
             }
-            Ok(Arc::new(CheckedComponent {
-                inspected: Arc::new(inspect(&bytes)?),
-                bytes,
-            }))
+            Ok(Arc::new(CheckedComponent { inspected: Arc::new(inspect(&bytes)?), bytes }))
         })
         .await
     }
@@ -125,10 +119,7 @@ impl Sandbox {
         let Some(compiler) = &self.compiler else {
             return Ok(None);
         };
-        match compiler
-            .compile(&self.options, &checked.bytes, urgency)
-            .await
-        {
+        match compiler.compile(&self.options, &checked.bytes, urgency).await {
             Ok(compiled) => compiled.map(Some).map_err(LoadError::Compile),
             Err(error) => {
                 tracing::warn!(%error, "cannot start a process to compile a plugin; compiling in the daemon");

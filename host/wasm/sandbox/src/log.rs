@@ -77,16 +77,10 @@ impl CallLog {
             state.bytes += size;
         }
         let message = printable(message);
-        let fields: Vec<String> = fields
-            .iter()
-            .map(|(name, value)| printable(&format!("{name}={value}")))
-            .collect();
+        let fields: Vec<String> =
+            fields.iter().map(|(name, value)| printable(&format!("{name}={value}"))).collect();
         let fields = fields.join(" ");
-        let CallSite {
-            plugin,
-            binding,
-            function,
-        } = &self.at;
+        let CallSite { plugin, binding, function } = &self.at;
         macro_rules! event {
             ($level:ident) => {{
                 tracing::$level!(target: "portolan::plugin", plugin, binding, function, fields, "{message}");
@@ -275,21 +269,9 @@ mod tests {
     use crate::{LimitAsks, SandboxOptions};
 
     fn log() -> Arc<CallLog> {
-        let options = SandboxOptions {
-            log_lines: 3,
-            log_bytes: 100,
-            ..Default::default()
-        };
-        let at = CallSite {
-            plugin: "p".into(),
-            binding: "b".into(),
-            function: "lines",
-        };
-        Arc::new(CallLog::new(
-            at,
-            &options.limits(&LimitAsks::default()),
-            Arc::default(),
-        ))
+        let options = SandboxOptions { log_lines: 3, log_bytes: 100, ..Default::default() };
+        let at = CallSite { plugin: "p".into(), binding: "b".into(), function: "lines" };
+        Arc::new(CallLog::new(at, &options.limits(&LimitAsks::default()), Arc::default()))
     }
 
     fn written_and_dropped(log: &CallLog) -> (u32, u64) {

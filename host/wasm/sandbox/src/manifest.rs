@@ -118,9 +118,7 @@ pub struct KindRate {
 
 impl KindRate {
     pub(crate) fn has_method(&self, method: &str) -> bool {
-        self.method
-            .as_ref()
-            .is_none_or(|it| it.eq_ignore_ascii_case(method))
+        self.method.as_ref().is_none_or(|it| it.eq_ignore_ascii_case(method))
     }
 }
 
@@ -181,9 +179,7 @@ impl Manifest {
         let json: serde_json::Value = serde_json::from_slice(bytes)
             .map_err(|error| wrong(format!("it is not JSON: {error}")))?;
         let Some(version) = json.get("manifest").and_then(serde_json::Value::as_u64) else {
-            return Err(wrong(
-                "it is not a JSON object with a number `manifest`".to_owned(),
-            ));
+            return Err(wrong("it is not a JSON object with a number `manifest`".to_owned()));
         };
         if version != VERSION {
             return Err(wrong(format!(
@@ -312,15 +308,9 @@ mod tests {
     fn a_wrong_manifest_says_what_is_wrong() {
         type Change = fn(&mut serde_json::Value);
         let cases: [(Change, &str); 7] = [
-            (
-                |m| m["manifest"] = json!(2),
-                "version 2, and this daemon reads version 1",
-            ),
+            (|m| m["manifest"] = json!(2), "version 2, and this daemon reads version 1"),
             (|m| m["name"] = json!("Ali DNS"), "`name` is \"Ali DNS\""),
-            (
-                |m| m["hosts"] = json!(["ftp://x"]),
-                "none of http, https and dns",
-            ),
+            (|m| m["hosts"] = json!(["ftp://x"]), "none of http, https and dns"),
             (|m| m["credentials"][0]["name"] = json!("a b"), "\"a b\""),
             (|m| m["setings"] = json!({}), "unknown field `setings`"),
             (

@@ -77,9 +77,7 @@ impl Meter {
     }
 
     fn grow(&mut self, current: usize, desired: usize) -> wasmtime::Result<bool> {
-        let used = self
-            .memory_used
-            .saturating_add(desired.saturating_sub(current));
+        let used = self.memory_used.saturating_add(desired.saturating_sub(current));
         if used > self.memory_bytes {
             return Err(self.end(Interruption::Memory));
         }
@@ -106,10 +104,7 @@ impl ResourceLimiter for Meter {
         _maximum: Option<usize>,
     ) -> wasmtime::Result<bool> {
         let element = size_of::<usize>();
-        self.grow(
-            current.saturating_mul(element),
-            desired.saturating_mul(element),
-        )
+        self.grow(current.saturating_mul(element), desired.saturating_mul(element))
     }
 }
 

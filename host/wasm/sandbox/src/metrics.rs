@@ -10,9 +10,7 @@ use prometheus::{
 use crate::{CallSite, SetupError};
 
 /// The bounds for the duration of calls, in seconds.
-const BUCKETS: [f64; 11] = [
-    0.0001, 0.0005, 0.001, 0.005, 0.02, 0.1, 0.5, 1.0, 5.0, 15.0, 30.0,
-];
+const BUCKETS: [f64; 11] = [0.0001, 0.0005, 0.001, 0.005, 0.02, 0.1, 0.5, 1.0, 5.0, 15.0, 30.0];
 
 fn registered<M: Collector + Clone + 'static>(
     registry: &Registry,
@@ -20,9 +18,7 @@ fn registered<M: Collector + Clone + 'static>(
 ) -> Result<M, SetupError> {
     let failed = |error: prometheus::Error| SetupError::Engine(format!("metrics: {error}"));
     let metric = metric.map_err(failed)?;
-    registry
-        .register(Box::new(metric.clone()))
-        .map_err(failed)?;
+    registry.register(Box::new(metric.clone())).map_err(failed)?;
     Ok(metric)
 }
 
@@ -98,9 +94,7 @@ impl Metrics {
     }
 
     pub(crate) fn call(&self, plugin: &str, function: &str, outcome: &str) {
-        self.calls
-            .with_label_values(&[plugin, function, outcome])
-            .inc();
+        self.calls.with_label_values(&[plugin, function, outcome]).inc();
     }
 
     /// How long a call took, and how much processor time it used.
@@ -113,9 +107,7 @@ impl Metrics {
     }
 
     pub(crate) fn waited(&self, plugin: &str, time: Duration) {
-        self.waited
-            .with_label_values(&[plugin])
-            .inc_by(time.as_secs_f64());
+        self.waited.with_label_values(&[plugin]).inc_by(time.as_secs_f64());
     }
 
     pub(crate) fn http(&self, plugin: &str, outcome: &str) {
@@ -127,9 +119,7 @@ impl Metrics {
     }
 
     pub(crate) fn breaker(&self, at: &CallSite, open: bool) {
-        self.breaker
-            .with_label_values(&[&*at.plugin, &*at.binding, at.function])
-            .set(open.into());
+        self.breaker.with_label_values(&[&*at.plugin, &*at.binding, at.function]).set(open.into());
     }
 
     /// Replaces the list of loaded plugins.

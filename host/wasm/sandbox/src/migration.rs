@@ -82,15 +82,9 @@ impl Plugin {
     /// This plugin as a migration policy. `binding` is the name of the cluster, for messages, logs
     /// and the circuit breaker.
     pub fn policy(&self, binding: &str) -> MigrationPolicy {
-        let grants = Arc::new(Grants {
-            binding: binding.to_owned(),
-            ..Grants::default()
-        });
+        let grants = Arc::new(Grants { binding: binding.to_owned(), ..Grants::default() });
         let fits = self.check_kind(PluginKind::MigrationPolicy);
-        MigrationPolicy(BoundPlugin {
-            plugin: self.clone(),
-            binding: self.bind(grants, fits),
-        })
+        MigrationPolicy(BoundPlugin { plugin: self.clone(), binding: self.bind(grants, fits) })
     }
 }
 
@@ -107,28 +101,17 @@ impl Plugins {
             Some(plugin) if plugin.kind() == PluginKind::MigrationPolicy => {
                 Ok(plugin.policy(binding))
             }
-            Some(plugin) => Err(NoPolicy::OtherKind {
-                kind: plugin.kind(),
-                known: known(),
-                name,
-            }),
+            Some(plugin) => Err(NoPolicy::OtherKind { kind: plugin.kind(), known: known(), name }),
             None => {
                 let mut files = self.list().into_iter();
                 let status = files.find(|status| status.name == name);
-                let (error, compiling_ms) = status
-                    .map(|status| (status.error, status.compiling_ms))
-                    .unwrap_or_default();
+                let (error, compiling_ms) =
+                    status.map(|status| (status.error, status.compiling_ms)).unwrap_or_default();
                 Err(match (error, compiling_ms) {
                     (Some(reason), _) => NoPolicy::Broken { name, reason },
-                    (None, Some(ms)) => NoPolicy::Compiling {
-                        name,
-                        seconds: ms / 1_000,
-                    },
+                    (None, Some(ms)) => NoPolicy::Compiling { name, seconds: ms / 1_000 },
                     (None, None) if self.is_awaited(&name) => NoPolicy::Awaited { name },
-                    (None, None) => NoPolicy::Missing {
-                        known: known(),
-                        name,
-                    },
+                    (None, None) => NoPolicy::Missing { known: known(), name },
                 })
             }
         }
@@ -183,9 +166,7 @@ impl MigrationPolicy {
             let arguments = (legacy::Snapshot::from(given), settings, budget);
             return self.0.call("propose", Refused, arguments, accept).await;
         }
-        self.0
-            .call("propose", Refused, (given, settings, budget), accept)
-            .await
+        self.0.call("propose", Refused, (given, settings, budget), accept).await
     }
 
     /// The plugin behind this.
@@ -198,10 +179,7 @@ impl MigrationPolicy {
         // For other kinds of plugins, the wrong kind is the error, whatever their schema says.
         let fits = self.0.binding.fits.clone();
         let settings = fits.and_then(|()| self.0.plugin.settings(settings));
-        settings.map_err(|error| CallError::Binding {
-            at: self.0.site(function),
-            error,
-        })
+        settings.map_err(|error| CallError::Binding { at: self.0.site(function), error })
     }
 }
 

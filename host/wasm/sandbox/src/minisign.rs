@@ -61,10 +61,7 @@ impl FromStr for PublicKey {
             && let Some((id, key)) = data.split_first_chunk::<8>()
             && let Ok(key) = <[u8; 32]>::try_from(key)
         {
-            return Ok(Self {
-                id: KeyId(*id),
-                key,
-            });
+            return Ok(Self { id: KeyId(*id), key });
         }
         Err(InvalidValue(format!(
             "{text:?} is no public key of minisign; one has 56 characters and begins with RW"
@@ -284,10 +281,7 @@ GAh+F+CaPjFTZuf6M4yJaZjczhw0WIFc3AAW3/6g2BGhnFa/09zxHXMvEmb424hFgmaNqy3ddoWHfUXg
         let stranger = Err(SignatureError::Stranger(public.id));
         assert_eq!(signer(&keys[..1], FILE, &signature), stranger);
         // Somebody else can take the id, but not the key.
-        let forger = PublicKey {
-            id: public.id,
-            ..other.public()
-        };
+        let forger = PublicKey { id: public.id, ..other.public() };
         let wrong = Err(SignatureError::Wrong(public.id));
         assert_eq!(signer(&[forger], FILE, &signature), wrong);
     }

@@ -68,10 +68,7 @@ impl Plugin {
     /// If it is no notifier, or the settings and credentials do not match its manifest.
     pub fn notifier(&self, grants: Arc<Grants>) -> Result<NotifierPlugin, BindingError> {
         self.check_as(PluginKind::Notifier, &grants)?;
-        Ok(NotifierPlugin(BoundPlugin {
-            plugin: self.clone(),
-            binding: self.bind(grants, Ok(())),
-        }))
+        Ok(NotifierPlugin(BoundPlugin { plugin: self.clone(), binding: self.bind(grants, Ok(())) }))
     }
 }
 
@@ -131,9 +128,7 @@ impl From<Failure> for Rejection {
             }
             Failure::Throttled(throttle) => ProviderError::Throttled {
                 message: quoted(&throttle.message),
-                retry_after: throttle
-                    .retry_after_ms
-                    .map(|ms| Duration::from_millis(ms.into())),
+                retry_after: throttle.retry_after_ms.map(|ms| Duration::from_millis(ms.into())),
             },
         })
     }
@@ -146,13 +141,9 @@ impl From<CallError> for NotifyError {
                 ProviderError::Invalid(text) | ProviderError::Denied(text) => Self::Permanent(text),
                 ProviderError::Transient(text) => Self::Transient(text),
                 ProviderError::UnknownOutcome(text) => Self::UnknownOutcome(text),
-                ProviderError::Throttled {
-                    message,
-                    retry_after,
-                } => Self::Throttled {
-                    message,
-                    retry_after,
-                },
+                ProviderError::Throttled { message, retry_after } => {
+                    Self::Throttled { message, retry_after }
+                }
                 other => Self::Permanent(other.to_string()),
             },
             CallError::Busy { .. } => Self::Transient(error.to_string()),

@@ -196,11 +196,8 @@ mod tests {
     #[test]
     fn a_manifest_tightens_limits_and_never_loosens_them() {
         let options = SandboxOptions::default();
-        let asks = LimitAsks {
-            requests: Some(3),
-            deadline_ms: Some(u64::MAX),
-            ..Default::default()
-        };
+        let asks =
+            LimitAsks { requests: Some(3), deadline_ms: Some(u64::MAX), ..Default::default() };
         let limits = options.limits(&asks);
         assert_eq!(limits.requests, 3);
         assert_eq!(limits.deadline_ms, options.deadline_ms);
@@ -208,17 +205,8 @@ mod tests {
 
     #[test]
     fn options_that_cannot_work_are_refused_by_name() {
-        let options = SandboxOptions {
-            concurrency: 0,
-            ..Default::default()
-        };
-        assert!(
-            options
-                .check()
-                .unwrap_err()
-                .to_string()
-                .contains("`concurrency`")
-        );
+        let options = SandboxOptions { concurrency: 0, ..Default::default() };
+        assert!(options.check().unwrap_err().to_string().contains("`concurrency`"));
         assert!(SandboxOptions::default().check().is_ok());
     }
 }

@@ -66,9 +66,7 @@ impl Plugin {
             loaded_at: SystemTime::now(),
             compiled_in,
         };
-        Self {
-            inner: Arc::new(inner),
-        }
+        Self { inner: Arc::new(inner) }
     }
 
     /// The plugin's manifest.

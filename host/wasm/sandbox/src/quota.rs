@@ -59,11 +59,7 @@ pub struct QuotaExhausted {
 /// The operator's own limit per second if there is one, otherwise the rates in the manifest.
 pub(crate) fn rates(declared: &[Rate], own: Option<NonZeroU32>) -> Vec<Rate> {
     match own {
-        Some(requests) => vec![Rate {
-            requests,
-            seconds: NonZeroU32::MIN,
-            burst: None,
-        }],
+        Some(requests) => vec![Rate { requests, seconds: NonZeroU32::MIN, burst: None }],
         None => declared.to_vec(),
     }
 }
@@ -77,14 +73,8 @@ impl Quotas {
     /// How long until regular reads are within their own share again.
     pub fn wait_for_regular(&self) -> Duration {
         let now = Instant::now();
-        let of_kinds = self
-            .kinds
-            .lock()
-            .iter()
-            .map(|(_, it)| it.wait_for_regular(now))
-            .max();
-        self.longest(Limit::wait_for_regular)
-            .max(of_kinds.unwrap_or_default())
+        let of_kinds = self.kinds.lock().iter().map(|(_, it)| it.wait_for_regular(now)).max();
+        self.longest(Limit::wait_for_regular).max(of_kinds.unwrap_or_default())
     }
 
     /// How long until a routine call of about this many requests may begin.
@@ -99,11 +89,7 @@ impl Quotas {
 
     /// The most requests that a routine call should send; none if it does not matter.
     pub fn routine_burst(&self) -> Option<u32> {
-        self.limits
-            .lock()
-            .iter()
-            .filter_map(Limit::routine_burst)
-            .min()
+        self.limits.lock().iter().filter_map(Limit::routine_burst).min()
     }
 
     /// The number of requests that were sent since this was last asked.
@@ -206,13 +192,9 @@ impl QuotaAccount {
         }
         let of_kinds = known.iter_mut().filter(|(it, _)| kinds.contains(&it));
         let of_kinds = Vec::from_iter(of_kinds.map(|(_, limit)| limit));
-        let waits = limits
-            .iter()
-            .chain(of_kinds.iter().map(|it| &**it))
-            .map(|limit| QuotaExhausted {
-                rate: limit.rate,
-                wait: limit.wait_for_request(now, self.priority),
-            });
+        let waits = limits.iter().chain(of_kinds.iter().map(|it| &**it)).map(|limit| {
+            QuotaExhausted { rate: limit.rate, wait: limit.wait_for_request(now, self.priority) }
+        });
         if let Some(exhausted) = waits.max_by_key(|it| it.wait)
             && !exhausted.wait.is_zero()
         {

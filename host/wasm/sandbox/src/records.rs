@@ -167,16 +167,11 @@ impl RecordsPlugin {
         zone: &str,
         call: impl FnOnce(ZoneRef) -> F,
     ) -> Result<T, CallError> {
-        let find = self.0.call(
-            "find-zone",
-            Http::Allowed,
-            (zone.to_owned(),),
-            |result, _| {
-                let handle: String = Effect::Read.accept(result)?;
-                zone_handles::check(&handle)?;
-                Ok(handle)
-            },
-        );
+        let find = self.0.call("find-zone", Http::Allowed, (zone.to_owned(),), |result, _| {
+            let handle: String = Effect::Read.accept(result)?;
+            zone_handles::check(&handle)?;
+            Ok(handle)
+        });
         self.0.binding.zones.with(zone, find, call).await
     }
 
@@ -190,9 +185,7 @@ impl RecordsPlugin {
             Effect::None => Http::Refused,
             Effect::Read | Effect::Write => Http::Allowed,
         };
-        self.0
-            .call(function, http, arguments, |result, _| effect.accept(result))
-            .await
+        self.0.call(function, http, arguments, |result, _| effect.accept(result)).await
     }
 }
 
@@ -276,10 +269,7 @@ mod tests {
             assert!(matches!(write, ProviderError::UnknownOutcome(_)), "{write}");
         }
         let unsent = Failure::NoResponse(SendError::NotSent("refused".to_owned()));
-        assert!(matches!(
-            Effect::Write.error(unsent),
-            ProviderError::Transient(_)
-        ));
+        assert!(matches!(Effect::Write.error(unsent), ProviderError::Transient(_)));
     }
 
     #[test]

@@ -91,10 +91,7 @@ impl Plugins {
             changes: watch::Sender::new(0),
         });
         let Some(dir) = dir else {
-            return Ok(Self {
-                shared,
-                _follower: None,
-            });
+            return Ok(Self { shared, _follower: None });
         };
         // Watch before reading, so that no change is missed.
         let watcher = Watcher::new(&dir);
@@ -105,10 +102,7 @@ impl Plugins {
         })?;
         let following = shared.clone().follow(dir, watcher);
         let follower = AbortOnDropHandle::new(shared.sandbox.handle().spawn(following));
-        Ok(Self {
-            shared,
-            _follower: Some(Arc::new(follower)),
-        })
+        Ok(Self { shared, _follower: Some(Arc::new(follower)) })
     }
 
     /// Has `trust` decide from now on. It must outlive the use of the plugins; only the first one counts.
@@ -122,13 +116,11 @@ impl Plugins {
         let files = self.shared.files.lock();
         let holders = files::holders(&files);
         let trusted = |name: &str| self.shared.trusted(name);
-        let of_files = files
-            .iter()
-            .map(|(name, file)| PluginStatus::of(name, file, &holders, trusted));
+        let of_files =
+            files.iter().map(|(name, file)| PluginStatus::of(name, file, &holders, trusted));
         let chosen = self.shared.chosen.lock();
-        let others = chosen
-            .values()
-            .filter(|plugin| files::version(&files, plugin.digest()).is_none());
+        let others =
+            chosen.values().filter(|plugin| files::version(&files, plugin.digest()).is_none());
         let others = others.map(|plugin| {
             let mut status = PluginStatus::without_file(plugin);
             // It goes on only until the trusted version is loaded.
@@ -171,11 +163,7 @@ impl Plugins {
         if let Some(digest) = trusted {
             // After a change of the trusted version, the one before it goes on until that is loaded.
             let chosen = self.shared.chosen.lock().get(name).cloned();
-            let included = || {
-                self.shared
-                    .only_source(&files, &digest)?
-                    .require(&self.shared)
-            };
+            let included = || self.shared.only_source(&files, &digest)?.require(&self.shared);
             let in_file = || files::version(&files, &digest).cloned();
             return chosen.or_else(in_file).or_else(included);
         }
@@ -295,9 +283,7 @@ impl Shared {
         let trust = self.trust.get()?;
         // Without its owner, the daemon is stopping. No component has an empty digest.
         let stopping = || Some(String::new());
-        trust
-            .upgrade()
-            .map_or_else(stopping, |trust| trust.digest(name))
+        trust.upgrade().map_or_else(stopping, |trust| trust.digest(name))
     }
 
     fn chosen_version(&self, digest: &str) -> Option<Plugin> {
@@ -403,13 +389,8 @@ impl Shared {
         if loaded.is_some_and(|it| it.plugin.digest() == inspected.digest) {
             return None;
         }
-        file.compiling = Some(Compiling {
-            inspected,
-            claim,
-            since: Instant::now(),
-            task: None,
-            spare: None,
-        });
+        file.compiling =
+            Some(Compiling { inspected, claim, since: Instant::now(), task: None, spare: None });
         Some(checked)
     }
 

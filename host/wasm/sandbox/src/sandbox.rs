@@ -262,22 +262,17 @@ impl Ticker {
     fn start(engine: &Engine) -> std::io::Result<Self> {
         let shared = Arc::new(TickerState::default());
         let (state, engine) = (shared.clone(), engine.clone());
-        let thread = thread::Builder::new()
-            .name("plugin-ticker".to_owned())
-            .spawn(move || {
-                while !state.stop.load(Ordering::Acquire) {
-                    if state.running.load(Ordering::Acquire) == 0 {
-                        thread::park();
-                    } else {
-                        thread::sleep(TICK);
-                        engine.increment_epoch();
-                    }
+        let thread = thread::Builder::new().name("plugin-ticker".to_owned()).spawn(move || {
+            while !state.stop.load(Ordering::Acquire) {
+                if state.running.load(Ordering::Acquire) == 0 {
+                    thread::park();
+                } else {
+                    thread::sleep(TICK);
+                    engine.increment_epoch();
                 }
-            })?;
-        Ok(Self {
-            shared,
-            thread: thread.thread().clone(),
-        })
+            }
+        })?;
+        Ok(Self { shared, thread: thread.thread().clone() })
     }
 
     /// Ticks until the returned value is dropped.

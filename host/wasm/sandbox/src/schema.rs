@@ -18,12 +18,8 @@ const MAX_VALUES: usize = 10_000;
 const MAX_DEPTH: usize = 32;
 
 /// Keywords whose cost cannot be told from the size of a schema.
-const UNBOUNDED: [&str; 4] = [
-    "$dynamicRef",
-    "$recursiveRef",
-    "unevaluatedItems",
-    "unevaluatedProperties",
-];
+const UNBOUNDED: [&str; 4] =
+    ["$dynamicRef", "$recursiveRef", "unevaluatedItems", "unevaluatedProperties"];
 
 /// How many defaults that break their schema are left out one by one, each at the cost of another check.
 const MAX_BROKEN_DEFAULTS: usize = 8;
@@ -44,10 +40,7 @@ impl Schema {
             .map_err(|error| {
                 LoadError::Manifest(format!("`settings` is no JSON Schema: {error}"))
             })?;
-        Ok(Self {
-            source: schema.clone(),
-            validator,
-        })
+        Ok(Self { source: schema.clone(), validator })
     }
 
     /// The settings with the defaults filled in, if they fit; otherwise the first error. Null stands for `{}`.
@@ -100,9 +93,7 @@ fn expanded(root: &Value, part: &Value, depth: usize, count: &mut usize) -> Resu
     }
     // An id below the root changes what references mean.
     let is_id = |keyword: &&str| depth > 0 && part[keyword].is_string();
-    let unbounded = UNBOUNDED
-        .into_iter()
-        .find(|keyword| part.get(keyword).is_some());
+    let unbounded = UNBOUNDED.into_iter().find(|keyword| part.get(keyword).is_some());
     if let Some(keyword) = unbounded.or(["$id", "id"].into_iter().find(is_id)) {
         return Err(format!("uses `{keyword}`, which is not supported"));
     }
@@ -168,13 +159,8 @@ mod tests {
             "good": { "type": "integer", "default": 1 },
             "inner": { "default": {}, "properties": { "bad": { "minimum": 1, "default": 0 }, "good": { "default": 2 } } },
         }});
-        assert_eq!(
-            completed(&schema, json!({})),
-            json!({ "good": 1, "inner": { "good": 2 } })
-        );
-        let own_mistake = Schema::compile(&schema)
-            .unwrap()
-            .complete(&json!({ "good": "x" }));
+        assert_eq!(completed(&schema, json!({})), json!({ "good": 1, "inner": { "good": 2 } }));
+        let own_mistake = Schema::compile(&schema).unwrap().complete(&json!({ "good": "x" }));
         let error = own_mistake.unwrap_err().to_string();
         assert!(error.contains("settings /good"), "{error}");
 
@@ -183,10 +169,7 @@ mod tests {
             "oneOf": [{ "required": ["region"] }, { "required": ["url"] }],
         });
         assert_eq!(completed(&either, json!({})), json!({ "region": "north" }));
-        assert_eq!(
-            completed(&either, json!({ "url": "u" })),
-            json!({ "url": "u" })
-        );
+        assert_eq!(completed(&either, json!({ "url": "u" })), json!({ "url": "u" }));
     }
 
     #[test]
@@ -209,21 +192,9 @@ mod tests {
         });
         let schema = Schema::compile(&schema).unwrap();
         assert!(schema.complete(&json!({ "server": "localhost" })).is_ok());
-        let error = schema
-            .complete(&json!({ "server": 7 }))
-            .unwrap_err()
-            .to_string();
-        assert!(
-            error.contains("settings /server") && error.contains("string"),
-            "{error}"
-        );
-        assert!(
-            schema
-                .complete(&json!({}))
-                .unwrap_err()
-                .to_string()
-                .contains("server")
-        );
+        let error = schema.complete(&json!({ "server": 7 })).unwrap_err().to_string();
+        assert!(error.contains("settings /server") && error.contains("string"), "{error}");
+        assert!(schema.complete(&json!({})).unwrap_err().to_string().contains("server"));
         assert!(schema.complete(&json!([])).is_err());
     }
 

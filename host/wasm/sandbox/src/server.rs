@@ -70,9 +70,7 @@ mod tests {
             let server: DnsServer = text.parse().unwrap();
             assert_eq!(server.to_string(), shown);
         }
-        for text in [
-            "", "a b", "a:0", "a:port", "a:70000", "::1", "user@a", "a/b",
-        ] {
+        for text in ["", "a b", "a:0", "a:port", "a:70000", "::1", "user@a", "a/b"] {
             assert!(text.parse::<DnsServer>().is_err(), "{text}");
         }
     }

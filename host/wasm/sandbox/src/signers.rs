@@ -35,10 +35,7 @@ impl Package {
                 Some(String::from_utf8_lossy(&text).into_owned())
             }
         };
-        Ok(Self {
-            component: portolan_types::text::read_component(component)?,
-            signature,
-        })
+        Ok(Self { component: portolan_types::text::read_component(component)?, signature })
     }
 
     /// Which of these keys has signed the component.

@@ -54,10 +54,7 @@ impl State {
         Self {
             wasi: None,
             wasi_http: WasiHttpCtx::new(),
-            hooks: Outgoing {
-                binding,
-                budget: Arc::new(budget),
-            },
+            hooks: Outgoing { binding, budget: Arc::new(budget) },
             dns: Connection::default(),
             table,
             log,
@@ -93,11 +90,7 @@ impl IoView for State {
 
 impl WasiHttpView for State {
     fn http(&mut self) -> WasiHttpCtxView<'_> {
-        WasiHttpCtxView {
-            ctx: &mut self.wasi_http,
-            table: &mut self.table,
-            hooks: &mut self.hooks,
-        }
+        WasiHttpCtxView { ctx: &mut self.wasi_http, table: &mut self.table, hooks: &mut self.hooks }
     }
 }
 
@@ -120,13 +113,8 @@ impl settings::Host for State {
 
 impl clock::Host for State {
     fn now(&mut self) -> clock::Datetime {
-        let since = SystemTime::now()
-            .duration_since(SystemTime::UNIX_EPOCH)
-            .unwrap_or_default();
-        clock::Datetime {
-            seconds: since.as_secs(),
-            nanoseconds: since.subsec_nanos(),
-        }
+        let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        clock::Datetime { seconds: since.as_secs(), nanoseconds: since.subsec_nanos() }
     }
 
     async fn sleep(&mut self, milliseconds: u32) {

@@ -60,10 +60,7 @@ impl Plugin {
     /// This plugin as a steering policy. `binding` is the name of the service, for messages, logs and the circuit
     /// breaker.
     pub fn steering(&self, binding: &str) -> SteeringPolicy {
-        let grants = Arc::new(Grants {
-            binding: binding.to_owned(),
-            ..Grants::default()
-        });
+        let grants = Arc::new(Grants { binding: binding.to_owned(), ..Grants::default() });
         SteeringPolicy(BoundPlugin {
             plugin: self.clone(),
             binding: self.bind(grants, self.check_kind(PluginKind::SteeringPolicy)),
@@ -117,10 +114,7 @@ impl SteeringPolicy {
     fn settings(&self, function: &'static str, settings: &Value) -> Result<String, CallError> {
         let fits = self.0.binding.fits.clone();
         let settings = fits.and_then(|()| self.0.plugin.settings(settings));
-        settings.map_err(|error| CallError::Binding {
-            at: self.0.site(function),
-            error,
-        })
+        settings.map_err(|error| CallError::Binding { at: self.0.site(function), error })
     }
 }
 

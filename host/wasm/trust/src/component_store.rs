@@ -29,10 +29,7 @@ pub(crate) struct ComponentStore {
 impl ComponentStore {
     /// The directory is created with its first file.
     pub(crate) fn new(dir: PathBuf) -> Self {
-        Self {
-            dir,
-            writing: Mutex::default(),
-        }
+        Self { dir, writing: Mutex::default() }
     }
 
     fn path(&self, digest: Digest) -> PathBuf {
@@ -62,10 +59,7 @@ impl ComponentStore {
             Some(text) => self.write_file(&Package::signature_file(&path), text.as_bytes()),
             None => Ok(()),
         });
-        signed.map_err(|error| PluginsError::Disk {
-            path,
-            reason: error.to_string(),
-        })
+        signed.map_err(|error| PluginsError::Disk { path, reason: error.to_string() })
     }
 
     fn write_file(&self, path: &Path, content: &[u8]) -> io::Result<()> {
@@ -130,18 +124,14 @@ mod tests {
     use super::*;
 
     fn package(component: &[u8], signature: Option<&str>) -> Package {
-        Package {
-            component: component.to_vec(),
-            signature: signature.map(str::to_owned),
-        }
+        Package { component: component.to_vec(), signature: signature.map(str::to_owned) }
     }
 
     #[test]
     fn a_data_directory_that_was_lost_is_not_made_again() {
         let lost = tempfile::tempdir().unwrap().path().to_owned();
         let kept = ComponentStore::new(lost.join("plugins"));
-        kept.write(Digest::of(b"a"), &package(b"a", None))
-            .unwrap_err();
+        kept.write(Digest::of(b"a"), &package(b"a", None)).unwrap_err();
         assert!(!lost.exists());
     }
 

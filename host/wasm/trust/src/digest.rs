@@ -39,9 +39,9 @@ impl FromStr for Digest {
         let mut digest = [0; 32];
         match hex::decode_to_slice(text, &mut digest) {
             Ok(()) => Ok(Self(digest)),
-            Err(_) => Err(InvalidValue(format!(
-                "{text:?} is no digest; it has 64 hexadecimal digits"
-            ))),
+            Err(_) => {
+                Err(InvalidValue(format!("{text:?} is no digest; it has 64 hexadecimal digits")))
+            }
         }
     }
 }

@@ -46,11 +46,7 @@ impl PluginTrust {
         };
         let lead = |term: CancellationToken, worker: Worker| self.lead(term, worker);
         let leading = self.member.while_leading("plugins", stop.clone(), lead);
-        tokio::join!(
-            stop.run_until_cancelled(follow),
-            stop.run_until_cancelled(clean),
-            leading,
-        );
+        tokio::join!(stop.run_until_cancelled(follow), stop.run_until_cancelled(clean), leading,);
     }
 
     /// Follows the records, until the watch falls too far behind.
@@ -129,9 +125,7 @@ impl PluginTrust {
     async fn clean(&self) -> Result<(), PluginsError> {
         // Not what this member has applied: after a restart, that may be nothing yet.
         let records = self.records(Consistency::Linearizable).await?;
-        let named = records
-            .values()
-            .flat_map(|it| [Some(it.digest), it.previous]);
+        let named = records.values().flat_map(|it| [Some(it.digest), it.previous]);
         let named: BTreeSet<Digest> = named.flatten().collect();
         let components = Arc::clone(&self.components);
         blocking(move || {
@@ -173,8 +167,6 @@ impl PluginTrust {
     ) -> Result<BTreeMap<String, Trusted>, DocumentError> {
         let listed = self.store.list::<Trusted>(PREFIX, consistency).await?;
         let records = listed.into_iter();
-        records
-            .map(|(name, stored)| Ok((name, stored?.document)))
-            .collect()
+        records.map(|(name, stored)| Ok((name, stored?.document))).collect()
     }
 }

@@ -17,9 +17,7 @@ impl PluginTrust {
     pub(crate) fn tell_what_runs(self: &Arc<Self>) {
         let weak = Arc::downgrade(self);
         self.member.on_ask(RUNS, move |question| {
-            let asked = weak
-                .upgrade()
-                .zip(serde_json::from_slice::<Vec<String>>(&question).ok());
+            let asked = weak.upgrade().zip(serde_json::from_slice::<Vec<String>>(&question).ok());
             let runs = asked.is_some_and(|(trust, names)| {
                 names.iter().all(|it| trust.plugins.get(it).is_some())
             });
@@ -63,12 +61,7 @@ impl PluginTrust {
 
     async fn voter_with(&self, plugins: &[String]) -> Option<MemberId> {
         let question = serde_json::to_vec(plugins).ok()?;
-        for id in self
-            .member
-            .voters()
-            .into_iter()
-            .filter(|id| *id != self.member.id())
-        {
+        for id in self.member.voters().into_iter().filter(|id| *id != self.member.id()) {
             let answer = self.member.ask(id, RUNS, question.clone(), PATIENCE).await;
             if answer.is_ok_and(|it| it == [1]) {
                 return Some(id);

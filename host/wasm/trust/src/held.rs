@@ -42,16 +42,9 @@ struct Version<'a> {
 impl VersionDiff {
     /// The difference to a version with this manifest and these imports.
     pub(crate) fn new(trusted: Trusted, version: String, asks: &Asks, imports: &[String]) -> Self {
-        let old = Version {
-            version: trusted.version,
-            asks: &trusted.asks,
-            imports: &trusted.imports,
-        };
-        let new = Version {
-            version,
-            asks,
-            imports,
-        };
+        let old =
+            Version { version: trusted.version, asks: &trusted.asks, imports: &trusted.imports };
+        let new = Version { version, asks, imports };
         Self::between(old, new)
     }
 

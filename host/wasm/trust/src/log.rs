@@ -49,9 +49,7 @@ impl FromStr for LogCursor {
             member.parse().ok().zip(at_us.parse().ok())
         };
         let pairs: Option<_> = text.split_terminator('_').map(pair).collect();
-        pairs
-            .map(Self)
-            .ok_or_else(|| "this is not the `next` of an earlier answer".into())
+        pairs.map(Self).ok_or_else(|| "this is not the `next` of an earlier answer".into())
     }
 }
 
@@ -87,10 +85,8 @@ pub(crate) async fn gather(
         }
     }
     log.lines.sort_by_key(|it| it.line.at_us);
-    let pairs: Vec<String> = known
-        .iter()
-        .map(|(member, at_us)| format!("{member}-{at_us}"))
-        .collect();
+    let pairs: Vec<String> =
+        known.iter().map(|(member, at_us)| format!("{member}-{at_us}")).collect();
     log.next = pairs.join("_");
     log
 }

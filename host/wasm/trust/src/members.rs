@@ -68,9 +68,7 @@ impl PluginTrust {
         });
         let weak = Arc::downgrade(self);
         self.member.on_ask(log::TOPIC, move |question| {
-            let answer = weak
-                .upgrade()
-                .and_then(|trust| log::answer(&trust.plugins, &question));
+            let answer = weak.upgrade().and_then(|trust| log::answer(&trust.plugins, &question));
             std::future::ready(answer.unwrap_or_default())
         });
     }
@@ -97,12 +95,8 @@ impl PluginTrust {
         let StoreRequest { digest, signature } = asked;
         let package = self.obtain(digest).await?;
         if signature.is_some() && signature != package.signature {
-            let signed = Package {
-                signature,
-                ..package
-            };
-            self.keep(digest, self.check_signature(signed).await?)
-                .await?;
+            let signed = Package { signature, ..package };
+            self.keep(digest, self.check_signature(signed).await?).await?;
         }
         Ok(())
     }
@@ -174,10 +168,7 @@ impl PluginTrust {
             match self.fetch_from(id, digest, &mut component).await {
                 Ok(signature) if Digest::of(&component) == digest => {
                     let component = std::mem::take(&mut component);
-                    let package = Package {
-                        component,
-                        signature,
-                    };
+                    let package = Package { component, signature };
                     match self.check_signature(package).await {
                         Ok(package) => {
                             tracing::info!(%digest, from = id, "got the component of a plugin");
@@ -233,25 +224,18 @@ impl PluginTrust {
         let question = serde_json::to_vec(&StoreRequest { digest, signature }).unwrap_or_default();
         let asked = others(&self.member).into_iter().map(|id| {
             let answer =
-                self.member
-                    .ask(id, KEEP, question.clone(), AskTimeout::Silence(KEEP_WITHIN));
+                self.member.ask(id, KEEP, question.clone(), AskTimeout::Silence(KEEP_WITHIN));
             async move {
                 let missing = match answer.await {
                     Ok(answer) => serde_json::from_slice(&answer)
                         .unwrap_or_else(|_| Some("it runs another version".to_owned())),
                     Err(error) => Some(error.reason),
                 };
-                Holder {
-                    member: id,
-                    missing,
-                }
+                Holder { member: id, missing }
             }
         });
         let mut holders = join_all(asked).await;
-        holders.push(Holder {
-            member: self.member.id(),
-            missing: None,
-        });
+        holders.push(Holder { member: self.member.id(), missing: None });
         holders.sort_by_key(|holder| holder.member);
         holders
     }

@@ -146,17 +146,11 @@ impl PluginTrust {
         if status.state != PluginState::Held {
             return None;
         }
-        let version = self
-            .plugins
-            .prepare_version(status.digest.as_ref()?)
-            .await?;
+        let version = self.plugins.prepare_version(status.digest.as_ref()?).await?;
         let new = status.version.clone().unwrap_or_default();
         let trusted = self.record(&status.name)?;
         let held = VersionDiff::new(trusted, new, status.asks.as_ref()?, &status.imports);
-        Some(VersionDiff {
-            breaks: self.broken_by(&version).await.unwrap_or_default(),
-            ..held
-        })
+        Some(VersionDiff { breaks: self.broken_by(&version).await.unwrap_or_default(), ..held })
     }
 
     /// Has the group run this version of a plugin, once a majority has it. `force` also accepts a version that does
@@ -272,15 +266,12 @@ impl PluginTrust {
             included.is_some_and(|it| it != version.digest()) && self.is_included_everywhere();
         let trusted = match &before {
             // To accept the version that runs declines the included one.
-            Some(before) if known == Some(digest) => Trusted {
-                replaces_included,
-                ..before.document.clone()
-            },
-            _ => Trusted {
-                previous: known,
-                replaces_included,
-                ..Trusted::new(&version, digest, by)
-            },
+            Some(before) if known == Some(digest) => {
+                Trusted { replaces_included, ..before.document.clone() }
+            }
+            _ => {
+                Trusted { previous: known, replaces_included, ..Trusted::new(&version, digest, by) }
+            }
         };
         if before.as_ref().is_none_or(|it| it.document != trusted) {
             let read = before.map_or(Revision::ZERO, |before| before.modified);
@@ -297,12 +288,7 @@ impl PluginTrust {
             let _ = self.load(name).await;
         }
         self.plugins.choose(version.clone());
-        Ok(Accepted {
-            name: name.to_owned(),
-            version: manifest.version.clone(),
-            digest,
-            members,
-        })
+        Ok(Accepted { name: name.to_owned(), version: manifest.version.clone(), digest, members })
     }
 
     /// Trusts the version that a plugin's first user has found. Does nothing if the group trusts one already.
@@ -454,15 +440,9 @@ mod tests {
         let data = home.path().join("data");
         let member = start_ready(&data).await;
         let secret = SecretKey::parse(&SecretKey::generate().unwrap()).unwrap();
-        let signers = Signers {
-            keys: vec![secret.public()],
-            are_required: true,
-        };
+        let signers = Signers { keys: vec![secret.public()], are_required: true };
         let trust = trust_signed(&member, TrustMode::Accepted, &data, signers).await;
-        let unsigned = Package {
-            component: b"a component".to_vec(),
-            signature: None,
-        };
+        let unsigned = Package { component: b"a component".to_vec(), signature: None };
         let digest = Digest::of(&unsigned.component);
         // It was kept before signatures were required.
         trust.keep(digest, unsigned.clone()).await.unwrap();
@@ -474,10 +454,7 @@ mod tests {
         assert!(refused.contains("`portolan plugin sign FILE"), "{refused}");
 
         let signature = secret.sign(&unsigned.component, "alidns 0.1.0");
-        let signed = Package {
-            signature: Some(signature),
-            ..unsigned
-        };
+        let signed = Package { signature: Some(signature), ..unsigned };
         trust.keep(digest, signed.clone()).await.unwrap();
         assert_eq!(trust.obtain(digest).await.unwrap(), signed);
         member.lifecycle().shutdown().await.unwrap();

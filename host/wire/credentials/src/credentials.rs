@@ -34,11 +34,7 @@ struct Learned {
 impl Credentials {
     /// The values that the operator has given, for a plugin with these credentials in its manifest.
     pub fn new(asks: Vec<CredentialAsk>, given: BTreeMap<String, SecretString>) -> Self {
-        Self {
-            asks,
-            given,
-            learned: Mutex::default(),
-        }
+        Self { asks, given, learned: Mutex::default() }
     }
 
     /// Adds a value. It gets the usual uses if it is not declared.
@@ -57,11 +53,7 @@ impl Credentials {
             None => self.given.contains_key(&ask.name),
             Some(_) => tokens.is_fresh(&ask.name, now),
         };
-        self.asks
-            .iter()
-            .filter(is_held)
-            .map(|ask| ask.name.clone())
-            .collect()
+        self.asks.iter().filter(is_held).map(|ask| ask.name.clone()).collect()
     }
 
     /// Has the plugin renew a token. It is still masked.
@@ -82,11 +74,7 @@ impl Credentials {
             return Err(CredentialError::OtherUse(name, purpose));
         }
         let Some(token) = &ask.token else {
-            return self
-                .given
-                .get(&name)
-                .cloned()
-                .ok_or(CredentialError::NotHeld(name));
+            return self.given.get(&name).cloned().ok_or(CredentialError::NotHeld(name));
         };
         let tokens = &self.learned.lock().tokens;
         match tokens.value(&name) {
@@ -158,11 +146,7 @@ impl Credentials {
         }
         // The mask comes first: taking a token out can cut a secret in two, and neither half would be recognised.
         let mask = self.mask();
-        for bytes in headers
-            .iter_mut()
-            .map(|(_, value)| value)
-            .chain([&mut *body])
-        {
+        for bytes in headers.iter_mut().map(|(_, value)| value).chain([&mut *body]) {
             *bytes = mask.apply(std::mem::take(bytes));
         }
         for token in found {
@@ -238,25 +222,12 @@ mod tests {
         credentials.give("key", "a ?\"");
         let written =
             Encoding::ALL.map(|it| joined(&credentials, &[Part::Secret("key".into(), it)]));
-        assert_eq!(
-            written,
-            [
-                "a ?\"",
-                "YSA/Ig==",
-                "YSA_Ig",
-                "61203f22",
-                "a ?\\\"",
-                "a%20%3F%22"
-            ]
-        );
+        assert_eq!(written, ["a ?\"", "YSA/Ig==", "YSA_Ig", "61203f22", "a ?\\\"", "a%20%3F%22"]);
 
         // RFC 7617, 2.
         credentials.give("key", "open sesame");
         let pair = Part::BasicPair([Word::Text("Aladdin".into()), Word::Credential("key".into())]);
-        assert_eq!(
-            joined(&credentials, &[pair]),
-            "QWxhZGRpbjpvcGVuIHNlc2FtZQ=="
-        );
+        assert_eq!(joined(&credentials, &[pair]), "QWxhZGRpbjpvcGVuIHNlc2FtZQ==");
     }
 
     #[test]
@@ -299,12 +270,9 @@ mod tests {
         let now = Instant::now();
         assert_eq!(credentials.mask().text("one+"), "one+");
 
-        let mut headers = [
-            ("x-token", "t;wo"),
-            ("set-cookie", "sid=three; Secure"),
-            ("set-cookie", "lang=en"),
-        ]
-        .map(|(name, value)| (name.into(), value.into()));
+        let mut headers =
+            [("x-token", "t;wo"), ("set-cookie", "sid=three; Secure"), ("set-cookie", "lang=en")]
+                .map(|(name, value)| (name.into(), value.into()));
         let mut body = br#"{"data": {"token": "\u006fne+"}, "ttl": "100"}"#.to_vec();
         credentials.take_tokens(&mut headers, &mut body, now);
         assert_eq!(body, br#"{"data":{"token":"[masked]"},"ttl":"100"}"#);
@@ -313,11 +281,7 @@ mod tests {
         let parts = Part::of_template(b"{{a}} {{b}} {{c}}").unwrap();
         assert_eq!(joined(&credentials, &parts), "one+ t;wo three");
 
-        let after = |seconds| {
-            credentials
-                .names(now + Duration::from_secs(seconds))
-                .concat()
-        };
+        let after = |seconds| credentials.names(now + Duration::from_secs(seconds)).concat();
         assert_eq!([89, 90, 270, 900].map(after), ["abc", "bc", "c", ""]);
         credentials.forget("a", now);
         assert_eq!(after(0), "bc");

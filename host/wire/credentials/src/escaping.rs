@@ -158,10 +158,7 @@ fn unicode(rest: &[u8]) -> Option<(usize, char)> {
 }
 
 fn entity(rest: &[u8]) -> Option<(usize, Meaning)> {
-    let end = rest
-        .iter()
-        .take(LONGEST_ENTITY)
-        .position(|it| *it == b';')?;
+    let end = rest.iter().take(LONGEST_ENTITY).position(|it| *it == b';')?;
     let meaning = match &rest[..end] {
         [b'#', b'x' | b'X', digits @ ..] => Meaning::Char(char::from_u32(number(digits, 16)?)?),
         [b'#', digits @ ..] => Meaning::Char(char::from_u32(number(digits, 10)?)?),
@@ -179,8 +176,7 @@ fn hex_byte(rest: &[u8]) -> Option<Meaning> {
 fn number(digits: &[u8], radix: u32) -> Option<u32> {
     digits.first()?;
     digits.iter().try_fold(0_u32, |sum, digit| {
-        sum.checked_mul(radix)?
-            .checked_add(char::from(*digit).to_digit(radix)?)
+        sum.checked_mul(radix)?.checked_add(char::from(*digit).to_digit(radix)?)
     })
 }
 
@@ -193,21 +189,13 @@ mod tests {
     #[test]
     fn escapes_are_undone_and_what_only_looks_like_one_stays() {
         for (escaping, text, plain) in [
-            (
-                Escaping::Percent,
-                "%2f%2F%252f %+1 %z %4",
-                "//%2f %+1 %z %4",
-            ),
+            (Escaping::Percent, "%2f%2F%252f %+1 %z %4", "//%2f %+1 %z %4"),
             (
                 Escaping::Backslash,
                 r"\u0026\x26\/\\n\n\ud83d\ude00 \ud83d \q \",
                 "&&/\\n\n😀 \\ud83d \\q \\",
             ),
-            (
-                Escaping::Entity,
-                "&amp;lt;&#47;&#x2F;&#233; &; &#; &no; &",
-                "&lt;//é &; &#; &no; &",
-            ),
+            (Escaping::Entity, "&amp;lt;&#47;&#x2F;&#233; &; &#; &no; &", "&lt;//é &; &#; &no; &"),
         ] {
             assert_eq!(escaping.undo(text.as_bytes()).unwrap(), plain.as_bytes());
             assert_eq!(escaping.undo(b"plain"), None);

@@ -46,13 +46,8 @@ impl Mask {
         };
         // It fails only for gigabytes of patterns.
         let patterns = AhoCorasick::builder().kind(Some(kind)).build(all());
-        let pass = |patterns| Pass {
-            patterns,
-            first_excerpt: forms.whole.len(),
-        };
-        Self {
-            passes: patterns.into_iter().map(pass).collect(),
-        }
+        let pass = |patterns| Pass { patterns, first_excerpt: forms.whole.len() };
+        Self { passes: patterns.into_iter().map(pass).collect() }
     }
 
     /// A mask that applies another one to what this one leaves.
@@ -201,10 +196,7 @@ mod tests {
     #[test]
     fn a_known_value_that_overlaps_a_secret_does_not_uncover_it() {
         let mask = Mask::new([SECRET.as_bytes(), b"james"]);
-        assert_eq!(
-            mask.text(&format!("jame{SECRET}, james")),
-            "[masked], [masked]"
-        );
+        assert_eq!(mask.text(&format!("jame{SECRET}, james")), "[masked], [masked]");
     }
 
     #[test]

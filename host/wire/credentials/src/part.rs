@@ -6,11 +6,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use serde_json::Value;
 
 /// All but the unreserved characters of RFC 3986.
-const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
-    .remove(b'-')
-    .remove(b'.')
-    .remove(b'_')
-    .remove(b'~');
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// A piece of a text.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,14 +46,8 @@ pub enum Encoding {
 }
 
 impl Encoding {
-    pub(crate) const ALL: [Self; 6] = [
-        Self::Raw,
-        Self::Base64,
-        Self::Base64Url,
-        Self::Hex,
-        Self::Json,
-        Self::Form,
-    ];
+    pub(crate) const ALL: [Self; 6] =
+        [Self::Raw, Self::Base64, Self::Base64Url, Self::Hex, Self::Json, Self::Form];
 
     pub(crate) fn apply(self, value: &[u8]) -> Vec<u8> {
         match self {

@@ -70,18 +70,14 @@ impl Hash {
 
     fn digest(self, message: &[u8]) -> Vec<u8> {
         match self.in_ring() {
-            Some(hash) => digest::digest(hash.digest_algorithm(), message)
-                .as_ref()
-                .to_vec(),
+            Some(hash) => digest::digest(hash.digest_algorithm(), message).as_ref().to_vec(),
             None => Md5::digest(message).to_vec(),
         }
     }
 
     fn hmac(self, key: &[u8], message: &[u8]) -> Result<Vec<u8>, CredentialError> {
         if let Some(hash) = self.in_ring() {
-            return Ok(hmac::sign(&hmac::Key::new(hash, key), message)
-                .as_ref()
-                .to_vec());
+            return Ok(hmac::sign(&hmac::Key::new(hash, key), message).as_ref().to_vec());
         }
         let mac = Hmac::<Md5>::new_from_slice(key);
         let mac = mac.map_err(|error| CredentialError::Invalid(error.to_string()))?;
@@ -163,9 +159,7 @@ impl Credentials {
 fn sign(key: &[u8], algorithm: Algorithm, data: &[u8]) -> Option<Vec<u8>> {
     let random = SystemRandom::new();
     let rsa = |padding: &'static dyn RsaEncoding| {
-        let pair = RsaKeyPair::from_pkcs8(key)
-            .or_else(|_| RsaKeyPair::from_der(key))
-            .ok()?;
+        let pair = RsaKeyPair::from_pkcs8(key).or_else(|_| RsaKeyPair::from_der(key)).ok()?;
         let mut signature = vec![0; pair.public().modulus_len()];
         pair.sign(padding, &random, data, &mut signature).ok()?;
         Some(signature)

@@ -55,14 +55,10 @@ impl TokenAsk {
             Place::Json(pointer) => Some(pointer),
             Place::Header(_) | Place::Cookie(_) => None,
         };
-        match own
-            .into_iter()
-            .chain(&self.expires_in)
-            .find(|it| !it.starts_with('/'))
-        {
-            Some(wrong) => Err(format!(
-                "{wrong:?} is no JSON pointer; write one like `/access_token`"
-            )),
+        match own.into_iter().chain(&self.expires_in).find(|it| !it.starts_with('/')) {
+            Some(wrong) => {
+                Err(format!("{wrong:?} is no JSON pointer; write one like `/access_token`"))
+            }
             None => Ok(()),
         }
     }
@@ -130,10 +126,7 @@ fn take_field(body: &mut Vec<u8>, pointer: &str) -> Option<String> {
 /// Takes what follows `prefix`, up to the attributes of a cookie. Of several headers, the last one counts.
 fn take_header(headers: &mut [Header], name: &str, prefix: &str) -> Option<String> {
     let mut token = None;
-    for (_, value) in headers
-        .iter_mut()
-        .filter(|(it, _)| it.eq_ignore_ascii_case(name))
-    {
+    for (_, value) in headers.iter_mut().filter(|(it, _)| it.eq_ignore_ascii_case(name)) {
         let text = String::from_utf8_lossy(value);
         let Some(rest) = text.strip_prefix(prefix) else {
             continue;

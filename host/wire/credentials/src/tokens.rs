@@ -43,18 +43,13 @@ impl Tokens {
 
     /// Whether this token has this value, or has had it.
     pub(crate) fn has_had(&self, name: &str, value: &str) -> bool {
-        self.all()
-            .any(|(own, known)| own == name && known.expose_secret() == value)
+        self.all().any(|(own, known)| own == name && known.expose_secret() == value)
     }
 
     pub(crate) fn keep(&mut self, name: &str, value: &str, renew_at: Instant) {
-        let token = Token {
-            value: value.into(),
-            renew_at,
-        };
+        let token = Token { value: value.into(), renew_at };
         let before = self.current.insert(name.to_owned(), token);
-        self.replaced
-            .extend(before.map(|token| (name.to_owned(), token.value)));
+        self.replaced.extend(before.map(|token| (name.to_owned(), token.value)));
         self.replaced.retain(|(_, it)| it.expose_secret() != value);
         while self.replaced.len() > MOST_REPLACED || self.replaced_bytes() > REPLACED_BYTES {
             self.replaced.pop_front();

@@ -34,10 +34,7 @@ pub fn encode(rtype: &str, text: &str, names: &Names<'_>) -> Result<Vec<u8>, Str
         (Some(octets), _) => raw(octets)
             .ok_or_else(|| wrong(text, "of the form `\\# 2 0a00`: a length and its octets")),
         (None, Some(known)) => fields(known, text, names),
-        (None, None) => Err(wrong(
-            text,
-            &format!("{rtype} data in octets, as `\\# 2 0a00`"),
-        )),
+        (None, None) => Err(wrong(text, &format!("{rtype} data in octets, as `\\# 2 0a00`"))),
     }
 }
 

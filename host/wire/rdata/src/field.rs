@@ -44,11 +44,7 @@ pub(crate) enum Size {
 }
 
 const fn field(encode: Encode, decode: Decode, size: Size) -> Field {
-    Field {
-        encode,
-        decode,
-        size,
-    }
+    Field { encode, decode, size }
 }
 
 pub(crate) const IPV4: Field = field(encode_ipv4, decode_ipv4, Size::Octets(4));

@@ -68,16 +68,10 @@ fn angle(words: &mut Words<'_>, sides: [&str; 2], most: u32) -> Result<u32, Stri
             if angle > most * UNITS[0] || units.len() == UNITS.len() {
                 return Err(format!("is not up to {most} degrees before {side}"));
             }
-            return Ok(if side == positive {
-                ORIGIN + angle
-            } else {
-                ORIGIN - angle
-            });
+            return Ok(if side == positive { ORIGIN + angle } else { ORIGIN - angle });
         }
         let Some(unit) = units.next() else {
-            return Err(format!(
-                "has `{word}` where {positive} or {negative} belongs"
-            ));
+            return Err(format!("has `{word}` where {positive} or {negative} belongs"));
         };
         let below = if *unit == UNITS[0] { most } else { 59 };
         angle += match word.split_once('.') {
@@ -102,9 +96,7 @@ fn push_angle(text: &mut String, number: u32, sides: [&str; 2], most: u32) -> Op
 
 fn thousandths(digits: &str) -> Result<u32, String> {
     if !(1..=3).contains(&digits.len()) {
-        return Err(format!(
-            "has a part of `.{digits}`, and a second has three places"
-        ));
+        return Err(format!("has a part of `.{digits}`, and a second has three places"));
     }
     Ok(number(digits, 999)? * 10_u32.pow(3 - digits.len() as u32))
 }

@@ -134,9 +134,7 @@ mod tests {
         assert_eq!(encode("A.bC."), encode("a.bc"));
         assert_eq!(encode(r"\065"), encode("a"));
         let long = "a".repeat(64);
-        for wrong in [
-            "", "..", "a..b", ".a", "a b", r"a\", r"\30", r"\300", "é", &long,
-        ] {
+        for wrong in ["", "..", "a..b", ".a", "a b", r"a\", r"\30", r"\300", "é", &long] {
             assert_eq!(encode(wrong), None, "{wrong}");
         }
     }

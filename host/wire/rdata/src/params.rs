@@ -59,9 +59,7 @@ pub(crate) fn encode(words: &mut Words<'_>, data: &mut Vec<u8>) -> Result<(), St
 
 /// The first mandatory key that is missing (RFC 9460 §8).
 fn missing(mandatory: &[u8], keys: &[u16]) -> Option<u16> {
-    let mut wanted = mandatory
-        .chunks_exact(2)
-        .map(|key| u16::from_be_bytes([key[0], key[1]]));
+    let mut wanted = mandatory.chunks_exact(2).map(|key| u16::from_be_bytes([key[0], key[1]]));
     wanted.find(|key| *key == MANDATORY || !keys.contains(key))
 }
 
@@ -77,10 +75,7 @@ pub(crate) fn decode(mut data: &[u8], text: &mut String) -> Option<()> {
             return None;
         }
         if key == MANDATORY {
-            value
-                .chunks(2)
-                .is_sorted_by(|one, other| one < other)
-                .then_some(())?;
+            value.chunks(2).is_sorted_by(|one, other| one < other).then_some(())?;
             mandatory = value;
         }
         if !keys.is_empty() {
@@ -98,9 +93,7 @@ pub(crate) fn decode(mut data: &[u8], text: &mut String) -> Option<()> {
 }
 
 fn key(name: &str) -> Result<u16, String> {
-    let known = KEYS
-        .iter()
-        .position(|known| known.eq_ignore_ascii_case(name));
+    let known = KEYS.iter().position(|known| known.eq_ignore_ascii_case(name));
     if let Some(known) = known {
         return Ok(known as u16);
     }
@@ -201,9 +194,7 @@ fn show(key: u16, mut value: &[u8]) -> Option<Vec<u8>> {
                 }
                 item
             }
-            PORT => u16::from_be_bytes(take(&mut value)?)
-                .to_string()
-                .into_bytes(),
+            PORT => u16::from_be_bytes(take(&mut value)?).to_string().into_bytes(),
             IPV4_HINT => Ipv4Addr::from(take(&mut value)?).to_string().into_bytes(),
             IPV6_HINT => Ipv6Addr::from(take(&mut value)?).to_string().into_bytes(),
             ECH => {

@@ -73,13 +73,9 @@ mod tests {
     /// From RFC 4648, section 10.
     #[test]
     fn base_64_comes_and_goes() {
-        for (octets, expected) in [
-            ("", ""),
-            ("f", "Zg=="),
-            ("fo", "Zm8="),
-            ("foo", "Zm9v"),
-            ("foobar", "Zm9vYmFy"),
-        ] {
+        for (octets, expected) in
+            [("", ""), ("f", "Zg=="), ("fo", "Zm8="), ("foo", "Zm9v"), ("foobar", "Zm9vYmFy")]
+        {
             let mut text = String::new();
             push_base64(&mut text, octets.as_bytes());
             assert_eq!(text, expected);

@@ -58,9 +58,7 @@ impl<'a> Words<'a> {
 
 /// The octets of a word, without quotation marks and escapes.
 pub fn unescape(word: &str) -> Result<Vec<u8>, String> {
-    let inside = word
-        .strip_prefix('"')
-        .and_then(|rest| rest.strip_suffix('"'));
+    let inside = word.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
     let mut rest = inside.unwrap_or(word).as_bytes();
     let mut octets = Vec::with_capacity(rest.len());
     while !rest.is_empty() {
@@ -74,13 +72,7 @@ pub fn unescape(word: &str) -> Result<Vec<u8>, String> {
 /// The first octet of a text without its escape, and what follows it.
 pub(crate) fn unescaped(text: &[u8]) -> Result<(u8, &[u8]), String> {
     match text {
-        [
-            b'\\',
-            a @ b'0'..=b'9',
-            b @ b'0'..=b'9',
-            c @ b'0'..=b'9',
-            after @ ..,
-        ] => {
+        [b'\\', a @ b'0'..=b'9', b @ b'0'..=b'9', c @ b'0'..=b'9', after @ ..] => {
             let digit = |byte: &u8| u16::from(byte - b'0');
             let code = digit(a) * 100 + digit(b) * 10 + digit(c);
             let octet = u8::try_from(code).map_err(|_| format!("`\\{code}` is above \\255"))?;

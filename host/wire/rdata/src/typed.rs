@@ -37,10 +37,7 @@ mod tests {
     #[test]
     fn only_what_cannot_be_meant_is_replaced() {
         assert_eq!(narrow("ＣＴ－ｇｄ１（华东）"), "CT-gd1（华东）");
-        assert_eq!(
-            plain_spaces("a\u{a0}\"b\\\"\u{a0}\"\u{3000}c"),
-            "a \"b\\\"\u{a0}\" c"
-        );
+        assert_eq!(plain_spaces("a\u{a0}\"b\\\"\u{a0}\"\u{3000}c"), "a \"b\\\"\u{a0}\" c");
         assert_eq!(plain_spaces("; 5\"\na\u{a0}b"), "; 5\"\na b");
     }
 }

@@ -22,12 +22,7 @@ const fn rtype(
     fields: &'static [Field],
     shape: &'static str,
 ) -> Rtype {
-    Rtype {
-        name,
-        code,
-        fields,
-        shape,
-    }
+    Rtype { name, code, fields, shape }
 }
 
 /// The types that all providers have.
@@ -39,12 +34,7 @@ pub(crate) const COMMON: &[Rtype] = &[
     rtype("MX", 15, &[U16, NAME], "preference host"),
     rtype("NS", 2, &[NAME], "host"),
     rtype("PTR", 12, &[NAME], "host"),
-    rtype(
-        "SRV",
-        33,
-        &[U16, U16, U16, NAME],
-        "priority weight port host",
-    ),
+    rtype("SRV", 33, &[U16, U16, U16, NAME], "priority weight port host"),
     rtype("TXT", 16, &[TEXTS], "text"),
 ];
 
@@ -78,12 +68,7 @@ const RARE: &[Rtype] = &[
     rtype("HINFO", 13, &[TEXT, TEXT], "cpu system"),
     rtype("HTTPS", 65, SERVICE, SERVICE_SHAPE),
     rtype("KX", 36, &[U16, NAME], "preference host"),
-    rtype(
-        "LOC",
-        29,
-        &[LOCATION],
-        "latitude longitude altitude size precisions",
-    ),
+    rtype("LOC", 29, &[LOCATION], "latitude longitude altitude size precisions"),
     rtype(
         "NAPTR",
         35,
@@ -101,13 +86,8 @@ const RARE: &[Rtype] = &[
 ];
 
 /// Types that servers generate: nobody writes records of them.
-const MADE_BY_SERVERS: [(&str, u16); 5] = [
-    ("SOA", 6),
-    ("RRSIG", 46),
-    ("NSEC", 47),
-    ("NSEC3", 50),
-    ("NSEC3PARAM", 51),
-];
+const MADE_BY_SERVERS: [(&str, u16); 5] =
+    [("SOA", 6), ("RRSIG", 46), ("NSEC", 47), ("NSEC3", 50), ("NSEC3PARAM", 51)];
 
 /// A provider lists this as a type if it also accepts types by number: `TYPE65400`, with contents as
 /// `\# 1 00` (RFC 3597).
@@ -123,9 +103,7 @@ fn all() -> impl Iterator<Item = &'static Rtype> {
 
 /// The names of all known types that appear in messages.
 pub fn types() -> impl Iterator<Item = &'static str> {
-    all()
-        .filter(|rtype| rtype.code != 0)
-        .map(|rtype| rtype.name)
+    all().filter(|rtype| rtype.code != 0).map(|rtype| rtype.name)
 }
 
 /// The number of a type of which people can write records.
@@ -167,8 +145,7 @@ pub(crate) fn number_in_sets(name: &str) -> Option<u16> {
 /// The name of a number in a set of types.
 pub(crate) fn name_in_sets(code: u16) -> Option<Cow<'static, str>> {
     let made = MADE_BY_SERVERS.iter().find(|(_, made)| *made == code);
-    made.map(|(name, _)| Cow::Borrowed(*name))
-        .or_else(|| name_of(code))
+    made.map(|(name, _)| Cow::Borrowed(*name)).or_else(|| name_of(code))
 }
 
 /// Whether servers generate records of this type, so that nobody writes them.

@@ -134,10 +134,7 @@ impl Reader {
         for line in lines(text.strip_prefix('\u{feff}').unwrap_or(text)) {
             let is = |directive: &str| {
                 line.flaw.is_none()
-                    && line
-                        .words
-                        .first()
-                        .is_some_and(|it| it.eq_ignore_ascii_case(directive))
+                    && line.words.first().is_some_and(|it| it.eq_ignore_ascii_case(directive))
             };
             let more = if is("$GENERATE") {
                 self.generate(&line)
@@ -152,11 +149,7 @@ impl Reader {
             };
             entries.extend(more.unwrap_or_else(|reason| {
                 let (reason, line) = (format!("{} {reason}", line.words[0]), line.number);
-                vec![Entry::Problem {
-                    problem: Problem { line, reason },
-                    name: None,
-                    rtype: None,
-                }]
+                vec![Entry::Problem { problem: Problem { line, reason }, name: None, rtype: None }]
             }));
         }
         entries
@@ -168,14 +161,9 @@ impl Reader {
             return Err(wrong());
         };
         // Quotation marks only keep the words of the content together.
-        let bare = content
-            .strip_prefix('"')
-            .and_then(|it| it.strip_suffix('"'));
+        let bare = content.strip_prefix('"').and_then(|it| it.strip_suffix('"'));
         let content = bare.map_or((*content).to_owned(), |it| it.replace("\\\"", "\""));
-        let (template, owner) = (
-            format!("{} {content}", before.join(" ")),
-            self.owner.clone(),
-        );
+        let (template, owner) = (format!("{} {content}", before.join(" ")), self.owner.clone());
         let mut entries = Vec::new();
         for number in generate::numbers(range).ok_or_else(wrong)? {
             let (records, bytes) = MOST_GENERATED;
@@ -186,18 +174,10 @@ impl Reader {
             }
             let text = generate::expand(&template, number).ok_or_else(wrong)?;
             self.generated = (self.generated.0 + 1, self.generated.1 + text.len());
-            let made = lines(&text)
-                .pop()
-                .filter(|it| it.flaw.is_none())
-                .ok_or_else(wrong)?;
-            let record = self.read(&Line {
-                number: line.number,
-                ..made
-            });
-            entries.push(Entry::Record(
-                record.map_err(|why| format!("makes `{text}`: {why}"))?,
-                "",
-            ));
+            let made = lines(&text).pop().filter(|it| it.flaw.is_none()).ok_or_else(wrong)?;
+            let record = self.read(&Line { number: line.number, ..made });
+            entries
+                .push(Entry::Record(record.map_err(|why| format!("makes `{text}`: {why}"))?, ""));
         }
         self.owner = owner;
         Ok(entries)
@@ -265,11 +245,7 @@ impl Reader {
             },
         };
         let line = line.number;
-        Some(Entry::Problem {
-            problem: Problem { line, reason },
-            name,
-            rtype: self.rtype.take(),
-        })
+        Some(Entry::Problem { problem: Problem { line, reason }, name, rtype: self.rtype.take() })
     }
 
     fn read(&mut self, line: &Line<'_>) -> Result<Record, String> {
@@ -289,13 +265,7 @@ impl Reader {
         let (ttl, rtype, content) = self.parts(words)?;
         let ttl = ttl.or(self.default_ttl).or(self.last_ttl);
         let ttl = ttl.ok_or("has no TTL, and there is no $TTL before it")?;
-        Ok(Record {
-            line: line.number,
-            name,
-            rtype,
-            ttl,
-            content,
-        })
+        Ok(Record { line: line.number, name, rtype, ttl, content })
     }
 
     fn obey(&mut self, directive: &str, arguments: &[&str]) -> Result<(), String> {
@@ -332,9 +302,7 @@ impl Reader {
             match upper.as_str() {
                 "IN" | "CLASS1" if !has_class => has_class = true,
                 "CH" | "CHAOS" | "HS" | "HESIOD" | "CS" => {
-                    return Err(format!(
-                        "is of the class {upper}, and zones are of the class IN"
-                    ));
+                    return Err(format!("is of the class {upper}, and zones are of the class IN"));
                 }
                 // The class that cli53 gives to them.
                 "AWS" => {
@@ -388,9 +356,7 @@ impl Reader {
         let whole = match written {
             _ if ends_in_dot(written) => written.to_owned(),
             _ if self.origin_is_lost => {
-                return Err(format!(
-                    "`{written}` is relative to an $ORIGIN that cannot be read"
-                ));
+                return Err(format!("`{written}` is relative to an $ORIGIN that cannot be read"));
             }
             "@" => return Ok(self.origin.clone()),
             _ if self.origin == "." => written.to_owned(),
@@ -411,9 +377,7 @@ impl Reader {
 
 /// Whether the name ends in a dot that is not escaped.
 fn ends_in_dot(name: &str) -> bool {
-    let before = name
-        .strip_suffix('.')
-        .map(|rest| rest.len() - rest.trim_end_matches('\\').len());
+    let before = name.strip_suffix('.').map(|rest| rest.len() - rest.trim_end_matches('\\').len());
     before.is_some_and(|backslashes| backslashes % 2 == 0)
 }
 

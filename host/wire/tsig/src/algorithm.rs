@@ -20,13 +20,8 @@ pub enum Algorithm {
 
 impl Algorithm {
     /// All of them.
-    pub const ALL: [Self; 5] = [
-        Self::HmacSha1,
-        Self::HmacSha224,
-        Self::HmacSha256,
-        Self::HmacSha384,
-        Self::HmacSha512,
-    ];
+    pub const ALL: [Self; 5] =
+        [Self::HmacSha1, Self::HmacSha224, Self::HmacSha256, Self::HmacSha384, Self::HmacSha512];
 
     /// Its name in messages and in servers' configurations.
     pub fn name(self) -> &'static str {
@@ -88,10 +83,7 @@ impl<M: Mac> Digesting for M {
 }
 
 fn begin<M: Mac + KeyInit + Send + Sync + 'static>(key: &[u8]) -> Running {
-    #[expect(
-        clippy::expect_used,
-        reason = "HMAC takes keys of any length (RFC 2104)"
-    )]
+    #[expect(clippy::expect_used, reason = "HMAC takes keys of any length (RFC 2104)")]
     let mac = <M as Mac>::new_from_slice(key).expect("any key length");
     Box::new(mac)
 }

@@ -107,14 +107,7 @@ impl Dialogue {
         if bytes.len() > MAX_MESSAGE {
             return Err(fail("is longer than 65,535 octets with its signature"));
         }
-        let dialogue = Self {
-            id,
-            opcode: opcode(message),
-            expect,
-            heard: 0,
-            soas: 0,
-            seal,
-        };
+        let dialogue = Self { id, opcode: opcode(message), expect, heard: 0, soas: 0, seal };
         Ok((dialogue, bytes))
     }
 
@@ -136,10 +129,7 @@ impl Dialogue {
             let text = "the zone ends without a signature".to_owned();
             return Err(Fault::BadSignature(text));
         }
-        Ok(Heard {
-            message: stripped,
-            last,
-        })
+        Ok(Heard { message: stripped, last })
     }
 
     /// Checks the signature, and returns the message without it.
@@ -163,9 +153,9 @@ impl Dialogue {
         };
         match (&mut self.seal, tsig) {
             (None, None) => Ok(message.to_vec()),
-            (None, Some(_)) => Err(Fault::Garbled(
-                "the answer is signed, the request was not".to_owned(),
-            )),
+            (None, Some(_)) => {
+                Err(Fault::Garbled("the answer is signed, the request was not".to_owned()))
+            }
             (Some(seal), Some(tsig)) => {
                 let (id, first) = (self.id, self.heard == 0);
                 seal.check(message, &tsig, id, first, now)?;
@@ -218,11 +208,7 @@ impl Seal {
     /// The chain after a message with this MAC.
     fn after(key: Key, mac: &[u8]) -> Self {
         let running = chained(&key, mac);
-        Self {
-            key,
-            running,
-            unsigned: 0,
-        }
+        Self { key, running, unsigned: 0 }
     }
 
     /// Checks a signed answer (section 5.3).
@@ -247,16 +233,9 @@ impl Seal {
         let fresh = chained(&self.key, &tsig.mac);
         let mut running = std::mem::replace(&mut self.running, fresh);
         running.add(&without_tsig(message, tsig));
-        running.add(&if first {
-            tsig.variables()
-        } else {
-            tsig.timers()
-        });
+        running.add(&if first { tsig.variables() } else { tsig.timers() });
         if tsig.original_id != id || !running.matches(&tsig.mac) {
-            return Err(bad(format!(
-                "the answer's signature does not fit the key {}",
-                self.key
-            )));
+            return Err(bad(format!("the answer's signature does not fit the key {}", self.key)));
         }
         if tsig.error != 0 {
             return Err(self.refused(tsig));
@@ -277,9 +256,10 @@ impl Seal {
             16 => format!("BADSIG: the server has another secret for the key {key}"),
             17 => format!("BADKEY: the server does not know the key {key}"),
             18 => {
-                let clock = tsig.other.iter().fold(0, |time: u64, octet| {
-                    time.wrapping_shl(8) | u64::from(*octet)
-                });
+                let clock = tsig
+                    .other
+                    .iter()
+                    .fold(0, |time: u64, octet| time.wrapping_shl(8) | u64::from(*octet));
                 format!(
                     "BADTIME: the clocks differ too much: the request was signed with the key {key} \
                      at {} seconds since 1970, when the server's clock said {clock}",

@@ -56,11 +56,7 @@ impl SignedRequest {
             return None;
         }
         let tsig = Tsig::read(message, at)?;
-        Some(Self {
-            id: number(message, 0)?,
-            message: without_tsig(message, &tsig),
-            tsig,
-        })
+        Some(Self { id: number(message, 0)?, message: without_tsig(message, &tsig), tsig })
     }
 
     /// The request as it was before it was signed.

@@ -14,12 +14,7 @@ const ID: u16 = 0x1234;
 const SECRET: &[u8] = b"a secret of thirty-two octets!!!";
 
 fn key() -> Key {
-    Key::new(
-        "Key.Example",
-        Algorithm::HmacSha256,
-        &STANDARD.encode(SECRET),
-    )
-    .unwrap()
+    Key::new("Key.Example", Algorithm::HmacSha256, &STANDARD.encode(SECRET)).unwrap()
 }
 
 /// A question for the SOA of `example`.
@@ -57,13 +52,8 @@ struct Says {
     name: &'static [u8],
 }
 
-const FINE: Says = Says {
-    time: NOW,
-    error: 0,
-    other: &[],
-    secret: SECRET,
-    name: b"\x03key\x07example\x00",
-};
+const FINE: Says =
+    Says { time: NOW, error: 0, other: &[], secret: SECRET, name: b"\x03key\x07example\x00" };
 
 impl Server {
     /// Takes a request, whose signature is right.
@@ -78,11 +68,7 @@ impl Server {
         expected.update(&plain);
         expected.update(&variables(FINE));
         assert_eq!(expected.finalize().into_bytes().to_vec(), last_mac);
-        Self {
-            last_mac,
-            unsigned: Vec::new(),
-            first: true,
-        }
+        Self { last_mac, unsigned: Vec::new(), first: true }
     }
 
     fn sign(&mut self, message: &[u8], says: Says) -> Vec<u8> {
@@ -178,38 +164,16 @@ fn an_answer_that_anyone_could_have_sent_is_not_believed() {
     let text = "the answer (NOERROR) is not signed with the key `Key.Example` (hmac-sha256)";
     assert_eq!(unsigned, Fault::BadSignature(text.to_owned()));
     let text = "the answer (REFUSED) is not signed with the key `Key.Example` (hmac-sha256)";
-    let refusal = Fault::UnsignedRefusal {
-        code: 5,
-        text: text.to_owned(),
-    };
+    let refusal = Fault::UnsignedRefusal { code: 5, text: text.to_owned() };
     assert_eq!(fault(&answer(5, &[]), Expect::Zone), refusal);
     for (says, now, expected) in [
-        (
-            Says {
-                secret: b"another",
-                ..FINE
-            },
-            NOW,
-            "does not fit",
-        ),
-        (
-            Says {
-                name: b"\x05other\x00",
-                ..FINE
-            },
-            NOW,
-            "another key",
-        ),
+        (Says { secret: b"another", ..FINE }, NOW, "does not fit"),
+        (Says { name: b"\x05other\x00", ..FINE }, NOW, "another key"),
         (FINE, NOW + 301, "by the server's clock"),
     ] {
         let (mut dialogue, mut server) = open(Expect::Answer);
-        let fault = dialogue
-            .hear(&server.sign(&answer(0, &[6]), says), now)
-            .unwrap_err();
-        assert!(
-            matches!(&fault, Fault::BadSignature(text) if text.contains(expected)),
-            "{fault}"
-        );
+        let fault = dialogue.hear(&server.sign(&answer(0, &[6]), says), now).unwrap_err();
+        assert!(matches!(&fault, Fault::BadSignature(text) if text.contains(expected)), "{fault}");
     }
     let (mut dialogue, mut server) = open(Expect::Answer);
     let mut changed = server.sign(&answer(0, &[6]), FINE);
@@ -230,20 +194,11 @@ fn a_server_that_refuses_the_signature_is_quoted() {
         let (mut dialogue, _) = open(Expect::Answer);
         let refusal = sealed(&answer(9, &[]), Says { error, ..FINE }, &[]);
         let fault = dialogue.hear(&refusal, NOW).unwrap_err();
-        assert!(
-            matches!(&fault, Fault::KeyRefused(text) if text.starts_with(expected)),
-            "{fault}"
-        );
+        assert!(matches!(&fault, Fault::KeyRefused(text) if text.starts_with(expected)), "{fault}");
     }
     let (mut dialogue, mut server) = open(Expect::Answer);
-    let late = Says {
-        error: 18,
-        other: &[0, 0, 0, 0, 3, 232],
-        ..FINE
-    };
-    let fault = dialogue
-        .hear(&server.sign(&answer(9, &[]), late), NOW)
-        .unwrap_err();
+    let late = Says { error: 18, other: &[0, 0, 0, 0, 3, 232], ..FINE };
+    let fault = dialogue.hear(&server.sign(&answer(9, &[]), late), NOW).unwrap_err();
     assert!(
         matches!(&fault, Fault::KeyRefused(text) if text.contains("when the server's clock said 1000")),
         "{fault}"
@@ -271,25 +226,19 @@ fn a_zone_ends_with_the_soa_that_it_began_with() {
 #[test]
 fn a_zone_that_is_torn_or_not_signed_to_its_end_is_no_zone() {
     let (mut dialogue, mut server) = open(Expect::Zone);
-    dialogue
-        .hear(&server.sign(&answer(0, &[6]), FINE), NOW)
-        .unwrap();
+    dialogue.hear(&server.sign(&answer(0, &[6]), FINE), NOW).unwrap();
     let fault = dialogue.hear(&answer(0, &[1, 6]), NOW).unwrap_err();
     assert!(matches!(fault, Fault::BadSignature(_)), "{fault}");
 
     let (mut dialogue, mut server) = open(Expect::Zone);
-    dialogue
-        .hear(&server.sign(&answer(0, &[6]), FINE), NOW)
-        .unwrap();
+    dialogue.hear(&server.sign(&answer(0, &[6]), FINE), NOW).unwrap();
     dialogue.hear(&answer(0, &[1]), NOW).unwrap();
     let skips_one = server.sign(&answer(0, &[6]), FINE);
     let fault = dialogue.hear(&skips_one, NOW).unwrap_err();
     assert!(matches!(fault, Fault::BadSignature(_)), "{fault}");
 
     let (mut dialogue, mut server) = open(Expect::Zone);
-    dialogue
-        .hear(&server.sign(&answer(0, &[6]), FINE), NOW)
-        .unwrap();
+    dialogue.hear(&server.sign(&answer(0, &[6]), FINE), NOW).unwrap();
     for _ in 0..99 {
         dialogue.hear(&answer(0, &[1]), NOW).unwrap();
     }
@@ -297,9 +246,7 @@ fn a_zone_that_is_torn_or_not_signed_to_its_end_is_no_zone() {
     assert!(matches!(fault, Fault::BadSignature(_)), "{fault}");
 
     let (mut dialogue, mut server) = open(Expect::Zone);
-    let fault = dialogue
-        .hear(&server.sign(&answer(0, &[1]), FINE), NOW)
-        .unwrap_err();
+    let fault = dialogue.hear(&server.sign(&answer(0, &[1]), FINE), NOW).unwrap_err();
     assert!(matches!(fault, Fault::Garbled(_)), "{fault}");
 }
 
@@ -316,10 +263,7 @@ fn what_is_no_answer_is_told_from_what_is_not_signed() {
 fn what_is_no_request_is_refused() {
     let refused = |message: &[u8]| {
         let opened = Dialogue::open(message, Some(key()), ID, NOW, Expect::Answer);
-        opened
-            .err()
-            .map(|error| error.to_string())
-            .unwrap_or_default()
+        opened.err().map(|error| error.to_string()).unwrap_or_default()
     };
     assert!(refused(b"short").contains("malformed"));
     assert!(refused(&answer(0, &[])).contains("is an answer"));

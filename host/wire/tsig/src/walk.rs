@@ -49,12 +49,7 @@ pub(crate) fn records(message: &[u8]) -> Option<Vec<Located>> {
             let rdata = fixed + 10..fixed + 10 + length;
             at = rdata.end;
             message.get(rdata.clone())?;
-            records.push(Located {
-                section,
-                start,
-                rtype,
-                rdata,
-            });
+            records.push(Located { section, start, rtype, rdata });
         }
     }
     (at == message.len()).then_some(records)
@@ -110,9 +105,7 @@ pub(crate) fn name(message: &[u8], start: usize) -> Option<(Vec<u8>, usize)> {
 pub(crate) fn to_wire(text: &str) -> Option<Vec<u8>> {
     let mut wire = Vec::new();
     for label in text.strip_suffix('.').unwrap_or(text).split('.') {
-        let plain = label
-            .bytes()
-            .all(|byte| byte.is_ascii_graphic() && byte != b'\\');
+        let plain = label.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\');
         if label.is_empty() || label.len() > MAX_LABEL || !plain {
             return None;
         }

@@ -13,9 +13,7 @@ fn host(status: u16, body: String) -> TestHost {
 }
 
 fn call(host: &TestHost, effect: Effect) -> Result<Reply, Failure> {
-    let client = Client {
-        endpoint: Endpoint::of(None, HOST).unwrap(),
-    };
+    let client = Client { endpoint: Endpoint::of(None, HOST).unwrap() };
     client.call(host, "SomeAction", effect, "trying", &Parameters::default())
 }
 
@@ -36,10 +34,7 @@ fn codes_become_the_errors_that_the_daemon_acts_on() {
         "UnauthorizedOperation",
         "OperationDenied.NoPermissionToOperateDomain",
     ] {
-        assert!(
-            matches!(error(code), Error::Auth(text) if text.contains(code)),
-            "{code}"
-        );
+        assert!(matches!(error(code), Error::Auth(text) if text.contains(code)), "{code}");
     }
     for code in [
         "RequestLimitExceeded",
@@ -66,14 +61,8 @@ fn codes_become_the_errors_that_the_daemon_acts_on() {
     ] {
         assert!(matches!(error(code), Error::NotFound(_)), "{code}");
     }
-    assert!(matches!(
-        error("LimitExceeded.SubdomainRollLimit"),
-        Error::Quota(_)
-    ));
-    assert!(matches!(
-        error("LimitExceeded.RecordTtlLimit"),
-        Error::Invalid(_)
-    ));
+    assert!(matches!(error("LimitExceeded.SubdomainRollLimit"), Error::Quota(_)));
+    assert!(matches!(error("LimitExceeded.RecordTtlLimit"), Error::Invalid(_)));
     assert!(matches!(
         error("InvalidParameter.RecordLineInvalid"),
         Error::Invalid(text) if text.contains("R-1")
@@ -138,9 +127,7 @@ fn the_request_carries_what_was_signed_and_no_secret() {
 #[test]
 fn a_session_token_is_sent() {
     let manifest = include_str!("../manifest.json");
-    let host = TestHost::answering(200, &[], r#"{"Response": {}}"#)
-        .manifest(manifest)
-        .unwrap();
+    let host = TestHost::answering(200, &[], r#"{"Response": {}}"#).manifest(manifest).unwrap();
     let host = host
         .credential("secret-id", "of-a-test")
         .credential("secret-key", "of-a-test")

@@ -37,7 +37,5 @@ pub(crate) fn records(service: &Service, name: &str, rtype: &str) -> Vec<String>
 /// The requests since then that change something: method, and path below the zone.
 pub(crate) fn writes(bench: &Bench, since: usize) -> Vec<String> {
     let writes = bench.writes(since).into_iter();
-    writes
-        .map(|name| name.replace("/v1/zones/example.com/rrsets", ""))
-        .collect()
+    writes.map(|name| name.replace("/v1/zones/example.com/rrsets", "")).collect()
 }

@@ -70,9 +70,8 @@ impl Draft {
         let bytes = map.bytes(range);
         self.moves_left = self.moves_left.saturating_sub(1);
         self.slots_left = self.slots_left.saturating_sub(range.count());
-        self.bytes_left = self
-            .bytes_left
-            .map(|left| left.saturating_sub(bytes.unwrap_or_default()));
+        self.bytes_left =
+            self.bytes_left.map(|left| left.saturating_sub(bytes.unwrap_or_default()));
         self.moves.push(Move {
             range,
             from_shard: map.shards()[from].id,

@@ -21,19 +21,13 @@ impl SlotRange {
     /// The first `count` slots, or all if the range has fewer. `None` if `count` is 0.
     pub fn head(self, count: usize) -> Option<Self> {
         let more = u16::try_from(self.count().min(count).checked_sub(1)?).ok()?;
-        Some(Self {
-            first: self.first,
-            last: self.first + more,
-        })
+        Some(Self { first: self.first, last: self.first + more })
     }
 
     /// The last `count` slots, or all if the range has fewer. `None` if `count` is 0.
     pub fn tail(self, count: usize) -> Option<Self> {
         let more = u16::try_from(self.count().min(count).checked_sub(1)?).ok()?;
-        Some(Self {
-            first: self.last - more,
-            last: self.last,
-        })
+        Some(Self { first: self.last - more, last: self.last })
     }
 }
 
@@ -57,10 +51,7 @@ pub fn runs(wanted: impl Fn(usize) -> bool) -> Vec<SlotRange> {
         }
         match runs.last_mut() {
             Some(run) if run.last + 1 == slot => run.last = slot,
-            _ => runs.push(SlotRange {
-                first: slot,
-                last: slot,
-            }),
+            _ => runs.push(SlotRange { first: slot, last: slot }),
         }
     }
     runs

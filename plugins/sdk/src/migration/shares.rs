@@ -26,9 +26,7 @@ pub fn apportion(shares: &[Share]) -> Vec<usize> {
     loop {
         let open = || {
             let shares = shares.iter().zip(&goals).enumerate();
-            shares
-                .filter(|(_, (_, goal))| goal.is_none())
-                .map(|(at, (share, _))| (at, share))
+            shares.filter(|(_, (_, goal))| goal.is_none()).map(|(at, (share, _))| (at, share))
         };
         if !open().any(|(_, share)| share.takes && share.weight > 0.0) {
             return shares.iter().map(|share| share.have).collect();
@@ -48,9 +46,7 @@ pub fn apportion(shares: &[Share]) -> Vec<usize> {
                 goals[at] = Some(goal);
             }
             let goals = goals.iter().zip(shares);
-            return goals
-                .map(|(goal, share)| goal.unwrap_or(share.have))
-                .collect();
+            return goals.map(|(goal, share)| goal.unwrap_or(share.have)).collect();
         }
         for at in stuck {
             goals[at] = Some(shares[at].have);
@@ -66,9 +62,7 @@ fn due(share: &Share, level: f64) -> f64 {
 fn level<'a>(shares: impl Iterator<Item = &'a Share>, slots: f64) -> f64 {
     let shares: Vec<&Share> = shares.collect();
     let lightest = shares.iter().map(|share| share.weight);
-    let lightest = lightest
-        .filter(|weight| *weight > 0.0)
-        .fold(f64::MAX, f64::min);
+    let lightest = lightest.filter(|weight| *weight > 0.0).fold(f64::MAX, f64::min);
     let (mut low, mut high) = (0.0, (slots + 1.0) / lightest);
     for _ in 0..STEPS {
         let middle = f64::midpoint(low, high);
@@ -134,12 +128,7 @@ mod tests {
     use super::*;
 
     fn share(weight: f64, have: usize) -> Share {
-        Share {
-            weight,
-            have,
-            keep: 0,
-            takes: true,
-        }
+        Share { weight, have, keep: 0, takes: true }
     }
 
     #[test]
@@ -154,22 +143,10 @@ mod tests {
 
     #[test]
     fn what_must_stay_stays_and_who_cannot_take_does_not() {
-        let stays = Share {
-            keep: 10,
-            ..share(100.0, 12)
-        };
-        assert_eq!(
-            apportion(&[stays, share(100.0, 4), share(100.0, 0)]),
-            [10, 3, 3]
-        );
-        let full = Share {
-            takes: false,
-            ..share(100.0, 1)
-        };
-        assert_eq!(
-            apportion(&[full, share(100.0, 15), share(100.0, 0)]),
-            [1, 8, 7]
-        );
+        let stays = Share { keep: 10, ..share(100.0, 12) };
+        assert_eq!(apportion(&[stays, share(100.0, 4), share(100.0, 0)]), [10, 3, 3]);
+        let full = Share { takes: false, ..share(100.0, 1) };
+        assert_eq!(apportion(&[full, share(100.0, 15), share(100.0, 0)]), [1, 8, 7]);
         assert_eq!(apportion(&[full, full]), [1, 1]);
         assert_eq!(apportion(&[]), [0; 0]);
     }
@@ -190,11 +167,7 @@ mod tests {
             Share {
                 weight: [0.0, 37.0, 100.0, 100.0, 250.0][self.below(5)],
                 have,
-                keep: if self.below(4) == 0 {
-                    have - have.min(self.below(200))
-                } else {
-                    0
-                },
+                keep: if self.below(4) == 0 { have - have.min(self.below(200)) } else { 0 },
                 takes: self.below(3) > 0,
             }
         }
@@ -211,25 +184,14 @@ mod tests {
             let haves: Vec<usize> = shares.iter().map(|share| share.have).collect();
             assert_eq!(sum(&goals), sum(&haves), "{shares:?}");
             for (share, goal) in shares.iter().zip(&goals) {
-                assert!(
-                    *goal >= share.keep && (share.takes || *goal <= share.have),
-                    "{shares:?}"
-                );
+                assert!(*goal >= share.keep && (share.takes || *goal <= share.have), "{shares:?}");
             }
             // After all moves, and after the first one.
             let pairs = shares.iter().zip(&goals);
-            let there: Vec<Share> = pairs
-                .map(|(share, &have)| Share { have, ..*share })
-                .collect();
+            let there: Vec<Share> = pairs.map(|(share, &have)| Share { have, ..*share }).collect();
             assert_eq!(apportion(&there), goals, "{shares:?}");
-            let moved = shares
-                .iter()
-                .zip(&goals)
-                .position(|(share, goal)| share.have > *goal);
-            let given = shares
-                .iter()
-                .zip(&goals)
-                .position(|(share, goal)| share.have < *goal);
+            let moved = shares.iter().zip(&goals).position(|(share, goal)| share.have > *goal);
+            let given = shares.iter().zip(&goals).position(|(share, goal)| share.have < *goal);
             if let (Some(from), Some(to)) = (moved, given) {
                 let mut between = shares.clone();
                 between[from].have -= 1;

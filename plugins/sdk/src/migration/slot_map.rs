@@ -63,13 +63,9 @@ impl<'a> SlotMap<'a> {
             }
         }
 
-        let now = snapshot
-            .sampled_at_ms
-            .saturating_add(snapshot.sample_age_ms);
+        let now = snapshot.sampled_at_ms.saturating_add(snapshot.sample_age_ms);
         for recent in &snapshot.recent {
-            let until = recent
-                .ended_at_ms
-                .saturating_add(snapshot.limits.cool_down_ms);
+            let until = recent.ended_at_ms.saturating_add(snapshot.limits.cool_down_ms);
             if now < until {
                 map.hold(recent.range, Hold::CoolingDown);
             }
@@ -78,15 +74,10 @@ impl<'a> SlotMap<'a> {
             map.hold(*range, Hold::Excluded);
         }
         for active in &snapshot.active {
-            let target = snapshot
-                .shards
-                .iter()
-                .position(|shard| shard.id == active.to_shard);
+            let target = snapshot.shards.iter().position(|shard| shard.id == active.to_shard);
             let Some(target) = target else {
                 let (range, to) = (active.range, active.to_shard);
-                return unusable(format!(
-                    "{range} is on its way to shard {to}, which is unknown"
-                ));
+                return unusable(format!("{range} is on its way to shard {to}, which is unknown"));
             };
             map.give(active.range, target);
             map.hold(active.range, Hold::Active);

@@ -14,9 +14,8 @@ pub fn spread(
     givers: &[usize],
     why: impl Fn(&SlotMap, SlotRange, usize, usize) -> Why,
 ) {
-    let mut lacks: Vec<usize> = (0..goals.len())
-        .map(|shard| goals[shard].saturating_sub(map.owned(shard)))
-        .collect();
+    let mut lacks: Vec<usize> =
+        (0..goals.len()).map(|shard| goals[shard].saturating_sub(map.owned(shard))).collect();
     for &giver in givers {
         let mut surplus = map.owned(giver).saturating_sub(goals[giver]);
         while surplus > 0 {
@@ -28,10 +27,7 @@ pub fn spread(
             };
             let wanted = surplus.min(lacks[taker]);
             let Some(range) = pick(map, draft, giver, taker, wanted.min(draft.room())) else {
-                if let Some(range) = map
-                    .movable(giver)
-                    .first()
-                    .and_then(|range| range.head(wanted))
+                if let Some(range) = map.movable(giver).first().and_then(|range| range.head(wanted))
                 {
                     draft.reject_over_budget(map, range, giver, taker);
                 }
@@ -68,10 +64,7 @@ fn pick(
                 continue;
             };
             let rank = Rank::of(map, range, giver, taker);
-            if best
-                .as_ref()
-                .is_none_or(|(least, _)| rank.is_better_than(least))
-            {
+            if best.as_ref().is_none_or(|(least, _)| rank.is_better_than(least)) {
                 best = Some((rank, range));
             }
         }

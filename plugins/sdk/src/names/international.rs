@@ -71,11 +71,7 @@ fn write_number(encoded: &mut String, number: u32, bias: u32) {
     let digit = |value: u32| {
         // `value` is below 36, as the callers ensure.
         let byte = u8::try_from(value).unwrap_or_default();
-        char::from(if byte < 26 {
-            b'a' + byte
-        } else {
-            b'0' + byte - 26
-        })
+        char::from(if byte < 26 { b'a' + byte } else { b'0' + byte - 26 })
     };
     let mut rest = number;
     let mut weight = BASE;
@@ -117,10 +113,7 @@ mod tests {
             ("mås.se", "xn--ms-yia.se"),
             ("中国", "xn--fiqs8s"),
             ("他们为什么不说中文", "xn--ihqwcrb4cv8a8dqg056pqjye"),
-            (
-                "почемужеонинеговорятпорусски",
-                "xn--b1abfaaepdrnnbgefbadotcwatmq2g4l",
-            ),
+            ("почемужеонинеговорятпорусски", "xn--b1abfaaepdrnnbgefbadotcwatmq2g4l"),
             ("3年b組金八先生", "xn--3b-ww4c5e180e575a65lsy2b"),
             ("😀.example.com", "xn--e28h.example.com"),
             ("例.example", "xn--fsq.example"),

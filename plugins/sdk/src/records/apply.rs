@@ -23,19 +23,12 @@ pub fn apply<R: Records>(
     zone: &str,
     changes: Vec<Change>,
 ) -> Each<Outcome> {
-    Apply {
-        service,
-        host,
-        zone,
-    }
-    .all(changes)
+    Apply { service, host, zone }.all(changes)
 }
 
 /// The existing records under the names of the changes.
 pub fn concerned(changes: &[Change], read: &Read<Record>) -> Result<Vec<Record>, Error> {
-    sets::concerned(changes, NAMES_READ_SINGLY, read, |record| {
-        record.key.name.as_str().into()
-    })
+    sets::concerned(changes, NAMES_READ_SINGLY, read, |record| record.key.name.as_str().into())
 }
 
 /// What all changes of one call share.
@@ -51,10 +44,8 @@ impl<R: Records> Apply<'_, R> {
         let zone = concerned(&changes, &read)?;
         let order = order(&changes);
         let normal = |set| self.service.normal(self.zone, set);
-        let changes: Vec<Result<Change, Error>> = changes
-            .into_iter()
-            .map(|change| change.normalized(normal))
-            .collect();
+        let changes: Vec<Result<Change, Error>> =
+            changes.into_iter().map(|change| change.normalized(normal)).collect();
         let mut results: Vec<Result<Outcome, Error>> = vec![Ok(Outcome::Already); changes.len()];
         let mut throttled: Option<Error> = None;
         for index in order {
@@ -146,16 +137,9 @@ impl<R: Records> Apply<'_, R> {
     }
 
     fn step(&self, change: &Change, step: &Step<'_>) -> Result<(), Failure> {
-        let fields = [
-            ("name", change.key.name.as_str()),
-            ("type", change.key.rtype.as_str()),
-        ];
+        let fields = [("name", change.key.name.as_str()), ("type", change.key.rtype.as_str())];
         self.host.log(Level::Debug, "changing a record", &fields);
-        let Self {
-            service,
-            host,
-            zone,
-        } = *self;
+        let Self { service, host, zone } = *self;
         match (step, &change.after) {
             (Step::Update { record, value }, Some(after)) => {
                 service.write(host, zone, Some(*record), after, value)
@@ -189,13 +173,7 @@ fn order(changes: &[Change]) -> Vec<usize> {
         |change: &Change| 2 * sets::rank(change, changes) + u8::from(after_its_lines(change));
     let ranks: Vec<u8> = changes.iter().map(rank).collect();
     (0..=7)
-        .flat_map(|rank| {
-            ranks
-                .iter()
-                .enumerate()
-                .filter(move |(_, r)| **r == rank)
-                .map(|(i, _)| i)
-        })
+        .flat_map(|rank| ranks.iter().enumerate().filter(move |(_, r)| **r == rank).map(|(i, _)| i))
         .collect()
 }
 

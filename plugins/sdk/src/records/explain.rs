@@ -66,10 +66,7 @@ mod tests {
         let elsewhere = record("2", "CNAME", "CU", "example.net");
         assert_eq!(meaning(&add, &elsewhere), unexplained);
 
-        let update = Step::Update {
-            record: &ours,
-            value: ours.value.clone(),
-        };
+        let update = Step::Update { record: &ours, value: ours.value.clone() };
         for step in [update, Step::Delete { record: &ours }] {
             assert_eq!(meaning(&step, &ours), unexplained);
             assert!(matches!(meaning(&step, &alias), Failure::Gone(_)));

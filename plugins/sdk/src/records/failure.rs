@@ -66,9 +66,7 @@ mod tests {
         let error = Error::Transient("no connection".to_owned());
         assert_eq!(
             Failure::Gone(error).after("after 1 of 2 steps"),
-            Failure::Other(Error::UnknownOutcome(
-                "after 1 of 2 steps: no connection".to_owned()
-            ))
+            Failure::Other(Error::UnknownOutcome("after 1 of 2 steps: no connection".to_owned()))
         );
         let denied = Error::Denied("not granted".to_owned());
         assert_eq!(

@@ -57,16 +57,11 @@ pub fn steps<'a>(standing: &[&'a Record], wanted: Option<&'a RecordSet>) -> Vec<
     // An update writes everything of a value except whether it is enabled.
     let update = |record: &'a Record, value: &RecordValue, enabled: bool| Step::Update {
         record,
-        value: RecordValue {
-            enabled,
-            ..value.clone()
-        },
+        value: RecordValue { enabled, ..value.clone() },
     };
 
     for value in wanted.iter().flat_map(|set| &set.values) {
-        let Some(position) = spare
-            .iter()
-            .position(|record| record.value.content == value.content)
+        let Some(position) = spare.iter().position(|record| record.value.content == value.content)
         else {
             missing.push(value);
             continue;
@@ -88,10 +83,7 @@ pub fn steps<'a>(standing: &[&'a Record], wanted: Option<&'a RecordSet>) -> Vec<
 
     // Prefer a record that is enabled or disabled like the new value: then no switch is needed.
     missing.retain(|value| {
-        let Some(at) = spare
-            .iter()
-            .position(|record| record.value.enabled == value.enabled)
-        else {
+        let Some(at) = spare.iter().position(|record| record.value.enabled == value.enabled) else {
             return true;
         };
         in_place.push(update(spare.remove(at), value, value.enabled));
@@ -99,11 +91,7 @@ pub fn steps<'a>(standing: &[&'a Record], wanted: Option<&'a RecordSet>) -> Vec<
     });
     for value in missing {
         let enabled = value.enabled;
-        let side = if enabled {
-            &mut to_serve
-        } else {
-            &mut to_withdraw
-        };
+        let side = if enabled { &mut to_serve } else { &mut to_withdraw };
         let Some(record) = spare.pop() else {
             side.push(Step::Add { value });
             continue;
@@ -144,11 +132,7 @@ mod tests {
                 id: (index + 1).to_string(),
                 key: RecordKey::new("www.example.com".to_owned(), "A".to_owned(), "default"),
                 ttl,
-                value: RecordValue {
-                    content: content.to_owned(),
-                    weight,
-                    enabled,
-                },
+                value: RecordValue { content: content.to_owned(), weight, enabled },
                 locked: None,
                 extras: String::new(),
             }
@@ -174,28 +158,16 @@ mod tests {
         let shown = |step: &Step| match step {
             Step::Update { record, value: new } => format!("update {} {}", record.id, value(new)),
             Step::Add { value: new } => format!("add {}", value(new)),
-            Step::Switch {
-                record,
-                enabled: true,
-            } => format!("on {}", record.id),
-            Step::Switch {
-                record,
-                enabled: false,
-            } => format!("off {}", record.id),
+            Step::Switch { record, enabled: true } => format!("on {}", record.id),
+            Step::Switch { record, enabled: false } => format!("off {}", record.id),
             Step::Delete { record } => format!("delete {}", record.id),
         };
-        steps(&standing, wanted.as_ref())
-            .iter()
-            .map(shown)
-            .collect()
+        steps(&standing, wanted.as_ref()).iter().map(shown).collect()
     }
 
     #[test]
     fn values_are_replaced_in_place() {
-        assert_eq!(
-            from_to(&["192.0.2.1"], &["192.0.2.2"]),
-            ["update 1 192.0.2.2"]
-        );
+        assert_eq!(from_to(&["192.0.2.1"], &["192.0.2.2"]), ["update 1 192.0.2.2"]);
         assert_eq!(
             from_to(&["192.0.2.1", "192.0.2.2"], &["192.0.2.2", "192.0.2.3"]),
             ["update 1 192.0.2.3"]
@@ -205,22 +177,13 @@ mod tests {
 
     #[test]
     fn what_is_new_comes_before_what_goes() {
-        assert_eq!(
-            from_to(&[], &["192.0.2.1", "-192.0.2.2"]),
-            ["add 192.0.2.1", "add -192.0.2.2"]
-        );
-        assert_eq!(
-            from_to(&["192.0.2.1"], &["192.0.2.1", "192.0.2.2"]),
-            ["add 192.0.2.2"]
-        );
+        assert_eq!(from_to(&[], &["192.0.2.1", "-192.0.2.2"]), ["add 192.0.2.1", "add -192.0.2.2"]);
+        assert_eq!(from_to(&["192.0.2.1"], &["192.0.2.1", "192.0.2.2"]), ["add 192.0.2.2"]);
         assert_eq!(
             from_to(&["192.0.2.1", "192.0.2.2"], &["192.0.2.3"]),
             ["update 1 192.0.2.3", "delete 2"]
         );
-        assert_eq!(
-            from_to(&["192.0.2.1", "192.0.2.2"], &[]),
-            ["delete 1", "delete 2"]
-        );
+        assert_eq!(from_to(&["192.0.2.1", "192.0.2.2"], &[]), ["delete 1", "delete 2"]);
     }
 
     #[test]
@@ -237,14 +200,8 @@ mod tests {
 
     #[test]
     fn a_record_of_the_other_state_is_reused_without_serving_the_wrong_content() {
-        assert_eq!(
-            from_to(&["-192.0.2.1"], &["192.0.2.2"]),
-            ["update 1 -192.0.2.2", "on 1"]
-        );
-        assert_eq!(
-            from_to(&["192.0.2.1"], &["-192.0.2.2"]),
-            ["off 1", "update 1 -192.0.2.2"]
-        );
+        assert_eq!(from_to(&["-192.0.2.1"], &["192.0.2.2"]), ["update 1 -192.0.2.2", "on 1"]);
+        assert_eq!(from_to(&["192.0.2.1"], &["-192.0.2.2"]), ["off 1", "update 1 -192.0.2.2"]);
         assert_eq!(
             from_to(&["-192.0.2.1", "192.0.2.2"], &["192.0.2.3"]),
             ["update 2 192.0.2.3", "delete 1"],
@@ -255,11 +212,7 @@ mod tests {
     #[test]
     fn another_ttl_is_written_to_every_record_that_stays() {
         assert_eq!(
-            from_to_ttl(
-                &["192.0.2.1", "-192.0.2.2"],
-                60,
-                &["192.0.2.1", "192.0.2.2"]
-            ),
+            from_to_ttl(&["192.0.2.1", "-192.0.2.2"], 60, &["192.0.2.1", "192.0.2.2"]),
             ["on 2", "update 1 192.0.2.1", "update 2 192.0.2.2"]
         );
         assert_eq!(
@@ -272,15 +225,9 @@ mod tests {
     #[test]
     fn another_weight_is_an_update_of_its_record_alone() {
         assert_eq!(
-            from_to(
-                &["192.0.2.1*1", "192.0.2.2*1"],
-                &["192.0.2.1*1", "192.0.2.2*3"]
-            ),
+            from_to(&["192.0.2.1*1", "192.0.2.2*1"], &["192.0.2.1*1", "192.0.2.2*3"]),
             ["update 2 192.0.2.2*3"]
         );
-        assert_eq!(
-            from_to(&["192.0.2.1*1"], &["192.0.2.2*2"]),
-            ["update 1 192.0.2.2*2"]
-        );
+        assert_eq!(from_to(&["192.0.2.1*1"], &["192.0.2.2*2"]), ["update 1 192.0.2.2*2"]);
     }
 }

@@ -29,14 +29,8 @@ impl Item for HostedZone {
 impl HostedZone {
     /// The result of [`Provider::zones`] for all zones of an account.
     pub fn page(zones: &[Self]) -> ZonePage {
-        let zone = |zone: &Self| Zone {
-            name: zone.canonical_name(),
-            min_ttl: Some(zone.min_ttl),
-        };
-        ZonePage {
-            zones: zones.iter().map(zone).collect(),
-            next: None,
-        }
+        let zone = |zone: &Self| Zone { name: zone.canonical_name(), min_ttl: Some(zone.min_ttl) };
+        ZonePage { zones: zones.iter().map(zone).collect(), next: None }
     }
 
     /// The result of [`Provider::find_zone`], from a list that may have zones with similar names, too.
@@ -55,12 +49,9 @@ impl HostedZone {
         let mut words = handle.splitn(3, ' ');
         let mut number = || words.next()?.parse().ok();
         match (number(), number(), words.next()) {
-            (Some(edition), Some(min_ttl), Some(id)) => Ok(Self {
-                name: name.to_owned(),
-                id: id.to_owned(),
-                edition,
-                min_ttl,
-            }),
+            (Some(edition), Some(min_ttl), Some(id)) => {
+                Ok(Self { name: name.to_owned(), id: id.to_owned(), edition, min_ttl })
+            }
             _ => Err(Error::Invalid(format!("`{handle}` is not a zone's handle"))),
         }
     }

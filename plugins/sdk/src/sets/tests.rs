@@ -4,11 +4,7 @@ use super::*;
 use crate::dns::RecordKey;
 
 fn caps(features: Features) -> Caps {
-    Caps {
-        features,
-        max_values: 2,
-        ..Caps::of(["A", "CNAME", "TXT"])
-    }
+    Caps { features, max_values: 2, ..Caps::of(["A", "CNAME", "TXT"]) }
 }
 
 fn set(name: &str, rtype: &str, contents: &[&str]) -> RecordSet {
@@ -19,27 +15,16 @@ fn set(name: &str, rtype: &str, contents: &[&str]) -> RecordSet {
 
 fn change(before: Option<&RecordSet>, after: Option<&RecordSet>) -> Change {
     let key = before.or(after).unwrap().key.clone();
-    Change {
-        key,
-        before: before.cloned(),
-        after: after.cloned(),
-    }
+    Change { key, before: before.cloned(), after: after.cloned() }
 }
 
 #[test]
 fn a_wanted_set_is_spelled_canonically_and_stays_so() {
-    let wanted = set(
-        "www.example.com",
-        "A",
-        &["192.0.2.2", "192.0.2.1", " 192.0.2.2"],
-    );
+    let wanted = set("www.example.com", "A", &["192.0.2.2", "192.0.2.1", " 192.0.2.2"]);
     let once = normalize("example.com", wanted, &caps(Features::empty())).unwrap();
     let contents: Vec<&str> = once.values.iter().map(|v| v.content.as_str()).collect();
     assert_eq!(contents, ["192.0.2.2", "192.0.2.1"]);
-    assert_eq!(
-        normalize("example.com", once.clone(), &caps(Features::empty())),
-        Ok(once)
-    );
+    assert_eq!(normalize("example.com", once.clone(), &caps(Features::empty())), Ok(once));
 }
 
 #[test]
@@ -67,27 +52,12 @@ fn what_the_provider_cannot_hold_is_refused() {
     comment.comment = Some("x".to_owned());
     assert!(matches!(refuse(comment), Error::Unsupported(_)));
 
-    assert!(matches!(
-        refuse(set("a.example.com", "MX", &["10 a"])),
-        Error::Unsupported(_)
-    ));
-    assert!(matches!(
-        refuse(set("a.example.com", "A", &[])),
-        Error::Invalid(_)
-    ));
-    assert!(matches!(
-        refuse(set("a.example.com", "A", &["x"])),
-        Error::Invalid(_)
-    ));
-    assert!(matches!(
-        refuse(set("a.example.com", "CNAME", &["x", "y"])),
-        Error::Invalid(_)
-    ));
+    assert!(matches!(refuse(set("a.example.com", "MX", &["10 a"])), Error::Unsupported(_)));
+    assert!(matches!(refuse(set("a.example.com", "A", &[])), Error::Invalid(_)));
+    assert!(matches!(refuse(set("a.example.com", "A", &["x"])), Error::Invalid(_)));
+    assert!(matches!(refuse(set("a.example.com", "CNAME", &["x", "y"])), Error::Invalid(_)));
     let three = ["192.0.2.1", "192.0.2.2", "192.0.2.3"];
-    assert!(matches!(
-        refuse(set("a.example.com", "A", &three)),
-        Error::Invalid(_)
-    ));
+    assert!(matches!(refuse(set("a.example.com", "A", &three)), Error::Invalid(_)));
 }
 
 #[test]
@@ -121,18 +91,9 @@ fn equal_contents_under_another_handle_have_moved() {
     let mut old = set("www.example.com", "A", &["192.0.2.1"]);
     old.handle = "1".to_owned();
     let new = set("www.example.com", "A", &["192.0.2.2"]);
-    let current = RecordSet {
-        handle: "2".to_owned(),
-        ..old.clone()
-    };
-    assert_eq!(
-        standing(&change(Some(&old), Some(&new)), Some(&current)),
-        Standing::Moved
-    );
-    assert_eq!(
-        standing(&change(Some(&old), Some(&new)), Some(&old)),
-        Standing::AsBefore
-    );
+    let current = RecordSet { handle: "2".to_owned(), ..old.clone() };
+    assert_eq!(standing(&change(Some(&old), Some(&new)), Some(&current)), Standing::Moved);
+    assert_eq!(standing(&change(Some(&old), Some(&new)), Some(&old)), Standing::AsBefore);
 }
 
 #[test]

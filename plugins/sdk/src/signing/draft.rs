@@ -91,10 +91,7 @@ impl<'a> Draft<'a> {
     pub fn nonce(&self, host: &dyn Host) -> String {
         let (now, body) = (host.now(), sha256_hex(&self.body));
         let (method, path, query) = (self.method(), self.path, &self.query);
-        let unique = format!(
-            "{} {} {method} {path} {query} {body}",
-            now.seconds, now.nanoseconds
-        );
+        let unique = format!("{} {} {method} {path} {query} {body}", now.seconds, now.nanoseconds);
         let mut nonce = sha256_hex(unique.as_bytes());
         nonce.truncate(32);
         nonce

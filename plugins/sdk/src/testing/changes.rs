@@ -21,27 +21,15 @@ pub fn set(name: &str, rtype: &str, contents: &[&str]) -> RecordSet {
 
 /// The change that creates `after`.
 pub fn create(after: RecordSet) -> Change {
-    Change {
-        key: after.key.clone(),
-        before: None,
-        after: Some(after),
-    }
+    Change { key: after.key.clone(), before: None, after: Some(after) }
 }
 
 /// The change that updates `before` to `after`.
 pub fn update(before: RecordSet, after: RecordSet) -> Change {
-    Change {
-        key: after.key.clone(),
-        before: Some(before),
-        after: Some(after),
-    }
+    Change { key: after.key.clone(), before: Some(before), after: Some(after) }
 }
 
 /// The change that deletes `before`.
 pub fn delete(before: RecordSet) -> Change {
-    Change {
-        key: before.key.clone(),
-        before: Some(before),
-        after: None,
-    }
+    Change { key: before.key.clone(), before: Some(before), after: None }
 }

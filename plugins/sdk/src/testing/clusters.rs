@@ -12,11 +12,7 @@ use crate::migration::{
 pub const SAMPLED_AT_MS: u64 = 1_700_000_000_000;
 
 /// A budget that never limits a plan.
-pub const AMPLE: Budget = Budget {
-    max_moves: u32::MAX,
-    max_slots: u32::MAX,
-    max_bytes: None,
-};
+pub const AMPLE: Budget = Budget { max_moves: u32::MAX, max_slots: u32::MAX, max_bytes: None };
 
 /// The slots from `first` to `last`.
 pub fn range(first: u16, last: u16) -> SlotRange {
@@ -48,11 +44,7 @@ pub fn cluster(slots: &[&[SlotRange]]) -> Snapshot {
         statistics: Vec::new(),
         active: Vec::new(),
         recent: Vec::new(),
-        limits: Limits {
-            cool_down_ms: 600_000,
-            max_slots_per_move: None,
-            max_fill_percent: None,
-        },
+        limits: Limits { cool_down_ms: 600_000, max_slots_per_move: None, max_fill_percent: None },
         excluded: Vec::new(),
         trigger: Trigger::Manual,
         seed: 7,
@@ -123,9 +115,7 @@ pub fn sound(snapshot: &Snapshot, budget: &Budget, plan: &Plan) -> Result<(), St
         .filter(|recent| now < recent.ended_at_ms + snapshot.limits.cool_down_ms)
         .map(|recent| recent.range);
     let active = snapshot.active.iter().map(|active| active.range);
-    let kept = cooling
-        .chain(active)
-        .chain(snapshot.excluded.iter().copied());
+    let kept = cooling.chain(active).chain(snapshot.excluded.iter().copied());
     for range in kept {
         owners[range.indices()].fill(None);
     }
@@ -173,10 +163,7 @@ pub fn sound(snapshot: &Snapshot, budget: &Budget, plan: &Plan) -> Result<(), St
     }
 
     if plan.moves.len() > budget.max_moves as usize || slots > budget.max_slots as usize {
-        return Err(format!(
-            "over budget: {} moves, {slots} slots",
-            plan.moves.len()
-        ));
+        return Err(format!("over budget: {} moves, {slots} slots", plan.moves.len()));
     }
     if budget.max_bytes.is_some_and(|most| bytes > most) {
         return Err(format!("over budget: {bytes} bytes"));
@@ -196,10 +183,7 @@ pub fn sound(snapshot: &Snapshot, budget: &Budget, plan: &Plan) -> Result<(), St
 
 /// For property tests in a crate's `tests`: failures are printed, not kept in a file.
 pub fn config() -> ProptestConfig {
-    ProptestConfig {
-        failure_persistence: None,
-        ..ProptestConfig::default()
-    }
+    ProptestConfig { failure_persistence: None, ..ProptestConfig::default() }
 }
 
 /// Any budget, from nothing to more than enough.
@@ -248,11 +232,7 @@ fn ranges() -> impl Strategy<Value = SlotRange> {
 }
 
 fn outcomes() -> impl Strategy<Value = MoveOutcome> {
-    select(vec![
-        MoveOutcome::Done,
-        MoveOutcome::Failed,
-        MoveOutcome::Cancelled,
-    ])
+    select(vec![MoveOutcome::Done, MoveOutcome::Failed, MoveOutcome::Cancelled])
 }
 
 fn statistics() -> impl Strategy<Value = SlotStatistics> {
@@ -273,11 +253,7 @@ fn statistics() -> impl Strategy<Value = SlotStatistics> {
 type AnyShard = (u32, bool, bool, Option<u64>);
 /// Values, each with the slot at which its range begins.
 type Pieces<T> = Vec<(u16, T)>;
-type Marks = (
-    Vec<SlotRange>,
-    Vec<(SlotRange, usize)>,
-    Vec<(SlotRange, u64, MoveOutcome)>,
-);
+type Marks = (Vec<SlotRange>, Vec<(SlotRange, usize)>, Vec<(SlotRange, u64, MoveOutcome)>);
 type AnyLimits = (u64, Option<u32>, Option<u32>);
 
 fn assemble(
@@ -295,9 +271,8 @@ fn assemble(
         // One more than there are shards: these slots are unassigned.
         owners[range.indices()].fill((owner < count).then_some(owner));
     }
-    let slots: Vec<Vec<SlotRange>> = (0..count)
-        .map(|shard| runs(|slot| owners[slot] == Some(shard)))
-        .collect();
+    let slots: Vec<Vec<SlotRange>> =
+        (0..count).map(|shard| runs(|slot| owners[slot] == Some(shard))).collect();
     let slots: Vec<&[SlotRange]> = slots.iter().map(Vec::as_slice).collect();
     let mut snapshot = cluster(&slots);
     for (index, (weight, draining, reachable, fill)) in shards.into_iter().enumerate() {
@@ -309,9 +284,8 @@ fn assemble(
         node.disk_total = fill.map(|_| 100);
     }
     let statistics = laid_out(statistics).into_iter();
-    snapshot.statistics = statistics
-        .map(|(range, numbers)| SlotStatistics { range, ..numbers })
-        .collect();
+    snapshot.statistics =
+        statistics.map(|(range, numbers)| SlotStatistics { range, ..numbers }).collect();
     snapshot.excluded = excluded;
     for (range, to) in active {
         let Some(from) = owners[usize::from(range.first)].filter(|&from| from != to) else {
@@ -339,11 +313,7 @@ fn assemble(
     });
     snapshot.recent = recent.collect();
     let (cool_down_ms, max_slots_per_move, max_fill_percent) = limits;
-    snapshot.limits = Limits {
-        cool_down_ms,
-        max_slots_per_move,
-        max_fill_percent,
-    };
+    snapshot.limits = Limits { cool_down_ms, max_slots_per_move, max_fill_percent };
     snapshot
 }
 
@@ -354,7 +324,5 @@ fn laid_out<T>(mut pieces: Pieces<T>) -> Vec<(SlotRange, T)> {
     let mut ends: Vec<u16> = pieces.iter().skip(1).map(|(first, _)| first - 1).collect();
     ends.push(SLOTS as u16 - 1);
     let pieces = pieces.into_iter().zip(ends);
-    pieces
-        .map(|((first, piece), last)| (range(first, last), piece))
-        .collect()
+    pieces.map(|((first, piece), last)| (range(first, last), piece)).collect()
 }

@@ -20,11 +20,7 @@ pub(super) fn parts(parts: Vec<wit::Part>) -> Vec<Part> {
 
 pub(super) fn chain(hash: Hash, key: Vec<wit::Part>, steps: Vec<wit::HmacStep>) -> HmacChain {
     let step = |step: wit::HmacStep| (parts(step.message), encoding(step.encoding));
-    HmacChain {
-        hash,
-        key: parts(key),
-        steps: steps.into_iter().map(step).collect(),
-    }
+    HmacChain { hash, key: parts(key), steps: steps.into_iter().map(step).collect() }
 }
 
 fn encoding(encoding: wit::Encoding) -> Encoding {

@@ -56,10 +56,7 @@ impl TestHost {
             credentials: Credentials::default(),
             epoch: Instant::now(),
             cache: RefCell::default(),
-            now: RefCell::new(Clock {
-                seconds: 1_700_000_000,
-                nanoseconds: 0,
-            }),
+            now: RefCell::new(Clock { seconds: 1_700_000_000, nanoseconds: 0 }),
             requests: RefCell::default(),
             messages: RefCell::default(),
             log: RefCell::default(),
@@ -102,10 +99,7 @@ impl TestHost {
 
     /// Sets the clock, in seconds since 1970.
     pub fn set_time(&self, seconds: u64) {
-        *self.now.borrow_mut() = Clock {
-            seconds,
-            nanoseconds: 0,
-        };
+        *self.now.borrow_mut() = Clock { seconds, nanoseconds: 0 };
     }
 
     /// The requests so far, as they were sent: with credentials in their headers.
@@ -146,30 +140,16 @@ impl TestHost {
         parts: &[held::Part],
     ) -> Result<RawResponse, SendError> {
         self.requests.borrow_mut().push(request.clone());
-        let RawResponse {
-            status,
-            headers,
-            mut body,
-        } = (self.transport)(&request)?;
+        let RawResponse { status, headers, mut body } = (self.transport)(&request)?;
         if status == 401 {
-            parts
-                .iter()
-                .flat_map(held::Part::credentials)
-                .for_each(|token| self.forget(token));
+            parts.iter().flat_map(held::Part::credentials).for_each(|token| self.forget(token));
         }
-        let headers = headers
-            .into_iter()
-            .map(|(name, value)| (name, value.into()));
+        let headers = headers.into_iter().map(|(name, value)| (name, value.into()));
         let mut headers: Vec<held::Header> = headers.collect();
-        self.credentials
-            .take_tokens(&mut headers, &mut body, self.instant());
+        self.credentials.take_tokens(&mut headers, &mut body, self.instant());
         let text = |(name, value)| Some((name, String::from_utf8(value).ok()?));
         let headers = headers.into_iter().filter_map(text).collect();
-        Ok(RawResponse {
-            status,
-            headers,
-            body,
-        })
+        Ok(RawResponse { status, headers, body })
     }
 }
 
@@ -234,16 +214,11 @@ impl Host for TestHost {
     }
 
     fn sign(&self, name: &str, kind: Algorithm, data: &[u8]) -> Result<Vec<u8>, CredentialError> {
-        Ok(self
-            .credentials
-            .sign(name, convert::algorithm(kind), data)?)
+        Ok(self.credentials.sign(name, convert::algorithm(kind), data)?)
     }
 
     fn holds(&self, credential: &str) -> bool {
-        self.credentials
-            .names(self.instant())
-            .iter()
-            .any(|name| name == credential)
+        self.credentials.names(self.instant()).iter().any(|name| name == credential)
     }
 
     fn forget(&self, token: &str) {
@@ -257,9 +232,7 @@ impl Host for TestHost {
 
     fn cache(&self, key: &str, value: &str, ttl_seconds: u32) {
         let until = self.now.borrow().seconds + u64::from(ttl_seconds);
-        self.cache
-            .borrow_mut()
-            .insert(key.to_owned(), (value.to_owned(), until));
+        self.cache.borrow_mut().insert(key.to_owned(), (value.to_owned(), until));
     }
 
     fn now(&self) -> Clock {
@@ -277,9 +250,7 @@ impl Host for TestHost {
     }
 
     fn log(&self, level: Level, message: &str, fields: &[(&str, &str)]) {
-        self.log
-            .borrow_mut()
-            .push(format!("{level:?} {message} {fields:?}"));
+        self.log.borrow_mut().push(format!("{level:?} {message} {fields:?}"));
     }
 }
 
@@ -335,11 +306,7 @@ fn parse(reply: &[u8]) -> Option<RawResponse> {
     let announced = headers.iter().find(|(name, _)| name == "content-length");
     match announced {
         Some((_, length)) if length.parse() != Ok(body.len()) => None,
-        _ => Some(RawResponse {
-            status,
-            headers,
-            body,
-        }),
+        _ => Some(RawResponse { status, headers, body }),
     }
 }
 
@@ -359,15 +326,9 @@ mod tests {
             message: vec!["what do ya want for nothing?".into()],
             encoding: Encoding::Hex,
         };
-        assert_eq!(
-            host.hmac_md5(&key, &[step]).unwrap(),
-            b"750c783e6ab0b503eaa86e310a5db738"
-        );
+        assert_eq!(host.hmac_md5(&key, &[step]).unwrap(), b"750c783e6ab0b503eaa86e310a5db738");
         let digest = host.md5(&["abc".into()]).unwrap();
-        assert_eq!(
-            crate::signing::hex(&digest),
-            "900150983cd24fb0d6963f7d28e17f72"
-        );
+        assert_eq!(crate::signing::hex(&digest), "900150983cd24fb0d6963f7d28e17f72");
         assert!(matches!(host.md5(&key), Err(CredentialError::Denied(_))));
     }
 
@@ -378,20 +339,14 @@ mod tests {
             {"name": "session", "token": {"from": {"json": "/token"}}}
         ]}"#;
         let host = TestHost::answering(200, &[], r#"{"token": "t-1"}"#);
-        let host = host
-            .manifest(manifest)
-            .unwrap()
-            .credential("password", "a b");
+        let host = host.manifest(manifest).unwrap().credential("password", "a b");
         let login = PartsRequest {
             method: Method::Post,
             url: vec!["https://api.example/login".into()],
             headers: Vec::new(),
             body: vec!["p=".into(), Part::secret("password", Encoding::Form)],
         };
-        assert_eq!(
-            host.send_parts(&login).unwrap().body,
-            br#"{"token":"[masked]"}"#
-        );
+        assert_eq!(host.send_parts(&login).unwrap().body, br#"{"token":"[masked]"}"#);
         assert_eq!(host.requests()[0].body, b"p=a%20b");
         host.cache("account", "7", 60);
         assert!(host.holds("session") && host.cached("account").is_some());

@@ -35,9 +35,7 @@ pub(super) fn converse(
         }
     };
     // Servers check the time, so it is the real one, whatever the test's clock says.
-    let now = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     // Any id is fine that differs between requests.
     let id = now.subsec_micros() as u16;
     let (mut dialogue, bytes) = Dialogue::open(&request.message, key, id, now.as_secs(), expect)
@@ -49,9 +47,7 @@ pub(super) fn converse(
     let lost = |error: io::Error| MessageError::Interrupted(format!("{server}: {error}"));
     stream.set_read_timeout(Some(TIMEOUT)).map_err(lost)?;
     let length = (bytes.len() as u16).to_be_bytes();
-    stream
-        .write_all(&[&length[..], &bytes].concat())
-        .map_err(lost)?;
+    stream.write_all(&[&length[..], &bytes].concat()).map_err(lost)?;
     let mut messages = Vec::new();
     loop {
         let mut length = [0; 2];

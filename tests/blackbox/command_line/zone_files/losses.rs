@@ -77,27 +77,18 @@ async fn neither_an_empty_file_nor_a_typo_nor_a_short_file_deletes_a_zone() {
     }
     let typo = zone.replace("MX 10", "MX l0");
     let said = scene.import(&typo, "--replace --skip").await.done();
-    assert!(
-        said.contains("stays as it is: shop.example.test MX"),
-        "{said}"
-    );
+    assert!(said.contains("stays as it is: shop.example.test MX"), "{said}");
 
     let short = "a 60 A 192.0.2.1";
     let list = json!([{"name": "a", "type": "A", "ttl": 60, "values": ["192.0.2.1"]}]);
-    let list = format!(
-        "{ZONE} --file {}",
-        scene.file("list.json", &list.to_string())
-    );
+    let list = format!("{ZONE} --file {}", scene.file("list.json", &list.to_string()));
     for shown in [
         scene.import(short, "--replace --dry-run").await.done(),
         scene.records(&format!("{list} --dry-run")).await.done(),
     ] {
         assert!(shown.contains("4 to delete, 1 unchanged"), "{shown}");
     }
-    for asked in [
-        scene.import(short, "--replace").await,
-        scene.records(&list).await,
-    ] {
+    for asked in [scene.import(short, "--replace").await, scene.records(&list).await] {
         assert_eq!(asked.code, Some(1), "{}", asked.stdout);
         assert!(asked.stderr.contains("deletes 4 of 5"), "{}", asked.stderr);
     }
@@ -169,10 +160,7 @@ async fn cloudflares_cname_at_the_apex_is_an_alias_where_the_provider_has_one() 
     let import = command(&group, &format!("dns records import - --zone {ZONE}"));
     let text = "example.test.\t1\tIN\tCNAME\tsite.example. ; cf_tags=cf-proxied:true\n";
     let said = with_input(import, text).await.done();
-    assert!(
-        said.contains("is an ALIAS now") && said.contains("was proxied"),
-        "{said}"
-    );
+    assert!(said.contains("is an ALIAS now") && said.contains("was proxied"), "{said}");
     in_sync(&group.client(0), ZONE).await;
     eventually("the server has the ALIAS", async || {
         let zone = server.read_zone(ZONE).await.json();

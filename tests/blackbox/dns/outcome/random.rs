@@ -46,9 +46,7 @@ impl Stage {
     async fn raise(&mut self, site: u8, lines: &[&str]) {
         for address in addresses(site) {
             if !self.alive.contains_key(&address) {
-                let listener = TcpListener::bind((address, self.port.number()))
-                    .await
-                    .unwrap();
+                let listener = TcpListener::bind((address, self.port.number())).await.unwrap();
                 let server = tokio::spawn(async move { while listener.accept().await.is_ok() {} });
                 self.alive.insert(address, AbortOnDropHandle::new(server));
             }
@@ -69,9 +67,7 @@ impl Stage {
         let site = random.random_range(0..SITES);
         let event = match random.random_range(0..6) {
             choice if choice == 0 || !self.in_use.contains(&site) => {
-                let lines = ["default", "CT"]
-                    .into_iter()
-                    .filter(|_| random.random_bool(0.4));
+                let lines = ["default", "CT"].into_iter().filter(|_| random.random_bool(0.4));
                 let lines: Vec<&str> = lines.collect();
                 self.raise(site, &lines).await;
                 format!("is up with {lines:?}")
@@ -83,14 +79,7 @@ impl Stage {
             }
             2 => {
                 let path = format!("/api/v1/dns/sites/s{site}?force=true");
-                assert_eq!(
-                    self.client()
-                        .send("DELETE", &path, &[], "")
-                        .await
-                        .unwrap()
-                        .status,
-                    204
-                );
+                assert_eq!(self.client().send("DELETE", &path, &[], "").await.unwrap().status, 204);
                 self.in_use.remove(&site);
                 "is deleted".to_owned()
             }
@@ -110,10 +99,9 @@ impl Stage {
         match service {
             "own" => by_subnet(self.cluster.members[0].dns_address()),
             "pdns" => by_subnet(self.powerdns.dns_address()),
-            _ => [2, 1].map(|host| {
-                self.bind
-                    .answers_to(Ipv4Addr::new(127, 0, 0, host), &name, "A")
-            }),
+            _ => {
+                [2, 1].map(|host| self.bind.answers_to(Ipv4Addr::new(127, 0, 0, host), &name, "A"))
+            }
         }
     }
 
@@ -139,15 +127,10 @@ impl Stage {
                 let is_healthy = answers.iter().all(|answer| self.is_healthy(answer));
                 if !is_healthy && !troubles.as_array().unwrap().iter().any(explains) {
                     since = Instant::now();
-                    return Err(format!(
-                        "{service}: {answers:?}; {troubles}; {:#?}",
-                        self.story
-                    ));
+                    return Err(format!("{service}: {answers:?}; {troubles}; {:#?}", self.story));
                 }
             }
-            (since.elapsed() > QUIET)
-                .then_some(())
-                .ok_or_else(|| "not for long".to_owned())
+            (since.elapsed() > QUIET).then_some(()).ok_or_else(|| "not for long".to_owned())
         })
         .await;
     }
@@ -168,17 +151,8 @@ async fn on_real_servers_clients_get_healthy_addresses_or_a_trouble_says_what_th
         story: Vec::new(),
     };
     let client = stage.client();
-    let powerdns = at_powerdns(
-        &stage.powerdns,
-        "pdns.test",
-        &[stage.powerdns.dns_address()],
-    );
-    bind(
-        &client,
-        "own",
-        &json!({"plugin": "local", "zones": ["own.test"]}),
-    )
-    .await;
+    let powerdns = at_powerdns(&stage.powerdns, "pdns.test", &[stage.powerdns.dns_address()]);
+    bind(&client, "own", &json!({"plugin": "local", "zones": ["own.test"]})).await;
     bind(&client, "pdns", &powerdns).await;
     bind(&client, "bind", &at_bind(&stage.bind)).await;
     // No site lists `default`.
@@ -194,9 +168,7 @@ async fn on_real_servers_clients_get_healthy_addresses_or_a_trouble_says_what_th
     }
     stage.settles(&[]).await;
 
-    let seed = std::env::var("PORTOLAN_SEED")
-        .ok()
-        .and_then(|it| it.parse().ok());
+    let seed = std::env::var("PORTOLAN_SEED").ok().and_then(|it| it.parse().ok());
     let mut random = StdRng::seed_from_u64(seed.unwrap_or(0));
     for _ in 0..STEPS {
         stage.step(&mut random).await;

@@ -26,11 +26,8 @@ pub(super) struct Clients {
 impl Clients {
     /// Fills the database. `patience` is how long a recovery may take.
     pub(super) async fn of(world: &World, patience: Duration) -> Self {
-        let mut clients = Self {
-            database: world.database.client(),
-            patience,
-            acknowledged: BTreeSet::new(),
-        };
+        let mut clients =
+            Self { database: world.database.client(), patience, acknowledged: BTreeSet::new() };
         clients.write("first", patience).await.unwrap();
         clients
     }
@@ -51,12 +48,7 @@ impl Clients {
         load: Option<ClusterLoad>,
     ) -> Result<(), String> {
         // After an evacuation, there is nothing to wait for.
-        let deadline = Instant::now()
-            + if load.is_some() {
-                Duration::ZERO
-            } else {
-                self.patience
-            };
+        let deadline = Instant::now() + if load.is_some() { Duration::ZERO } else { self.patience };
         while let Err(reason) = visit(world).await {
             if Instant::now() > deadline {
                 return Err(format!("a visitor is not served: {reason}"));
@@ -75,10 +67,8 @@ impl Clients {
     }
 
     async fn write(&mut self, round: &str, patience: Duration) -> Result<(), String> {
-        let (mut client, deadline) = (
-            self.database.another().with_patience(patience),
-            Instant::now() + patience,
-        );
+        let (mut client, deadline) =
+            (self.database.another().with_patience(patience), Instant::now() + patience);
         for key in (0..KEYS).map(|number| format!("{round}-{number}")) {
             while let Err(error) = client.set(&key, &value_of(&key)).await {
                 if Instant::now() > deadline {
@@ -115,8 +105,6 @@ async fn visit(world: &World) -> Result<(), String> {
     if answers.is_empty() || answers.iter().any(|it| server.ip() != *it) {
         return Err(format!("the name servers answer {answers:?}"));
     }
-    let reply = Client::new(server.to_string())
-        .send("GET", "/", &[], "")
-        .await?;
+    let reply = Client::new(server.to_string()).send("GET", "/", &[], "").await?;
     (reply.body == West.code()).then_some(()).ok_or(reply.body)
 }

@@ -30,24 +30,14 @@ pub(super) async fn commit(world: &mut World, rng: &mut Rng) -> String {
     loop {
         // The replica of the first shard is in the west, and has to take over.
         let nodes = &world.database.nodes;
-        let index = if rng.below(3) > 0 {
-            1
-        } else {
-            rng.below(nodes.len() as u64) as usize
-        };
+        let index = if rng.below(3) > 0 { 1 } else { rng.below(nodes.len() as u64) as usize };
         let at = |act: String| format!("node {index}: {act}");
         let act = match rng.below(12) {
-            0..5 => change_a_setting(
-                &nodes[index],
-                &world.network.address(HOSTS).to_string(),
-                rng,
-            )
-            .await
-            .map(at),
-            5 => deny_a_command(&nodes[index], rng).await.map(at),
-            6 | 7 => run_a_command(&nodes[1], rng)
+            0..5 => change_a_setting(&nodes[index], &world.network.address(HOSTS).to_string(), rng)
                 .await
-                .map(|it| format!("node 1: {it}")),
+                .map(at),
+            5 => deny_a_command(&nodes[index], rng).await.map(at),
+            6 | 7 => run_a_command(&nodes[1], rng).await.map(|it| format!("node 1: {it}")),
             8..11 => Some(cut_a_link(world, rng)),
             _ => Some(stop_a_part(world, rng)),
         };
@@ -115,11 +105,7 @@ async fn words_for(node: &RedisServer, name: &str) -> Option<Vec<String>> {
 async fn deny_a_command(node: &RedisServer, rng: &mut Rng) -> Option<String> {
     let mut names = match rng.below(2) {
         0 => list(node, &["COMMAND", "LIST"]).await?,
-        _ => list(node, &["ACL", "CAT"])
-            .await?
-            .iter()
-            .map(|it| format!("@{it}"))
-            .collect(),
+        _ => list(node, &["ACL", "CAT"]).await?.iter().map(|it| format!("@{it}")).collect(),
     };
     names.sort();
     let rule = format!("-{}", pick(rng, &names));
@@ -135,9 +121,7 @@ async fn run_a_command(node: &RedisServer, rng: &mut Rng) -> Option<String> {
     };
     names.sort();
     for _ in 0..DRAWS {
-        let words = pick(rng, &names)
-            .split('|')
-            .chain(pick(rng, &ARGUMENTS).iter().copied());
+        let words = pick(rng, &names).split('|').chain(pick(rng, &ARGUMENTS).iter().copied());
         let command = Vec::from_iter(words);
         let reply = timeout(Duration::from_secs(2), node.try_call(&command)).await;
         // A server that is silent or gone has taken it, too.
@@ -165,18 +149,12 @@ async fn kvrocks_commands(node: &RedisServer) -> Option<Vec<String>> {
 fn cut_a_link(world: &World, rng: &mut Rng) -> String {
     let members = world.sites.portolan.group.members.iter();
     let mut parts = Vec::from_iter(members.map(|it| (format!("member {}", it.id()), it.address())));
-    parts.extend([East, West].map(|it| {
-        (
-            format!("the web server of {it:?}"),
-            world.sites.web_address(it).to_string(),
-        )
-    }));
     parts.extend(
-        world
-            .vendor
-            .iter()
-            .map(|it| ("the vendor".to_owned(), it.api_address())),
+        [East, West].map(|it| {
+            (format!("the web server of {it:?}"), world.sites.web_address(it).to_string())
+        }),
     );
+    parts.extend(world.vendor.iter().map(|it| ("the vendor".to_owned(), it.api_address())));
     parts.extend(
         world
             .database

@@ -61,10 +61,7 @@ pub(super) struct World {
 impl World {
     /// Returns when the east is called safe.
     pub(super) async fn start(shape: Shape) -> Self {
-        let (network, ports) = (
-            Arc::new(Network::new(HOSTS)),
-            [Port::reserve(), Port::reserve()],
-        );
+        let (network, ports) = (Arc::new(Network::new(HOSTS)), [Port::reserve(), Port::reserve()]);
         let sites = TwoSites::start(Setup {
             config: format!("{CONFIG}\n[dns]\nlisten = \"0.0.0.0:{DNS_PORT}\""),
             network: Some(Arc::clone(&network)),
@@ -75,54 +72,26 @@ impl World {
         if shape.has_vendor {
             let [api, dns] = ports.each_ref().map(|it| network.caller_at(it.number()));
             let (key, zone) = ("sites-key".to_owned(), ZONE.to_owned());
-            let server = vendor.insert(
-                PowerDns::start_with(PowerDnsOptions {
-                    api,
-                    dns,
-                    key,
-                    zone,
-                })
-                .await,
-            );
+            let server =
+                vendor.insert(PowerDns::start_with(PowerDnsOptions { api, dns, key, zone }).await);
             sites.bind_powerdns(server, ZONE, "198.51.100.0/24").await;
         } else {
             sites.bind_local(ZONE).await;
         }
         sites.steer(WWW, 1, None).await;
         let (mut options, shards) = match shape.is_sharded {
-            true => (
-                RedisOptions::new(shape.flavour),
-                &[[East, West], [East, West], [West, East]][..],
-            ),
-            false => (
-                RedisOptions::standalone(shape.flavour).with_config_file(),
-                &[[East, West]][..],
-            ),
+            true => {
+                (RedisOptions::new(shape.flavour), &[[East, West], [East, West], [West, East]][..])
+            }
+            false => {
+                (RedisOptions::standalone(shape.flavour).with_config_file(), &[[East, West]][..])
+            }
         };
         options.node_timeout_ms = 4_000;
-        let database = sites
-            .database("db", &options.with_password("sesame"), shards)
-            .await;
-        let world = Self {
-            shape,
-            sites,
-            database,
-            vendor,
-            network,
-            _ports: ports,
-        };
-        world
-            .sites
-            .lead_from(if shape.is_led_from_the_east {
-                East
-            } else {
-                West
-            })
-            .await;
-        world
-            .sites
-            .resolves_to(world.name_servers()[0], WWW, East)
-            .await;
+        let database = sites.database("db", &options.with_password("sesame"), shards).await;
+        let world = Self { shape, sites, database, vendor, network, _ports: ports };
+        world.sites.lead_from(if shape.is_led_from_the_east { East } else { West }).await;
+        world.sites.resolves_to(world.name_servers()[0], WWW, East).await;
         world.sites.can_lose(East).await;
         world
     }
@@ -140,12 +109,8 @@ impl World {
     /// The forecast for the loss of the east, or why the group gives none.
     pub(super) async fn forecast(&self) -> Result<Value, String> {
         let client = self.sites.portolan.group.client(East as usize);
-        let reply = client
-            .send("GET", "/api/v1/sites/east/check", &[], "")
-            .await?;
-        (reply.status == 200)
-            .then(|| reply.json())
-            .ok_or(reply.body)
+        let reply = client.send("GET", "/api/v1/sites/east/check", &[], "").await?;
+        (reply.status == 200).then(|| reply.json()).ok_or(reply.body)
     }
 
     /// Returns the warning, if an evacuation gives one instead.
@@ -164,10 +129,8 @@ impl World {
     }
 
     async fn evacuate(&self) -> Result<Option<String>, String> {
-        let (client, request) = (
-            self.sites.portolan.client(),
-            json!({"apply": true, "step_timeout_ms": 60_000}),
-        );
+        let (client, request) =
+            (self.sites.portolan.client(), json!({"apply": true, "step_timeout_ms": 60_000}));
         let reply = client.post("/api/v1/sites/east/evacuate", &request).await;
         if reply.status != 201 {
             return Ok(Some(reply.body));

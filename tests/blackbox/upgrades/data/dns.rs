@@ -113,10 +113,7 @@ pub(super) async fn steer(group: &mut Cluster) {
     let (_sh, gz) = (listen(SH).await, listen(GZ).await);
     bind_ali(&client, &ali.url(), &server).await;
     let documents = webhooks(&chat.url());
-    for (path, document) in documents
-        .into_iter()
-        .chain(sites_and_services(port.number()))
-    {
+    for (path, document) in documents.into_iter().chain(sites_and_services(port.number())) {
         done(&client, "PUT", path, document).await;
     }
     push_an_address(&client).await;
@@ -154,30 +151,18 @@ async fn push_an_address(client: &Client) {
     let token = json!({"name": "router", "role": "site:home"});
     let token = done(client, "POST", "access/tokens", token).await;
     let router = client.clone().with_token(token["token"].as_str().unwrap());
-    let reply = router
-        .get("/nic/update?hostname=home.example.test&myip=127.99.0.5")
-        .await;
+    let reply = router.get("/nic/update?hostname=home.example.test&myip=127.99.0.5").await;
     assert!(reply.body.starts_with("good"), "{}", reply.body);
 }
 
 /// Answers for `www.example.com` with an address that no site has.
 async fn wrong_name_server() -> Cluster {
-    let group = Cluster::start_with(Setup {
-        members: Some(1),
-        dns: true,
-        ..Setup::default()
-    })
-    .await;
+    let group =
+        Cluster::start_with(Setup { members: Some(1), dns: true, ..Setup::default() }).await;
     let provider = json!({"plugin": "local", "zones": ["example.com"]});
     done(&group.client(0), "PUT", "dns/providers/here", provider).await;
     let records =
         json!({"records": [{"name": "www", "type": "A", "ttl": 600, "values": ["192.0.2.9"]}]});
-    done(
-        &group.client(0),
-        "PUT",
-        "dns/zones/example.com/records",
-        records,
-    )
-    .await;
+    done(&group.client(0), "PUT", "dns/zones/example.com/records", records).await;
     group
 }

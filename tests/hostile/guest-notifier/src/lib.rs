@@ -42,16 +42,8 @@ impl Notifier for Unruly {
     }
 
     fn describe(&self) -> Service {
-        let pace = |burst| Pace {
-            burst,
-            interval_ms: 1,
-            scope: String::new(),
-        };
-        Service {
-            grouped: false,
-            pace: self.burst.map(pace),
-            max_text_bytes: None,
-        }
+        let pace = |burst| Pace { burst, interval_ms: 1, scope: String::new() };
+        Service { grouped: false, pace: self.burst.map(pace), max_text_bytes: None }
     }
 
     fn deliver(&self, host: &dyn Host, notification: &Notification) -> Result<(), Failure> {

@@ -68,9 +68,7 @@ impl Policy for Fixture {
                     .chain(std::env::args())
                     .chain((!input.is_empty()).then_some(input))
                     .collect();
-                Ok(nothing(format!(
-                    "call {calls}, {read:?}, around: {around:?}"
-                )))
+                Ok(nothing(format!("call {calls}, {read:?}, around: {around:?}")))
             }
             "flood" => {
                 let mut plan = nothing("x".into());

@@ -21,11 +21,7 @@ pub(crate) fn exchange_many(text: &str) -> Result<(String, String), Error> {
 
 /// `SERVER`: sends bytes that are not a DNS message.
 pub(crate) fn noise(server: &str) -> Result<(String, String), Error> {
-    let request = Request {
-        server: server.into(),
-        message: b"no message".to_vec(),
-        tsig: None,
-    };
+    let request = Request { server: server.into(), message: b"no message".to_vec(), tsig: None };
     dns_message::exchange(&request).map_err(failed)?;
     Ok((String::new(), String::new()))
 }
@@ -50,11 +46,7 @@ fn request(text: &str, qtype: u8) -> Request {
         algorithm: Algorithm::HmacSha256,
         credential: parts[2].into(),
     });
-    Request {
-        server: parts[0].into(),
-        message,
-        tsig,
-    }
+    Request { server: parts[0].into(), message, tsig }
 }
 
 fn failed(error: dns_message::Error) -> Error {

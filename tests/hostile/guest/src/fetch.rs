@@ -18,19 +18,9 @@ pub(crate) fn fetch(text: &str) -> Result<(String, String), Error> {
         headers.append(name, value.as_bytes()).unwrap();
     }
     let request = OutgoingRequest::new(headers);
+    request.set_method(&if target[0] == "POST" { Method::Post } else { Method::Get }).unwrap();
     request
-        .set_method(&if target[0] == "POST" {
-            Method::Post
-        } else {
-            Method::Get
-        })
-        .unwrap();
-    request
-        .set_scheme(Some(&if target[1] == "http" {
-            Scheme::Http
-        } else {
-            Scheme::Https
-        }))
+        .set_scheme(Some(&if target[1] == "http" { Scheme::Http } else { Scheme::Https }))
         .unwrap();
     request.set_authority(Some(target[2])).unwrap();
     request.set_path_with_query(Some(target[3])).unwrap();

@@ -68,10 +68,7 @@ impl Guest for Fixture {
     fn zones(cursor: Option<String>) -> Result<ZonePage, Error> {
         obey("zones")?;
         let page = |name: &str, next: Option<&str>| ZonePage {
-            zones: vec![Zone {
-                name: name.into(),
-                min_ttl: Some(60),
-            }],
+            zones: vec![Zone { name: name.into(), min_ttl: Some(60) }],
             next: next.map(Into::into),
         };
         match cursor.as_deref() {
@@ -102,12 +99,8 @@ impl Guest for Fixture {
             "deaf.example" => format!("other.{zone}"),
             _ => name.unwrap_or_else(|| format!("www.{zone}")),
         };
-        let key = RecordKey {
-            name,
-            rtype: "A".into(),
-            line: "default".into(),
-            set_id: String::new(),
-        };
+        let key =
+            RecordKey { name, rtype: "A".into(), line: "default".into(), set_id: String::new() };
         let set = RecordSet {
             key,
             ttl: 600,
@@ -121,11 +114,7 @@ impl Guest for Fixture {
             "huge.example" => 20_000,
             _ => 1,
         };
-        Ok(RecordPage {
-            sets: vec![set; count],
-            next: None,
-            total: None,
-        })
+        Ok(RecordPage { sets: vec![set; count], next: None, total: None })
     }
 
     fn normalize(
@@ -184,12 +173,7 @@ fn count(what: &str) -> u32 {
 }
 
 fn progress(job: &str) -> Result<Outcome, Error> {
-    let pending = |id: &str| {
-        Ok(Outcome::Pending(Job {
-            id: id.into(),
-            poll_after_ms: 0,
-        }))
-    };
+    let pending = |id: &str| Ok(Outcome::Pending(Job { id: id.into(), poll_after_ms: 0 }));
     match (job, job.strip_prefix("wait,")) {
         (_, Some(rest)) => pending(rest),
         ("done", _) => Ok(Outcome::Applied),
@@ -250,19 +234,14 @@ fn run(verb: &str, rest: &str) -> Result<(String, String), Error> {
         }
         "log" => {
             for line in 0..rest.parse().unwrap() {
-                log::write(
-                    log::Level::Info,
-                    "line",
-                    &[("number".into(), format!("{line}"))],
-                );
+                log::write(log::Level::Info, "line", &[("number".into(), format!("{line}"))]);
                 println!("also on stdout");
             }
             Ok((String::new(), String::new()))
         }
         "around" => {
-            let env: Vec<_> = std::env::vars()
-                .chain(std::env::args().map(|a| (a, String::new())))
-                .collect();
+            let env: Vec<_> =
+                std::env::vars().chain(std::env::args().map(|a| (a, String::new()))).collect();
             let files =
                 std::fs::read_to_string("/etc/hostname").is_ok() || std::fs::read_dir("/").is_ok();
             let socket = std::net::TcpStream::connect("127.0.0.1:1").unwrap_err();
@@ -320,22 +299,14 @@ fn run(verb: &str, rest: &str) -> Result<(String, String), Error> {
 /// Fills the sandbox's stack. Using the result prevents the compiler from turning this into a loop.
 #[inline(never)]
 fn recurse(depth: u64) -> u64 {
-    if depth == u64::MAX {
-        0
-    } else {
-        recurse(depth + 1).rotate_left(depth as u32 % 64) ^ depth
-    }
+    if depth == u64::MAX { 0 } else { recurse(depth + 1).rotate_left(depth as u32 % 64) ^ depth }
 }
 
 /// Fills the stack that Rust keeps in the plugin's own memory.
 #[inline(never)]
 fn recurse_with_frames(depth: u64) -> u64 {
     let frame = black_box([depth; 16]);
-    if depth == u64::MAX {
-        0
-    } else {
-        black_box(recurse_with_frames(depth + 1)) + frame[3]
-    }
+    if depth == u64::MAX { 0 } else { black_box(recurse_with_frames(depth + 1)) + frame[3] }
 }
 
 fn get(url: &str) -> Result<(String, String), Error> {
@@ -362,12 +333,7 @@ fn request(text: &str) -> Request {
         let (name, value) = line.split_once(": ").unwrap();
         (name.to_owned(), value.replace("\\n", "\r\n"))
     });
-    Request {
-        method,
-        url: url.into(),
-        headers: headers.collect(),
-        body: body.into(),
-    }
+    Request { method, url: url.into(), headers: headers.collect(), body: body.into() }
 }
 
 fn told(result: Result<http::Response, http::Error>) -> Result<(String, String), Error> {
@@ -378,11 +344,8 @@ fn told(result: Result<http::Response, http::Error>) -> Result<(String, String),
         http::Error::NotSent(text) => Error::Transient(text),
         http::Error::Interrupted(text) => Error::UnknownOutcome(text),
     })?;
-    let headers: String = response
-        .headers
-        .iter()
-        .map(|(name, value)| format!("{name}: {value}\n"))
-        .collect();
+    let headers: String =
+        response.headers.iter().map(|(name, value)| format!("{name}: {value}\n")).collect();
     let body = String::from_utf8_lossy(&response.body);
     Ok((response.status.to_string(), format!("{headers}\n{body}")))
 }

@@ -29,10 +29,7 @@ fn secret(text: &str) -> Part {
             return Part::BasicPair([name, other].map(|it| Word::Credential(it.into())).into());
         }
     };
-    Part::Secret(Secret {
-        name: name.into(),
-        encoding,
-    })
+    Part::Secret(Secret { name: name.into(), encoding })
 }
 
 pub(crate) fn send(request: Request) -> Result<Response, http::Error> {
@@ -51,12 +48,7 @@ pub(crate) fn hmac(text: &str) -> Result<(String, String), Error> {
     told(credentials::hmac(&HmacChain {
         hash: Hash::Sha256,
         key: texts.next().unwrap(),
-        steps: texts
-            .map(|message| HmacStep {
-                message,
-                encoding: Encoding::Raw,
-            })
-            .collect(),
+        steps: texts.map(|message| HmacStep { message, encoding: Encoding::Raw }).collect(),
     }))
 }
 
@@ -69,10 +61,7 @@ pub(crate) fn md5(text: &str) -> Result<(String, String), Error> {
     let Some((key, message)) = text.split_once('|') else {
         return told(credentials::md5(&parts(text)));
     };
-    let step = HmacStep {
-        message: parts(message),
-        encoding: Encoding::Raw,
-    };
+    let step = HmacStep { message: parts(message), encoding: Encoding::Raw };
     told(credentials::hmac_md5(&parts(key), &[step]))
 }
 

@@ -18,29 +18,17 @@ impl State {
             return refuse("InvalidHost", "The host header is not this server's.");
         }
         if header("x-acs-version") != "2015-01-09" {
-            return refuse(
-                "InvalidVersion",
-                "Specified parameter Version is not valid.",
-            );
+            return refuse("InvalidVersion", "Specified parameter Version is not valid.");
         }
         if header("x-acs-content-sha256") != sha256(&call.body) {
-            return refuse(
-                "ContentSha256Mismatch",
-                "The body does not have the announced hash.",
-            );
+            return refuse("ContentSha256Mismatch", "The body does not have the announced hash.");
         }
         let Some(fields) = authorization(call, SCHEME, ",") else {
-            return refuse(
-                "IncompleteSignature",
-                "There is no ACS3-HMAC-SHA256 authorization.",
-            );
+            return refuse("IncompleteSignature", "There is no ACS3-HMAC-SHA256 authorization.");
         };
         let field = |name: &str| fields.get(name).copied().unwrap_or_default();
         if field("Credential") != self.access_key_id {
-            return refuse(
-                "InvalidAccessKeyId.NotFound",
-                "Specified access key is not found.",
-            );
+            return refuse("InvalidAccessKeyId.NotFound", "Specified access key is not found.");
         }
         let must = [
             "host",
@@ -51,10 +39,7 @@ impl State {
             "x-acs-version",
         ];
         let Some(signed) = signed_headers(field("SignedHeaders"), &must) else {
-            return refuse(
-                "IncompleteSignature",
-                "Not all headers that must be signed are.",
-            );
+            return refuse("IncompleteSignature", "Not all headers that must be signed are.");
         };
 
         // The vendor's SDK sends and signs this header (`tests/oracle/alidns.py`). The refusal is a guess.
@@ -81,10 +66,7 @@ impl State {
         }
         let nonce = header("x-acs-signature-nonce").to_owned();
         if !self.nonces.insert(nonce) {
-            return refuse(
-                "SignatureNonceUsed",
-                "Specified signature nonce was used already.",
-            );
+            return refuse("SignatureNonceUsed", "Specified signature nonce was used already.");
         }
         Ok(())
     }

@@ -56,10 +56,7 @@ impl State {
     }
 
     fn describe_domains(&self, parameters: &Parameters) -> Reply {
-        let domains = self
-            .zones
-            .iter()
-            .map(|zone| json!({ "DomainName": zone, "PunyCode": zone }));
+        let domains = self.zones.iter().map(|zone| json!({ "DomainName": zone, "PunyCode": zone }));
         let (slice, mut reply) = page(parameters, 100, domains.collect())?;
         reply["Domains"] = json!({ "Domain": slice });
         Ok(reply)
@@ -68,10 +65,7 @@ impl State {
     fn describe_domain_info(&self, parameters: &Parameters) -> Reply {
         let zone = self.zone(parameters)?;
         let mut reply = json!({ "DomainName": zone, "VersionCode": "mianfei" });
-        if parameters
-            .get("NeedDetailAttributes")
-            .is_some_and(|wanted| wanted == "true")
-        {
+        if parameters.get("NeedDetailAttributes").is_some_and(|wanted| wanted == "true") {
             reply["MinTtl"] = MIN_TTL.into();
         }
         Ok(reply)
@@ -99,11 +93,8 @@ impl State {
         let zone = self.zone(parameters)?;
         let records = self.records.iter().filter(|record| record.domain == zone);
         // The newest first, as the service lists them.
-        let (slice, mut reply) = page(
-            parameters,
-            500,
-            records.rev().map(AliRecord::to_json).collect(),
-        )?;
+        let (slice, mut reply) =
+            page(parameters, 500, records.rev().map(AliRecord::to_json).collect())?;
         reply["DomainRecords"] = json!({ "Record": slice });
         Ok(reply)
     }
@@ -111,46 +102,29 @@ impl State {
     fn describe_sub_domain_records(&self, parameters: &Parameters) -> Reply {
         let zone = self.zone(parameters)?;
         let name = required(parameters, "SubDomain")?;
-        let rr = name
-            .strip_suffix(&zone)
-            .and_then(|rest| rest.strip_suffix('.'));
+        let rr = name.strip_suffix(&zone).and_then(|rest| rest.strip_suffix('.'));
         let rr = if name == zone { Some("@") } else { rr };
         let Some(rr) = rr else {
             return refuse("InvalidSubdomain", "The subdomain is not of this domain.");
         };
-        let records = self
-            .records
-            .iter()
-            .filter(|record| record.domain == zone && record.rr == rr);
-        let (slice, mut reply) = page(
-            parameters,
-            100,
-            records.rev().map(AliRecord::to_json).collect(),
-        )?;
+        let records = self.records.iter().filter(|record| record.domain == zone && record.rr == rr);
+        let (slice, mut reply) =
+            page(parameters, 100, records.rev().map(AliRecord::to_json).collect())?;
         reply["DomainRecords"] = json!({ "Record": slice });
         Ok(reply)
     }
 
     fn add_domain_record(&mut self, parameters: &Parameters) -> Reply {
         let domain = self.zone(parameters)?;
-        let fresh = AliRecord {
-            domain,
-            ..AliRecord::new("", "", "")
-        };
+        let fresh = AliRecord { domain, ..AliRecord::new("", "", "") };
         let record = self.kept(written(parameters, fresh)?)?;
         self.check(&record)?;
         let alike = |other: &&AliRecord| other.beside(&record) && other.rtype == record.rtype;
         if self.records.iter().filter(alike).count() >= MAX_RECORDS {
-            return refuse(
-                "QuotaExceeded.Record",
-                "The record has been out of MAX count (90).",
-            );
+            return refuse("QuotaExceeded.Record", "The record has been out of MAX count (90).");
         }
         let is_balanced = self.records.iter().filter(alike).all(|it| it.is_balanced);
-        let id = self.add(AliRecord {
-            is_balanced,
-            ..record
-        });
+        let id = self.add(AliRecord { is_balanced, ..record });
         Ok(json!({ "RecordId": id }))
     }
 
@@ -158,11 +132,7 @@ impl State {
         let position = self.owned(parameters)?;
         let before = &self.records[position];
         // Line and TTL fall back to their defaults where they are left out.
-        let reset = AliRecord {
-            line: "default".to_owned(),
-            ttl: MIN_TTL,
-            ..before.clone()
-        };
+        let reset = AliRecord { line: "default".to_owned(), ttl: MIN_TTL, ..before.clone() };
         let record = self.kept(written(parameters, reset)?)?;
         if record == *before {
             return refuse("DomainRecordDuplicate", "The DNS record already exists.");
@@ -186,10 +156,7 @@ impl State {
     }
 
     fn set_balancing(&mut self, parameters: &Parameters) -> Reply {
-        let (zone, is_open) = (
-            self.zone(parameters)?,
-            required(parameters, "Open")? == "true",
-        );
+        let (zone, is_open) = (self.zone(parameters)?, required(parameters, "Open")? == "true");
         let set = (
             required(parameters, "SubDomain")?,
             required(parameters, "Type")?,
@@ -197,18 +164,9 @@ impl State {
         );
         let is_of_set = |it: &&mut AliRecord| {
             it.domain == zone
-                && set
-                    == (
-                        format!("{}.{zone}", it.rr),
-                        it.rtype.clone(),
-                        it.line.clone(),
-                    )
+                && set == (format!("{}.{zone}", it.rr), it.rtype.clone(), it.line.clone())
         };
-        let switched = self
-            .records
-            .iter_mut()
-            .filter(is_of_set)
-            .map(|it| it.is_balanced = is_open);
+        let switched = self.records.iter_mut().filter(is_of_set).map(|it| it.is_balanced = is_open);
         Ok(json!({ "Open": is_open, "RecordCount": switched.count() }))
     }
 
@@ -241,10 +199,7 @@ impl State {
         if self.zones.contains(&name) {
             return Ok(name);
         }
-        refuse(
-            "InvalidDomainName.NoExist",
-            "The specified domain name does not exist.",
-        )
+        refuse("InvalidDomainName.NoExist", "The specified domain name does not exist.")
     }
 
     /// The position of the record that the parameters name and that may be changed.
@@ -282,10 +237,7 @@ impl State {
                 return refuse("DomainRecordDuplicate", "The DNS record already exists.");
             }
             if (other.rtype == "CNAME") != (record.rtype == "CNAME") {
-                return refuse(
-                    "DomainRecordConflict",
-                    "The record conflicts with other records.",
-                );
+                return refuse("DomainRecordConflict", "The record conflicts with other records.");
             }
         }
         Ok(())
@@ -295,10 +247,7 @@ impl State {
     pub(super) fn add(&mut self, record: AliRecord) -> String {
         self.next_id += 1;
         let id = self.next_id.to_string();
-        self.records.push(AliRecord {
-            id: id.clone(),
-            ..record
-        });
+        self.records.push(AliRecord { id: id.clone(), ..record });
         id
     }
 }
@@ -344,10 +293,7 @@ fn as_kept(rtype: &str, value: String) -> Result<String, Refusal> {
 fn required(parameters: &Parameters, name: &str) -> Result<String, Refusal> {
     match parameters.get(name).filter(|value| !value.is_empty()) {
         Some(value) => Ok(value.clone()),
-        None => refuse(
-            &format!("Missing{name}"),
-            &format!("{name} is mandatory for this action."),
-        ),
+        None => refuse(&format!("Missing{name}"), &format!("{name} is mandatory for this action.")),
     }
 }
 
@@ -369,12 +315,5 @@ fn page(
         return refuse("InvalidPageSize", "PageSize is too large.");
     }
     let reply = json!({ "TotalCount": items.len(), "PageNumber": number, "PageSize": size });
-    Ok((
-        items
-            .into_iter()
-            .skip((number - 1) * size)
-            .take(size)
-            .collect(),
-        reply,
-    ))
+    Ok((items.into_iter().skip((number - 1) * size).take(size).collect(), reply))
 }

@@ -14,10 +14,7 @@ const MAX_WIRE: usize = 4_096;
 /// A content as it is kept, from what a request says.
 pub(super) fn kept(rtype: &str, content: &str, data: &Value) -> Result<String, Refusal> {
     let wrong = |code, kind: &str| {
-        invalid(
-            code,
-            &format!("Content for {rtype} record must be a valid {kind}."),
-        )
+        invalid(code, &format!("Content for {rtype} record must be a valid {kind}."))
     };
     match rtype {
         "A" => match content.parse::<Ipv4Addr>() {
@@ -35,10 +32,7 @@ pub(super) fn kept(rtype: &str, content: &str, data: &Value) -> Result<String, R
             let number = |name: &str| data[name].as_u64().filter(|it| *it <= 65_535);
             let parts = (number("priority"), number("weight"), number("port"));
             let (Some(priority), Some(weight), Some(port)) = parts else {
-                return Err(invalid(
-                    9101,
-                    "priority, weight and port are required data fields.",
-                ));
+                return Err(invalid(9101, "priority, weight and port are required data fields."));
             };
             let target = data["target"].as_str().and_then(host_name);
             let target = target.ok_or_else(|| invalid(9101, "target is a required data field."))?;
@@ -49,15 +43,9 @@ pub(super) fn kept(rtype: &str, content: &str, data: &Value) -> Result<String, R
             let (Some(flags), Some(tag), Some(value)) =
                 (flags, data["tag"].as_str(), data["value"].as_str())
             else {
-                return Err(invalid(
-                    9101,
-                    "flags, tag and value are required data fields.",
-                ));
+                return Err(invalid(9101, "flags, tag and value are required data fields."));
             };
-            if !matches!(
-                tag,
-                "issue" | "issuewild" | "iodef" | "issuemail" | "issuevmc"
-            ) {
+            if !matches!(tag, "issue" | "issuewild" | "iodef" | "issuemail" | "issuevmc") {
                 return Err(invalid(9101, "tag is not a known property."));
             }
             Ok(format!("{flags} {tag} {value:?}"))
@@ -73,10 +61,7 @@ pub(super) fn kept(rtype: &str, content: &str, data: &Value) -> Result<String, R
 /// The fields of `data` for the other types, from the types of the official client. `#` marks numbers.
 const COMPONENTS: [(&str, &[&str]); 11] = [
     ("CERT", &["#type", "#key_tag", "#algorithm", "certificate"]),
-    (
-        "DNSKEY",
-        &["#flags", "#protocol", "#algorithm", "public_key"],
-    ),
+    ("DNSKEY", &["#flags", "#protocol", "#algorithm", "public_key"]),
     ("DS", &["#key_tag", "#algorithm", "#digest_type", "digest"]),
     ("HTTPS", &["#priority", "target", "value"]),
     (
@@ -96,27 +81,11 @@ const COMPONENTS: [(&str, &[&str]); 11] = [
             "#precision_vert",
         ],
     ),
-    (
-        "NAPTR",
-        &[
-            "#order",
-            "#preference",
-            "flags",
-            "service",
-            "regex",
-            "replacement",
-        ],
-    ),
-    (
-        "SMIMEA",
-        &["#usage", "#selector", "#matching_type", "certificate"],
-    ),
+    ("NAPTR", &["#order", "#preference", "flags", "service", "regex", "replacement"]),
+    ("SMIMEA", &["#usage", "#selector", "#matching_type", "certificate"]),
     ("SSHFP", &["#algorithm", "#type", "fingerprint"]),
     ("SVCB", &["#priority", "target", "value"]),
-    (
-        "TLSA",
-        &["#usage", "#selector", "#matching_type", "certificate"],
-    ),
+    ("TLSA", &["#usage", "#selector", "#matching_type", "certificate"]),
     ("URI", &["#weight", "target"]),
 ];
 
@@ -149,10 +118,7 @@ fn text(content: &str) -> Result<String, Refusal> {
         .ok_or_else(|| invalid(9207, "Content for TXT record must be quoted strings."))?;
     let wire: usize = strings.iter().map(|string| string.len() + 1).sum();
     if wire > MAX_WIRE {
-        return Err(invalid(
-            9207,
-            "Content for TXT record exceeds the maximum size.",
-        ));
+        return Err(invalid(9207, "Content for TXT record exceeds the maximum size."));
     }
     if strings.iter().all(|string| string.len() <= MAX_STRING) {
         return Ok(content.to_owned());

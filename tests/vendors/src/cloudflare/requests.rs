@@ -19,10 +19,8 @@ pub(super) fn handle(account: &mut Account, call: &Call) -> Reply {
     authenticate(account, call)?;
     let parameters = parameters(&call.query);
     let nowhere = || {
-        let text = format!(
-            "Could not route to {}, perhaps your object identifier is invalid?",
-            call.path
-        );
+        let text =
+            format!("Could not route to {}, perhaps your object identifier is invalid?", call.path);
         Refusal::new(404, 7003, &text)
     };
     let path = call.path.strip_prefix("/client/v4/").ok_or_else(nowhere)?;
@@ -86,18 +84,11 @@ fn list_records(zone: &Zone, parameters: &Parameters) -> Reply {
         match name.as_str() {
             "page" | "per_page" | "match" | "direction" => {}
             "order"
-                if matches!(
-                    value.as_str(),
-                    "type" | "name" | "content" | "ttl" | "proxied"
-                ) => {}
+                if matches!(value.as_str(), "type" | "name" | "content" | "ttl" | "proxied") => {}
             "name" | "name.exact" | "content" | "content.exact" | "type" | "proxied"
             | "comment.exact" => filters.push((name.trim_end_matches(".exact"), value)),
             _ => {
-                return Err(Refusal::new(
-                    400,
-                    9207,
-                    &format!("{name} is not a parameter."),
-                ));
+                return Err(Refusal::new(400, 9207, &format!("{name} is not a parameter.")));
             }
         }
     }
@@ -139,11 +130,7 @@ fn page(
         return Err(Refusal::new(400, 9207, &text));
     }
     let total = items.len();
-    let items: Vec<Value> = items
-        .into_iter()
-        .skip((page - 1) * size)
-        .take(size)
-        .collect();
+    let items: Vec<Value> = items.into_iter().skip((page - 1) * size).take(size).collect();
     let info = json!({
         "page": page, "per_page": size, "count": items.len(), "total_count": total,
         "total_pages": total.div_ceil(size),

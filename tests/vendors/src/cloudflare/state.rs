@@ -40,12 +40,7 @@ pub(super) struct Refusal {
 
 impl Refusal {
     pub(super) fn new(status: u16, code: u32, message: &str) -> Self {
-        Self {
-            status,
-            code,
-            message: message.to_owned(),
-            chain: Vec::new(),
-        }
+        Self { status, code, message: message.to_owned(), chain: Vec::new() }
     }
 }
 
@@ -59,11 +54,8 @@ pub(super) fn invalid(code: u32, message: &str) -> Refusal {
 
 impl Account {
     pub(super) fn new(token: &str, zones: &[&str]) -> Self {
-        let mut account = Self {
-            token: token.to_owned(),
-            zones: Vec::new(),
-            next_id: 0x0230_6a6f_3f6a_8a6c,
-        };
+        let mut account =
+            Self { token: token.to_owned(), zones: Vec::new(), next_id: 0x0230_6a6f_3f6a_8a6c };
         for name in zones {
             let zone = Zone {
                 id: account.new_id(),
@@ -82,9 +74,7 @@ impl Account {
     /// 32 hexadecimal digits in no order.
     pub(super) fn new_id(&mut self) -> String {
         self.next_id += 1;
-        let scattered = self
-            .next_id
-            .wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835);
+        let scattered = self.next_id.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835);
         format!("{scattered:032x}")
     }
 }
@@ -130,10 +120,7 @@ impl Zone {
     /// Puts a new record in a record's place: what the body leaves out falls back to its default.
     pub(super) fn put(&mut self, id: &str, body: &Value) -> Result<CloudflareRecord, Refusal> {
         let at = self.find(id)?;
-        let fresh = CloudflareRecord {
-            id: id.to_owned(),
-            ..CloudflareRecord::new("", "", "")
-        };
+        let fresh = CloudflareRecord { id: id.to_owned(), ..CloudflareRecord::new("", "", "") };
         let record = self.written(required(body)?, fresh)?;
         self.records[at] = record.clone();
         Ok(record)
@@ -149,10 +136,7 @@ impl Zone {
         if self.records.len() >= most {
             return Err(Refusal::new(400, 81045, "Record quota exceeded."));
         }
-        let fresh = CloudflareRecord {
-            id,
-            ..CloudflareRecord::new("", "", "")
-        };
+        let fresh = CloudflareRecord { id, ..CloudflareRecord::new("", "", "") };
         let record = self.written(required(body)?, fresh)?;
         self.records.push(record.clone());
         Ok(record)
@@ -178,9 +162,7 @@ impl Zone {
         if proxied && !PROXIABLE.contains(&rtype.as_str()) {
             return Err(invalid(9041, "This DNS record cannot be proxied."));
         }
-        let ttl = body
-            .get("ttl")
-            .map_or(Some(u64::from(base.ttl)), Value::as_u64);
+        let ttl = body.get("ttl").map_or(Some(u64::from(base.ttl)), Value::as_u64);
         let record = CloudflareRecord {
             name,
             priority: priority.filter(|_| has_priority),
@@ -260,10 +242,7 @@ impl Zone {
             }
         }
         if length > MAX_CONTENT {
-            return Err(invalid(
-                9208,
-                "The combined content of records exceeds 8192 characters.",
-            ));
+            return Err(invalid(9208, "The combined content of records exceeds 8192 characters."));
         }
         Ok(())
     }

@@ -120,9 +120,7 @@ impl DoRecord {
         let number = |name: &str, old: Option<u16>| match &body[name] {
             Value::Null => Ok(old),
             value => match value.as_u64().and_then(|value| u16::try_from(value).ok()) {
-                None => Err(unprocessable(&format!(
-                    "{name} must be between 0 and 65535"
-                ))),
+                None => Err(unprocessable(&format!("{name} must be between 0 and 65535"))),
                 number => Ok(number),
             },
         };

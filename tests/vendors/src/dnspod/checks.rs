@@ -6,11 +6,8 @@ use super::state::{Refusal, refuse};
 
 /// A package: its code, the smallest TTL, and the most enabled records of one name, type and line. The
 /// figures have the magnitude of the real ones.
-pub(super) const PACKAGES: [(&str, u32, usize); 3] = [
-    ("DP_Free", 600, 2),
-    ("DP_Plus", 120, 10),
-    ("DP_Ultra", 1, 60),
-];
+pub(super) const PACKAGES: [(&str, u32, usize); 3] =
+    [("DP_Free", 600, 2), ("DP_Plus", 120, 10), ("DP_Ultra", 1, 60)];
 
 /// Ids and names of lines. Those of provinces have guessed ids. The last two are the account's own: one
 /// name has a space, and the other is misleading.
@@ -119,7 +116,5 @@ fn is_host(text: &str) -> bool {
     let name = text.strip_suffix('.').unwrap_or(text);
     let fits = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
     name.len() <= 253
-        && name
-            .split('.')
-            .all(|label| (1..=63).contains(&label.len()) && label.bytes().all(fits))
+        && name.split('.').all(|label| (1..=63).contains(&label.len()) && label.bytes().all(fits))
 }

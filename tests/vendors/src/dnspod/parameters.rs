@@ -15,14 +15,10 @@ impl Parameters {
         let Ok(Value::Object(parameters)) = serde_json::from_slice(body) else {
             return refuse("InvalidParameter", "The body is no JSON object.");
         };
-        match parameters
-            .keys()
-            .find(|name| !known.contains(&name.as_str()))
-        {
-            Some(name) => refuse(
-                "UnknownParameter",
-                &format!("The parameter `{name}` is not recognized."),
-            ),
+        match parameters.keys().find(|name| !known.contains(&name.as_str())) {
+            Some(name) => {
+                refuse("UnknownParameter", &format!("The parameter `{name}` is not recognized."))
+            }
             None => Ok(Self(parameters)),
         }
     }
@@ -31,10 +27,7 @@ impl Parameters {
         match self.0.get(name) {
             None => Ok(None),
             Some(Value::String(text)) => Ok(Some(text)),
-            Some(_) => refuse(
-                "InvalidParameter",
-                &format!("The parameter `{name}` is no string."),
-            ),
+            Some(_) => refuse("InvalidParameter", &format!("The parameter `{name}` is no string.")),
         }
     }
 
@@ -42,20 +35,16 @@ impl Parameters {
         match self.0.get(name).map(Value::as_u64) {
             None => Ok(None),
             Some(Some(number)) => Ok(Some(number)),
-            Some(None) => refuse(
-                "InvalidParameter",
-                &format!("The parameter `{name}` is no integer."),
-            ),
+            Some(None) => {
+                refuse("InvalidParameter", &format!("The parameter `{name}` is no integer."))
+            }
         }
     }
 
     pub(super) fn required(&self, name: &str) -> Result<&str, Refusal> {
         match self.text(name)? {
             Some(text) if !text.is_empty() => Ok(text),
-            _ => refuse(
-                "MissingParameter",
-                &format!("The request misses the parameter `{name}`."),
-            ),
+            _ => refuse("MissingParameter", &format!("The request misses the parameter `{name}`.")),
         }
     }
 
@@ -64,10 +53,7 @@ impl Parameters {
             None => Ok(None),
             Some("ENABLE") => Ok(Some(true)),
             Some("DISABLE") => Ok(Some(false)),
-            Some(_) => refuse(
-                "InvalidParameterValue",
-                "Status is neither ENABLE nor DISABLE.",
-            ),
+            Some(_) => refuse("InvalidParameterValue", "Status is neither ENABLE nor DISABLE."),
         }
     }
 }
@@ -84,9 +70,5 @@ pub(super) fn page(
     }
     let size = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
     let offset = parameters.number("Offset")?.unwrap_or(0);
-    Ok(items
-        .into_iter()
-        .skip(size(offset))
-        .take(size(limit))
-        .collect())
+    Ok(items.into_iter().skip(size(offset)).take(size(limit)).collect())
 }

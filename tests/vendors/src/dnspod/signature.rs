@@ -64,10 +64,9 @@ impl State {
             );
         }
         match self.now {
-            Some(now) if now.abs_diff(sent) > MAX_SKEW => refuse(
-                "AuthFailure.SignatureExpire",
-                "The signature is of another time than now.",
-            ),
+            Some(now) if now.abs_diff(sent) > MAX_SKEW => {
+                refuse("AuthFailure.SignatureExpire", "The signature is of another time than now.")
+            }
             _ => Ok(()),
         }
     }

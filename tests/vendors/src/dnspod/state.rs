@@ -161,10 +161,7 @@ impl State {
     fn describe_record_line_list(&self, parameters: &Parameters) -> Reply {
         let zone = self.zone(parameters)?;
         if parameters.required("DomainGrade")? != zone.grade() {
-            return refuse(
-                "InvalidParameterValue.DomainGradeInvalid",
-                "域名等级不正确。",
-            );
+            return refuse("InvalidParameterValue.DomainGradeInvalid", "域名等级不正确。");
         }
         let lines = LINES.map(|(id, name)| json!({ "Name": name, "LineId": id }));
         let (custom, lines) = lines.split_last().expect("some lines");
@@ -174,9 +171,7 @@ impl State {
 
     fn describe_record_list(&self, parameters: &Parameters) -> Reply {
         let zone = self.zone(parameters)?;
-        let name = parameters
-            .text("SubDomain")?
-            .or(parameters.text("Subdomain")?);
+        let name = parameters.text("SubDomain")?.or(parameters.text("Subdomain")?);
         let records = self
             .of_zone(zone)
             .filter(|record| name.is_none_or(|name| record.name.eq_ignore_ascii_case(name)));
@@ -188,10 +183,7 @@ impl State {
             None | Some("yes") => true,
             Some("no") => false,
             Some(_) => {
-                return refuse(
-                    "InvalidParameterValue",
-                    "ErrorOnEmpty is neither yes nor no.",
-                );
+                return refuse("InvalidParameterValue", "ErrorOnEmpty is neither yes nor no.");
             }
         };
         if page.is_empty() && is_error {
@@ -203,10 +195,7 @@ impl State {
 
     fn create_record(&mut self, parameters: &Parameters) -> Reply {
         let zone = self.zone(parameters)?;
-        let fresh = DnspodRecord {
-            domain: zone.name.clone(),
-            ..DnspodRecord::new("@", "A", "")
-        };
+        let fresh = DnspodRecord { domain: zone.name.clone(), ..DnspodRecord::new("@", "A", "") };
         let record = written(parameters, fresh)?;
         self.check(zone, &record)?;
         let id = self.add(record);
@@ -228,10 +217,7 @@ impl State {
         let record = written(parameters, reset)?;
         // A guess: Alibaba's service refuses an update that changes nothing.
         if record == *before {
-            return refuse(
-                "InvalidParameter.DomainRecordExist",
-                "记录已经存在，无需再次添加。",
-            );
+            return refuse("InvalidParameter.DomainRecordExist", "记录已经存在，无需再次添加。");
         }
         self.check(zone, &record)?;
         let id = record.id;
@@ -243,15 +229,9 @@ impl State {
         let zone = self.zone(parameters)?;
         let position = self.owned(zone, parameters)?;
         let Some(enabled) = parameters.enabled()? else {
-            return refuse(
-                "MissingParameter",
-                "The request misses the parameter `Status`.",
-            );
+            return refuse("MissingParameter", "The request misses the parameter `Status`.");
         };
-        let record = DnspodRecord {
-            enabled,
-            ..self.records[position].clone()
-        };
+        let record = DnspodRecord { enabled, ..self.records[position].clone() };
         self.check(zone, &record)?;
         let id = record.id;
         self.records[position] = record;
@@ -270,17 +250,14 @@ impl State {
         let name = parameters.required("Domain")?;
         match self.zones.iter().find(|zone| zone.name == name) {
             Some(zone) => Ok(zone),
-            None => refuse(
-                "InvalidParameterValue.DomainNotExists",
-                "当前域名有误，请返回重新操作。",
-            ),
+            None => {
+                refuse("InvalidParameterValue.DomainNotExists", "当前域名有误，请返回重新操作。")
+            }
         }
     }
 
     fn of_zone<'a>(&'a self, zone: &'a Zone) -> impl DoubleEndedIterator<Item = &'a DnspodRecord> {
-        self.records
-            .iter()
-            .filter(|record| record.domain == zone.name)
+        self.records.iter().filter(|record| record.domain == zone.name)
     }
 
     /// The position of the record that the parameters name and that may be changed.
@@ -289,10 +266,9 @@ impl State {
         let here = |record: &DnspodRecord| record.domain == zone.name && Some(record.id) == id;
         match self.records.iter().position(here) {
             None => refuse("InvalidParameter.RecordIdInvalid", "记录编号错误。"),
-            Some(position) if self.records[position].default_ns => refuse(
-                "OperationDenied",
-                "The default NS records cannot be changed.",
-            ),
+            Some(position) if self.records[position].default_ns => {
+                refuse("OperationDenied", "The default NS records cannot be changed.")
+            }
             Some(position) => Ok(position),
         }
     }
@@ -304,10 +280,7 @@ impl State {
             return refuse("LimitExceeded.RecordTtlLimit", "记录的TTL值超出了限制。");
         }
         if record.rtype == "NS" && record.name == "@" && record.line_id != "0" {
-            return refuse(
-                "LimitExceeded.AtNsRecordLimit",
-                "@的NS记录只能设置为默认线路。",
-            );
+            return refuse("LimitExceeded.AtNsRecordLimit", "@的NS记录只能设置为默认线路。");
         }
         let beside = || self.records.iter().filter(|other| other.beside(record));
         for other in beside() {
@@ -328,17 +301,11 @@ impl State {
             other.same_name(record) && other.rtype == record.rtype && other.line_id == "0"
         };
         if record.line_id != "0" && !self.records.iter().any(on_default) {
-            return refuse(
-                "FailedOperation.MustAddDefaultLineFirst",
-                "请先添加默认线路的解析记录",
-            );
+            return refuse("FailedOperation.MustAddDefaultLineFirst", "请先添加默认线路的解析记录");
         }
         let served = beside().filter(|other| other.rtype == record.rtype && other.enabled);
         if record.enabled && served.count() >= most {
-            return refuse(
-                "LimitExceeded.SubdomainRollLimit",
-                "子域名负载均衡数量超出限制。",
-            );
+            return refuse("LimitExceeded.SubdomainRollLimit", "子域名负载均衡数量超出限制。");
         }
         Ok(())
     }
@@ -376,10 +343,7 @@ fn written(parameters: &Parameters, base: DnspodRecord) -> Result<DnspodRecord, 
         None => base.weight,
         Some(weight @ 0..=100) => u32::try_from(weight).ok(),
         Some(_) => {
-            return refuse(
-                "InvalidParameter.InvalidWeight",
-                "权重不合法。请输入0~100的整数。",
-            );
+            return refuse("InvalidParameter.InvalidWeight", "权重不合法。请输入0~100的整数。");
         }
     };
     let ttl = match parameters.number("TTL")? {

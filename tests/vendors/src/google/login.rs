@@ -21,13 +21,7 @@ const SCOPES: [&str; 2] = [
 
 /// A private key in the form of a key file's `private_key`.
 pub(super) fn new_key() -> String {
-    let arguments = [
-        "genpkey",
-        "-algorithm",
-        "RSA",
-        "-pkeyopt",
-        "rsa_keygen_bits:2048",
-    ];
+    let arguments = ["genpkey", "-algorithm", "RSA", "-pkeyopt", "rsa_keygen_bits:2048"];
     let output = Command::new("openssl").args(arguments).output();
     String::from_utf8(output.expect("run openssl").stdout).unwrap()
 }
@@ -40,10 +34,7 @@ pub(super) fn check(form: &Parameters, key: &str) -> Result<(), (&'static str, &
     }
     let claims = verified(field("assertion"), key);
     let claims = claims.ok_or(("invalid_grant", "Invalid JWT Signature."))?;
-    let now = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap()
-        .as_secs();
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
     let [issued, expires] = ["iat", "exp"].map(|name| claims[name].as_u64().unwrap_or(0));
     let mut scopes = claims["scope"].as_str().unwrap_or_default().split(' ');
     if claims["iss"] != Google::ACCOUNT {
@@ -51,10 +42,7 @@ pub(super) fn check(form: &Parameters, key: &str) -> Result<(), (&'static str, &
     } else if claims["aud"] != "https://oauth2.googleapis.com/token" {
         Err(("invalid_grant", "Invalid JWT: Failed audience check."))
     } else if !(issued..expires).contains(&now) || expires - issued > 3600 {
-        Err((
-            "invalid_grant",
-            "Invalid JWT: Token must be a short-lived token",
-        ))
+        Err(("invalid_grant", "Invalid JWT: Token must be a short-lived token"))
     } else if !scopes.any(|scope| SCOPES.contains(&scope)) {
         Err(("invalid_scope", "Invalid OAuth scope"))
     } else {
@@ -69,8 +57,6 @@ fn verified(jwt: &str, key: &str) -> Option<Value> {
     let (header, claims) = signed.split_once('.')?;
     let pair = RsaKeyPair::from_pkcs8(pem::parse(key).unwrap().contents()).unwrap();
     let public = UnparsedPublicKey::new(&RSA_PKCS1_2048_8192_SHA256, pair.public().as_ref());
-    public
-        .verify(signed.as_bytes(), &decoded(signature)?)
-        .ok()?;
+    public.verify(signed.as_bytes(), &decoded(signature)?).ok()?;
     json(claims).filter(|_| json(header).is_some_and(|it| it["alg"] == "RS256"))
 }

@@ -42,10 +42,7 @@ pub(super) fn answer(state: &mut State, call: &Call) -> Reply {
             list(call, "zones", zones, 50)
         }
         (Method::GET, ["v1", "actions", id]) => {
-            let action = state
-                .actions
-                .iter()
-                .find(|action| action.id.to_string() == *id);
+            let action = state.actions.iter().find(|action| action.id.to_string() == *id);
             let action = action.ok_or_else(|| not_found("action"))?;
             Ok(Answer::json(200, &json!({ "action": say::action(action) })))
         }
@@ -98,9 +95,7 @@ fn primary(state: &State, place: u64) -> Result<&Zone, Answer> {
 }
 
 fn named<'a>(zone: &'a Zone, name: &str, rtype: &str) -> Result<&'a HetznerRrSet, Answer> {
-    zone.rrsets
-        .get(&id(name, rtype))
-        .ok_or_else(|| not_found("rrset"))
+    zone.rrsets.get(&id(name, rtype)).ok_or_else(|| not_found("rrset"))
 }
 
 /// One page of a list, as the query asks for it.
@@ -138,11 +133,7 @@ fn unlocked(state: &State, place: u64) -> Result<(), Answer> {
     let mut actions = state.actions.iter();
     if !state.runs_side_by_side && actions.any(|action| action.zone == place && action.is_running())
     {
-        return Err(refuse(
-            423,
-            "locked",
-            "zone is locked, an action is already running",
-        ));
+        return Err(refuse(423, "locked", "zone is locked, an action is already running"));
     }
     Ok(())
 }
@@ -188,10 +179,7 @@ fn create(state: &mut State, place: u64, body: &Value) -> Reply {
     unlocked(state, place)?;
     let said = say::rrset(&rrset, place);
     let action = say::action(state.begin("create_rrset", place, Effect::Put(rrset)));
-    Ok(Answer::json(
-        201,
-        &json!({ "rrset": said, "action": action }),
-    ))
+    Ok(Answer::json(201, &json!({ "rrset": said, "action": action })))
 }
 
 /// Labels are not part of DNS, so they change at once.
@@ -264,9 +252,7 @@ fn act(
         _ => return Err(not_found("page")),
     };
     let effect = if rrset.records.is_empty() {
-        Effect::Remove {
-            id: id(name, rtype),
-        }
+        Effect::Remove { id: id(name, rtype) }
     } else {
         Effect::Put(rrset)
     };

@@ -9,11 +9,8 @@ const CREATED: &str = "2025-11-10T08:00:00Z";
 
 pub(super) fn zone(zone: &Zone) -> Value {
     let secondary = zone.mode == "secondary";
-    let primaries = if secondary {
-        json!([{ "address": "192.0.2.53", "port": 53 }])
-    } else {
-        json!([])
-    };
+    let primaries =
+        if secondary { json!([{ "address": "192.0.2.53", "port": 53 }]) } else { json!([]) };
     json!({
         "id": zone.id,
         "name": zone.name,
@@ -78,11 +75,7 @@ pub(super) fn action(action: &Action) -> Value {
 pub(super) fn page(key: &str, all: Vec<Value>, page: usize, per_page: usize) -> Value {
     let total = all.len();
     let last = total.div_ceil(per_page).max(1);
-    let items: Vec<Value> = all
-        .into_iter()
-        .skip((page - 1) * per_page)
-        .take(per_page)
-        .collect();
+    let items: Vec<Value> = all.into_iter().skip((page - 1) * per_page).take(per_page).collect();
     json!({
         key: items,
         "meta": { "pagination": {

@@ -33,19 +33,11 @@ pub(super) fn name(name: &str, zone: &str) -> Result<(), Wrong> {
         return wrong("is not in lower case or not in its ASCII form");
     }
     let labels = name.split('.').all(|label| (1..=63).contains(&label.len()));
-    if labels {
-        Ok(())
-    } else {
-        wrong("has a label of a wrong length")
-    }
+    if labels { Ok(()) } else { wrong("has a label of a wrong length") }
 }
 
 pub(super) fn rtype(rtype: &str) -> Result<(), Wrong> {
-    if TYPES.contains(&rtype) {
-        Ok(())
-    } else {
-        Err(("type", format!("`{rtype}` is not allowed")))
-    }
+    if TYPES.contains(&rtype) { Ok(()) } else { Err(("type", format!("`{rtype}` is not allowed"))) }
 }
 
 pub(super) fn ttl(ttl: &Value) -> Result<Option<u32>, Wrong> {
@@ -74,9 +66,7 @@ pub(super) fn records(rtype: &str, records: &Value) -> Result<Vec<HetznerRecord>
         if read.iter().any(|other| other.value == value) {
             return Err(wrong(format!("`{value}` is not distinct")));
         }
-        let comment = record["comment"]
-            .as_str()
-            .filter(|comment| !comment.is_empty());
+        let comment = record["comment"].as_str().filter(|comment| !comment.is_empty());
         let comment = comment.map(str::to_owned);
         read.push(HetznerRecord { value, comment });
     }
@@ -92,10 +82,7 @@ pub(super) fn clash(zone: &Zone, new: &HetznerRrSet) -> Result<(), Wrong> {
         other.name == new.name && (other.rtype == "CNAME") != (new.rtype == "CNAME")
     };
     if zone.rrsets.values().any(clashes) {
-        return Err((
-            "type",
-            "a CNAME and other types exclude each other".to_owned(),
-        ));
+        return Err(("type", "a CNAME and other types exclude each other".to_owned()));
     }
     Ok(())
 }
@@ -123,12 +110,9 @@ fn fits(rtype: &str, value: &str) -> bool {
         "TXT" => quoted_strings(value).is_some_and(|count| count > 0),
         "CAA" => {
             let mut parts = value.splitn(3, ' ');
-            let flags = parts
-                .next()
-                .is_some_and(|flags| flags.parse::<u8>().is_ok());
-            let tag = parts
-                .next()
-                .is_some_and(|tag| tag.bytes().all(|b| b.is_ascii_alphanumeric()));
+            let flags = parts.next().is_some_and(|flags| flags.parse::<u8>().is_ok());
+            let tag =
+                parts.next().is_some_and(|tag| tag.bytes().all(|b| b.is_ascii_alphanumeric()));
             let rest = parts.next().and_then(quoted_strings);
             flags && tag && rest == Some(1)
         }

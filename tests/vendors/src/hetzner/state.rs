@@ -34,10 +34,7 @@ pub struct HetznerRecord {
 impl HetznerRrSet {
     /// A set without a TTL, labels and comments.
     pub fn new(name: &str, rtype: &str, values: &[&str]) -> Self {
-        let record = |value: &&str| HetznerRecord {
-            value: (*value).to_owned(),
-            comment: None,
-        };
+        let record = |value: &&str| HetznerRecord { value: (*value).to_owned(), comment: None };
         Self {
             name: name.to_owned(),
             rtype: rtype.to_owned(),

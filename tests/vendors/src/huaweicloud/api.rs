@@ -50,11 +50,7 @@ pub(super) fn answer(state: &mut State, call: &Call) -> Answered {
         (&Method::PUT, ["v2.1", "zones", zone, "recordsets", id]) => update(state, zone, id, &body),
         (&Method::DELETE, ["v2.1", "zones", zone, "recordsets", id]) => delete(state, zone, id),
         (&Method::PUT, ["v2.1", "recordsets", id, "statuses", "set"]) => switch(state, id, &body),
-        _ => refuse(
-            404,
-            "APIGW.0101",
-            "The API does not exist or has not been published.",
-        ),
+        _ => refuse(404, "APIGW.0101", "The API does not exist or has not been published."),
     }
 }
 
@@ -81,22 +77,16 @@ fn page(query: &Parameters, name: &str, most: usize, items: Vec<Value>) -> Answe
 /// Does a name fit the filter? Names have their trailing dots, and only a part of one need be given.
 fn fits(query: &Parameters, name: &str) -> bool {
     let exact = query.get("search_mode").is_some_and(|mode| mode == "equal");
-    query.get("name").is_none_or(|wanted| {
-        if exact {
-            name == wanted
-        } else {
-            name.contains(wanted.as_str())
-        }
-    })
+    query
+        .get("name")
+        .is_none_or(|wanted| if exact { name == wanted } else { name.contains(wanted.as_str()) })
 }
 
 fn zones(state: &State, query: &Parameters) -> Answered {
     let kind = query.get("type").map_or("public", String::as_str);
     let zones = state.zones.iter().filter(|zone| zone.kind == kind);
     // The vendor's SDK documents the default. That it hides the zones of other projects is a guess.
-    let project = query
-        .get("enterprise_project_id")
-        .map_or("0", String::as_str);
+    let project = query.get("enterprise_project_id").map_or("0", String::as_str);
     let is_all = project == "all_granted_eps";
     if is_all && !state.knows_all_granted {
         return refuse(400, "DNS.0002", "Invalid request.");
@@ -151,16 +141,11 @@ fn written(body: &Value, base: HuaweiSet) -> Result<HuaweiSet, Refusal> {
     let ttl = match number("ttl") {
         None => base.ttl,
         // A value that does not fit the type is out of range, too.
-        Some(ttl) => ttl
-            .as_u64()
-            .and_then(|ttl| u32::try_from(ttl).ok())
-            .unwrap_or(0),
+        Some(ttl) => ttl.as_u64().and_then(|ttl| u32::try_from(ttl).ok()).unwrap_or(0),
     };
     let weight = match number("weight") {
         None => base.weight,
-        Some(weight) => weight
-            .as_u64()
-            .and_then(|weight| u32::try_from(weight).ok()),
+        Some(weight) => weight.as_u64().and_then(|weight| u32::try_from(weight).ok()),
     };
     let records = match body.get("records") {
         None | Some(Value::Null) => base.records,
@@ -204,10 +189,7 @@ fn create(state: &mut State, zone: &str, body: &Value) -> Answered {
 /// The set of a zone, if it can be changed now.
 fn steady(state: &State, zone: &str, id: &str) -> Result<HuaweiSet, Refusal> {
     let zone = state.zone(zone)?;
-    let set = state
-        .sets
-        .iter()
-        .find(|set| set.id == id && set.zone == zone.name);
+    let set = state.sets.iter().find(|set| set.id == id && set.zone == zone.name);
     match set {
         None => refuse(404, "DNS.0313", "This record set does not exist."),
         Some(set) if !matches!(set.status.as_str(), "ACTIVE" | "DISABLE" | "ERROR") => {
@@ -232,10 +214,7 @@ fn changed(state: &State, zone: &str, id: &str, body: &Value) -> Result<HuaweiSe
         return refuse(400, "DNS.0307", "Invalid record set type.");
     }
     // The line of a set cannot be changed, and a body that says one is not read for it.
-    let after = HuaweiSet {
-        line: set.line,
-        ..after
-    };
+    let after = HuaweiSet { line: set.line, ..after };
     check(&after, &state.sets)?;
     Ok(after)
 }
@@ -243,11 +222,7 @@ fn changed(state: &State, zone: &str, id: &str, body: &Value) -> Result<HuaweiSe
 fn put(state: &mut State, after: HuaweiSet) -> Value {
     let id = after.id.clone();
     let set = state.set(&id).expect("the set that was just looked up");
-    let pending = if set.status == "DISABLE" {
-        "PENDING_DISABLE"
-    } else {
-        "PENDING_UPDATE"
-    };
+    let pending = if set.status == "DISABLE" { "PENDING_DISABLE" } else { "PENDING_UPDATE" };
     *set = after;
     state.begin(&id, pending)
 }

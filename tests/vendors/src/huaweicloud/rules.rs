@@ -38,12 +38,7 @@ pub(super) fn check(set: &HuaweiSet, others: &[HuaweiSet]) -> Result<(), Refusal
     distinct.dedup();
     let most = if set.rtype == "CNAME" { 1 } else { MAX_RECORDS };
     let fits = (1..=most).contains(&set.records.len()) && distinct.len() == set.records.len();
-    if !fits
-        || !set
-            .records
-            .iter()
-            .all(|record| is_value(&set.rtype, record))
-    {
+    if !fits || !set.records.iter().all(|record| is_value(&set.rtype, record)) {
         return refuse(400, "DNS.0308", "Invalid record set value.");
     }
 
@@ -57,10 +52,7 @@ pub(super) fn check(set: &HuaweiSet, others: &[HuaweiSet]) -> Result<(), Refusal
                 && other.line == set.line
         })
         .collect();
-    let alike = beside
-        .iter()
-        .filter(|other| other.rtype == set.rtype)
-        .count();
+    let alike = beside.iter().filter(|other| other.rtype == set.rtype).count();
     if alike >= MAX_WEIGHTED {
         let message = "The number of record sets of the same name, type, and resolution line exceeds the limit.";
         return refuse(400, "DNS.0324", message);
@@ -134,10 +126,7 @@ fn is_text(record: &str) -> bool {
     if record.contains('\\') || record.chars().count() > 4_096 {
         return false;
     }
-    let Some(inside) = record
-        .strip_prefix('"')
-        .and_then(|rest| rest.strip_suffix('"'))
-    else {
+    let Some(inside) = record.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) else {
         return false;
     };
     inside

@@ -30,12 +30,8 @@ pub(super) fn check(
     let signed = signed_headers(field("SignedHeaders"), &["host", "x-sdk-date"])
         .ok_or("not all headers that must be signed are, in order")?;
 
-    let mut path: String = call
-        .path
-        .split('/')
-        .map(|part| escape(&unescape(part)))
-        .collect::<Vec<_>>()
-        .join("/");
+    let mut path: String =
+        call.path.split('/').map(|part| escape(&unescape(part))).collect::<Vec<_>>().join("/");
     if !path.ends_with('/') {
         path.push('/');
     }
@@ -44,18 +40,14 @@ pub(super) fn check(
         .map(|(name, value)| (escape(&name), escape(&value)))
         .collect();
     query.sort();
-    let query: Vec<String> = query
-        .into_iter()
-        .map(|(name, value)| format!("{name}={value}"))
-        .collect();
+    let query: Vec<String> =
+        query.into_iter().map(|(name, value)| format!("{name}={value}")).collect();
     let canonical = canonical(call, &path, &query.join("&"), &signed, str::to_owned);
     let to_sign = format!("{SCHEME}\n{date}\n{}", sha256(&canonical));
     if field("Signature") == hex::encode(hmac(secret_key.as_bytes(), &to_sign)) {
         Ok(())
     } else {
         let shown = canonical.replace('\n', "|");
-        Err(format!(
-            "Verify authorization failed, canonicalRequest: {shown}"
-        ))
+        Err(format!("Verify authorization failed, canonicalRequest: {shown}"))
     }
 }

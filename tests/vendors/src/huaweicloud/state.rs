@@ -18,11 +18,7 @@ pub(super) fn refuse<T>(
     code: &'static str,
     message: impl Into<String>,
 ) -> Result<T, Refusal> {
-    Err(Refusal {
-        status,
-        code,
-        message: message.into(),
-    })
+    Err(Refusal { status, code, message: message.into() })
 }
 
 /// A record set as the service keeps it.
@@ -81,11 +77,8 @@ impl HuaweiSet {
             .alias
             .as_ref()
             .map(|name| json!({ "resource_type": "cdn", "resource_domain_name": name }));
-        let tags: Vec<Value> = self
-            .tags
-            .iter()
-            .map(|(key, value)| json!({ "key": key, "value": value }))
-            .collect();
+        let tags: Vec<Value> =
+            self.tags.iter().map(|(key, value)| json!({ "key": key, "value": value })).collect();
         json!({
             "id": self.id, "name": self.name, "description": self.description,
             "zone_id": zone_id, "zone_name": format!("{}.", self.zone), "type": self.rtype,
@@ -140,12 +133,8 @@ impl State {
     pub(super) fn move_on(&mut self) {
         self.requests += 1;
         let now = self.requests;
-        let steady: Vec<String> = self
-            .pending
-            .iter()
-            .filter(|(_, due)| **due <= now)
-            .map(|(id, _)| id.clone())
-            .collect();
+        let steady: Vec<String> =
+            self.pending.iter().filter(|(_, due)| **due <= now).map(|(id, _)| id.clone()).collect();
         for id in steady {
             self.pending.remove(&id);
             let Some(set) = self.set(&id) else { continue };
@@ -195,16 +184,8 @@ impl State {
 
     pub(super) fn add(&mut self, set: HuaweiSet) -> String {
         let id = self.new_id();
-        let zone = if set.zone.is_empty() {
-            self.zones[0].name.clone()
-        } else {
-            set.zone
-        };
-        self.sets.push(HuaweiSet {
-            id: id.clone(),
-            zone,
-            ..set
-        });
+        let zone = if set.zone.is_empty() { self.zones[0].name.clone() } else { set.zone };
+        self.sets.push(HuaweiSet { id: id.clone(), zone, ..set });
         id
     }
 
@@ -229,11 +210,7 @@ impl State {
 /// A path with `{id}` in the place of ids.
 pub(super) fn shorten(path: &str) -> String {
     let part = |part: &str| {
-        if part.starts_with("2c9eb155") {
-            "{id}".to_owned()
-        } else {
-            part.to_owned()
-        }
+        if part.starts_with("2c9eb155") { "{id}".to_owned() } else { part.to_owned() }
     };
     path.split('/').map(part).collect::<Vec<_>>().join("/")
 }

@@ -36,13 +36,7 @@ const SIGNATURE: Version4 = Version4 {
     encode_token: base64,
 };
 
-const LINES: [(i64, &str); 5] = [
-    (-1, "默认"),
-    (1, "电信"),
-    (2, "联通"),
-    (3, "移动"),
-    (4, "海外"),
-];
+const LINES: [(i64, &str); 5] = [(-1, "默认"), (1, "电信"), (2, "联通"), (3, "移动"), (4, "海外")];
 /// Made-up numbers: a line within China Telecom that only paid editions have, and a custom line.
 const PROVINCE: i64 = 108;
 const CUSTOM_LINE: i64 = 1_001;
@@ -100,9 +94,7 @@ fn result(store: &mut Store, call: &Call) -> Result<Value, Refusal> {
             return paged(&query, &[CUSTOM_LINE], shown);
         }
         ("GET", ["ResourceRecord"]) => {
-            return paged(&query, &store.search(zone, filter("search")), |it| {
-                shown(it)
-            });
+            return paged(&query, &store.search(zone, filter("search")), |it| shown(it));
         }
         ("POST", ["ResourceRecord"]) => {
             let new = write(store, &body["req"], StoredRecord::new(zone, ""))?;

@@ -21,11 +21,8 @@ pub struct AccessKey {
 
 impl AccessKey {
     /// The key of a user.
-    pub const PERMANENT: Self = Self {
-        id: "AKLTpermanent0001",
-        secret: "c2VjcmV0+b2YvYS91c2Vy==",
-        token: None,
-    };
+    pub const PERMANENT: Self =
+        Self { id: "AKLTpermanent0001", secret: "c2VjcmV0+b2YvYS91c2Vy==", token: None };
     /// The key of a session. Its token has characters that signatures must encode.
     pub const TEMPORARY: Self = Self {
         id: "AKTPtemporary0002",

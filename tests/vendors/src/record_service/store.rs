@@ -47,12 +47,7 @@ pub struct StoredRecord {
 
 impl StoredRecord {
     pub(super) fn new(zone: u64, line: &str) -> Self {
-        Self {
-            zone,
-            line: line.to_owned(),
-            enabled: true,
-            ..Self::default()
-        }
+        Self { zone, line: line.to_owned(), enabled: true, ..Self::default() }
     }
 
     /// What the records of one set have in common.
@@ -94,11 +89,7 @@ pub(super) struct Store {
 
 impl Store {
     pub(super) fn new(zones: Vec<Zone>) -> Self {
-        Self {
-            zones,
-            records: Vec::new(),
-            last_id: 0,
-        }
+        Self { zones, records: Vec::new(), last_id: 0 }
     }
 
     pub(super) fn zone(&self, is_it: impl Fn(&Zone) -> bool) -> Result<&Zone, Refusal> {

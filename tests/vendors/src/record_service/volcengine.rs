@@ -173,12 +173,7 @@ fn paged<T>(body: &Value, items: &[T], show: impl Fn(&T) -> Value) -> Result<Val
     if size > most {
         return Err(Refusal::Parameter("PageSize"));
     }
-    Ok(page(
-        items,
-        number(body, "PageNumber", Some(1))?,
-        size,
-        show,
-    ))
+    Ok(page(items, number(body, "PageNumber", Some(1))?, size, show))
 }
 
 fn write(store: &mut Store, body: &Value, old: StoredRecord) -> Result<Value, Refusal> {

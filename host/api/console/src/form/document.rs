@@ -26,9 +26,7 @@ use super::{Form, Input, LONGEST_NAME, Places};
 use crate::failure::Failure;
 
 /// The kinds of fields that give a member its value, and that visitors fill in.
-const TYPED: [&str; 7] = [
-    "text", "number", "numbers", "duration", "list", "rows", "json",
-];
+const TYPED: [&str; 7] = ["text", "number", "numbers", "duration", "list", "rows", "json"];
 /// Those that are hidden.
 const STRUCTURAL: [&str; 4] = ["fixed", "object", "array", "map"];
 /// The other kinds of fields that visitors see.
@@ -66,12 +64,8 @@ impl Form {
             let reason = format!("is larger than {} MiB", LARGEST_FILE >> 20);
             return Err(Failure::field("file", reason));
         }
-        let mut builder = Builder {
-            form: self,
-            places,
-            inputs: BTreeMap::new(),
-            rows: BTreeMap::new(),
-        };
+        let mut builder =
+            Builder { form: self, places, inputs: BTreeMap::new(), rows: BTreeMap::new() };
         for input in &self.inputs {
             let (kind, path) = input.parts();
             let mut above = path.rmatch_indices('/').map(|(end, _)| &path[..end]);
@@ -84,10 +78,7 @@ impl Form {
             }
         }
         let start = self.get("original").or(self.get("base"));
-        let whole = Part {
-            is_edit: self.has("original"),
-            ..Part::default()
-        };
+        let whole = Part { is_edit: self.has("original"), ..Part::default() };
         builder.fill(&whole, &parse("form", start.unwrap_or("null"))?)
     }
 }
@@ -185,9 +176,9 @@ impl<'a> Builder<'a> {
             "text" => text.into(),
             _ if text.trim().is_empty() => "".into(),
             "number" => number(place, text)?,
-            "numbers" => words("list", text)
-                .map(|it| number(place, it))
-                .collect::<Result<Value, _>>()?,
+            "numbers" => {
+                words("list", text).map(|it| number(place, it)).collect::<Result<Value, _>>()?
+            }
             "duration" => milliseconds(place, text)?,
             _ => parse(place, text)?,
         };
@@ -199,9 +190,7 @@ impl<'a> Builder<'a> {
         // A tick that is not set shows `false`; one that is marked as inverted shows `true`.
         let unset = Value::Bool(form.is("inverted", &input.name));
         let is_secret = form.is("secret", &input.name);
-        Ok(old
-            .filter(|old| is_secret || is_empty(old) || **old == unset)
-            .cloned())
+        Ok(old.filter(|old| is_secret || is_empty(old) || **old == unset).cloned())
     }
 
     /// An array or a map from its rows. `options` are the name of the key, and perhaps the word `short`: then an item
@@ -293,13 +282,7 @@ impl Part<'_> {
 /// What a field would send for a value if the visitor did not touch it, where that may be another value.
 fn as_shown(kind: &str, value: &Value) -> Option<Value> {
     match kind {
-        "text" => Some(
-            value
-                .as_str()?
-                .replace("\r\n", "\n")
-                .replace('\r', "\n")
-                .into(),
-        ),
+        "text" => Some(value.as_str()?.replace("\r\n", "\n").replace('\r', "\n").into()),
         "list" | "rows" => {
             let texts: Option<Vec<_>> = value.as_array()?.iter().map(Value::as_str).collect();
             Some(items(kind, &texts?.join("\n")))
@@ -317,10 +300,7 @@ fn milliseconds(place: &str, text: &str) -> Result<Value, Failure> {
     let duration = humantime::parse_duration(text.trim()).ok();
     let ms = duration.and_then(|it| u64::try_from(it.as_millis()).ok());
     ms.map(Value::from).ok_or_else(|| {
-        Failure::field(
-            place,
-            "is not a duration with its unit, such as `30s` or `1h 30m`",
-        )
+        Failure::field(place, "is not a duration with its unit, such as `30s` or `1h 30m`")
     })
 }
 
@@ -351,8 +331,7 @@ fn parse(place: &str, text: &str) -> Result<Value, Failure> {
 }
 
 pub(super) fn find<'a>(document: &'a Value, path: &str) -> Option<&'a Value> {
-    path.split('/')
-        .try_fold(document, |value, name| value.get(name))
+    path.split('/').try_fold(document, |value, name| value.get(name))
 }
 
 /// A member, which is made null if it is missing.

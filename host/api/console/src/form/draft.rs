@@ -164,12 +164,7 @@ fn is_sent(state: &State) -> minijinja::Value {
 fn changes(before: &str, after: &str) -> minijinja::Value {
     let [before, after] = [before, after].map(serde_json::from_str::<Value>);
     let mut found = Vec::new();
-    compare(
-        "",
-        &before.unwrap_or_default(),
-        &after.unwrap_or_default(),
-        &mut found,
-    );
+    compare("", &before.unwrap_or_default(), &after.unwrap_or_default(), &mut found);
     minijinja::Value::from_serialize(found)
 }
 

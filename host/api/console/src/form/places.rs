@@ -64,12 +64,10 @@ impl Places {
             typed.find(|field| form.get(field) == Some(word)).copied()
         });
         // A select that only chooses a case is a poor place for an error that asks for another field.
-        let own = self
-            .at(place)
-            .map(|field| match field.starts_with("pick:") {
-                true => named("").unwrap_or(field),
-                false => field,
-            });
+        let own = self.at(place).map(|field| match field.starts_with("pick:") {
+            true => named("").unwrap_or(field),
+            false => field,
+        });
         let above = place.rmatch_indices('.');
         let above = above.filter_map(|(end, _)| self.at(&place[..end]));
         let found = named(&within).into_iter().chain(repeated).chain(own);

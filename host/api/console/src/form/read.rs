@@ -35,10 +35,7 @@ impl Form {
         for (name, value) in form_urlencoded::parse(&bytes) {
             add(&mut pairs, &name, &value)?;
         }
-        Ok(Self {
-            _room,
-            ..Self::new(pairs)?
-        })
+        Ok(Self { _room, ..Self::new(pairs)? })
     }
 
     /// Any form of a visitor who is signed in, with the file and the passwords that its page has kept.

@@ -53,15 +53,10 @@ const ROWS: &str = r#"
 fn durations_and_lists_of_numbers_are_read_as_people_write_them() {
     let sent = document("duration:a= 1h 30m\nnumbers:b=4，5, 6\nnumbers:c=,");
     assert_eq!(sent, json!({"a": 5_400_000, "b": [4, 5, 6]}));
-    for (field, wrong) in [
-        ("duration:a", "90"),
-        ("duration:a", "999999999y"),
-        ("numbers:b", "4, x"),
-    ] {
-        assert_eq!(
-            blamed(&format!("{field}={wrong}"), json!({})).as_deref(),
-            Some(field)
-        );
+    for (field, wrong) in
+        [("duration:a", "90"), ("duration:a", "999999999y"), ("numbers:b", "4, x")]
+    {
+        assert_eq!(blamed(&format!("{field}={wrong}"), json!({})).as_deref(), Some(field));
     }
 }
 
@@ -77,10 +72,7 @@ fn fields_are_added_to_the_base_and_empty_ones_are_left_out() {
         rows:f=1 a⏎2"#,
     );
     let (a, e) = (json!({"b": "1", "c": 1}), ["w", "x", "y", "z"]);
-    assert_eq!(
-        sent,
-        json!({"a": a, "d": "kept", "e": e, "f": ["1 a", "2"]})
-    );
+    assert_eq!(sent, json!({"a": a, "d": "kept", "e": e, "f": ["1 a", "2"]}));
 }
 
 #[test]
@@ -129,21 +121,9 @@ fn rows_without_a_key_are_left_out_and_errors_still_find_their_row() {
     for (at, message, field) in [
         ("values[1].weight", "is 0", Some("number:values/10/weight")),
         ("values[1]", "is wrong", Some("text:values/10/content")),
-        (
-            "values.1",
-            "needs a `weight`",
-            Some("number:values/10/weight"),
-        ),
-        (
-            "values[0].unknown",
-            "is wrong",
-            Some("text:values/1/content"),
-        ),
-        (
-            "values",
-            "nobody has b; add it",
-            Some("text:values/10/content"),
-        ),
+        ("values.1", "needs a `weight`", Some("number:values/10/weight")),
+        ("values[0].unknown", "is wrong", Some("text:values/1/content")),
+        ("values", "nobody has b; add it", Some("text:values/10/content")),
         ("", "missing field `ttl`", Some("number:ttl")),
         ("elsewhere", "is wrong", None),
     ] {

@@ -9,20 +9,14 @@ const fn at_provider(
     template: &'static str,
     sources: &'static [Source],
 ) -> Page {
-    Page {
-        patience: Duration::from_secs(60),
-        ..page(path, template, sources)
-    }
+    Page { patience: Duration::from_secs(60), ..page(path, template, sources) }
 }
 
 pub(super) static PAGES: &[Page] = &[
     at_provider(
         "/ui/dns/account",
         "dns/account.html",
-        &[(
-            "account",
-            "/api/v1/dns/providers/{name}/zones?find={find?}&offset={offset?}&limit=50",
-        )],
+        &[("account", "/api/v1/dns/providers/{name}/zones?find={find?}&offset={offset?}&limit=50")],
     ),
     at_provider(
         "/ui/dns/adopt",
@@ -36,10 +30,7 @@ pub(super) static PAGES: &[Page] = &[
     at_provider(
         "/ui/dns/proposals",
         "dns/proposals.html",
-        &[(
-            "found",
-            "/api/v1/dns/zones/{zone}/proposals?find={find?}&offset={offset?}&limit=50",
-        )],
+        &[("found", "/api/v1/dns/zones/{zone}/proposals?find={find?}&offset={offset?}&limit=50")],
     ),
     at_provider(
         "/ui/dns/propose",

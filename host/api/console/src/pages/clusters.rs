@@ -38,41 +38,25 @@ pub(super) static PAGES: &[Page] = &[
     page(
         "/ui/clusters/settings",
         "clusters/settings.html",
-        &[
-            ("settings", cluster!("/settings")),
-            ("topology", cluster!("")),
-        ],
+        &[("settings", cluster!("/settings")), ("topology", cluster!(""))],
     ),
     page(
         "/ui/clusters/node",
         "clusters/node.html",
-        &[
-            ("found", cluster!("/nodes/{node}")),
-            ("topology", cluster!("")),
-        ],
+        &[("found", cluster!("/nodes/{node}")), ("topology", cluster!(""))],
     ),
-    page(
-        "/ui/clusters/failover",
-        "clusters/failover.html",
-        &[CLUSTER],
-    ),
+    page("/ui/clusters/failover", "clusters/failover.html", &[CLUSTER]),
     page(
         "/ui/clusters/plan",
         "clusters/plan.html",
-        &[
-            ("proposal", cluster!("/plans/{id}")),
-            ("topology", cluster!("")),
-            MIGRATIONS,
-        ],
+        &[("proposal", cluster!("/plans/{id}")), ("topology", cluster!("")), MIGRATIONS],
     ),
 ];
 
 fn namespaces(answers: &Value) -> Vec<(String, String)> {
     let names = answers["namespaces"]["data"]["namespaces"].as_array();
     let names = names.into_iter().flatten().filter_map(Value::as_str);
-    names
-        .map(|name| (name.to_owned(), clusters_of(name)))
-        .collect()
+    names.map(|name| (name.to_owned(), clusters_of(name))).collect()
 }
 
 pub(super) fn clusters_of(namespace: &str) -> String {

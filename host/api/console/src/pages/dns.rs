@@ -23,11 +23,7 @@ pub(super) static PAGES: &[Page] = &[
             ("events", "/api/v1/dns/events"),
         ],
     ),
-    page(
-        "/ui/dns/health",
-        "dns/health.html",
-        &[("health", "/api/v1/dns/health")],
-    ),
+    page("/ui/dns/health", "dns/health.html", &[("health", "/api/v1/dns/health")]),
     page(
         "/ui/dns/zones",
         "dns/zones.html",
@@ -48,18 +44,11 @@ pub(super) static PAGES: &[Page] = &[
         "/ui/dns/dnssec",
         "dns/dnssec.html",
         &[
-            (
-                "records",
-                "/api/v1/dns/zones/{zone}/record-sets?name=%40&limit=1",
-            ),
+            ("records", "/api/v1/dns/zones/{zone}/record-sets?name=%40&limit=1"),
             ("signing", "/api/v1/dns/zones/{zone}/dnssec"),
         ],
     ),
-    page(
-        "/ui/dns/line-data",
-        "dns/line-data.html",
-        &[("sources", "/api/v1/dns/line-sources")],
-    ),
+    page("/ui/dns/line-data", "dns/line-data.html", &[("sources", "/api/v1/dns/line-sources")]),
     page(
         "/ui/dns/line-lookup",
         "dns/line-lookup.html",

@@ -37,18 +37,8 @@ pub(super) static PAGES: &[Page] = &[
         "/ui/audit",
         "audit.html",
         // The entry that is not shown tells whether there is another page.
-        &[(
-            "audit",
-            "/api/v1/audit?find={find}&before={before?}&limit=51",
-        )],
+        &[("audit", "/api/v1/audit?find={find}&before={before?}&limit=51")],
     ),
-    page(
-        "/ui/backups",
-        "backups.html",
-        &[("keyring", "/api/v1/key"), MEMBERS],
-    ),
-    Page {
-        is_public: true,
-        ..page("/docs", "explorer.html", &[("openapi", "/openapi.json")])
-    },
+    page("/ui/backups", "backups.html", &[("keyring", "/api/v1/key"), MEMBERS]),
+    Page { is_public: true, ..page("/docs", "explorer.html", &[("openapi", "/openapi.json")]) },
 ];

@@ -16,10 +16,7 @@ pub(super) static PAGES: &[Page] = &[
     page(
         "/ui/dns/change",
         "dns/change.html",
-        &[(
-            "diff",
-            "/api/v1/dns/zones/{zone}/changes/{id}?limit=50&offset={offset?}",
-        )],
+        &[("diff", "/api/v1/dns/zones/{zone}/changes/{id}?limit=50&offset={offset?}")],
     ),
     Page {
         // A preview reads and checks all that it would change, which may be a whole zone.

@@ -10,10 +10,7 @@ use crate::url::encode;
 const CLUSTERS_WITH_EVENTS: usize = 16;
 
 pub(super) static PAGES: &[Page] = &[
-    Page {
-        details: overview,
-        ..page("/ui/", "overview.html", &[STATUS])
-    },
+    Page { details: overview, ..page("/ui/", "overview.html", &[STATUS]) },
     Page {
         on_request: &[("find", "/api/v1/search?find={find}&limit={limit?}")],
         ..page("/ui/search", "search.html", &[])
@@ -34,7 +31,5 @@ fn overview(answers: &Value) -> Vec<(String, String)> {
         Some((name.clone(), path))
     });
     let dns = [("services", "/api/v1/dns/services?limit=1"), PROVIDERS];
-    events
-        .chain(dns.map(|(name, path)| (name.to_owned(), path.to_owned())))
-        .collect()
+    events.chain(dns.map(|(name, path)| (name.to_owned(), path.to_owned()))).collect()
 }

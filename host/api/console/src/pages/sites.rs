@@ -11,10 +11,7 @@ const PLANS: Source = ("plans", "/api/v1/site-plans");
 const CREDENTIALS: Source = ("credentials", "/api/v1/site-credentials");
 
 pub(super) static PAGES: &[Page] = &[
-    Page {
-        details: open_plan,
-        ..page("/ui/sites", "sites/list.html", &[SITES])
-    },
+    Page { details: open_plan, ..page("/ui/sites", "sites/list.html", &[SITES]) },
     Page {
         details: open_plan,
         ..page(
@@ -31,48 +28,24 @@ pub(super) static PAGES: &[Page] = &[
     },
     Page {
         patience: Duration::from_secs(60),
-        ..page(
-            "/ui/sites/check",
-            "sites/check.html",
-            &[("forecast", "/api/v1/sites/{name}/check")],
-        )
+        ..page("/ui/sites/check", "sites/check.html", &[("forecast", "/api/v1/sites/{name}/check")])
     },
     page("/ui/sites/plans", "sites/plans.html", &[PLANS]),
-    page(
-        "/ui/sites/plan",
-        "sites/plan.html",
-        &[("plan", "/api/v1/site-plans/{id}")],
-    ),
-    page(
-        "/ui/sites/hooks",
-        "sites/hooks.html",
-        &[("hooks", "/api/v1/site-hooks"), CREDENTIALS],
-    ),
-    page(
-        "/ui/sites/new-hook",
-        "edit/hook.html",
-        &[SITES, CREDENTIALS],
-    ),
+    page("/ui/sites/plan", "sites/plan.html", &[("plan", "/api/v1/site-plans/{id}")]),
+    page("/ui/sites/hooks", "sites/hooks.html", &[("hooks", "/api/v1/site-hooks"), CREDENTIALS]),
+    page("/ui/sites/new-hook", "edit/hook.html", &[SITES, CREDENTIALS]),
     page(
         "/ui/sites/hook",
         "edit/hook.html",
         &[("hook", "/api/v1/site-hooks/{name}"), SITES, CREDENTIALS],
     ),
-    page(
-        "/ui/sites/new-credential",
-        "edit/credential.html",
-        &[CREDENTIALS],
-    ),
+    page("/ui/sites/new-credential", "edit/credential.html", &[CREDENTIALS]),
     page(
         "/ui/sites/credential",
         "edit/credential.html",
         &[("credential", "/api/v1/site-credentials/{name}")],
     ),
-    page(
-        "/ui/sites/windows",
-        "sites/windows.html",
-        &[("windows", "/api/v1/site-windows"), PLANS],
-    ),
+    page("/ui/sites/windows", "sites/windows.html", &[("windows", "/api/v1/site-windows"), PLANS]),
     page("/ui/sites/new-window", "edit/window.html", &[SITES]),
     page(
         "/ui/sites/window",

@@ -5,10 +5,7 @@ use std::time::Duration;
 use super::{Page, Source, page};
 
 /// The zone's name and state. It reads only one name, however large the zone is.
-const ZONE: Source = (
-    "records",
-    "/api/v1/dns/zones/{zone}/record-sets?name=%40&limit=1",
-);
+const ZONE: Source = ("records", "/api/v1/dns/zones/{zone}/record-sets?name=%40&limit=1");
 
 pub(super) static PAGES: &[Page] = &[
     page(
@@ -44,10 +41,7 @@ pub(super) static PAGES: &[Page] = &[
             &[
                 ZONE,
                 ("plan", "/api/v1/dns/plan?zone={zone}&provider={provider}"),
-                (
-                    "history",
-                    "/api/v1/dns/zones/{zone}/history?provider={provider}",
-                ),
+                ("history", "/api/v1/dns/zones/{zone}/history?provider={provider}"),
             ],
         )
     },

@@ -29,41 +29,21 @@ fn host() -> PathBuf {
 /// The files of Rust at or below a path, without tests and without the descriptions of metrics.
 fn sources(path: &Path) -> Vec<PathBuf> {
     let stem = path.file_stem().unwrap().to_str().unwrap();
-    let is_of_tests = [
-        "tests",
-        "suite",
-        "twin",
-        "simulation",
-        "fixtures",
-        "testing",
-    ]
-    .contains(&stem);
-    if is_of_tests
-        || ["meter", "metrics", "gauges"]
-            .iter()
-            .any(|it| stem.ends_with(it))
-    {
+    let is_of_tests =
+        ["tests", "suite", "twin", "simulation", "fixtures", "testing"].contains(&stem);
+    if is_of_tests || ["meter", "metrics", "gauges"].iter().any(|it| stem.ends_with(it)) {
         Vec::new()
     } else if path.is_dir() {
         let entries = fs::read_dir(path).unwrap();
-        entries
-            .flat_map(|entry| sources(&entry.unwrap().path()))
-            .collect()
+        entries.flat_map(|entry| sources(&entry.unwrap().path())).collect()
     } else {
-        Vec::from_iter(
-            path.extension()
-                .filter(|it| *it == "rs")
-                .map(|_| path.to_owned()),
-        )
+        Vec::from_iter(path.extension().filter(|it| *it == "rs").map(|_| path.to_owned()))
     }
 }
 
 fn product_code(file: &Path) -> String {
     let text = fs::read_to_string(file).unwrap();
-    text.split("#[cfg(test)]\nmod tests {")
-        .next()
-        .unwrap()
-        .to_owned()
+    text.split("#[cfg(test)]\nmod tests {").next().unwrap().to_owned()
 }
 
 /// The sources that the files of sentences name.
@@ -134,13 +114,7 @@ fn has_words(text: &str) -> bool {
 /// The Chinese, with what stays foreign between `<` and `>`.
 fn chinese(text: &str) -> String {
     let pieces = translate(text, &patterns_for(text)).into_iter();
-    let pieces = pieces.map(|it| {
-        if it.is_foreign {
-            format!("<{}>", it.text)
-        } else {
-            it.text
-        }
-    });
+    let pieces = pieces.map(|it| if it.is_foreign { format!("<{}>", it.text) } else { it.text });
     pieces.collect()
 }
 
@@ -177,9 +151,7 @@ fn each_sentence_has_its_chinese_and_each_chinese_its_sentence() {
 #[test]
 fn whatever_makes_troubles_or_events_is_among_the_sources() {
     let named = named_sources();
-    for area in [
-        "status", "sites", "dns", "clusters", "wasm", "group", "api", "portolan",
-    ] {
+    for area in ["status", "sites", "dns", "clusters", "wasm", "group", "api", "portolan"] {
         for file in sources(&host().join(area)) {
             let code = product_code(&file);
             // The watcher of the plugins' directory has the events of the file system.
@@ -204,11 +176,7 @@ fn each_pattern_keeps_its_holes_and_matches_what_is_made_from_it() {
         names.collect()
     };
     for pattern in PATTERNS.values().flatten() {
-        assert_eq!(
-            holes(&pattern.english),
-            holes(&pattern.chinese),
-            "{pattern:?}"
-        );
+        assert_eq!(holes(&pattern.english), holes(&pattern.chinese), "{pattern:?}");
         let text = String::from_iter(pattern.english.iter().map(|part| match part {
             Part::Text(text) => *text,
             Part::Hole(..) => "7",
@@ -237,14 +205,8 @@ fn sentences_within_sentences_are_translated_and_other_texts_stay() {
             "the zone a.example cannot be kept in sync at ali: throttled: Too many calls; not found: key",
             "域名 a.example 无法同步（服务商 ali）：被限流：<Too many calls; not found: key>",
         ),
-        (
-            "values[0]: `a b` is not an IPv4 address",
-            "values[0]：`a b` 不是 IPv4 地址",
-        ),
-        (
-            "Something went wrong at 12:00, sorry",
-            "<Something went wrong at 12:00, sorry>",
-        ),
+        ("values[0]: `a b` is not an IPv4 address", "values[0]：`a b` 不是 IPv4 地址"),
+        ("Something went wrong at 12:00, sorry", "<Something went wrong at 12:00, sorry>"),
         ("192.0.2.1, 192.0.2.2", "192.0.2.1, 192.0.2.2"),
     ] {
         assert_eq!(chinese(english), expected);

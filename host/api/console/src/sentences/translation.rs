@@ -44,10 +44,7 @@ impl Reading {
     /// A text that no pattern matches.
     fn unknown(text: &str) -> Self {
         let has_gap = !is_names(text);
-        Self {
-            has_gap,
-            ..Self::verbatim(text, has_gap)
-        }
+        Self { has_gap, ..Self::verbatim(text, has_gap) }
     }
 
     fn push(&mut self, text: &str, is_foreign: bool) {
@@ -63,10 +60,7 @@ impl Reading {
                     last.text += text;
                 }
             }
-            _ => self.pieces.push(Piece {
-                text: text.to_owned(),
-                is_foreign,
-            }),
+            _ => self.pieces.push(Piece { text: text.to_owned(), is_foreign }),
         }
     }
 
@@ -101,9 +95,7 @@ impl Reading {
 fn is_names(text: &str) -> bool {
     let is_word = |token: &&str| {
         let letters = token.trim_matches(|it: char| it.is_ascii_punctuation());
-        letters
-            .bytes()
-            .all(|it| it.is_ascii_alphabetic() || it == b'\'')
+        letters.bytes().all(|it| it.is_ascii_alphabetic() || it == b'\'')
             && letters.bytes().any(|it| it.is_ascii_lowercase())
     };
     let is_name = |item: &str| item.split(' ').filter(is_word).nth(1).is_none();
@@ -247,17 +239,13 @@ impl<'a> Search<'a> {
 
     /// The Chinese of a pattern that matches. None if it is vague, and what it holds is unknown.
     fn read(&mut self, pattern: &Pattern, holes: &Holes<'a>) -> Option<Reading> {
-        let mut reading = Reading {
-            covered: pattern.length,
-            ..Reading::default()
-        };
+        let mut reading = Reading { covered: pattern.length, ..Reading::default() };
         for part in &pattern.chinese {
             let (filling, value) = match part {
                 Part::Text(text) => (Filling::Data, *text),
-                Part::Hole(name, _) => holes
-                    .iter()
-                    .find(|it| it.0 == name)
-                    .map(|it| (it.1, it.2))?,
+                Part::Hole(name, _) => {
+                    holes.iter().find(|it| it.0 == name).map(|it| (it.1, it.2))?
+                }
             };
             let inner = match filling {
                 Filling::Name | Filling::Data => Reading::verbatim(value, false),

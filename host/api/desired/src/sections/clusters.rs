@@ -154,9 +154,7 @@ impl Section for Clusters {
                 set.map_err(|error| within("settings.", error))?;
             }
             if differs("balancing") {
-                let set = shards
-                    .set_automatic(namespace, name, cluster.balancing)
-                    .await;
+                let set = shards.set_automatic(namespace, name, cluster.balancing).await;
                 set.map_err(|error| within("balancing.", error))?;
             }
             Ok(())

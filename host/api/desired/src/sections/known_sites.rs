@@ -17,18 +17,10 @@ pub(super) async fn unknown_sites(
 ) -> Result<Vec<(usize, InvalidField)>, DesiredError> {
     let steered = context.state.steering.store.load_sites(Stale).await?;
     let clusters = Clusters.load(context).await?;
-    let placements = clusters
-        .values()
-        .filter_map(|it| it.fields.get("placement").and_then(Value::as_object));
-    let of_nodes = placements
-        .flatten()
-        .filter_map(|(_, it)| it["site"].as_str());
-    let known = Vec::from_iter(
-        steered
-            .iter()
-            .map(|it| it.document.code.as_str())
-            .chain(of_nodes),
-    );
+    let placements =
+        clusters.values().filter_map(|it| it.fields.get("placement").and_then(Value::as_object));
+    let of_nodes = placements.flatten().filter_map(|(_, it)| it["site"].as_str());
+    let known = Vec::from_iter(steered.iter().map(|it| it.document.code.as_str()).chain(of_nodes));
     let mut unknown = Vec::new();
     for (index, change) in changes.iter().enumerate() {
         for field in ["site", "to"] {

@@ -17,10 +17,8 @@ use crate::state::Context;
 
 pub(super) struct LineSources;
 
-static INFO: SectionInfo = SectionInfo {
-    secrets: &["url"],
-    ..SectionInfo::new(LINE_SOURCES, "line source")
-};
+static INFO: SectionInfo =
+    SectionInfo { secrets: &["url"], ..SectionInfo::new(LINE_SOURCES, "line source") };
 
 impl Section for LineSources {
     fn info(&self) -> &'static SectionInfo {
@@ -43,10 +41,7 @@ impl Section for LineSources {
         Box::pin(async move {
             let sources = context.state.steering.line_data.settings().await?;
             let entry = |spec: LineSourceSpec| SectionEntry::stored(&INFO, spec.fields(), None);
-            Ok(sources
-                .into_iter()
-                .map(|(name, it)| (name, entry(it)))
-                .collect())
+            Ok(sources.into_iter().map(|(name, it)| (name, entry(it))).collect())
         })
     }
 

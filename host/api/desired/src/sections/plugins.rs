@@ -15,10 +15,8 @@ use crate::state::Context;
 
 pub(super) struct Plugins;
 
-static INFO: SectionInfo = SectionInfo {
-    scope: Scope::Plugins,
-    ..SectionInfo::new("plugins", "plugin")
-};
+static INFO: SectionInfo =
+    SectionInfo { scope: Scope::Plugins, ..SectionInfo::new("plugins", "plugin") };
 
 /// The version of a plugin that the group trusts.
 #[derive(Serialize, Deserialize, JsonSchema)]

@@ -107,10 +107,7 @@ impl Section for Providers {
                     for (name, secret) in opened.credentials {
                         entry.secrets.insert(format!("credentials.{name}"), secret);
                     }
-                    let login = opened
-                        .access
-                        .proxy_login
-                        .map(|it| ("proxy_login".into(), it));
+                    let login = opened.access.proxy_login.map(|it| ("proxy_login".into(), it));
                     let key = opened.access.client_key.map(|it| ("client_key".into(), it));
                     entry.secrets.extend(login.into_iter().chain(key));
                 }

@@ -12,10 +12,8 @@ use crate::state::Context;
 
 pub(super) struct Roles;
 
-static INFO: SectionInfo = SectionInfo {
-    scope: Scope::Access,
-    ..SectionInfo::new("roles", "role")
-};
+static INFO: SectionInfo =
+    SectionInfo { scope: Scope::Access, ..SectionInfo::new("roles", "role") };
 
 fn normal(role: &Role) -> Fields {
     let mut fields = without(role, &json!({"description": ""}));
@@ -44,8 +42,7 @@ impl Section for Roles {
 
     fn normalize(&self, _name: &str, given: &mut Fields) -> Result<Fields, InvalidField> {
         let role: Role = parse_with(given, &Value::Null)?;
-        role.check()
-            .map_err(|(at, why)| InvalidField::new(at, why))?;
+        role.check().map_err(|(at, why)| InvalidField::new(at, why))?;
         Ok(normal(&role))
     }
 
@@ -58,10 +55,7 @@ impl Section for Roles {
                 let (_, revision) = access.get_role(&view.name).await?;
                 let (description, rules) = (view.description, view.rules);
                 let fields = normal(&Role { description, rules });
-                entries.insert(
-                    view.name,
-                    SectionEntry::stored(&INFO, fields, Some(revision)),
-                );
+                entries.insert(view.name, SectionEntry::stored(&INFO, fields, Some(revision)));
             }
             Ok(entries)
         })
@@ -83,9 +77,7 @@ impl Section for Roles {
                            that; keep the rule, or apply with another token";
                 return Err(InvalidField::new("rules", message).into());
             }
-            access
-                .set_role_if(name, role, change.expected(context))
-                .await?;
+            access.set_role_if(name, role, change.expected(context)).await?;
             Ok(())
         })
     }

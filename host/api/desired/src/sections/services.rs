@@ -71,11 +71,7 @@ async fn check_reach(context: &Context<'_>, change: &EntryChange) -> Result<(), 
         let allowed = context.who.may(Scope::Shards, verb, Target::One(&cluster));
         allowed.map_err(|why| DesiredError::Denied(InvalidField::new(field, why.to_string())))
     };
-    for follow in follows
-        .iter()
-        .flatten()
-        .filter(|_| follows[0] != follows[1])
-    {
+    for follow in follows.iter().flatten().filter(|_| follows[0] != follows[1]) {
         let [namespace, cluster] =
             ["namespace", "cluster"].map(|it| follow[it].as_str().unwrap_or_default());
         require("follow", Verb::Write, format!("{namespace}/{cluster}"))?;
@@ -90,11 +86,7 @@ async fn check_reach(context: &Context<'_>, change: &EntryChange) -> Result<(), 
     if let ServiceTarget::Cluster(it) = &service.target
         && before.as_ref().is_none_or(|it| it.target != service.target)
     {
-        require(
-            "target",
-            Verb::Read,
-            format!("{}/{}", it.namespace, it.cluster),
-        )?;
+        require("target", Verb::Read, format!("{}/{}", it.namespace, it.cluster))?;
     }
     let services = &context.catalogue.services;
     let field = services.beyond_its_zone(&service, before.as_ref()).await?;
@@ -131,11 +123,8 @@ impl Section for Services {
         let read = |fields: &Fields| {
             let known = ["zone", "record", "check"]
                 .map(|it| Some((it.to_owned(), fields.get(it)?.clone())));
-            parse_with::<Service>(
-                &known.into_iter().collect::<Option<_>>()?,
-                &json!({"name": "a"}),
-            )
-            .ok()
+            parse_with::<Service>(&known.into_iter().collect::<Option<_>>()?, &json!({"name": "a"}))
+                .ok()
         };
         if let (Some(service), Some(before)) = (read(wanted), read(stored)) {
             wanted.extend(normal(&service.with_named_check(Some(&before))).remove_entry("check"));
@@ -161,10 +150,7 @@ impl Section for Services {
     ) -> SectionFuture<'a, ()> {
         Box::pin(async move {
             let (mut services, name) = (context.catalogue.services.clone(), &change.name);
-            let policy = change
-                .after
-                .as_ref()
-                .and_then(|it| it.written.get("policy"));
+            let policy = change.after.as_ref().and_then(|it| it.written.get("policy"));
             let plugin = policy.and_then(|it| it["plugin"].as_str());
             if let Some(version) = plugin.and_then(|it| context.providers.version(it)) {
                 services.policies.use_version(version);

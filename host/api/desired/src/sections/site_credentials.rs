@@ -56,9 +56,7 @@ impl Section for SiteCredentials {
                 let mut entry =
                     SectionEntry::stored(&INFO, normal(&credential), Some(stored.modified));
                 match credentials.open(&credential.name).await {
-                    Ok(it) => entry
-                        .secrets
-                        .insert("value".into(), it.value.as_str().into()),
+                    Ok(it) => entry.secrets.insert("value".into(), it.value.as_str().into()),
                     // It is sealed with a key that was lost, and a file can set it again.
                     Err(SitesError::Conflict(_)) => None,
                     Err(error) => return Err(error.into()),

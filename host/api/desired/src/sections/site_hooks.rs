@@ -15,11 +15,8 @@ use crate::state::Context;
 
 pub(super) struct SiteHooks;
 
-static INFO: SectionInfo = SectionInfo {
-    scope: Scope::Sites,
-    is_batched: true,
-    ..SectionInfo::new("site_hooks", "hook")
-};
+static INFO: SectionInfo =
+    SectionInfo { scope: Scope::Sites, is_batched: true, ..SectionInfo::new("site_hooks", "hook") };
 
 fn normal(hook: &Hook) -> Fields {
     without(hook, &json!({"name": hook.name}))

@@ -14,10 +14,7 @@ use crate::state::Context;
 
 pub(super) struct Sites;
 
-static INFO: SectionInfo = SectionInfo {
-    is_batched: true,
-    ..SectionInfo::new("sites", "site")
-};
+static INFO: SectionInfo = SectionInfo { is_batched: true, ..SectionInfo::new("sites", "site") };
 
 /// The `fallback` of a site that takes over no lines. The API says `null`, which TOML does not have.
 const NEVER: &str = "none";

@@ -33,11 +33,7 @@ fn normal(view: &WebhookView) -> Fields {
         *url = SET.into();
     }
     let hosts = fields.get_mut("hosts").and_then(Value::as_array_mut);
-    for host in hosts
-        .into_iter()
-        .flatten()
-        .filter(|it| it["private"] == false)
-    {
+    for host in hosts.into_iter().flatten().filter(|it| it["private"] == false) {
         *host = host["url"].take();
     }
     sort(fields.get_mut("hosts"));
@@ -118,12 +114,8 @@ impl Section for Webhooks {
                 return Ok(webhooks.delete(name, expected).await?);
             };
             // The same request may name another version of the plugin.
-            let version = after
-                .text("plugin")
-                .and_then(|it| context.providers.version(it));
-            webhooks
-                .put_for(name, body(change), expected, version.as_ref())
-                .await?;
+            let version = after.text("plugin").and_then(|it| context.providers.version(it));
+            webhooks.put_for(name, body(change), expected, version.as_ref()).await?;
             Ok(())
         })
     }

@@ -26,11 +26,8 @@ const POLL: Duration = Duration::from_millis(50);
 
 pub(super) struct Zones;
 
-static INFO: SectionInfo = SectionInfo {
-    rights: Rights::ByName,
-    is_settings: true,
-    ..SectionInfo::new(ZONES, "zone")
-};
+static INFO: SectionInfo =
+    SectionInfo { rights: Rights::ByName, is_settings: true, ..SectionInfo::new(ZONES, "zone") };
 
 /// A zone. A provider must have it among its `zones`.
 #[derive(Deserialize, JsonSchema)]
@@ -106,15 +103,10 @@ impl Section for Zones {
         Box::pin(async move {
             let mut zones = context.state.signing.list().await?;
             zones.retain(|it| {
-                !matches!(
-                    it.phase,
-                    SigningPhase::AwaitingDsRemoval | SigningPhase::Unsigning
-                )
+                !matches!(it.phase, SigningPhase::AwaitingDsRemoval | SigningPhase::Unsigning)
             });
             let entry = |servers| SectionEntry::stored(&INFO, normal(Some(servers)), None);
-            let entries = zones
-                .into_iter()
-                .map(|it| (it.zone.into(), entry(it.parent_servers)));
+            let entries = zones.into_iter().map(|it| (it.zone.into(), entry(it.parent_servers)));
             Ok(entries.collect())
         })
     }

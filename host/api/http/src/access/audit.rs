@@ -35,13 +35,7 @@ pub(crate) struct AuditQuery {
 
 impl Default for AuditQuery {
     fn default() -> Self {
-        Self {
-            after: None,
-            find: None,
-            before: None,
-            limit: USUAL,
-            watch: false,
-        }
+        Self { after: None, find: None, before: None, limit: USUAL, watch: false }
     }
 }
 
@@ -69,7 +63,5 @@ pub(crate) async fn list(
     let last = headers.get("last-event-id");
     let last = last.and_then(|id| id.to_str().ok());
     let entries = state.access.follow_audit(last.or(after)).await?;
-    Ok(Journal::stream(entries, |entry| {
-        Event::default().id(&entry.id).event("request")
-    }))
+    Ok(Journal::stream(entries, |entry| Event::default().id(&entry.id).event("request")))
 }

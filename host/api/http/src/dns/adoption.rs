@@ -24,9 +24,7 @@ pub(crate) fn routes() -> Vec<Route> {
     vec![
         at("/providers/{name}/zones").get(account, "List zones of an account"),
         at("/zones/{zone}/existing").get(existing, "List existing records"),
-        at("/zones/{zone}/adopt")
-            .post(adopt, "Adopt records")
-            .example(json!({"names": ["www"]})),
+        at("/zones/{zone}/adopt").post(adopt, "Adopt records").example(json!({"names": ["www"]})),
         at("/zones/{zone}/release")
             .post(release, "Release records")
             .example(json!({"names": ["www"]})),
@@ -48,9 +46,7 @@ impl AllZones {
     }
 
     fn right(&self) -> ClientRight {
-        self.0
-            .as_ref()
-            .map_or(ClientRight::OneZone, |()| ClientRight::AllZones)
+        self.0.as_ref().map_or(ClientRight::OneZone, |()| ClientRight::AllZones)
     }
 
     fn answer<T>(self, result: Result<T, AdoptionError>) -> Result<Json<T>, ApiError> {
@@ -81,10 +77,7 @@ async fn existing(
     Params(filter): Params<ExistingFilter>,
 ) -> Result<Json<ExistingSets>, ApiError> {
     let all_zones = AllZones::of(&client, Verb::Read);
-    let sets = state
-        .adoption
-        .existing(&zone, &filter, all_zones.right())
-        .await;
+    let sets = state.adoption.existing(&zone, &filter, all_zones.right()).await;
     all_zones.answer(sets)
 }
 
@@ -96,10 +89,7 @@ async fn adopt(
     Json(spec): Json<AdoptionSpec>,
 ) -> Result<Json<AdoptionReport>, ApiError> {
     let all_zones = AllZones::of(&client, Verb::Write);
-    let report = state
-        .adoption
-        .adopt(&zone, &spec, dry_run, all_zones.right())
-        .await;
+    let report = state.adoption.adopt(&zone, &spec, dry_run, all_zones.right()).await;
     all_zones.answer(report)
 }
 
@@ -119,10 +109,7 @@ async fn proposals(
     Params(filter): Params<ProposalFilter>,
 ) -> Result<Json<Proposals>, ApiError> {
     let all_zones = AllZones::of(&client, Verb::Read);
-    let found = state
-        .adoption
-        .proposals(&zone, &filter, all_zones.right())
-        .await;
+    let found = state.adoption.proposals(&zone, &filter, all_zones.right()).await;
     all_zones.answer(found)
 }
 
@@ -132,10 +119,7 @@ async fn preview(
     Names((zone, name)): Names<(String, String)>,
 ) -> Result<Json<ServiceConversion>, ApiError> {
     let (all_zones, choices) = (AllZones::of(&client, Verb::Read), ServiceChoices::default());
-    let preview = state
-        .adoption
-        .convert(&zone, &name, &choices, true, all_zones.right())
-        .await;
+    let preview = state.adoption.convert(&zone, &name, &choices, true, all_zones.right()).await;
     all_zones.answer(preview)
 }
 
@@ -147,9 +131,6 @@ async fn convert(
     Json(choices): Json<ServiceChoices>,
 ) -> Result<Json<ServiceConversion>, ApiError> {
     let all_zones = AllZones::of(&client, Verb::Write);
-    let done = state
-        .adoption
-        .convert(&zone, &name, &choices, dry_run, all_zones.right())
-        .await;
+    let done = state.adoption.convert(&zone, &name, &choices, dry_run, all_zones.right()).await;
     all_zones.answer(done)
 }

@@ -49,18 +49,8 @@ async fn enable(
     Json(spec): Json<SigningSpec>,
 ) -> Result<Json<SigningView>, ApiError> {
     let zone = named(&zone)?;
-    state
-        .steering
-        .catalogue
-        .bindings
-        .check_signable(&zone)
-        .await?;
-    Ok(Json(
-        state
-            .signing
-            .enable(&zone, spec.parent_servers.as_deref())
-            .await?,
-    ))
+    state.steering.catalogue.bindings.check_signable(&zone).await?;
+    Ok(Json(state.signing.enable(&zone, spec.parent_servers.as_deref()).await?))
 }
 
 async fn roll(State(state): Shared, Names(zone): Names) -> Result<Accepted<SigningView>, ApiError> {

@@ -22,26 +22,16 @@ const FILE_LIMIT: usize = 64 << 20;
 
 #[inline]
 pub(crate) fn routes() -> impl Iterator<Item = Route> {
-    let of_one = |path: &str| {
-        route(
-            format!("{}/{{name}}/{path}", LineSourceResource::PATH),
-            Scope::Dns,
-        )
-    };
+    let of_one =
+        |path: &str| route(format!("{}/{{name}}/{path}", LineSourceResource::PATH), Scope::Dns);
     let actions = [
         of_one("networks")
             .put(import, "Import networks")
             .also(|it| it.takes_bytes(true))
             .also(|it| it.fails(&[409])),
-        of_one("download")
-            .post(download, "Download a line source now")
-            .also(|it| it.fails(&[409])),
-        of_one("accept")
-            .post(accept, "Accept a held download")
-            .also(|it| it.fails(&[409])),
-        of_one("discard")
-            .post(discard, "Discard a held download")
-            .also(|it| it.fails(&[409])),
+        of_one("download").post(download, "Download a line source now").also(|it| it.fails(&[409])),
+        of_one("accept").post(accept, "Accept a held download").also(|it| it.fails(&[409])),
+        of_one("discard").post(discard, "Discard a held download").also(|it| it.fails(&[409])),
         route(LOOKUP, Scope::Dns).get(lookup, "Look up the line of a client"),
     ];
     let documents = routes_at::<LineSourceResource>(LineSourceResource::PATH, "");
@@ -68,9 +58,7 @@ impl Served for LineSourceResource {
         let before = sources.get(name).await.ok();
         let view = sources.put(name, body, write.revision).await?;
         let (before, after) = (before.as_ref().map(settings), settings(&view));
-        write
-            .client
-            .changed(&format!("line-source/{name}"), before, after);
+        write.client.changed(&format!("line-source/{name}"), before, after);
         Ok(tagged(view))
     }
 
@@ -78,11 +66,7 @@ impl Served for LineSourceResource {
         let (sources, name) = (&write.state.steering.line_data, write.name);
         let before = sources.get(name).await.ok();
         sources.delete(name, write.revision).await?;
-        write.client.changed(
-            &format!("line-source/{name}"),
-            before.as_ref().map(settings),
-            (),
-        );
+        write.client.changed(&format!("line-source/{name}"), before.as_ref().map(settings), ());
         Ok(())
     }
 }
@@ -111,10 +95,7 @@ async fn import(
 ) -> Result<Json<LineSourceView>, ApiError> {
     let file = json::read_exactly(request, FILE_LIMIT).await?;
     client.reserve_for_file(&file).await?;
-    let imported = state
-        .steering
-        .line_data
-        .import(&name, file.into(), &options);
+    let imported = state.steering.line_data.import(&name, file.into(), &options);
     Ok(Json(imported.await?))
 }
 
@@ -123,9 +104,7 @@ async fn download(
     State(state): Shared,
     Names(name): Names,
 ) -> Result<Accepted<LineSourceView>, ApiError> {
-    Ok(Accepted(
-        state.steering.line_data.request_download(&name).await?,
-    ))
+    Ok(Accepted(state.steering.line_data.request_download(&name).await?))
 }
 
 /// `POST /api/v1/dns/line-sources/{name}/accept`

@@ -26,12 +26,7 @@ type SetPath = (String, String, String);
 
 #[inline]
 pub(crate) fn routes() -> Vec<Route> {
-    let at = |path: &str| {
-        route(
-            format!("{ROOT}/zones/{{zone}}/record-sets{path}"),
-            Scope::Dns,
-        )
-    };
+    let at = |path: &str| route(format!("{ROOT}/zones/{{zone}}/record-sets{path}"), Scope::Dns);
     vec![
         at("").get(list, "List record sets"),
         at("/{name}/{type}")
@@ -74,12 +69,7 @@ async fn list(
     Names(zone): Names,
     Params(filter): Params<SetFilter>,
 ) -> Result<Json<RecordSetPage>, ApiError> {
-    let mut page = state
-        .steering
-        .catalogue
-        .records
-        .list(&zone, &filter)
-        .await?;
+    let mut page = state.steering.catalogue.records.list(&zone, &filter).await?;
     page.status = state.steering.reconciler.status_of(&page.zone).await?;
     for set in &mut page.sets {
         add_trouble(set, page.status.as_ref());
@@ -115,10 +105,7 @@ async fn put(
 ) -> Found<RecordSetView> {
     let (records, address) = (&state.steering.catalogue.records, address(path, query));
     let change = |tag| records.put_set(&address, body.clone(), tag);
-    Ok(conditions
-        .apply(|| current(&state, &address), change)
-        .await?
-        .into())
+    Ok(conditions.apply(|| current(&state, &address), change).await?.into())
 }
 
 async fn patch(
@@ -132,10 +119,7 @@ async fn patch(
     let change = |tag| records.patch_set(&address, body.clone(), tag);
     // A patch can create the set.
     let conditions = conditions.even_if_absent();
-    Ok(conditions
-        .apply(|| current(&state, &address), change)
-        .await?
-        .into())
+    Ok(conditions.apply(|| current(&state, &address), change).await?.into())
 }
 
 async fn delete(
@@ -146,9 +130,7 @@ async fn delete(
 ) -> Result<NoContent, ApiError> {
     let (records, address) = (&state.steering.catalogue.records, address(path, query));
     let change = |tag| records.delete_set(&address, tag);
-    conditions
-        .apply(|| current(&state, &address), change)
-        .await?;
+    conditions.apply(|| current(&state, &address), change).await?;
     Ok(NoContent)
 }
 
@@ -173,21 +155,14 @@ async fn resume(
 async fn switch(
     state: &ApiState,
     path: SetPath,
-    SwitchQuery {
-        line,
-        set_id,
-        value,
-    }: SwitchQuery,
+    SwitchQuery { line, set_id, value }: SwitchQuery,
     conditions: Preconditions,
     enabled: bool,
 ) -> Found<RecordSetView> {
     let address = address(path, SetQuery { line, set_id });
     let records = &state.steering.catalogue.records;
     let change = |tag| records.switch_set(&address, enabled, value.clone(), tag);
-    Ok(conditions
-        .apply(|| current(state, &address), change)
-        .await?
-        .into())
+    Ok(conditions.apply(|| current(state, &address), change).await?.into())
 }
 
 /// `PATCH /api/v1/dns/zones/{zone}/records`: edits of several sets. Its conditions are about the whole zone.

@@ -24,10 +24,7 @@ pub(crate) fn routes() -> impl Iterator<Item = Route> {
     let all = [
         resource::routes::<ProviderResource>(),
         resource::routes::<SiteResource>(),
-        [
-            list_services.with_handler_deciding(&[Verb::Read]),
-            one_service,
-        ],
+        [list_services.with_handler_deciding(&[Verb::Read]), one_service],
     ];
     all.into_iter().flatten()
 }

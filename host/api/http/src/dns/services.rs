@@ -20,9 +20,7 @@ pub(crate) async fn fail_back(
     let write = WriteRequest::new(&state, &client, &name);
     let revision = zone_rights::check(write, Change::Order).await?;
     let services = &state.steering.catalogue.services;
-    Ok(Json(
-        services.fail_back(&name, line.as_ref(), revision).await?,
-    ))
+    Ok(Json(services.fail_back(&name, line.as_ref(), revision).await?))
 }
 
 /// `PATCH /api/v1/dns/services/{name}/figures`: the demand of its lines and the load of its sites, for its policy.

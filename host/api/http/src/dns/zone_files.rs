@@ -38,15 +38,12 @@ pub(crate) fn routes() -> [Route; 2] {
             .post(import, "Import records")
             .also(|it| it.takes_bytes(true))
             .also(|it| it.fails(&[422])),
-        at("export")
-            .get(export, "Export records")
-            .that_downloads(Download::Export)
-            .also(|it| {
-                it.answers::<RecordsView>(200);
-                it.answers_with("text/plain");
-                it.answers_with("text/csv");
-                it.tags_its_answer();
-            }),
+        at("export").get(export, "Export records").that_downloads(Download::Export).also(|it| {
+            it.answers::<RecordsView>(200);
+            it.answers_with("text/plain");
+            it.answers_with("text/csv");
+            it.tags_its_answer();
+        }),
     ]
 }
 
@@ -75,12 +72,7 @@ async fn import(
     conditions.check(Some(revision))?;
     let mut lacks_servers = false;
     if let Some(provider) = &current.provider {
-        let binding = state
-            .steering
-            .catalogue
-            .bindings
-            .get(provider.as_str())
-            .await?;
+        let binding = state.steering.catalogue.bindings.get(provider.as_str()).await?;
         lacks_servers = lacks_name_servers(&binding.plugin, binding.settings.get("ns"));
     }
     let file = read(zone.clone(), bytes, &client, options.clone(), lacks_servers).await?;
@@ -124,10 +116,7 @@ async fn read(
     let file = computed(move || {
         // The work goes on if the client hangs up.
         let _memory = memory;
-        let context = ImportContext {
-            lacks_name_servers,
-            include: None,
-        };
+        let context = ImportContext { lacks_name_servers, include: None };
         let file = FileImport::read_in(context, &zone, &bytes, &options);
         file.map_err(|error| ApiError::invalid(format!("cannot import the file: {error}")))
     });
@@ -185,10 +174,7 @@ async fn export(
     let name = format!("{}.{extension}", zone.as_str().replace('/', "_"));
     let headers = [
         (header::CONTENT_TYPE, media_type.to_owned()),
-        (
-            header::CONTENT_DISPOSITION,
-            format!("attachment; filename=\"{name}\""),
-        ),
+        (header::CONTENT_DISPOSITION, format!("attachment; filename=\"{name}\"")),
     ];
     let mut response = (headers, text).into_response();
     set_etag(response.headers_mut(), revision);

@@ -45,8 +45,7 @@ pub(crate) fn site(client: &Client, mut view: SiteView) -> SiteView {
         let site = &mut view.site;
         (site.check, site.check_address, site.member) = (None, None, None);
         site.other_members.clear();
-        site.addresses
-            .retain(|_, it| matches!(it, Addresses::Fixed(_)));
+        site.addresses.retain(|_, it| matches!(it, Addresses::Fixed(_)));
         view.reason = String::new();
     }
     view
@@ -103,12 +102,7 @@ pub(super) async fn check_revert(
     if may_change_all(client, Scope::Dns) && may_change_all(client, Scope::Shards) {
         return Ok(());
     }
-    for (before, service) in state
-        .steering
-        .catalogue
-        .services_to_revert(zone, spec)
-        .await?
-    {
+    for (before, service) in state.steering.catalogue.services_to_revert(zone, spec).await? {
         check_reach(state, client, &service, before.as_ref()).await?;
     }
     Ok(())

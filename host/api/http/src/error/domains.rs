@@ -159,11 +159,9 @@ impl From<AccessError> for ApiError {
             AccessError::Invalid { at, message } => Self::invalid(message).at(at),
             AccessError::NotFound(message) => Self::not_found(message),
             AccessError::Conflict(message) => Self::new(StatusCode::CONFLICT, "conflict", message),
-            AccessError::Upgrading => Self::new(
-                StatusCode::SERVICE_UNAVAILABLE,
-                "unavailable",
-                error.to_string(),
-            ),
+            AccessError::Upgrading => {
+                Self::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", error.to_string())
+            }
             AccessError::Document(error) => error.into(),
         }
     }
@@ -173,20 +171,11 @@ impl From<ShardsError> for ApiError {
     fn from(error: ShardsError) -> Self {
         let (status, code) = match &error {
             ShardsError::Document(DocumentError::Store(store)) => return store.clone().into(),
-            ShardsError::OtherCluster {
-                other,
-                plain,
-                named,
-            } => {
-                let fuller = FullerError {
-                    cluster: other.to_string(),
-                    error: (**named).clone().into(),
-                };
+            ShardsError::OtherCluster { other, plain, named } => {
+                let fuller =
+                    FullerError { cluster: other.to_string(), error: (**named).clone().into() };
                 let fuller = Some(Box::new(fuller));
-                return Self {
-                    fuller,
-                    ..(**plain).clone().into()
-                };
+                return Self { fuller, ..(**plain).clone().into() };
             }
             ShardsError::Invalid { .. } => (StatusCode::BAD_REQUEST, "invalid"),
             ShardsError::NotFound(_) => (StatusCode::NOT_FOUND, "not_found"),
@@ -221,13 +210,9 @@ impl From<SteeringError> for ApiError {
     fn from(error: SteeringError) -> Self {
         let (status, code) = match (error.kind(), &error) {
             (_, SteeringError::Store(store)) => return store.clone().into(),
-            (
-                _,
-                SteeringError::Provider {
-                    error: ProviderError::Denied(_),
-                    ..
-                },
-            ) => (StatusCode::BAD_GATEWAY, "grant_missing"),
+            (_, SteeringError::Provider { error: ProviderError::Denied(_), .. }) => {
+                (StatusCode::BAD_GATEWAY, "grant_missing")
+            }
             (ErrorKind::Invalid, _) => (StatusCode::UNPROCESSABLE_ENTITY, "invalid"),
             (ErrorKind::NotFound, _) => (StatusCode::NOT_FOUND, "not_found"),
             (ErrorKind::Conflict, _) => (StatusCode::CONFLICT, "conflict"),
@@ -239,10 +224,7 @@ impl From<SteeringError> for ApiError {
             }
         };
         let at = error.at().filter(|at| !at.is_empty()).map(str::to_owned);
-        Self {
-            at,
-            ..Self::new(status, code, error.message())
-        }
+        Self { at, ..Self::new(status, code, error.message()) }
     }
 }
 
@@ -337,16 +319,12 @@ impl From<DesiredError> for ApiError {
             DesiredError::Denied(field) => {
                 Self::new(StatusCode::FORBIDDEN, "forbidden", field.message).at(field.at)
             }
-            DesiredError::Outdated => Self::new(
-                StatusCode::PRECONDITION_FAILED,
-                "changed_meanwhile",
-                message,
-            ),
-            DesiredError::Interrupted { cause, .. } => Self {
-                message,
-                at: None,
-                ..Self::from(*cause)
-            },
+            DesiredError::Outdated => {
+                Self::new(StatusCode::PRECONDITION_FAILED, "changed_meanwhile", message)
+            }
+            DesiredError::Interrupted { cause, .. } => {
+                Self { message, at: None, ..Self::from(*cause) }
+            }
             DesiredError::Access(error) => error.into(),
             DesiredError::Dnssec(error) => error.into(),
             DesiredError::LineData(error) => error.into(),
@@ -390,9 +368,6 @@ impl From<KvError> for ApiError {
             KvError::Compacted { oldest } => Some(oldest.0),
             _ => None,
         };
-        Self {
-            oldest,
-            ..Self::new(status, code, error.to_string())
-        }
+        Self { oldest, ..Self::new(status, code, error.to_string()) }
     }
 }

@@ -31,16 +31,9 @@ pub(crate) async fn run(
         otherwise: each("else", txn.otherwise, |it| step(it, &client))?,
     };
     drop(body);
-    client
-        .reserve(ENCODED * state.kv.bytes_to_read(&transaction))
-        .await?;
+    client.reserve(ENCODED * state.kv.bytes_to_read(&transaction)).await?;
     let outcome = state.kv.transact(&transaction).await?;
-    let bytes = outcome
-        .items
-        .iter()
-        .flatten()
-        .map(|it| it.value.len())
-        .sum();
+    let bytes = outcome.items.iter().flatten().map(|it| it.value.len()).sum();
     let encode = move || {
         let items = outcome.items.into_iter();
         Encoded::of(&TxnOutcome {
@@ -87,12 +80,7 @@ fn step(given: TxnStep, client: &Client) -> Result<KeyOperation, ApiError> {
     Ok(match given {
         TxnStep::Get { key } => KeyOperation::Get(key),
         TxnStep::Delete { key } => KeyOperation::Delete(key),
-        TxnStep::Put {
-            key,
-            value,
-            value_base64,
-            lease,
-        } => {
+        TxnStep::Put { key, value, value_base64, lease } => {
             let missing = || ApiError::invalid("a put needs value or value_base64");
             KeyOperation::Put(key, bytes(value, value_base64)?.ok_or_else(missing)?, lease)
         }
@@ -105,9 +93,7 @@ fn bytes(text: Option<String>, base64: Option<String>) -> Result<Option<Bytes>, 
         (Some(_), Some(_)) => Err(ApiError::invalid("give value or value_base64, not both")),
         (None, Some(base64)) => match STANDARD.decode(base64) {
             Ok(value) => Ok(Some(value.into())),
-            Err(error) => Err(ApiError::invalid(format!(
-                "value_base64 is not base64: {error}"
-            ))),
+            Err(error) => Err(ApiError::invalid(format!("value_base64 is not base64: {error}"))),
         },
     }
 }

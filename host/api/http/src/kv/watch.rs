@@ -112,9 +112,7 @@ impl EventStream {
                 None => changes.encoded(encode),
             },
             Ok(WatchUpdate::Progress(at)) => {
-                let event = WatchEvent::Progress {
-                    revision: at.complete(),
-                };
+                let event = WatchEvent::Progress { revision: at.complete() };
                 self.own(event.text("progress", Some(at))).await
             }
             Err(error) => {

@@ -96,9 +96,7 @@ const CODES: &[(u16, &str, &str)] = &[
 /// The answer with this status; none if the form reports errors with 200.
 pub(super) fn failure(form: Form, status: u16) -> Option<Value> {
     let codes = CODES.iter().filter(|it| it.0 == status);
-    let meanings = codes
-        .clone()
-        .map(|(_, code, meaning)| format!("- `{code}`: {meaning}"));
+    let meanings = codes.clone().map(|(_, code, meaning)| format!("- `{code}`: {meaning}"));
     let text = |description: &str| json!({"type": "string", "description": description});
     let reason = text("What was wrong, and what to do.");
     let mut error = json!({
@@ -144,17 +142,10 @@ mod tests {
     fn sources(path: &Path) -> String {
         if path.is_dir() {
             let entries = fs::read_dir(path).unwrap().map(|it| it.unwrap().path());
-            return entries
-                .filter(|it| !it.ends_with("tests"))
-                .map(|it| sources(&it))
-                .collect();
+            return entries.filter(|it| !it.ends_with("tests")).map(|it| sources(&it)).collect();
         }
         let text = fs::read_to_string(path).unwrap();
-        text.split("#[cfg(test)]")
-            .next()
-            .unwrap()
-            .split_whitespace()
-            .collect()
+        text.split("#[cfg(test)]").next().unwrap().split_whitespace().collect()
     }
 
     #[test]

@@ -71,9 +71,7 @@ impl Endpoint {
     /// `delete_key` for "Delete a key".
     pub(crate) fn id(&self) -> String {
         let summary = self.summary.to_lowercase();
-        let words = summary
-            .split(' ')
-            .filter(|word| !["a", "an", "the"].contains(word));
+        let words = summary.split(' ').filter(|word| !["a", "an", "the"].contains(word));
         Vec::from_iter(words).join("_")
     }
 }
@@ -107,18 +105,11 @@ impl<'a> Operation<'a> {
         for describe in &endpoint.descriptions {
             describe(&mut operation);
         }
-        let Self {
-            mut json,
-            parameters,
-            failures,
-            ..
-        } = operation;
+        let Self { mut json, parameters, failures, .. } = operation;
         if let Some(example) = &endpoint.example
             && let Some(Value::Object(content)) = json.pointer_mut("/requestBody/content")
         {
-            content
-                .values_mut()
-                .for_each(|media| media["example"] = example.clone());
+            content.values_mut().for_each(|media| media["example"] = example.clone());
         }
         if !parameters.is_empty() {
             json["parameters"] = parameters.into();
@@ -191,9 +182,8 @@ impl<'a> Operation<'a> {
         self.fails(&[404, 422]);
         let all = self.schemas.parts_of::<T>();
         for (name, field) in all["properties"].as_object().into_iter().flatten() {
-            let is_required = all["required"]
-                .as_array()
-                .is_some_and(|it| it.contains(&json!(name)));
+            let is_required =
+                all["required"].as_array().is_some_and(|it| it.contains(&json!(name)));
             self.parameters.push(json!({
                 "name": name,
                 "in": "query",
@@ -269,9 +259,7 @@ impl<'a> Operation<'a> {
     /// The object of an answer; it is added if it is new.
     pub(crate) fn response(&mut self, status: u16) -> &mut Value {
         let response = &mut self.json["responses"][status.to_string()];
-        let reason = StatusCode::from_u16(status)
-            .ok()
-            .and_then(|it| it.canonical_reason());
+        let reason = StatusCode::from_u16(status).ok().and_then(|it| it.canonical_reason());
         response["description"] = json!(reason);
         response
     }

@@ -21,9 +21,7 @@ impl Schemas {
         settings.definitions_path = "/components/schemas".into();
         let requests = settings.clone().for_deserialize();
         Self {
-            requests: requests
-                .with_transform(RecursiveTransform(for_input))
-                .into(),
+            requests: requests.with_transform(RecursiveTransform(for_input)).into(),
             answers: settings.for_serialize().into(),
         }
     }
@@ -55,9 +53,7 @@ impl Schemas {
     pub(super) fn into_components(mut self) -> Map<String, Value> {
         let requests = self.requests.take_definitions(true).into_iter();
         let requests = requests.map(|(name, schema)| (name + INPUT, schema));
-        requests
-            .chain(self.answers.take_definitions(true))
-            .collect()
+        requests.chain(self.answers.take_definitions(true)).collect()
     }
 }
 
@@ -71,8 +67,5 @@ fn for_input(schema: &mut Schema) {
         Some("uint64" | "uint") => u64::MAX,
         _ => return,
     };
-    schema
-        .ensure_object()
-        .entry("maximum")
-        .or_insert(maximum.into());
+    schema.ensure_object().entry("maximum").or_insert(maximum.into());
 }

@@ -78,11 +78,7 @@ fn enums(schema: &mut Keywords) {
     }
     let is_constant = |it: &Value| it["const"].is_string() || it["enum"][0].is_string();
     // An enum that keeps the words of later releases is an `anyOf`.
-    let keyword = if schema.contains_key("anyOf") {
-        "anyOf"
-    } else {
-        "oneOf"
-    };
+    let keyword = if schema.contains_key("anyOf") { "anyOf" } else { "oneOf" };
     let Some(choices) = schema.get(keyword).and_then(Value::as_array) else {
         return;
     };

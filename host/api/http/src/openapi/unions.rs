@@ -25,9 +25,7 @@ pub(super) fn name_variants(schemas: &mut Map<String, Value>) {
                 *variant = bare(variant, &before);
                 continue;
             };
-            let tag = fields
-                .iter()
-                .find_map(|(field, it)| Some((field, it["const"].as_str()?)));
+            let tag = fields.iter().find_map(|(field, it)| Some((field, it["const"].as_str()?)));
             let word = tag.map(|it| it.1).or(variant["required"][0].as_str());
             let name = name.clone() + &pascal_case(word.unwrap_or("other"));
             let reference = json!({"$ref": format!("{SCHEMAS}{name}")});
@@ -67,23 +65,15 @@ fn are_exclusive(variants: &Value, schemas: &Map<String, Value>) -> bool {
         let fields = (variant["additionalProperties"] == false).then(|| &variant["required"]);
         shapes.insert(json!([variant["type"], fields]).to_string())
     };
-    variants
-        .as_array()
-        .is_some_and(|all| all.iter().all(is_distinct))
+    variants.as_array().is_some_and(|all| all.iter().all(is_distinct))
 }
 
 fn resolve<'a>(schema: &'a Value, schemas: &'a Map<String, Value>) -> &'a Value {
-    let name = schema["$ref"]
-        .as_str()
-        .and_then(|it| it.strip_prefix(SCHEMAS));
+    let name = schema["$ref"].as_str().and_then(|it| it.strip_prefix(SCHEMAS));
     name.and_then(|it| schemas.get(it)).unwrap_or(schema)
 }
 
 fn pascal_case(word: &str) -> String {
-    let parts = word
-        .split(['_', '-'])
-        .filter_map(|it| it.split_at_checked(1));
-    parts
-        .map(|(first, rest)| first.to_uppercase() + rest)
-        .collect()
+    let parts = word.split(['_', '-']).filter_map(|it| it.split_at_checked(1));
+    parts.map(|(first, rest)| first.to_uppercase() + rest).collect()
 }

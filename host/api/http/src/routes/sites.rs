@@ -32,10 +32,7 @@ pub(super) fn all() -> Vec<Route> {
         acting(PlanAction::Rollback, "Roll back a site plan"),
     ];
     routes.extend(routes_at::<HookResource>(HookResource::PATH, ""));
-    routes.extend(routes_at::<CredentialResource>(
-        CredentialResource::PATH,
-        "",
-    ));
+    routes.extend(routes_at::<CredentialResource>(CredentialResource::PATH, ""));
     routes.extend(routes_at::<WindowResource>(WindowResource::PATH, ""));
     routes
 }
@@ -51,9 +48,7 @@ fn of_plan(rest: &str) -> Route {
 #[inline]
 fn moving(direction: Direction, summary: &str) -> Route {
     let create = move |state, site, request| sites::create_plan(direction, state, site, request);
-    of_site(&format!("/{direction}"))
-        .post(create, summary)
-        .also(|it| it.may_take::<PlanRequest>())
+    of_site(&format!("/{direction}")).post(create, summary).also(|it| it.may_take::<PlanRequest>())
 }
 
 #[inline]

@@ -102,8 +102,7 @@ impl StartupGate {
             }
             Some((router, runtime)) => {
                 let task = AbortOnDropHandle::new(runtime.spawn(router.clone().oneshot(request)));
-                task.map_ok_or_else(move |_| form.respond(panicked()), answered)
-                    .boxed()
+                task.map_ok_or_else(move |_| form.respond(panicked()), answered).boxed()
             }
             None if request.uri().path() == "/healthz" => {
                 health::healthz().map(IntoResponse::into_response).boxed()
@@ -123,10 +122,8 @@ impl StartupGate {
 fn is_quick(request: &Request<Body>) -> bool {
     let path = request.uri().path();
     let is_of_keys = path.starts_with("/api/v1/kv/") && path != "/api/v1/kv/watch";
-    let is_bounded = matches!(
-        path,
-        "/write" | "/read" | "/healthz" | "/readyz" | PEER_PATH
-    ) || is_of_keys
+    let is_bounded = matches!(path, "/write" | "/read" | "/healthz" | "/readyz" | PEER_PATH)
+        || is_of_keys
         || path.ends_with("/keep-alive");
     is_bounded && is_short(request.body())
 }

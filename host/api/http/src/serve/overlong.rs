@@ -50,9 +50,7 @@ impl<S: Unpin> GuardedStream<S> {
     }
 
     fn inspect(&mut self, written: &[u8]) {
-        if let Some(b"414" | b"431") = written
-            .strip_prefix(b"HTTP/1.1 ")
-            .and_then(|it| it.get(..3))
+        if let Some(b"414" | b"431") = written.strip_prefix(b"HTTP/1.1 ").and_then(|it| it.get(..3))
             && self.flushed_in.is_some()
             && self.flushed_in == self.slot.idle_period()
             && let Some((stream, back)) = self.lent.take()
@@ -94,9 +92,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for GuardedStream<S> {
     }
 
     fn is_write_vectored(&self) -> bool {
-        self.lent
-            .as_ref()
-            .is_some_and(|it| it.0.is_write_vectored())
+        self.lent.as_ref().is_some_and(|it| it.0.is_write_vectored())
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

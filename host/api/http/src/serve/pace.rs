@@ -45,20 +45,12 @@ impl Pacer {
         if is_short(&body) {
             return body;
         }
-        Body::new(Paced {
-            body,
-            pacer: self.clone(),
-            rest: Bytes::new(),
-            moved: SHORT,
-            turn: None,
-        })
+        Body::new(Paced { body, pacer: self.clone(), rest: Bytes::new(), moved: SHORT, turn: None })
     }
 }
 
 pub(super) fn is_short(body: &Body) -> bool {
-    body.size_hint()
-        .upper()
-        .is_some_and(|it| it <= SHORT as u64)
+    body.size_hint().upper().is_some_and(|it| it <= SHORT as u64)
 }
 
 struct Paced {
@@ -144,11 +136,7 @@ mod tests {
         while before < 100 * whole.len() {
             tokio::task::yield_now().await;
             let now = moved.load(Ordering::Relaxed);
-            assert!(
-                now - before <= 3 * TURNS * SLICE,
-                "{} bytes at once",
-                now - before
-            );
+            assert!(now - before <= 3 * TURNS * SLICE, "{} bytes at once", now - before);
             before = now;
         }
     }

@@ -105,10 +105,7 @@ pub(crate) async fn import_cluster(
     Names((namespace, cluster)): Names<(String, String)>,
     Body(body): Body<ImportBody>,
 ) -> Result<Made, ApiError> {
-    let reached = state
-        .shards
-        .import_cluster(&namespace, &cluster, body.into())
-        .await?;
+    let reached = state.shards.import_cluster(&namespace, &cluster, body.into()).await?;
     Ok(created(Some(reached)))
 }
 
@@ -119,10 +116,7 @@ pub(crate) async fn cluster(
     Params(ClusterQuery { secrets, status }): Params<ClusterQuery>,
 ) -> Result<Data<OneCluster>, ApiError> {
     let view = if status {
-        state
-            .shards
-            .cluster_with_status(&namespace, &cluster, secrets)
-            .await?
+        state.shards.cluster_with_status(&namespace, &cluster, secrets).await?
     } else {
         state.shards.cluster(&namespace, &cluster, secrets).await?
     };

@@ -78,10 +78,7 @@ pub(crate) fn data<T>(data: T) -> Data<T> {
 }
 
 pub(super) fn created(pushed: Option<PushReport>) -> Made {
-    Created(Envelope {
-        data: "created",
-        pushed,
-    })
+    Created(Envelope { data: "created", pushed })
 }
 
 pub(super) fn done(pushed: Option<PushReport>) -> Data {

@@ -20,10 +20,7 @@ pub(crate) async fn create_shard(
     Names((namespace, cluster)): Names<(String, String)>,
     Body(body): Body<NodesBody>,
 ) -> Result<Made, ApiError> {
-    let pushed = state
-        .shards
-        .create_shard(&namespace, &cluster, body.into())
-        .await?;
+    let pushed = state.shards.create_shard(&namespace, &cluster, body.into()).await?;
     Ok(created(Some(pushed)))
 }
 
@@ -34,9 +31,7 @@ pub(crate) async fn shards(
     Params(SecretsQuery { secrets }): Params<SecretsQuery>,
 ) -> Result<Data<AllShards>, ApiError> {
     let view = state.shards.cluster(&namespace, &cluster, secrets).await?;
-    Ok(data(AllShards {
-        shards: view.shards,
-    }))
+    Ok(data(AllShards { shards: view.shards }))
 }
 
 /// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/shards/{shard}`
@@ -45,10 +40,7 @@ pub(crate) async fn shard(
     Names((namespace, cluster, shard)): Names<(String, String, usize)>,
     Params(SecretsQuery { secrets }): Params<SecretsQuery>,
 ) -> Result<Data<OneShard>, ApiError> {
-    let view = state
-        .shards
-        .shard(&namespace, &cluster, shard, secrets)
-        .await?;
+    let view = state.shards.shard(&namespace, &cluster, shard, secrets).await?;
     Ok(data(OneShard { shard: view }))
 }
 
@@ -57,10 +49,7 @@ pub(crate) async fn delete_shard(
     State(state): Shared,
     Names((namespace, cluster, shard)): Names<(String, String, usize)>,
 ) -> Result<Data, ApiError> {
-    let pushed = state
-        .shards
-        .delete_shard(&namespace, &cluster, shard)
-        .await?;
+    let pushed = state.shards.delete_shard(&namespace, &cluster, shard).await?;
     Ok(done(Some(pushed)))
 }
 
@@ -70,10 +59,7 @@ pub(crate) async fn create_node(
     Names((namespace, cluster, shard)): Names<(String, String, usize)>,
     Body(body): Body<NodeBody>,
 ) -> Result<Made, ApiError> {
-    let placement = Placement {
-        site: body.site,
-        priority: body.priority,
-    };
+    let placement = Placement { site: body.site, priority: body.priority };
     let is_placed = placement != Placement::default();
     let placement = is_placed.then(|| (body.addr.clone(), placement));
     let node = NewNodes {
@@ -82,10 +68,7 @@ pub(crate) async fn create_node(
         password: body.password,
         placement: placement.into_iter().collect(),
     };
-    let pushed = state
-        .shards
-        .create_node(&namespace, &cluster, shard, node, body.role)
-        .await?;
+    let pushed = state.shards.create_node(&namespace, &cluster, shard, node, body.role).await?;
     Ok(created(Some(pushed)))
 }
 
@@ -95,10 +78,7 @@ pub(crate) async fn nodes(
     Names((namespace, cluster, shard)): Names<(String, String, usize)>,
     Params(SecretsQuery { secrets }): Params<SecretsQuery>,
 ) -> Result<Data<AllNodes>, ApiError> {
-    let nodes = state
-        .shards
-        .nodes(&namespace, &cluster, shard, secrets)
-        .await?;
+    let nodes = state.shards.nodes(&namespace, &cluster, shard, secrets).await?;
     Ok(data(AllNodes { nodes }))
 }
 
@@ -107,10 +87,7 @@ pub(crate) async fn delete_node(
     State(state): Shared,
     Names((namespace, cluster, shard, id)): Names<(String, String, usize, String)>,
 ) -> Result<Data, ApiError> {
-    let pushed = state
-        .shards
-        .delete_node(&namespace, &cluster, shard, &id)
-        .await?;
+    let pushed = state.shards.delete_node(&namespace, &cluster, shard, &id).await?;
     Ok(done(Some(pushed)))
 }
 
@@ -146,9 +123,7 @@ pub(crate) async fn change_node(
     let Some(addr) = &body.addr else {
         return Ok(done(None));
     };
-    let pushed = shards
-        .readdress_node(&namespace, &cluster, &id, addr)
-        .await?;
+    let pushed = shards.readdress_node(&namespace, &cluster, &id, addr).await?;
     Ok(done(Some(pushed)))
 }
 
@@ -170,13 +145,8 @@ pub(crate) async fn failover(
         sync_timeout_ms: options.sync_timeout_ms,
         pause_timeout_ms: options.pause_timeout_ms,
     };
-    let (new_master_id, pushed) = state
-        .shards
-        .fail_over(&namespace, &cluster, shard, &request)
-        .await?;
+    let (new_master_id, pushed) =
+        state.shards.fail_over(&namespace, &cluster, shard, &request).await?;
     let data = NewMaster { new_master_id };
-    Ok(json::Json(Envelope {
-        data,
-        pushed: Some(pushed),
-    }))
+    Ok(json::Json(Envelope { data, pushed: Some(pushed) }))
 }

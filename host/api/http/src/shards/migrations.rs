@@ -29,10 +29,7 @@ pub(crate) async fn migrate(
         slot_only: body.slot_only.is_true() || body.slot_only_of_kvctl.is_true(),
         force: body.force,
     };
-    let migrations = state
-        .shards
-        .migrate_slots(&namespace, &cluster, &ranges, request)
-        .await?;
+    let migrations = state.shards.migrate_slots(&namespace, &cluster, &ranges, request).await?;
     let data = "ok".into();
     Ok(Json(Queued { data, migrations }))
 }
@@ -62,9 +59,6 @@ pub(crate) async fn change_migration(
             )));
         }
     };
-    let job = state
-        .shards
-        .change_migration(&namespace, &cluster, id, action)
-        .await?;
+    let job = state.shards.change_migration(&namespace, &cluster, id, action).await?;
     Ok(data(OneMigration { migration: job }))
 }

@@ -14,10 +14,7 @@ use crate::replies::Created;
 
 fn planned(plan: PlanView) -> Planned {
     let migrations = plan.moves.iter().filter_map(|step| step.planned.migration);
-    Planned {
-        migrations: migrations.collect(),
-        data: OnePlan { plan },
-    }
+    Planned { migrations: migrations.collect(), data: OnePlan { plan } }
 }
 
 /// `POST /api/v1/namespaces/{namespace}/clusters/{cluster}/rebalance`: asks a policy for a plan.
@@ -36,10 +33,7 @@ pub(crate) async fn rebalance(
             max_bytes: body.max_bytes,
         },
     };
-    let plan = state
-        .shards
-        .rebalance(&namespace, &cluster, request, !body.dry_run)
-        .await?;
+    let plan = state.shards.rebalance(&namespace, &cluster, request, !body.dry_run).await?;
     Ok(Created(planned(plan)))
 }
 
@@ -95,10 +89,7 @@ pub(crate) async fn put_automatic(
     Body(automatic): Body<Automatic>,
 ) -> Result<Data<Automation>, ApiError> {
     let automatic = Some(automatic);
-    state
-        .shards
-        .set_automatic(&namespace, &cluster, automatic.clone())
-        .await?;
+    state.shards.set_automatic(&namespace, &cluster, automatic.clone()).await?;
     Ok(data(Automation { automatic }))
 }
 
@@ -107,9 +98,6 @@ pub(crate) async fn delete_automatic(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
 ) -> Result<Data, ApiError> {
-    state
-        .shards
-        .set_automatic(&namespace, &cluster, None)
-        .await?;
+    state.shards.set_automatic(&namespace, &cluster, None).await?;
     Ok(done(None))
 }

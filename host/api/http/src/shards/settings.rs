@@ -23,10 +23,7 @@ pub(crate) async fn settings(
     Names((namespace, cluster)): Names<(String, String)>,
 ) -> Result<Data<SettingsView>, ApiError> {
     let (settings, effective) = state.shards.settings(&namespace, &cluster).await?;
-    Ok(data(SettingsView {
-        settings,
-        effective,
-    }))
+    Ok(data(SettingsView { settings, effective }))
 }
 
 /// `PUT /api/v1/namespaces/{namespace}/clusters/{cluster}/settings`: a setting that is left out follows the
@@ -36,14 +33,8 @@ pub(crate) async fn put_settings(
     Names((namespace, cluster)): Names<(String, String)>,
     Body(settings): Body<ClusterSettings>,
 ) -> Result<Data<SettingsView>, ApiError> {
-    let effective = state
-        .shards
-        .set_settings(&namespace, &cluster, settings.clone())
-        .await?;
-    Ok(data(SettingsView {
-        settings,
-        effective,
-    }))
+    let effective = state.shards.set_settings(&namespace, &cluster, settings.clone()).await?;
+    Ok(data(SettingsView { settings, effective }))
 }
 
 /// `PUT /api/v1/namespaces/{namespace}/clusters/{cluster}/password`: takes over a password that was changed
@@ -54,10 +45,7 @@ pub(crate) async fn put_password(
     Body(body): Body<PasswordBody>,
 ) -> Result<Data, ApiError> {
     let username = body.username.as_deref();
-    state
-        .shards
-        .set_password(&namespace, &cluster, username, &body.password)
-        .await?;
+    state.shards.set_password(&namespace, &cluster, username, &body.password).await?;
     Ok(done(None))
 }
 
@@ -68,10 +56,7 @@ pub(crate) async fn put_tls(
     Params(TlsQuery { force }): Params<TlsQuery>,
     Body(tls): Body<TlsSettings>,
 ) -> Result<Data, ApiError> {
-    state
-        .shards
-        .set_tls(&namespace, &cluster, Some(tls), force)
-        .await?;
+    state.shards.set_tls(&namespace, &cluster, Some(tls), force).await?;
     Ok(done(None))
 }
 
@@ -81,10 +66,7 @@ pub(crate) async fn delete_tls(
     Names((namespace, cluster)): Names<(String, String)>,
     Params(TlsQuery { force }): Params<TlsQuery>,
 ) -> Result<Data, ApiError> {
-    state
-        .shards
-        .set_tls(&namespace, &cluster, None, force)
-        .await?;
+    state.shards.set_tls(&namespace, &cluster, None, force).await?;
     Ok(done(None))
 }
 
@@ -95,10 +77,7 @@ pub(crate) async fn change_shard(
     Body(body): Body<TraitsBody>,
 ) -> Result<Data<ChangedShard>, ApiError> {
     if body.accept_loss {
-        state
-            .shards
-            .accept_loss(&namespace, &cluster, shard)
-            .await?;
+        state.shards.accept_loss(&namespace, &cluster, shard).await?;
     }
     let traits = state
         .shards

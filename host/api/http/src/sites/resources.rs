@@ -51,9 +51,7 @@ macro_rules! serve {
                 let (collection, name) = (&write.state.sites.$collection, write.name);
                 let before = collection.show(name).await.ok().map(|it| it.document);
                 collection.delete(name, write.revision).await?;
-                write
-                    .client
-                    .changed(&label::<Self>(name), before.map($audited), ());
+                write.client.changed(&label::<Self>(name), before.map($audited), ());
                 Ok(())
             }
         }
@@ -89,9 +87,7 @@ fn parse<T: DeserializeOwned>(name: &str, mut body: Value) -> Result<T, ApiError
         return Err(ApiError::invalid("the body must be a JSON object"));
     };
     if *fields.entry("name").or_insert_with(|| name.into()) != name {
-        return Err(
-            ApiError::invalid("differs from the name in the path; leave it out").at("name"),
-        );
+        return Err(ApiError::invalid("differs from the name in the path; leave it out").at("name"));
     }
     // serde would repeat a secret that was written as a number.
     if body["value"].is_number() {

@@ -291,10 +291,7 @@ fn expected() -> BTreeMap<String, String> {
         let mut words = line.split_whitespace();
         let (method, path) = (words.next().unwrap(), words.next().unwrap());
         let path = path.replace('…', CLUSTER);
-        (
-            format!("{method} {path}"),
-            words.collect::<Vec<_>>().join(" "),
-        )
+        (format!("{method} {path}"), words.collect::<Vec<_>>().join(" "))
     });
     rows.collect()
 }
@@ -307,18 +304,12 @@ async fn every_route_lets_in_the_roles_of_the_table_and_no_other() {
         clients.push((role, daemon.token(role, role).await));
     }
     let mut found = BTreeMap::new();
-    for RouteMethod {
-        template, method, ..
-    } in routes()
-    {
+    for RouteMethod { template, method, .. } in routes() {
         let mut path = template.to_owned();
         for (parameter, value) in PARAMETERS {
             path = path.replace(parameter, value);
         }
-        assert!(
-            !path.contains('{'),
-            "{template}: add its parameter to PARAMETERS"
-        );
+        assert!(!path.contains('{'), "{template}: add its parameter to PARAMETERS");
         let mut let_in = Vec::new();
         for (role, token) in &clients {
             // Without a body, no change gets far.
@@ -334,23 +325,13 @@ async fn every_route_lets_in_the_roles_of_the_table_and_no_other() {
         let known = expected.get(route);
         assert_eq!(known, Some(roles), "{route} lets in {roles}");
     }
-    assert_eq!(
-        found.len(),
-        expected.len(),
-        "the table names a route that is gone"
-    );
+    assert_eq!(found.len(), expected.len(), "the table names a route that is gone");
     daemon.member.lifecycle().shutdown().await.unwrap();
 }
 
 #[test]
 fn what_changes_something_is_a_write_and_the_rest_reads() {
-    for RouteMethod {
-        template,
-        method,
-        scope,
-        verb,
-    } in routes()
-    {
+    for RouteMethod { template, method, scope, verb } in routes() {
         let is_get = method == Method::GET && scope != Scope::Push;
         let reads = is_get
             || ["/read", "/api/v1/desired-state/diff", "/v1/getClusterInfo"].contains(&&*template);
@@ -358,11 +339,7 @@ fn what_changes_something_is_a_write_and_the_rest_reads() {
         // A new member has no token yet: its request has a secret of its own.
         let has_secret = ["/api/v1/members/join", "/api/v1/members/welcome"].contains(&&*template);
         let is_native = template.starts_with("/api/");
-        assert_eq!(
-            has_secret,
-            is_native && scope == Scope::Public,
-            "{template} is public"
-        );
+        assert_eq!(has_secret, is_native && scope == Scope::Public, "{template} is public");
     }
 }
 
@@ -379,13 +356,7 @@ async fn probes_learn_nothing_but_the_state_unless_the_status_is_public() {
             ..AccessOptions::default()
         };
         let standby = Daemon::start_in(StartMode::Standby, None, options).await;
-        let reason = standby
-            .member
-            .lifecycle()
-            .ready()
-            .await
-            .unwrap_err()
-            .to_string();
+        let reason = standby.member.lifecycle().ready().await.unwrap_err().to_string();
         for (token, is_told) in [("", public_status), (TOKEN, true)] {
             let (status, body) = text(standby.with(token, "GET", "/readyz", "").await).await;
             let body: Value = serde_json::from_str(&body).unwrap();
@@ -408,33 +379,21 @@ async fn who_has_no_token_is_told_how_to_show_one_in_the_form_of_the_route() {
     assert_eq!(stranger.headers()["www-authenticate"], "Bearer");
     let (status, body) = text(stranger).await;
     assert_eq!(status, 401);
-    assert!(
-        body.contains("no_token") && body.contains("PORTOLAN_TOKEN"),
-        "{body}"
-    );
+    assert!(body.contains("no_token") && body.contains("PORTOLAN_TOKEN"), "{body}");
 
     let write = daemon.with("", "POST", "/write", "{}").await;
     assert_eq!(write.status(), 401);
     assert!(write.headers().contains_key("portolan-error"));
     assert_eq!(text(write).await.1, "\"Err\"");
     let (_, read) = text(daemon.with("", "POST", "/read", "\"k\"").await).await;
-    assert!(
-        read.starts_with("{\"err\":\"this request has no token"),
-        "{read}"
-    );
+    assert!(read.starts_with("{\"err\":\"this request has no token"), "{read}");
     let (_, member) = text(daemon.with("", "POST", "/add-learner", "[]").await).await;
-    assert!(
-        member.starts_with("{\"Err\":{\"code\":\"no_token\""),
-        "{member}"
-    );
+    assert!(member.starts_with("{\"Err\":{\"code\":\"no_token\""), "{member}");
 
     let guess = format!("ptl_{}", "a".repeat(43));
     let (status, body) = text(daemon.with(&guess, "GET", "/metrics", "").await).await;
     assert_eq!(status, 401);
-    assert!(
-        body.contains("bad_token") && !body.contains(&guess),
-        "{body}"
-    );
+    assert!(body.contains("bad_token") && !body.contains(&guess), "{body}");
     daemon.member.lifecycle().shutdown().await.unwrap();
 }
 
@@ -454,33 +413,14 @@ async fn a_role_with_patterns_reaches_what_they_name() {
 
     let write = |key: &str| json!({"Put": {"key": key, "value": "v"}}).to_string();
     for key in ["shop/a", "other/a"] {
-        assert_eq!(
-            daemon.status(&admin, "POST", "/write", &write(key)).await,
-            200
-        );
+        assert_eq!(daemon.status(&admin, "POST", "/write", &write(key)).await, 200);
     }
-    assert_eq!(
-        daemon
-            .status(&shop, "POST", "/write", &write("shop/b"))
-            .await,
-        200
-    );
-    assert_eq!(
-        daemon
-            .status(&shop, "POST", "/write", &write("other/b"))
-            .await,
-        403
-    );
+    assert_eq!(daemon.status(&shop, "POST", "/write", &write("shop/b")).await, 200);
+    assert_eq!(daemon.status(&shop, "POST", "/write", &write("other/b")).await, 403);
     let delete = r#"{"Del":{"key":"other/a"}}"#;
     assert_eq!(daemon.status(&shop, "POST", "/write", delete).await, 403);
-    assert_eq!(
-        daemon.status(&shop, "POST", "/read", "\"shop/a\"").await,
-        200
-    );
-    assert_eq!(
-        daemon.status(&shop, "POST", "/read", "\"other/a\"").await,
-        403
-    );
+    assert_eq!(daemon.status(&shop, "POST", "/read", "\"shop/a\"").await, 200);
+    assert_eq!(daemon.status(&shop, "POST", "/read", "\"other/a\"").await, 403);
     let (_, all) = text(daemon.with(&shop, "GET", "/read-all", "").await).await;
     assert!(all.contains("shop/a") && !all.contains("other/"), "{all}");
 
@@ -502,10 +442,7 @@ async fn a_role_with_patterns_reaches_what_they_name() {
         ("/api/v1/namespaces/shop/clusters/cart", true),
         // Passwords need the right to change.
         ("/api/v1/namespaces/shop/clusters/cart?secrets=true", false),
-        (
-            "/api/v1/namespaces/shop/clusters/cart?%73ecrets=true",
-            false,
-        ),
+        ("/api/v1/namespaces/shop/clusters/cart?%73ecrets=true", false),
         ("/api/v1/namespaces", false),
     ] {
         let (status, body) = text(daemon.with(&shop, "GET", path, "").await).await;
@@ -513,11 +450,9 @@ async fn a_role_with_patterns_reaches_what_they_name() {
     }
     let refused = daemon.with(&shop, "DELETE", "/api/v1/dns/zones/other.example", "");
     let (_, refused) = text(refused.await).await;
-    for words in [
-        "token ci (role shop)",
-        "`portolan role set shop",
-        "--allow dns:write:other.example`",
-    ] {
+    for words in
+        ["token ci (role shop)", "`portolan role set shop", "--allow dns:write:other.example`"]
+    {
         assert!(refused.contains(words), "{words} in {refused}");
     }
     daemon.member.lifecycle().shutdown().await.unwrap();
@@ -569,9 +504,7 @@ async fn a_guess_at_a_probe_is_in_the_audit() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(30), audited)
-        .await
-        .unwrap();
+    tokio::time::timeout(Duration::from_secs(30), audited).await.unwrap();
     daemon.member.lifecycle().shutdown().await.unwrap();
 }
 
@@ -581,34 +514,21 @@ async fn a_token_is_shown_once_and_every_change_is_in_the_audit() {
     let admin = daemon.token("root", "admin").await;
     let reader = daemon.token("eve", "reader").await;
     let new = r#"{"name": "ci", "role": "reader", "expires_s": 60}"#;
-    let made = daemon
-        .with(&admin, "POST", "/api/v1/access/tokens", new)
-        .await;
+    let made = daemon.with(&admin, "POST", "/api/v1/access/tokens", new).await;
     assert_eq!(made.headers()["cache-control"], "no-store");
     let (status, made) = text(made).await;
     assert_eq!(status, 201, "{made}");
     let made: Value = serde_json::from_str(&made).unwrap();
     let secret = made["token"].as_str().unwrap();
     let (_, me) = text(daemon.with(secret, "GET", "/api/v1/access/me", "").await).await;
-    assert!(
-        me.contains("\"name\":\"ci\"") && me.contains("\"kind\":\"token\""),
-        "{me}"
-    );
-    let tokens = daemon
-        .with(&admin, "GET", "/api/v1/access/tokens", "")
-        .await;
+    assert!(me.contains("\"name\":\"ci\"") && me.contains("\"kind\":\"token\""), "{me}");
+    let tokens = daemon.with(&admin, "GET", "/api/v1/access/tokens", "").await;
     let (_, tokens) = text(tokens).await;
-    assert!(
-        tokens.contains("\"ci\"") && !tokens.contains("ptl_"),
-        "{tokens}"
-    );
+    assert!(tokens.contains("\"ci\"") && !tokens.contains("ptl_"), "{tokens}");
 
     let path = "/api/v1/dns/sites/sh";
     assert_eq!(daemon.status(&reader, "PUT", path, "{}").await, 403);
-    assert_eq!(
-        daemon.status(&admin, "PUT", path, "{\"lines\": 5}").await,
-        422
-    );
+    assert_eq!(daemon.status(&admin, "PUT", path, "{\"lines\": 5}").await, 422);
     let audit = async || {
         let (_, page) = text(daemon.with(&reader, "GET", "/api/v1/audit", "").await).await;
         assert!(!page.contains("ptl_"), "{page}");
@@ -631,24 +551,16 @@ async fn a_token_is_shown_once_and_every_change_is_in_the_audit() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(10), written)
-        .await
-        .expect("the audit is written");
+    tokio::time::timeout(Duration::from_secs(10), written).await.expect("the audit is written");
     assert_eq!(audit().await, wanted);
     daemon.member.lifecycle().shutdown().await.unwrap();
 }
 
 #[tokio::test]
 async fn a_client_has_so_many_streams_until_it_closes_one() {
-    let limits = LimitOptions {
-        streams: 1,
-        ..LimitOptions::default()
-    };
+    let limits = LimitOptions { streams: 1, ..LimitOptions::default() };
     let daemon = Daemon::closed_within(limits).await;
-    let (one, other) = (
-        daemon.token("a", "reader").await,
-        daemon.token("b", "reader").await,
-    );
+    let (one, other) = (daemon.token("a", "reader").await, daemon.token("b", "reader").await);
     let watch = async |token: &str| daemon.with(token, "GET", "/api/v1/audit?watch", "").await;
     let held = watch(&one).await;
     assert_eq!(held.headers()["content-type"], "text/event-stream");

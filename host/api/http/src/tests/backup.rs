@@ -13,9 +13,7 @@ async fn a_snapshot_is_a_backup_with_a_name() {
     let daemon = Daemon::start().await;
     let body = r#"{"Put":{"key":"a","value":"b"}}"#;
     assert_eq!(daemon.call("POST", "/write", body).await.0, 200);
-    let request = Request::get("/api/v1/snapshot")
-        .body(Body::empty())
-        .unwrap();
+    let request = Request::get("/api/v1/snapshot").body(Body::empty()).unwrap();
     let response = daemon.send(request).await;
     assert_eq!(response.status(), 200);
     let name = response.headers()["content-disposition"].clone();
@@ -44,16 +42,9 @@ async fn a_rotation_is_requested_once_and_a_standby_has_no_key() {
     };
     let before = status().await;
     assert_eq!(before["keys"].as_array().unwrap().len(), 1);
-    assert_eq!(
-        (&before["rotation"], &before["secrets"]),
-        (&json!(null), &json!(0))
-    );
-    for (body, code) in [
-        ("{\"without\":3}", 422),
-        ("{\"without\":[3]}", 422),
-        ("", 202),
-        ("", 409),
-    ] {
+    assert_eq!((&before["rotation"], &before["secrets"]), (&json!(null), &json!(0)));
+    for (body, code) in [("{\"without\":3}", 422), ("{\"without\":[3]}", 422), ("", 202), ("", 409)]
+    {
         let (found, text) = daemon.call("POST", "/api/v1/key/rotate", body).await;
         assert_eq!(found, code, "{body}: {text}");
     }

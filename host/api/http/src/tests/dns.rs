@@ -61,11 +61,7 @@ async fn every_document_has_an_etag_that_guards_its_changes() {
 
         is(&daemon.ask("PUT", path, new, second).await, 412);
         let read = daemon.ask("GET", path, NO_GUARD, "").await;
-        assert_eq!(
-            read.etag.as_ref(),
-            Some(&old),
-            "{path}: nothing was changed"
-        );
+        assert_eq!(read.etag.as_ref(), Some(&old), "{path}: nothing was changed");
 
         let changed = daemon.ask("PUT", path, ("if-match", &old), second).await;
         is(&changed, 200);
@@ -107,15 +103,9 @@ async fn next(stream: &mut BodyDataStream) -> (String, String, Value) {
     let field = |name: &str| {
         let mut lines = told.lines();
         let value = lines.find_map(|line| line.strip_prefix(name));
-        value
-            .unwrap_or_else(|| panic!("no {name} in {told}"))
-            .to_owned()
+        value.unwrap_or_else(|| panic!("no {name} in {told}")).to_owned()
     };
-    (
-        field("id: "),
-        field("event: "),
-        serde_json::from_str(&field("data: ")).unwrap(),
-    )
+    (field("id: "), field("event: "), serde_json::from_str(&field("data: ")).unwrap())
 }
 
 #[tokio::test]
@@ -124,9 +114,7 @@ async fn events_are_told_as_they_happen_from_the_one_that_the_client_has() {
     let (path, document, _) = DOCUMENTS[0];
     daemon.ask("PUT", path, ("", ""), document).await;
     let order = async |verb: &str| {
-        let done = daemon
-            .ask("POST", &format!("{path}/{verb}"), ("", ""), "")
-            .await;
+        let done = daemon.ask("POST", &format!("{path}/{verb}"), ("", ""), "").await;
         assert!(done.status.is_success(), "{}", done.body);
     };
     order("drain").await;

@@ -16,10 +16,7 @@ async fn a_value_is_any_bytes_and_changes_only_under_its_condition() {
     const KEY: &str = "/api/v1/kv/a/b%20c";
     let daemon = Daemon::start().await;
     let change = async |method, condition, tag: &str, value: &'static [u8]| {
-        let request = Request::builder()
-            .method(method)
-            .uri(KEY)
-            .header(condition, tag);
+        let request = Request::builder().method(method).uri(KEY).header(condition, tag);
         daemon.send(request.body(Body::from(value)).unwrap()).await
     };
     let first = change("PUT", "if-none-match", "*", b"\xff\0").await;
@@ -41,10 +38,7 @@ async fn a_value_is_any_bytes_and_changes_only_under_its_condition() {
     assert_eq!(change("DELETE", "if-match", &tag, b"").await.status(), 412);
     let read = daemon.with("", "GET", KEY, "").await;
     assert_eq!(read.headers()["content-type"], "text/plain; charset=utf-8");
-    assert_eq!(
-        daemon.call("POST", "/read", r#""a/b c""#).await.1,
-        r#"{"OK":"<p>"}"#
-    );
+    assert_eq!(daemon.call("POST", "/read", r#""a/b c""#).await.1, r#"{"OK":"<p>"}"#);
     assert_eq!(daemon.status("", "DELETE", KEY, "").await, 200);
     assert_eq!(daemon.status("", "GET", KEY, "").await, 404);
 }
@@ -69,18 +63,9 @@ async fn wrong_requests_get_their_code_and_place_and_change_nothing() {
         ("POST", "kv/txn", r#"{"then":[{"put":{"key":"k","value":""}},{"delete":{"key":""}}]}"#, "empty_key", None),
     ];
     for (method, path, sent, code, at) in cases {
-        let answer = body(
-            daemon
-                .with("", method, &format!("/api/v1/{path}"), sent)
-                .await,
-        )
-        .await;
+        let answer = body(daemon.with("", method, &format!("/api/v1/{path}"), sent).await).await;
         let error = &answer["error"];
-        assert_eq!(
-            (error["code"].as_str(), error["at"].as_str()),
-            (Some(code), at),
-            "{path}"
-        );
+        assert_eq!((error["code"].as_str(), error["at"].as_str()), (Some(code), at), "{path}");
     }
     assert_eq!(daemon.call("GET", "/read-all", "").await.1, r#"{"OK":[]}"#);
 }
@@ -91,16 +76,8 @@ async fn a_role_for_some_keys_reaches_no_others_by_lists_watches_transactions_or
     let rule = json!({"scope": "keys", "verbs": ["read", "write"], "only": ["shop/*", "one"]});
     let role = serde_json::from_value(json!({"rules": [rule]})).unwrap();
     daemon.access.set_role("shop", role).await.unwrap();
-    let (shop, other) = (
-        daemon.token("a", "shop").await,
-        daemon.token("b", "shop").await,
-    );
-    let lease = body(
-        daemon
-            .with(&other, "POST", "/api/v1/leases", r#"{"ttl_s":60}"#)
-            .await,
-    )
-    .await;
+    let (shop, other) = (daemon.token("a", "shop").await, daemon.token("b", "shop").await);
+    let lease = body(daemon.with(&other, "POST", "/api/v1/leases", r#"{"ttl_s":60}"#).await).await;
     let lease = format!("leases/{}", lease["id"].as_str().unwrap());
     #[rustfmt::skip]
     let cases = [
@@ -122,17 +99,10 @@ async fn a_role_for_some_keys_reaches_no_others_by_lists_watches_transactions_or
         ("DELETE", &lease, "", 403),
     ];
     for (method, path, sent, expected) in cases {
-        let status = daemon
-            .status(&shop, method, &format!("/api/v1/{path}"), sent)
-            .await;
+        let status = daemon.status(&shop, method, &format!("/api/v1/{path}"), sent).await;
         assert_eq!(status, expected, "{method} {path} {sent}");
     }
     let listed = body(daemon.with(&shop, "GET", "/api/v1/leases", "").await).await;
     assert_eq!(listed, json!({"leases": []}));
-    assert_eq!(
-        daemon
-            .status(&other, "DELETE", &format!("/api/v1/{lease}"), "")
-            .await,
-        204
-    );
+    assert_eq!(daemon.status(&other, "DELETE", &format!("/api/v1/{lease}"), "").await, 204);
 }

@@ -70,11 +70,7 @@ impl Daemon {
 
     /// The same with these limits for each client.
     pub(super) async fn closed_within(limits: LimitOptions) -> Self {
-        let options = AccessOptions {
-            required: true,
-            limits,
-            ..AccessOptions::default()
-        };
+        let options = AccessOptions { required: true, limits, ..AccessOptions::default() };
         let daemon = Self::start_in(StartMode::Bootstrap, None, options).await;
         let never = CancellationToken::new();
         tokio::spawn(Arc::clone(&daemon.access).run(never));
@@ -83,9 +79,7 @@ impl Daemon {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
-        tokio::time::timeout(Duration::from_secs(10), ready)
-            .await
-            .expect("the tokens are known");
+        tokio::time::timeout(Duration::from_secs(10), ready).await.expect("the tokens are known");
         daemon
     }
 
@@ -94,11 +88,7 @@ impl Daemon {
         let data = tempfile::tempdir().unwrap();
         let home = data.path().join("data");
         let (registry, tls) = (Registry::new(), Tls::default());
-        let limits = Limits {
-            max_key_bytes: 64,
-            max_value_bytes: 1024,
-            ..Limits::default()
-        };
+        let limits = Limits { max_key_bytes: 64, max_value_bytes: 1024, ..Limits::default() };
         let member = Member::start(Options {
             advertise: "127.0.0.1:21001".to_owned(),
             start,
@@ -152,10 +142,7 @@ impl Daemon {
             steering: Arc::clone(&steering),
         };
         let webhooks = Webhooks::new(member.clone(), Sender::new(SendOptions::default()).unwrap());
-        let alarms = AlarmOptions {
-            hold_ms: 0,
-            repeat_ms: 0,
-        };
+        let alarms = AlarmOptions { hold_ms: 0, repeat_ms: 0 };
         let parents = portolan_steering::ServerFinder::new(&VerifyOptions::default(), None);
         let state = ApiState {
             adoption: portolan_adoption::Adoption::new(&steering),
@@ -169,10 +156,7 @@ impl Daemon {
             access: Arc::clone(&access),
             shards: Arc::clone(&domains.shards),
             sites: Arc::clone(&domains.sites),
-            hosts: Arc::new(Hosts::new(
-                member.clone(),
-                vec!["portolan.example".parse().unwrap()],
-            )),
+            hosts: Arc::new(Hosts::new(member.clone(), vec!["portolan.example".parse().unwrap()])),
             kv: portolan_kv::Kv::new(member.clone(), &registry).unwrap(),
             backups: Arc::clone(&domains.backups),
             keyring: Keyring::new(member.clone(), Vec::new(), KeyOptions::default()),
@@ -185,14 +169,7 @@ impl Daemon {
             registry,
             http,
         };
-        Self {
-            router: router(Arc::new(state)),
-            steering,
-            access,
-            member,
-            tls,
-            _data: data,
-        }
+        Self { router: router(Arc::new(state)), steering, access, member, tls, _data: data }
     }
 
     /// Sends a request, with this member as `Host` unless the request names one.
@@ -218,8 +195,6 @@ impl Daemon {
 
 pub(super) async fn text(response: Response) -> (u16, String) {
     let status = response.status().as_u16();
-    let body = axum::body::to_bytes(response.into_body(), 1 << 24)
-        .await
-        .unwrap();
+    let body = axum::body::to_bytes(response.into_body(), 1 << 24).await.unwrap();
     (status, String::from_utf8(body.to_vec()).unwrap())
 }

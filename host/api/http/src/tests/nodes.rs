@@ -52,10 +52,7 @@ async fn a_group_of_one_waits_to_be_added_and_takes_pushes() {
     let daemon = leader().await;
     let (code, _, info) = post(&daemon, GET_INFO, RECORDED_NODE).await;
     assert_eq!(code, 201);
-    assert_eq!(
-        (&info["workMode"], &info["apiPort"]),
-        (&json!("follower"), &json!(21001))
-    );
+    assert_eq!((&info["workMode"], &info["apiPort"]), (&json!("follower"), &json!(21001)));
     for name in ["first", "second"] {
         let nodes = json!([{"nodeCode": "SH", "nodeName": name}]);
         let push = json!({"cocoaSecret": SECRET, "cocoaBasic": {"otherCocoaSyncer": nodes}});
@@ -131,11 +128,7 @@ async fn without_a_secret_everybody_is_refused() {
         let daemon = Daemon::start_with(mode, None).await;
         for path in [GET_INFO, UPDATE] {
             for request in [RECORDED, r#"{"cocoaSecret":""}"#, "nonsense"] {
-                assert_eq!(
-                    post(&daemon, path, request).await.0,
-                    401,
-                    "{path} {request}"
-                );
+                assert_eq!(post(&daemon, path, request).await.0, 401, "{path} {request}");
             }
         }
         daemon.member.lifecycle().shutdown().await.unwrap();
@@ -153,11 +146,7 @@ async fn what_is_not_the_contracts_json_is_told_with_its_place() {
             422,
             "RFC 3339",
         ),
-        (
-            r#"{"cocoaSecret":"cocoa","cocoaBasic":{"apiPort":"80"}}"#,
-            422,
-            "line 1 column",
-        ),
+        (r#"{"cocoaSecret":"cocoa","cocoaBasic":{"apiPort":"80"}}"#, 422, "line 1 column"),
     ] {
         let (found, word, _) = post(&daemon, GET_INFO, request).await;
         assert_eq!(found, code, "{request}: {word}");
@@ -181,31 +170,16 @@ async fn badge_and_status_show_names_and_no_codes() {
     let stop = CancellationToken::new();
     let worker = tokio::spawn(Arc::clone(&daemon.steering).run(stop.clone()));
     for (code, site) in [
-        (
-            "sh-code",
-            json!({"name": "Shanghai <1>", "member": 1, "lines": ["CT"]}),
-        ),
-        (
-            "hk-code",
-            json!({"name": "Hong Kong", "lines": ["default"], "intent": "forced-down"}),
-        ),
+        ("sh-code", json!({"name": "Shanghai <1>", "member": 1, "lines": ["CT"]})),
+        ("hk-code", json!({"name": "Hong Kong", "lines": ["default"], "intent": "forced-down"})),
         ("no-name", json!({"intent": "forced-up"})),
     ] {
-        daemon
-            .steering
-            .catalogue
-            .sites
-            .put(code, site, None)
-            .await
-            .unwrap();
+        daemon.steering.catalogue.sites.put(code, site, None).await.unwrap();
     }
     let shown = async |path: &str| {
         let request = Request::get(path).header("sec-fetch-site", "cross-site");
         let response = daemon.send(request.body(Body::empty()).unwrap()).await;
-        let kind = response.headers()["content-type"]
-            .to_str()
-            .unwrap()
-            .to_owned();
+        let kind = response.headers()["content-type"].to_str().unwrap().to_owned();
         let (status, body) = text(response).await;
         assert_eq!(status, 200, "{path} {body}");
         (kind, body)
@@ -221,26 +195,14 @@ async fn badge_and_status_show_names_and_no_codes() {
 
     let (kind, badge) = shown("/v1/badge").await;
     assert_eq!(kind, "image/svg+xml;charset=utf-8");
-    assert!(
-        badge.contains(">Portolan<") && badge.contains(">Shanghai &lt;1&gt;<"),
-        "{badge}"
-    );
+    assert!(badge.contains(">Portolan<") && badge.contains(">Shanghai &lt;1&gt;<"), "{badge}");
     let (kind, page) = shown("/v1/status").await;
     assert!(kind.starts_with("text/html"), "{kind}");
-    for words in [
-        "Shanghai &lt;1&gt;",
-        "Hong Kong",
-        "forced down",
-        "2 of 3 sites live",
-        "leader",
-    ] {
+    for words in ["Shanghai &lt;1&gt;", "Hong Kong", "forced down", "2 of 3 sites live", "leader"] {
         assert!(page.contains(words), "{words} in {page}");
     }
     for secret in ["sh-code", "hk-code", "no-name", SECRET, "127.0.0.1"] {
-        assert!(
-            !page.contains(secret) && !badge.contains(secret),
-            "{secret}"
-        );
+        assert!(!page.contains(secret) && !badge.contains(secret), "{secret}");
     }
     stop.cancel();
     worker.await.unwrap();
@@ -253,10 +215,6 @@ async fn the_root_lives_in_both_places() {
     for path in ["/", "/v1"] {
         assert_eq!(daemon.call("GET", path, "").await.0, 200, "{path}");
     }
-    assert_eq!(
-        daemon.call("GET", GET_INFO, "").await.0,
-        405,
-        "it is a POST"
-    );
+    assert_eq!(daemon.call("GET", GET_INFO, "").await.0, 405, "it is a POST");
     daemon.member.lifecycle().shutdown().await.unwrap();
 }

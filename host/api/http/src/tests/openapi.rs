@@ -15,10 +15,7 @@ fn the_copy_of_the_description_is_current() {
     if env::var_os("PORTOLAN_OPENAPI").is_some() {
         fs::write(copy, &text).unwrap();
     }
-    assert!(
-        fs::read_to_string(copy).unwrap() == text,
-        "run `make openapi`"
-    );
+    assert!(fs::read_to_string(copy).unwrap() == text, "run `make openapi`");
 }
 
 #[test]
@@ -47,18 +44,11 @@ fn no_route_is_without_its_description() {
         }
         let bodies = operation["requestBody"]["content"].as_object();
         for (_, body) in bodies.into_iter().flatten() {
-            assert_eq!(
-                body["example"] == Value::Null,
-                WITHOUT_EXAMPLE.contains(&id),
-                "{id}"
-            );
+            assert_eq!(body["example"] == Value::Null, WITHOUT_EXAMPLE.contains(&id), "{id}");
         }
     }
     // A second type with the same name gets a number, which changes with the order of the routes.
-    let names = document["components"]["schemas"]
-        .as_object()
-        .unwrap()
-        .keys();
+    let names = document["components"]["schemas"].as_object().unwrap().keys();
     let names = names.filter(|it| document["components"]["responses"][it].is_null());
     let numbered: Vec<_> = names.filter(|it| it.contains(char::is_numeric)).collect();
     assert!(numbered.is_empty(), "rename {numbered:?}");
@@ -68,9 +58,7 @@ fn no_route_is_without_its_description() {
 fn flaws(place: &str, schema: &Value) -> Vec<&'static str> {
     let list = |keyword: &str| schema[keyword].as_array().into_iter().flatten();
     let fields = schema["properties"].as_object().into_iter().flatten();
-    let letters = fields
-        .clone()
-        .map(|it| it.0.replace('_', "").to_lowercase());
+    let letters = fields.clone().map(|it| it.0.replace('_', "").to_lowercase());
     let is_choice = place.rsplit('/').nth(1) == Some("anyOf");
     let is_map = schema["type"] == "object" || schema["type"][0] == "object";
     let is_map = is_map && schema["properties"].is_null();
@@ -124,31 +112,15 @@ fn generators_of_clients_understand_every_schema() {
             found.push(format!("{place} has a bound beyond int64"));
         }
         if ["schema", "items", "additionalProperties"].contains(&name)
-            || [
-                "schemas",
-                "properties",
-                "allOf",
-                "anyOf",
-                "oneOf",
-                "prefixItems",
-            ]
-            .contains(&parent)
+            || ["schemas", "properties", "allOf", "anyOf", "oneOf", "prefixItems"].contains(&parent)
         {
             schemas += 1;
-            found.extend(
-                flaws(&place, value)
-                    .iter()
-                    .map(|it| format!("{place} {it}")),
-            );
+            found.extend(flaws(&place, value).iter().map(|it| format!("{place} {it}")));
         }
         if parent == "schemas"
-            && document["components"]["schemas"]
-                .get(format!("New{name}"))
-                .is_some()
+            && document["components"]["schemas"].get(format!("New{name}")).is_some()
         {
-            found.push(format!(
-                "in Go, the schema New{name} has the name of a constructor"
-            ));
+            found.push(format!("in Go, the schema New{name} has the name of a constructor"));
         }
     }
     assert!(schemas > 1000, "only {schemas} schemas were found");
@@ -171,10 +143,6 @@ fn only_the_webhooks_under_dns_are_deprecated() {
     for route in crate::routes() {
         let operation = &document["paths"][&route.template][route.method.as_str().to_lowercase()];
         let is_old = route.template.starts_with("/api/v1/dns/webhooks");
-        assert_eq!(
-            operation["deprecated"].as_bool(),
-            is_old.then_some(true),
-            "{route:?}"
-        );
+        assert_eq!(operation["deprecated"].as_bool(), is_old.then_some(true), "{route:?}");
     }
 }

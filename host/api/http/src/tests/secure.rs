@@ -41,17 +41,11 @@ async fn connect(daemon: &Daemon, server: &Server, protocol: &[u8]) -> TlsStream
     config.alpn_protocols = vec![protocol.to_vec()];
     let name = ServerName::try_from(ANY_MEMBER).unwrap();
     let connector = TlsConnector::from(Arc::new(config));
-    connector
-        .connect(name, server.connect().await)
-        .await
-        .unwrap()
+    connector.connect(name, server.connect().await).await.unwrap()
 }
 
 fn get(uri: &str) -> Request<Body> {
-    Request::get(uri)
-        .header("host", "localhost")
-        .body(Body::empty())
-        .unwrap()
+    Request::get(uri).header("host", "localhost").body(Body::empty()).unwrap()
 }
 
 #[tokio::test]
@@ -74,10 +68,7 @@ async fn clients_speak_either_version_of_http_over_tls() {
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.unwrap();
     tokio::spawn(connection);
     let response = sender.send_request(get("/read-all")).await.unwrap();
-    assert_eq!(
-        (response.status().as_u16(), response.version()),
-        (200, Version::HTTP_11)
-    );
+    assert_eq!((response.status().as_u16(), response.version()), (200, Version::HTTP_11));
     response.into_body().collect().await.unwrap();
     sender.ready().await.unwrap();
     // Whoever has shown no certificate does not get to the members' protocol by another way.
@@ -85,17 +76,13 @@ async fn clients_speak_either_version_of_http_over_tls() {
     assert_eq!(response.status(), 403);
 
     let stream = connect(&daemon, &server, b"h2").await;
-    let (mut sender, connection) = http2::handshake(TokioExecutor::new(), TokioIo::new(stream))
-        .await
-        .unwrap();
+    let (mut sender, connection) =
+        http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await.unwrap();
     tokio::spawn(connection);
     let request = Request::get("https://localhost/read-all");
     let request = request.body(Body::empty()).unwrap();
     let response = sender.send_request(request).await.unwrap();
-    assert_eq!(
-        (response.status().as_u16(), response.version()),
-        (200, Version::HTTP_2)
-    );
+    assert_eq!((response.status().as_u16(), response.version()), (200, Version::HTTP_2));
     daemon.member.lifecycle().shutdown().await.unwrap();
 }
 

@@ -42,12 +42,7 @@ impl Server {
             || 1_024,
             stop.clone(),
         ));
-        Self {
-            address,
-            gate,
-            stop,
-            task,
-        }
+        Self { address, gate, stop, task }
     }
 
     /// One request on a connection that stays open, and the part of its answer that has arrived.
@@ -85,18 +80,12 @@ async fn a_closed_gate_is_alive_and_says_that_it_starts() {
     let answer = server.exchange(&mut stream, GET_HEALTH).await;
     assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
     let answer = server.exchange(&mut stream, GET_READY).await;
-    assert!(
-        answer.starts_with("HTTP/1.1 503") && answer.contains("\"starting\""),
-        "{answer}"
-    );
+    assert!(answer.starts_with("HTTP/1.1 503") && answer.contains("\"starting\""), "{answer}");
     assert!(answer.contains("retry-after: 1"), "{answer}");
 
     server.gate.open(slow(Duration::ZERO));
     let answer = server.exchange(&mut stream, GET_SLOW).await;
-    assert!(
-        answer.ends_with("done"),
-        "the same connection finds the gate open: {answer}"
-    );
+    assert!(answer.ends_with("done"), "the same connection finds the gate open: {answer}");
 }
 
 #[tokio::test]
@@ -116,15 +105,8 @@ async fn shutdown_finishes_what_runs_and_does_not_wait_for_idle_connections() {
     running.read_to_string(&mut answer).await.unwrap();
     assert!(answer.ends_with("done"), "{answer}");
     server.task.await.unwrap();
-    assert!(
-        began.elapsed() < Duration::from_secs(2),
-        "took {:?}",
-        began.elapsed()
-    );
-    assert!(
-        TcpStream::connect(server.address).await.is_err(),
-        "nobody listens any more"
-    );
+    assert!(began.elapsed() < Duration::from_secs(2), "took {:?}", began.elapsed());
+    assert!(TcpStream::connect(server.address).await.is_err(), "nobody listens any more");
 }
 
 #[tokio::test(start_paused = true)]
@@ -139,16 +121,8 @@ async fn shutdown_cuts_off_what_does_not_end_in_ten_seconds() {
     let began = tokio::time::Instant::now();
     server.stop.cancel();
     server.task.await.unwrap();
-    assert!(
-        began.elapsed() >= Duration::from_secs(10),
-        "took {:?}",
-        began.elapsed()
-    );
-    assert!(
-        began.elapsed() < Duration::from_secs(11),
-        "took {:?}",
-        began.elapsed()
-    );
+    assert!(began.elapsed() >= Duration::from_secs(10), "took {:?}", began.elapsed());
+    assert!(began.elapsed() < Duration::from_secs(11), "took {:?}", began.elapsed());
 }
 
 #[tokio::test(start_paused = true)]
@@ -158,9 +132,7 @@ async fn a_head_that_does_not_come_ends_its_connection() {
     stream.write_all(b"GET / HTT").await.unwrap();
     let mut rest = Vec::new();
     let read = tokio::time::timeout(Duration::from_secs(600), stream.read_to_end(&mut rest));
-    read.await
-        .expect("the server closes the connection")
-        .unwrap();
+    read.await.expect("the server closes the connection").unwrap();
 }
 
 #[tokio::test]
@@ -169,12 +141,8 @@ async fn a_request_that_is_no_peer_is_told_what_is_expected() {
     let server = Server::start().await;
     server.gate.open(daemon.router.clone());
     let mut stream = server.connect().await;
-    let answer = server
-        .exchange(
-            &mut stream,
-            "GET /raft/peer HTTP/1.1\r\nhost: localhost\r\n\r\n",
-        )
-        .await;
+    let answer =
+        server.exchange(&mut stream, "GET /raft/peer HTTP/1.1\r\nhost: localhost\r\n\r\n").await;
     assert!(answer.starts_with("HTTP/1.1 426"), "{answer}");
     assert!(answer.contains("upgrade: portolan-peer/1"), "{answer}");
     daemon.member.lifecycle().shutdown().await.unwrap();
@@ -195,11 +163,7 @@ async fn a_peer_leaves_http_and_does_not_hold_the_shutdown_up() {
     let began = Instant::now();
     server.stop.cancel();
     server.task.await.unwrap();
-    assert!(
-        began.elapsed() < Duration::from_secs(2),
-        "took {:?}",
-        began.elapsed()
-    );
+    assert!(began.elapsed() < Duration::from_secs(2), "took {:?}", began.elapsed());
     daemon.member.lifecycle().shutdown().await.unwrap();
 }
 
@@ -221,30 +185,15 @@ async fn the_listener_answers_to_its_address_and_its_names_alone() {
         format!("GET http://{here}/read-all HTTP/1.1\r\nhost: localhost\r\n\r\n"),
         "GET /healthz HTTP/1.1\r\nhost: evil.example\r\n\r\n".to_owned(),
     ] {
-        assert!(
-            asked(&server, &request).await.contains(" 200 "),
-            "{request}"
-        );
+        assert!(asked(&server, &request).await.contains(" 200 "), "{request}");
     }
     for (request, status) in [
-        (
-            "GET /read-all HTTP/1.1\r\nhost: evil.example\r\n\r\n",
-            " 421 ",
-        ),
-        (
-            "GET /read-all HTTP/1.0\r\nhost: evil.example\r\n\r\n",
-            " 421 ",
-        ),
+        ("GET /read-all HTTP/1.1\r\nhost: evil.example\r\n\r\n", " 421 "),
+        ("GET /read-all HTTP/1.0\r\nhost: evil.example\r\n\r\n", " 421 "),
         ("GET /read-all HTTP/1.1\r\nhost: 192.0.2.1\r\n\r\n", " 421 "),
         ("GET /read-all HTTP/1.1\r\n\r\n", " 400 "),
-        (
-            "GET /read-all HTTP/1.1\r\nhost: localhost\r\nhost: localhost\r\n\r\n",
-            " 400 ",
-        ),
-        (
-            "GET http://evil.example/read-all HTTP/1.1\r\nhost: localhost\r\n\r\n",
-            " 421 ",
-        ),
+        ("GET /read-all HTTP/1.1\r\nhost: localhost\r\nhost: localhost\r\n\r\n", " 400 "),
+        ("GET http://evil.example/read-all HTTP/1.1\r\nhost: localhost\r\n\r\n", " 421 "),
     ] {
         assert!(asked(&server, request).await.contains(status), "{request}");
     }
@@ -259,34 +208,10 @@ async fn who_sends_a_whole_body_first_sees_the_answer_and_not_a_broken_pipe() {
     let body = vec![b' '; 48 << 20];
     let chunk = format!("{:x}\r\n", body.len());
     for (path, head, prefix, end, status) in [
-        (
-            "/write",
-            format!("content-length: {}", body.len()),
-            "",
-            "",
-            " 413 ",
-        ),
-        (
-            "/write",
-            "transfer-encoding: chunked".to_owned(),
-            &*chunk,
-            "\r\n0\r\n\r\n",
-            " 413 ",
-        ),
-        (
-            "/no-such-thing",
-            format!("content-length: {}", body.len()),
-            "",
-            "",
-            " 404 ",
-        ),
-        (
-            "/write",
-            format!("content-length: {}\r\nconnection: close", body.len()),
-            "",
-            "",
-            " 413 ",
-        ),
+        ("/write", format!("content-length: {}", body.len()), "", "", " 413 "),
+        ("/write", "transfer-encoding: chunked".to_owned(), &*chunk, "\r\n0\r\n\r\n", " 413 "),
+        ("/no-such-thing", format!("content-length: {}", body.len()), "", "", " 404 "),
+        ("/write", format!("content-length: {}\r\nconnection: close", body.len()), "", "", " 413 "),
         (
             "/write",
             format!("content-length: {}\r\nexpect: 100-continue", body.len()),
@@ -302,10 +227,7 @@ async fn who_sends_a_whole_body_first_sees_the_answer_and_not_a_broken_pipe() {
             sent.unwrap_or_else(|error| panic!("{head}: {error}"));
         }
         let answer = server.exchange(&mut stream, "").await;
-        assert!(
-            answer.starts_with(&format!("HTTP/1.1{status}")),
-            "{head}: {answer}"
-        );
+        assert!(answer.starts_with(&format!("HTTP/1.1{status}")), "{head}: {answer}");
     }
     daemon.member.lifecycle().shutdown().await.unwrap();
 }
@@ -339,9 +261,6 @@ async fn a_closed_gate_speaks_as_each_contract_does() {
             format!("POST {path} HTTP/1.1\r\nhost: localhost\r\ncontent-length: 0\r\n\r\n");
         let answer = server.exchange(&mut server.connect().await, &request).await;
         assert!(answer.starts_with("HTTP/1.1 503"), "{path}: {answer}");
-        assert!(
-            answer.contains(&format!("\r\n\r\n{body}")),
-            "{path}: {answer}"
-        );
+        assert!(answer.contains(&format!("\r\n\r\n{body}")), "{path}: {answer}");
     }
 }

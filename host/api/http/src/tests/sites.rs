@@ -10,10 +10,7 @@ use super::{Daemon, text};
 async fn rights_on_zones_and_clusters_give_none_on_sites() {
     let daemon = Daemon::closed().await;
     let rules = ["dns:read,write", "shards:read,write:shop/*"].map(|it| it.parse().unwrap());
-    let role = Role {
-        description: String::new(),
-        rules: rules.into(),
-    };
+    let role = Role { description: String::new(), rules: rules.into() };
     daemon.access.set_role("shop", role).await.unwrap();
     let token = daemon.token("shop", "shop").await;
 
@@ -22,20 +19,9 @@ async fn rights_on_zones_and_clusters_give_none_on_sites() {
     assert!(routes.len() > 20);
     for route in routes {
         let path = route.template.replace(['{', '}'], "");
-        assert_eq!(
-            daemon
-                .status(&token, route.method.as_str(), &path, "")
-                .await,
-            403,
-            "{path}"
-        );
+        assert_eq!(daemon.status(&token, route.method.as_str(), &path, "").await, 403, "{path}");
     }
-    let (_, exported) = text(
-        daemon
-            .with(&token, "GET", "/api/v1/desired-state", "")
-            .await,
-    )
-    .await;
+    let (_, exported) = text(daemon.with(&token, "GET", "/api/v1/desired-state", "").await).await;
     let exported: Value = serde_json::from_str(&exported).unwrap();
     assert!(exported["state"]["sites"].is_object() && exported["state"]["site_hooks"].is_null());
 
@@ -57,30 +43,14 @@ async fn rights_on_zones_and_clusters_give_none_on_sites() {
 #[tokio::test]
 async fn no_role_gets_the_scope_while_a_member_could_not_read_it() {
     let data = tempfile::tempdir().unwrap();
-    let first_release = Versions {
-        features: 1,
-        ..Versions::default()
-    };
-    let member = Member::start_as(testing::options(data.path()), first_release)
-        .await
-        .unwrap();
+    let first_release = Versions { features: 1, ..Versions::default() };
+    let member = Member::start_as(testing::options(data.path()), first_release).await.unwrap();
     testing::until_ready(&member).await;
-    let access = Access::new(
-        member.clone(),
-        AccessOptions::default(),
-        true,
-        data.path().into(),
-    )
-    .unwrap();
-    let role = Role {
-        description: String::new(),
-        rules: vec!["sites:read".parse().unwrap()],
-    };
+    let access =
+        Access::new(member.clone(), AccessOptions::default(), true, data.path().into()).unwrap();
+    let role = Role { description: String::new(), rules: vec!["sites:read".parse().unwrap()] };
     let refused = access.set_role("watcher", role).await;
-    assert!(
-        matches!(refused, Err(AccessError::Upgrading)),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, Err(AccessError::Upgrading)), "{refused:?}");
     member.lifecycle().shutdown().await.unwrap();
 }
 

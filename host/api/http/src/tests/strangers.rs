@@ -34,10 +34,7 @@ async fn asked(
 #[tokio::test]
 async fn a_site_that_took_our_address_enters_nowhere_but_where_everybody_does() {
     let daemon = Daemon::start().await;
-    let rebound = [
-        ("host", "evil.example:8420"),
-        ("origin", "http://evil.example:8420"),
-    ];
+    let rebound = [("host", "evil.example:8420"), ("origin", "http://evil.example:8420")];
     for (method, path) in GUARDED {
         let (status, body) = asked(&daemon, method, path, &rebound).await;
         assert_eq!(status, 421, "{method} {path}: {body}");
@@ -46,10 +43,7 @@ async fn a_site_that_took_our_address_enters_nowhere_but_where_everybody_does() 
         assert_eq!(asked(&daemon, "GET", path, &rebound).await.0, 200, "{path}");
     }
     let (_, body) = asked(&daemon, "GET", "/api/v1/plugins", &rebound).await;
-    assert!(
-        body.contains("evil.example:8420") && body.contains("PORTOLAN_HOSTS"),
-        "{body}"
-    );
+    assert!(body.contains("evil.example:8420") && body.contains("PORTOLAN_HOSTS"), "{body}");
     daemon.member.lifecycle().shutdown().await.unwrap();
 }
 
@@ -60,25 +54,13 @@ async fn a_page_is_ours_where_it_was_served_under_the_name_that_it_asks() {
         asked(&daemon, "GET", "/api/v1/plugins", headers).await.0 == 200
     };
     for ours in [
-        &[
-            ("host", "localhost:8420"),
-            ("origin", "http://localhost:8420"),
-        ][..],
+        &[("host", "localhost:8420"), ("origin", "http://localhost:8420")][..],
         &[("host", "LOCALHOST.")],
         &[("host", "[::1]:9"), ("origin", "http://[::1]:9")],
         // A proxy that speaks TLS, and passes the name on or does not.
-        &[
-            ("host", "portolan.example"),
-            ("origin", "https://portolan.example"),
-        ],
-        &[
-            ("host", "127.0.0.1:8420"),
-            ("origin", "https://portolan.example"),
-        ],
-        &[
-            ("host", "127.0.0.1:21001"),
-            ("sec-fetch-site", "same-origin"),
-        ],
+        &[("host", "portolan.example"), ("origin", "https://portolan.example")],
+        &[("host", "127.0.0.1:8420"), ("origin", "https://portolan.example")],
+        &[("host", "127.0.0.1:21001"), ("sec-fetch-site", "same-origin")],
         &[("host", "127.0.0.1:21001"), ("sec-fetch-site", "none")],
     ] {
         assert!(enters(ours).await, "{ours:?}");
@@ -87,15 +69,9 @@ async fn a_page_is_ours_where_it_was_served_under_the_name_that_it_asks() {
         &[("origin", "null")][..],
         &[("origin", "")],
         &[("origin", "http://evil.example")],
-        &[
-            ("host", "localhost:8420"),
-            ("origin", "http://localhost:3000"),
-        ],
+        &[("host", "localhost:8420"), ("origin", "http://localhost:3000")],
         &[("host", "localhost"), ("origin", "https://localhost:80")],
-        &[
-            ("origin", "http://127.0.0.1:21001"),
-            ("origin", "http://evil.example"),
-        ],
+        &[("origin", "http://127.0.0.1:21001"), ("origin", "http://evil.example")],
         &[("origin", "http://127.0.0.1:21001.evil.example")],
         &[("origin", "https://portolan.example:444")],
         &[("sec-fetch-site", "cross-site")],

@@ -23,10 +23,7 @@ struct Part {
 
 impl Part {
     fn width(&self) -> u32 {
-        let widths = self
-            .text
-            .chars()
-            .map(|c| if c.is_ascii() { NARROW } else { WIDE });
+        let widths = self.text.chars().map(|c| if c.is_ascii() { NARROW } else { WIDE });
         widths.fold(2 * MARGIN, u32::saturating_add)
     }
 }
@@ -37,16 +34,9 @@ pub(super) fn draw(name: &str, live: usize, total: usize) -> String {
         live if live < total => YELLOW,
         _ => GREEN,
     };
-    let part = |text: &str, colour| Part {
-        text: text.to_owned(),
-        colour,
-    };
+    let part = |text: &str, colour| Part { text: text.to_owned(), colour };
     let count = format!("{live}/{total}");
-    let parts = [
-        part(LABEL, "#444"),
-        part(name, "#3a6ea5"),
-        part(&count, colour),
-    ];
+    let parts = [part(LABEL, "#444"), part(name, "#3a6ea5"), part(&count, colour)];
     let mut left = 0;
     let mut drawn = String::new();
     for part in &parts {
@@ -81,10 +71,7 @@ mod tests {
         let short = draw("sh", 1, 2);
         let long = draw("Shanghai", 1, 2);
         assert_eq!(width(&long) - width(&short), 6 * NARROW);
-        assert_eq!(
-            width(&draw("上海", 1, 2)) - width(&draw("", 1, 2)),
-            2 * WIDE
-        );
+        assert_eq!(width(&draw("上海", 1, 2)) - width(&draw("", 1, 2)), 2 * WIDE);
         assert!(short.contains(">Portolan<") && short.contains(">sh<") && short.contains(">1/2<"));
     }
 

@@ -23,9 +23,7 @@ const COMMANDS: [(&str, i64); 13] = [
 pub(super) fn execute(arguments: &[&[u8]], reply: &mut Reply) -> Result<(), String> {
     let (subcommand, names) = arguments
         .split_first()
-        .map_or(("info".into(), arguments), |(first, rest)| {
-            (keyword(first), rest)
-        });
+        .map_or(("info".into(), arguments), |(first, rest)| (keyword(first), rest));
     match (subcommand.as_str(), names) {
         ("count", []) => reply.integer(COMMANDS.len() as u64),
         ("list", []) => reply.strings(&COMMANDS.map(|(name, _)| name)),

@@ -17,10 +17,7 @@ pub(super) fn role(server: &SentinelServer, who: &Identity, reply: &mut Reply) {
 pub(super) fn info(server: &SentinelServer, who: &Identity, wanted: &[&[u8]], reply: &mut Reply) {
     let is_wanted = |section| {
         let names = [section, "all", "default", "everything"];
-        wanted.is_empty()
-            || wanted
-                .iter()
-                .any(|it| names.contains(&keyword(it).as_str()))
+        wanted.is_empty() || wanted.iter().any(|it| names.contains(&keyword(it).as_str()))
     };
     let mut sections = Vec::new();
     if is_wanted("server") {
@@ -39,10 +36,7 @@ pub(super) fn info(server: &SentinelServer, who: &Identity, wanted: &[&[u8]], re
         ));
     }
     if is_wanted("sentinel") {
-        sections.push(sentinel_section(
-            &server.directory.index().unwrap_or_default(),
-            who,
-        ));
+        sections.push(sentinel_section(&server.directory.index().unwrap_or_default(), who));
     }
     reply.string(sections.join("\r\n"));
 }

@@ -39,11 +39,8 @@ pub(super) fn execute(
     let has_quorum = server.directory.has_quorum();
     let find = |name| -> Result<(&str, &ReplicaSet, &Sentinels), &str> {
         let index = index.as_ref().ok_or(NO_QUORUM)?;
-        let (name, set) = index.find(name, who).ok_or(if has_quorum {
-            NO_SUCH_MASTER
-        } else {
-            NO_QUORUM
-        })?;
+        let (name, set) =
+            index.find(name, who).ok_or(if has_quorum { NO_SUCH_MASTER } else { NO_QUORUM })?;
         Ok((name, set, &index.sentinels))
     };
     match (subcommand, arguments) {
@@ -85,8 +82,7 @@ pub(super) fn execute(
             reply.string(run_id(&server.member, server.member.id()));
         }
         ("help", []) => {
-            HELP.into_iter()
-                .fold(reply.array(HELP.len()), Reply::status);
+            HELP.into_iter().fold(reply.array(HELP.len()), Reply::status);
         }
         _ => return Err(refusal(subcommand)),
     }
@@ -122,8 +118,5 @@ fn refusal(subcommand: &str) -> String {
         }
         _ => return format!("ERR unknown subcommand '{subcommand}'. Try SENTINEL HELP."),
     };
-    format!(
-        "ERR Portolan has no SENTINEL {}: {remedy}",
-        subcommand.to_ascii_uppercase()
-    )
+    format!("ERR Portolan has no SENTINEL {}: {remedy}", subcommand.to_ascii_uppercase())
 }

@@ -71,9 +71,7 @@ fn roots(file: &Path) -> Result<RootCertStore, SetupError> {
         .map_err(|error| wrong(error.to_string()))?;
     let mut roots = RootCertStore::empty();
     for certificate in certificates {
-        roots
-            .add(certificate)
-            .map_err(|error| wrong(error.to_string()))?;
+        roots.add(certificate).map_err(|error| wrong(error.to_string()))?;
     }
     match roots.is_empty() {
         true => Err(wrong("there is none in PEM".to_owned())),
@@ -133,10 +131,7 @@ mod tests {
             assert_eq!(parsed, Authority::Fingerprint(expected));
             parsed.tls().unwrap();
         }
-        assert!(matches!(
-            Authority::parse("sha256:ab").unwrap_err(),
-            SetupError::Usage(_)
-        ));
+        assert!(matches!(Authority::parse("sha256:ab").unwrap_err(), SetupError::Usage(_)));
         let home = tempfile::tempdir().unwrap();
         let file = home.path().join("ca.pem");
         let parsed = Authority::parse(file.to_str().unwrap()).unwrap();

@@ -78,11 +78,7 @@ impl Client {
         headers.push(("accept", "text/event-stream".to_owned()));
         headers.extend(last.map(|last| ("last-event-id", last.to_owned())));
         let (member, response, _) = self.members.send(&request).await?;
-        Ok(EventStream {
-            members: Arc::clone(&self.members),
-            member,
-            response,
-        })
+        Ok(EventStream { members: Arc::clone(&self.members), member, response })
     }
 
     /// The failure of a download that broke.
@@ -105,10 +101,7 @@ impl Client {
 }
 
 fn get(path: &str, is_stream: bool) -> Outgoing {
-    Outgoing {
-        is_stream,
-        ..outgoing(Call::<()>::new(Method::GET, path))
-    }
+    Outgoing { is_stream, ..outgoing(Call::<()>::new(Method::GET, path)) }
 }
 
 fn outgoing(call: Call<()>) -> Outgoing {

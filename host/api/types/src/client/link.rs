@@ -156,9 +156,7 @@ impl Link {
         if request.is_stream {
             return Ok((response, Vec::new()));
         }
-        let body = body_of(&mut response, MAX_ANSWER_MIB)
-            .await
-            .map_err(broke)?;
+        let body = body_of(&mut response, MAX_ANSWER_MIB).await.map_err(broke)?;
         let body = body.ok_or_else(|| Failure {
             error: self
                 .unreachable_because(format!("its answer is longer than {MAX_ANSWER_MIB} MiB")),

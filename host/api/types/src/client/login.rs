@@ -52,10 +52,7 @@ impl Login {
             }
             None => None,
         };
-        Ok(Self {
-            token,
-            authority: authority.map(Authority::parse).transpose()?,
-        })
+        Ok(Self { token, authority: authority.map(Authority::parse).transpose()? })
     }
 
     /// The URL of a server for this login. Unless `in_clear` allows it, a token does not go where the network can

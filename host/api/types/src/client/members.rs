@@ -96,9 +96,9 @@ impl Members {
         }
         failed.sort_by_key(|(index, _)| *index);
         let failed = failed.into_iter();
-        Err(of_all(Vec::from_iter(failed.map(|(index, error)| {
-            (self.links[index].base.as_str(), error)
-        }))))
+        Err(of_all(Vec::from_iter(
+            failed.map(|(index, error)| (self.links[index].base.as_str(), error)),
+        )))
     }
 
     /// Returns when this member is not ready, and another one is.
@@ -124,9 +124,7 @@ impl Members {
         if failed.is_empty() && Instant::now() < until {
             return Some(index);
         }
-        self.find_ready(index, failed)
-            .await
-            .map_or_else(|alive| alive, Some)
+        self.find_ready(index, failed).await.map_or_else(|alive| alive, Some)
     }
 
     /// Asks the members in turn, from `first` on, and chooses the one that first says that it is ready. The error has the
@@ -171,19 +169,12 @@ fn of_all(failed: Vec<(&str, CallError)>) -> CallError {
         refusal => format!("{address} ({refusal})"),
     });
     let causes = Vec::from_iter(causes).join(", ");
-    let answer = failed
-        .into_iter()
-        .find(|(_, error)| error.status().is_some());
+    let answer = failed.into_iter().find(|(_, error)| error.status().is_some());
     match answer {
-        Some((_, CallError::Refused { status, code, .. })) => CallError::Refused {
-            status,
-            code,
-            message: format!("no member can answer: {causes}"),
-        },
-        _ => CallError::Unreachable {
-            server: "any member".to_owned(),
-            reason: causes,
-        },
+        Some((_, CallError::Refused { status, code, .. })) => {
+            CallError::Refused { status, code, message: format!("no member can answer: {causes}") }
+        }
+        _ => CallError::Unreachable { server: "any member".to_owned(), reason: causes },
     }
 }
 
@@ -193,11 +184,7 @@ mod tests {
 
     fn refused(status: u16, code: Option<&str>) -> CallError {
         let (code, message) = (code.map(str::to_owned), "no".to_owned());
-        CallError::Refused {
-            status,
-            code,
-            message,
-        }
+        CallError::Refused { status, code, message }
     }
 
     fn broken() -> CallError {

@@ -26,22 +26,14 @@ impl Reply<()> {
             [] => Value::Null,
             body => serde_json::from_slice(body)?,
         };
-        Ok(Self {
-            json,
-            tag: tag.map(str::to_owned),
-            answer: PhantomData,
-        })
+        Ok(Self { json, tag: tag.map(str::to_owned), answer: PhantomData })
     }
 }
 
 impl<A> Reply<A> {
     /// The same JSON as the answer of another call.
     pub(crate) fn cast<B>(self) -> Reply<B> {
-        Reply {
-            json: self.json,
-            tag: self.tag,
-            answer: PhantomData,
-        }
+        Reply { json: self.json, tag: self.tag, answer: PhantomData }
     }
 
     /// The answer as the server has sent it; null if its body is empty.
@@ -58,21 +50,14 @@ impl<A> Reply<A> {
     #[must_use]
     pub fn map(&self, change: impl FnOnce(&Value) -> Value) -> Self {
         let tag = self.tag.clone();
-        Self {
-            tag,
-            ..change(&self.json).into()
-        }
+        Self { tag, ..change(&self.json).into() }
     }
 }
 
 impl<A> From<Value> for Reply<A> {
     /// An answer without an `ETag`.
     fn from(json: Value) -> Self {
-        Self {
-            json,
-            tag: None,
-            answer: PhantomData,
-        }
+        Self { json, tag: None, answer: PhantomData }
     }
 }
 
@@ -98,9 +83,7 @@ pub fn read<A: DeserializeOwned>(json: &Value) -> Result<A, CallError> {
 /// Removes the field that an error calls unknown. Any other error is returned.
 fn leave_out_unknown(json: &mut Value, error: Error<serde_json::Error>) -> Result<(), CallError> {
     let text = error.inner().to_string();
-    let field = text
-        .split_once("unknown field `")
-        .and_then(|(_, rest)| rest.split_once('`'));
+    let field = text.split_once("unknown field `").and_then(|(_, rest)| rest.split_once('`'));
     match field.is_some_and(|(field, _)| remove(at(json, error.path(), field), field)) {
         true => Ok(()),
         false => Err(error.into_inner().into()),
@@ -111,13 +94,11 @@ fn leave_out_unknown(json: &mut Value, error: Error<serde_json::Error>) -> Resul
 fn at<'a>(json: &'a mut Value, path: &Path, field: &str) -> &'a mut Value {
     let mut segments: Vec<&Segment> = path.iter().collect();
     segments.pop_if(|last| matches!(last, Segment::Map { key } if key == field));
-    segments
-        .into_iter()
-        .fold(json, |json, segment| match segment {
-            Segment::Seq { index } if json.get(index).is_some() => &mut json[index],
-            Segment::Map { key } if json.get(key).is_some() => &mut json[key],
-            _ => json,
-        })
+    segments.into_iter().fold(json, |json, segment| match segment {
+        Segment::Seq { index } if json.get(index).is_some() => &mut json[index],
+        Segment::Map { key } if json.get(key).is_some() => &mut json[key],
+        _ => json,
+    })
 }
 
 /// Removes the first field with this name, from the value itself if it has one. False if there is none.
@@ -155,17 +136,13 @@ mod tests {
     }
 
     fn read<A: DeserializeOwned>(body: &str) -> Result<A, CallError> {
-        Reply::parse(&HeaderMap::new(), body.as_bytes())?
-            .cast()
-            .read()
+        Reply::parse(&HeaderMap::new(), body.as_bytes())?.cast().read()
     }
 
     #[test]
     fn fields_of_a_later_release_are_left_out() {
         let body = r#"[{"check":{"port":1,"sni":"a"}}, {"check":{"port":2,"sni":"b","check":3}}]"#;
-        let site = |port| Site {
-            check: Check { port },
-        };
+        let site = |port| Site { check: Check { port } };
         assert_eq!(read::<Vec<Site>>(body).unwrap(), [site(1), site(2)]);
         let flattened = read::<View>(r#"{"check":{"port":1,"sni":"a"}}"#);
         assert_eq!(flattened.unwrap().site, site(1));
@@ -174,10 +151,7 @@ mod tests {
     #[test]
     fn an_answer_of_another_shape_is_an_error() {
         for body in ["<html>", "", r#"{"check":{"port":"unknown field `x`"}}"#] {
-            assert!(
-                matches!(read::<Site>(body), Err(CallError::Unreadable(_))),
-                "{body}"
-            );
+            assert!(matches!(read::<Site>(body), Err(CallError::Unreadable(_))), "{body}");
         }
     }
 }

@@ -34,11 +34,7 @@ impl FromStr for Server {
         let wrong = |reason: &str| format!("{reason}; write https://HOST:PORT or HOST:PORT");
         let parse = |text: &str| Url::parse(text).map_err(|error| wrong(&error.to_string()));
         // As in the daemon, an empty variable counts as not set.
-        let text = if text.is_empty() {
-            DEFAULT_ADDRESS
-        } else {
-            text
-        };
+        let text = if text.is_empty() { DEFAULT_ADDRESS } else { text };
         if !text.contains("://") {
             return Ok(Self::Address {
                 plain: parse(&format!("http://{text}"))?.into(),

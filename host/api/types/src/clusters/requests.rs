@@ -267,10 +267,7 @@ pub struct MigrateBody {
 }
 
 #[derive(Serialize, Deserialize, JsonSchema)]
-#[serde(
-    untagged,
-    expecting = "a slot from 0 to 16383, or ranges as text: \"1-9,12\""
-)]
+#[serde(untagged, expecting = "a slot from 0 to 16383, or ranges as text: \"1-9,12\"")]
 pub enum NumberOrText {
     Number(u64),
     Text(String),

@@ -23,9 +23,8 @@ pub fn read_secret(reference: &Path) -> io::Result<SecretText> {
 
 fn with_field(reference: &Path) -> Option<(&Path, &str)> {
     let text = reference.to_str().filter(|_| !reference.exists())?;
-    let mut splits = text
-        .rmatch_indices('#')
-        .map(|(at, _)| (Path::new(&text[..at]), &text[at + 1..]));
+    let mut splits =
+        text.rmatch_indices('#').map(|(at, _)| (Path::new(&text[..at]), &text[at + 1..]));
     splits.find(|(file, _)| file.exists() && !file.is_dir())
 }
 

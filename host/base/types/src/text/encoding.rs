@@ -37,10 +37,9 @@ fn zeros(bytes: &[u8], side: usize) -> usize {
 /// No text has a NUL. It comes from a binary file, or from UTF-16 that was appended to UTF-8.
 pub(crate) fn refuse_nul(text: &str) -> io::Result<()> {
     match text.split_once('\0') {
-        Some((before, _)) => Err(not_text(
-            before,
-            "has a NUL byte: the file is not text, or mixes encodings",
-        )),
+        Some((before, _)) => {
+            Err(not_text(before, "has a NUL byte: the file is not text, or mixes encodings"))
+        }
         None => Ok(()),
     }
 }
@@ -94,11 +93,7 @@ struct Comments {
 
 impl Comments {
     fn new(markers: &'static [u8], quotes: &'static [&'static str]) -> Self {
-        Self {
-            markers,
-            quotes,
-            open: None,
-        }
+        Self { markers, quotes, open: None }
     }
 
     /// Where the comment of the line starts; its length if it has none.
@@ -110,10 +105,7 @@ impl Comments {
             let is_literal = self.open.is_some_and(|quote| quote.starts_with('\''));
             at += match self.open {
                 _ if *byte == b'\\' && !is_literal => 2,
-                Some(_) => self
-                    .open
-                    .take_if(|quote| is_here(quote))
-                    .map_or(1, str::len),
+                Some(_) => self.open.take_if(|quote| is_here(quote)).map_or(1, str::len),
                 None if self.markers.contains(byte) => return at,
                 None => {
                     self.open = self.quotes.iter().copied().find(is_here);

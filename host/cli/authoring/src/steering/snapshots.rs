@@ -3,9 +3,7 @@
 
 use portolan_sandbox::steering::{Candidate, Claim, Family, Health, Line, Share, Site, Snapshot};
 
-const LINES: [&str; 8] = [
-    "default", "CT", "CU", "CMCC", "CT-gd", "OverSea", "CNEdu", "CU-bj",
-];
+const LINES: [&str; 8] = ["default", "CT", "CU", "CMCC", "CT-gd", "OverSea", "CNEdu", "CU-bj"];
 
 /// SplitMix64.
 struct Dice(u64);
@@ -70,11 +68,7 @@ fn line(dice: &mut Dice, code: &str, sites: &[Site], spread: bool) -> Option<Lin
     let serving_sites = sites.iter().filter(|it| serving.contains(&&it.code));
     let built_in = Vec::from_iter(serving_sites.map(|it| Share {
         site: it.code.clone(),
-        weight: if serving.len() == 1 {
-            100
-        } else {
-            it.weight.unwrap_or(1)
-        },
+        weight: if serving.len() == 1 { 100 } else { it.weight.unwrap_or(1) },
     }));
     let owners = match (dice.below(6), dice.pick(sites).code) {
         (0, _) => Vec::new(),
@@ -98,13 +92,7 @@ fn candidate(dice: &mut Dice, site: &Site) -> Option<Candidate> {
     use Family::{Ipv4, Ipv6};
     Some(Candidate {
         site: site.code.clone(),
-        claim: dice.pick(&[
-            Some(Lists),
-            Some(Lists),
-            Some(ListsParent),
-            Some(TakesOver),
-            None,
-        ])?,
+        claim: dice.pick(&[Some(Lists), Some(Lists), Some(ListsParent), Some(TakesOver), None])?,
         priority: dice.pick(&[0, 10, 100, 100, u32::MAX]),
         families: dice.pick(&[vec![Ipv4], vec![Ipv4, Ipv6], vec![Ipv6]]),
         latency_ms: dice.pick(&[None, Some(0), Some(15), Some(40), Some(40), Some(250)]),

@@ -62,11 +62,7 @@ impl Run for RoleCommand {
                     }
                 }
             }
-            Self::Set {
-                name,
-                allow,
-                description,
-            } => {
+            Self::Set { name, allow, description } => {
                 let description = match description {
                     Some(description) => description,
                     None => {
@@ -74,10 +70,7 @@ impl Run for RoleCommand {
                         before.map(|role| role.description).unwrap_or_default()
                     }
                 };
-                let role = Role {
-                    description,
-                    rules: allow,
-                };
+                let role = Role { description, rules: allow };
                 let done = format!("role {name} is set");
                 session.change(access::set_role(&name, &role), &done).await
             }
@@ -119,11 +112,7 @@ mod tests {
 NAME  ALLOWS                                         DESCRIPTION
 shop  dns:read,write:a.example dns:read,write:b.*  the shop's DNS";
         let shown = roles_table(&[role], None);
-        let words = |text: &str| {
-            text.split_whitespace()
-                .map(str::to_owned)
-                .collect::<Vec<_>>()
-        };
+        let words = |text: &str| text.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
         assert_eq!(words(&shown), words(expected));
     }
 }

@@ -45,12 +45,7 @@ pub enum TokenCommand {
 impl Run for TokenCommand {
     async fn run(self, session: &Session) -> Result<(), ClientError> {
         match self {
-            Self::Create {
-                name,
-                role,
-                expires,
-                certificate,
-            } => {
+            Self::Create { name, role, expires, certificate } => {
                 let new = NewToken {
                     name,
                     role,

@@ -66,21 +66,13 @@ async fn export(
     exported.left_out.retain(|key| sections.has(key));
     if !exported.left_out.is_empty() {
         let left_out = exported.left_out.join(", ");
-        session.note(&format!(
-            "left out, because your role may not read them: {left_out}"
-        ));
+        session.note(&format!("left out, because your role may not read them: {left_out}"));
     }
     if !exported.unserved.is_empty() && exported.state.contains_key("zones") {
         let zones = exported.unserved.join(", ");
-        session.note(&format!(
-            "left out, because no provider serves them: the records of {zones}"
-        ));
+        session.note(&format!("left out, because no provider serves them: the records of {zones}"));
     }
-    let format = if session.json() {
-        StateFormat::Json
-    } else {
-        format
-    };
+    let format = if session.json() { StateFormat::Json } else { format };
     let text = write(exported.state, &schema(), format).map_err(|error| {
         ClientError::Failed(format!(
             "TOML cannot hold a value of the settings ({error}); use --format yaml"
@@ -98,18 +90,14 @@ async fn diff(session: &Session, input: &StateInput) -> Result<(), ClientError> 
             0 => String::new(),
             count => format!(" (and {count} more)"),
         };
-        session.note(&format!(
-            "this could not be applied as it was compared: {first}{others}"
-        ));
+        session.note(&format!("this could not be applied as it was compared: {first}{others}"));
     }
     if diff.changes.is_empty() {
         return report(session, diff, "no changes");
     }
     report(session, diff, &format!("fingerprint: {}", diff.fingerprint))?;
     let counts = text::counts(diff, ["to create", "to change", "to delete"]);
-    Err(ClientError::Drift(format!(
-        "the group differs from the files: {counts}"
-    )))
+    Err(ClientError::Drift(format!("the group differs from the files: {counts}")))
 }
 
 async fn apply(

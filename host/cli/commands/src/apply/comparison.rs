@@ -75,19 +75,12 @@ impl Comparison {
             }
             files.keep_only(&input.sections.only);
         }
-        let Resolved {
-            state,
-            mut mistakes,
-            warnings,
-        } = resolver(session, &files, input).await.resolve(&files);
+        let Resolved { state, mut mistakes, warnings } =
+            resolver(session, &files, input).await.resolve(&files);
         for warning in warnings {
             session.note(&format!("warning: {warning}"));
         }
-        let request = StateRequest {
-            state,
-            prune: input.prune,
-            expect: None,
-        };
+        let request = StateRequest { state, prune: input.prune, expect: None };
         let diff = match fetch(session, || desired::diff(&request)).await {
             Err(_) if !mistakes.is_empty() => StateDiff::default(),
             diff => diff?,
@@ -97,11 +90,7 @@ impl Comparison {
             let denied = diff.problems.iter().any(|it| it.denied);
             return Err(refuse(session, mistakes, denied));
         }
-        Ok(Self {
-            files,
-            request,
-            diff,
-        })
+        Ok(Self { files, request, diff })
     }
 
     /// What keeps this client from applying the files.
@@ -160,9 +149,7 @@ fn locate(files: &StateFiles, problem: &StateProblem) -> Mistake {
     let mut mistake = files.mistake(&problem.path, &problem.message);
     if let Some(other) = &problem.other {
         let other = files.mistake(other, "").place();
-        mistake
-            .message
-            .push_str(&format!("; the first is at {other}"));
+        mistake.message.push_str(&format!("; the first is at {other}"));
     }
     mistake
 }
@@ -193,10 +180,7 @@ mod tests {
 
     #[test]
     fn the_schema_accepts_the_example_and_no_bare_secret() {
-        let example = concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/../../../examples/two-sites/state"
-        );
+        let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../examples/two-sites/state");
         let files = StateFiles::read(&[example.into()]).unwrap();
         // Without a schema it reads as an editor does, and references stay as they are.
         let state = Value::from(Resolver::new(&Value::Null, false).resolve(&files).state);

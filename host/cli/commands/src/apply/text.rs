@@ -13,11 +13,7 @@ type Fields = Map<String, Value>;
 /// The changes, and then what the files leave out.
 pub(crate) fn lines(diff: &StateDiff, prune: bool) -> Vec<String> {
     let unlisted = diff.unlisted.iter().map(|it| {
-        let more = if it.count > it.first.len() {
-            ", …"
-        } else {
-            ""
-        };
+        let more = if it.count > it.first.len() { ", …" } else { "" };
         let (share, first) = (share(it), it.first.join(", "));
         match prune {
             true => format!("--prune deletes {share}"),
@@ -96,9 +92,7 @@ fn plain(value: &Value) -> String {
         }
         Value::Array(items) => format!("[{}]", Vec::from_iter(items.iter().map(plain)).join(", ")),
         Value::Object(fields) => {
-            let fields = fields
-                .iter()
-                .map(|(key, it)| format!("{key}: {}", plain(it)));
+            let fields = fields.iter().map(|(key, it)| format!("{key}: {}", plain(it)));
             format!("{{{}}}", Vec::from_iter(fields).join(", "))
         }
         other => other.to_string(),

@@ -95,10 +95,7 @@ fn hours(text: &str) -> Result<Hours, String> {
     let wrong = || "write the hours as FROM-TO, such as 22-6".to_owned();
     let hour = |text: &str| text.parse().map_err(|_| wrong());
     let (from, to) = text.split_once('-').ok_or_else(wrong)?;
-    Ok(Hours {
-        from: hour(from)?,
-        to: hour(to)?,
-    })
+    Ok(Hours { from: hour(from)?, to: hour(to)? })
 }
 
 impl Run for AutomaticArgs {
@@ -119,10 +116,7 @@ impl Run for BalancingCommand {
             Self::Show { cluster } => (api::automatic(&cluster), cluster),
             Self::Set { cluster, how } => {
                 let schema = schema_of(session, &how.policy, &how.setting).await?;
-                (
-                    api::put_automatic(&cluster, &how.into_body(&schema)),
-                    cluster,
-                )
+                (api::put_automatic(&cluster, &how.into_body(&schema)), cluster)
             }
             Self::Delete { cluster } => {
                 let sentence = automatic_text(&cluster, &Value::Null);

@@ -111,24 +111,14 @@ impl Run for ClusterCommand {
                     false => session.print_text(names.join("\n").into()),
                 }
             }
-            Self::List {
-                namespace: Some(namespace),
-            } => {
+            Self::List { namespace: Some(namespace) } => {
                 let call = api::clusters(&namespace);
                 show(session, call, |all| all.clusters.join("\n")).await
             }
-            Self::Show {
-                cluster,
-                settings: true,
-                ..
+            Self::Show { cluster, settings: true, .. } | Self::Settings { cluster } => {
+                settings::print(session, api::settings(&cluster)).await
             }
-            | Self::Settings { cluster } => settings::print(session, api::settings(&cluster)).await,
-            Self::Show {
-                cluster,
-                secrets,
-                status,
-                ..
-            } => {
+            Self::Show { cluster, secrets, status, .. } => {
                 let (call, width) = (api::cluster(&cluster, secrets, status), session.width());
                 show(session, call, |it| overview(&cluster, &it.cluster, width)).await
             }
@@ -138,11 +128,7 @@ impl Run for ClusterCommand {
                 let call = api::delete_cluster(&cluster);
                 done(session, call, format!("cluster {cluster} is deleted")).await
             }
-            Self::Sync {
-                cluster,
-                force,
-                adopt,
-            } => {
+            Self::Sync { cluster, force, adopt } => {
                 let sentence = format!("cluster {cluster} and its nodes were synced");
                 done(session, api::sync(&cluster, force, adopt), sentence).await
             }

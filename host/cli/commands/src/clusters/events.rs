@@ -35,9 +35,7 @@ impl Run for Events {
     async fn run(self, session: &Session) -> Result<(), ClientError> {
         let Some(cluster) = self.filter.one() else {
             if self.follow {
-                return Err(ClientError::Usage(
-                    "--follow needs a cluster, as NS/NAME".to_owned(),
-                ));
+                return Err(ClientError::Usage("--follow needs a cluster, as NS/NAME".to_owned()));
             }
             let all = self.filter.gather(session, api::events, "events").await?;
             return print_all(session, "events", all, |all| lines(&all));
@@ -52,15 +50,10 @@ impl Run for Events {
 
 /// The events of several clusters in the order of time, each after the name of its cluster.
 fn lines(all: &[(String, Vec<Event>)]) -> String {
-    let width = all
-        .iter()
-        .map(|(name, _)| name.len())
-        .max()
-        .unwrap_or_default();
+    let width = all.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
     let mut events = Vec::from_iter(each(all));
     events.sort_by_key(|(_, _, event)| event.at_ms);
-    let lines = events
-        .iter()
-        .map(|(cluster, _, event)| format!("{cluster:<width$}  {}", event.line()));
+    let lines =
+        events.iter().map(|(cluster, _, event)| format!("{cluster:<width$}  {}", event.line()));
     Vec::from_iter(lines).join("\n")
 }

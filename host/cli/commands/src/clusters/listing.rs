@@ -65,10 +65,9 @@ impl ClusterFilter {
                         names => names?.data.clusters,
                     };
                     let names = names.iter().filter_map(|name| name.parse().ok());
-                    clusters.extend(names.map(|cluster| ClusterRef {
-                        namespace: namespace.clone(),
-                        cluster,
-                    }));
+                    clusters.extend(
+                        names.map(|cluster| ClusterRef { namespace: namespace.clone(), cluster }),
+                    );
                 }
             }
         }
@@ -119,9 +118,7 @@ fn readable(rules: &[Rule]) -> Option<Vec<Place>> {
     let reads = |rule: &&Rule| rule.scope == Scope::Shards && rule.verbs.contains(&Verb::Read);
     let patterns = rules.iter().filter(reads).flat_map(|rule| &rule.only);
     let place = |text: String| Place::parse(text.strip_suffix("/*").unwrap_or(&text)).ok();
-    let places: Vec<Place> = patterns
-        .map(|it| place(it.to_string()))
-        .collect::<Option<_>>()?;
+    let places: Vec<Place> = patterns.map(|it| place(it.to_string())).collect::<Option<_>>()?;
     (!places.is_empty()).then_some(places)
 }
 
@@ -170,11 +167,7 @@ mod tests {
         let places =
             |rules: &[&str]| readable(&Vec::from_iter(rules.iter().map(|it| it.parse().unwrap())));
         let named = ["shop", "mail/queue"].map(|it| Place::parse(it).unwrap());
-        let rules = [
-            "shards:read:shop/*",
-            "shards:read:mail/queue",
-            "shards:write:a/b",
-        ];
+        let rules = ["shards:read:shop/*", "shards:read:mail/queue", "shards:write:a/b"];
         assert_eq!(places(&rules), Some(named.into()));
         assert_eq!(places(&["shards:read:shop/*", "shards:read:m*"]), None);
         assert_eq!(places(&["dns:read"]), None);

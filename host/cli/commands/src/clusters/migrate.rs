@@ -142,17 +142,13 @@ impl MigrationRef {
 }
 
 async fn list(session: &Session, filter: &ClusterFilter) -> Result<(), ClientError> {
-    let all = filter
-        .gather(session, api::migrations, "migrations")
-        .await?;
+    let all = filter.gather(session, api::migrations, "migrations").await?;
     // A migration names its target by the shard's stable id; people know shards by their index.
     let shards = match session.json() {
         true => vec![],
         false => filter.gather(session, api::shards, "shards").await?,
     };
-    print_all(session, "migrations", all, |all| {
-        migrations_table(&all, &shards, session.width())
-    })
+    print_all(session, "migrations", all, |all| migrations_table(&all, &shards, session.width()))
 }
 
 fn migrations_table(
@@ -193,17 +189,11 @@ mod tests {
     #[test]
     fn a_target_is_shown_by_its_index() {
         let running = json!({"id": 2, "target": 9, "slots_done": 4, "keys_moved": 90});
-        let migrations = vec![
-            migration("done", json!({"id": 1, "target": 7})),
-            migration("running", running),
-        ];
+        let migrations =
+            vec![migration("done", json!({"id": 1, "target": 7})), migration("running", running)];
         let shards = vec![shard(json!({"id": 3})), shard(json!({"id": 9}))];
         assert_eq!(
-            migrations_table(
-                &[(String::new(), migrations)],
-                &[(String::new(), shards)],
-                None
-            ),
+            migrations_table(&[(String::new(), migrations)], &[(String::new(), shards)], None),
             "ID  SLOTS  TO    STATE    DONE   KEYS  FAILED\n\
              1   0-9    gone  done     10/10        0\n\
              2   0-9    1     running  4/10   90    0"

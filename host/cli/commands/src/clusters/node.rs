@@ -112,15 +112,7 @@ impl Run for NodeCommand {
                 let reply = session.api.call(api::node(&cluster, &node)).await?;
                 resource::show_fields(session, &reply.json()["data"]["node"])
             }
-            Self::Add {
-                cluster,
-                shard,
-                addr,
-                role,
-                site,
-                priority,
-                password,
-            } => {
+            Self::Add { cluster, shard, addr, role, site, priority, password } => {
                 let login = password.for_nodes(&[])?;
                 let body = NodeBody {
                     addr: addr.to_string(),
@@ -133,33 +125,19 @@ impl Run for NodeCommand {
                 let sentence = format!("node {addr} is in shard {shard} of {cluster}");
                 done(session, api::create_node(&cluster, shard, &body), sentence).await
             }
-            Self::Set {
-                cluster,
-                node,
-                changes,
-            } => {
+            Self::Set { cluster, node, changes } => {
                 let call = api::change_node(&cluster, &node, &changes.into());
                 done(session, call, format!("node {node} is changed")).await
             }
             Self::Drain(drain) => drain.run(session).await,
             Self::Resume(resume) => resume.run(session).await,
-            Self::Delete {
-                cluster,
-                shard,
-                node,
-            } => {
+            Self::Delete { cluster, shard, node } => {
                 let sentence = format!("node {node} is no longer in {cluster}");
                 done(session, api::delete_node(&cluster, shard, &node), sentence).await
             }
-            Self::Move {
-                cluster,
-                node,
-                addr,
-            } => {
-                let body = NodeChangeBody {
-                    addr: Some(addr.to_string()),
-                    ..NodeChangeBody::default()
-                };
+            Self::Move { cluster, node, addr } => {
+                let body =
+                    NodeChangeBody { addr: Some(addr.to_string()), ..NodeChangeBody::default() };
                 let call = api::change_node(&cluster, node.as_str(), &body);
                 done(session, call, format!("node {node} is at {addr}")).await
             }
@@ -184,9 +162,7 @@ async fn list(
         *items = nodes(items);
         items.retain(|node| shard.is_none_or(|shard| node["shard"] == shard));
     }
-    print_all(session, "nodes", all, |all| {
-        node_table(&all, session.width())
-    })
+    print_all(session, "nodes", all, |all| node_table(&all, session.width()))
 }
 
 fn node_table(all: &[(String, Vec<Value>)], width: Option<u16>) -> String {
@@ -203,9 +179,7 @@ fn node_table(all: &[(String, Vec<Value>)], width: Option<u16>) -> String {
             or_empty((node["drained"] == true).then_some("yes")),
         ]
     });
-    let header = [
-        "CLUSTER", "SHARD", "ROLE", "ADDRESS", "NODE", "SITE", "PRIORITY", "DRAINED",
-    ];
+    let header = ["CLUSTER", "SHARD", "ROLE", "ADDRESS", "NODE", "SITE", "PRIORITY", "DRAINED"];
     table(header, rows, width)
 }
 

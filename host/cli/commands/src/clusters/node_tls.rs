@@ -71,11 +71,6 @@ impl Run for SetTls {
         }
         let way = if self.off { "in clear" } else { "over TLS" };
         let call = api::set_tls(&cluster, tls.as_ref(), self.force);
-        done(
-            session,
-            call,
-            format!("the nodes of {cluster} are reached {way}"),
-        )
-        .await
+        done(session, call, format!("the nodes of {cluster} are reached {way}")).await
     }
 }

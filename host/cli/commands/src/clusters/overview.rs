@@ -48,11 +48,7 @@ fn headline(name: &ClusterRef, cluster: &ClusterView) -> String {
 }
 
 fn tls_text(tls: &TlsView, width: Option<u16>) -> String {
-    let whose = if tls.has_ca {
-        "its own"
-    } else {
-        "the system's"
-    };
+    let whose = if tls.has_ca { "its own" } else { "the system's" };
     let name = tls.server_name.as_ref();
     let name = or_empty(name.map(|name| format!(", server name {name}")));
     let rows = tls.certificates.iter().map(|it| {

@@ -43,9 +43,7 @@ impl PlacementFlags {
 }
 
 fn of_node<T: FromStr<Err: Display>>(text: &str) -> Result<(NodeAddr, T), String> {
-    let (addr, value) = text
-        .split_once('=')
-        .ok_or("write the node's address, =, and the value")?;
+    let (addr, value) = text.split_once('=').ok_or("write the node's address, =, and the value")?;
     let addr = NodeAddr::from_str(addr).map_err(|error| error.to_string())?;
     Ok((addr, T::from_str(value).map_err(|error| error.to_string())?))
 }

@@ -146,17 +146,7 @@ fn moves_table(plan: &PlanView, width: Option<u16>) -> String {
             or_empty(planned.refused.as_ref()),
         ]
     });
-    let header = [
-        "SLOTS",
-        "FROM",
-        "TO",
-        "PRIORITY",
-        "GAIN",
-        "SIZE",
-        "MIGRATION",
-        "WHY",
-        "REFUSED",
-    ];
+    let header = ["SLOTS", "FROM", "TO", "PRIORITY", "GAIN", "SIZE", "MIGRATION", "WHY", "REFUSED"];
     table(header, rows, width)
 }
 

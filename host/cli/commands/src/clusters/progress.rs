@@ -88,11 +88,7 @@ impl<'a> Progress<'a> {
             }
             (*id, MigrationProgress { bar, shown: None })
         });
-        Self {
-            session,
-            watched: watched.collect(),
-            bars,
-        }
+        Self { session, watched: watched.collect(), bars }
     }
 
     fn update(&mut self, shown: Vec<(Value, JobView)>) -> Result<(), ClientError> {
@@ -122,11 +118,8 @@ impl<'a> Progress<'a> {
     }
 
     fn finish(self) -> Result<(), ClientError> {
-        let shown: Vec<(Value, JobView)> = self
-            .watched
-            .into_values()
-            .filter_map(|watched| watched.shown)
-            .collect();
+        let shown: Vec<(Value, JobView)> =
+            self.watched.into_values().filter_map(|watched| watched.shown).collect();
         let bad = shown
             .iter()
             .map(|(_, migration)| migration)
@@ -167,9 +160,7 @@ impl MigrationProgress {
     }
 
     fn is_over(&self) -> bool {
-        self.shown
-            .as_ref()
-            .is_some_and(|(_, migration)| is_over(migration))
+        self.shown.as_ref().is_some_and(|(_, migration)| is_over(migration))
     }
 }
 
@@ -231,10 +222,7 @@ mod tests {
     fn what_is_known_is_said() {
         for (migration, text) in [
             (migration("queued", json!({})), "queued"),
-            (
-                migration("queued", json!({"reason": "no answer"})),
-                "queued, no answer",
-            ),
+            (migration("queued", json!({"reason": "no answer"})), "queued, no answer"),
             (
                 migration(
                     "running",
@@ -243,10 +231,7 @@ mod tests {
                 ),
                 "running, 12.5 slots/s, 40 keys, 2.00 KiB to go, 60 seconds left",
             ),
-            (
-                migration("done", json!({"reason": "old", "expected_end_ms": 1})),
-                "done",
-            ),
+            (migration("done", json!({"reason": "old", "expected_end_ms": 1})), "done"),
         ] {
             assert_eq!(describe(&migration, 1_000), text);
         }

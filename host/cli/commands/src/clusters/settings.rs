@@ -89,11 +89,7 @@ pub struct Changes {
     #[serde(skip_serializing_if = "Option::is_none")]
     replica_max_lag: Option<MaxLag>,
     /// In what replicas may differ from their masters, by the names that `portolan site check` shows; replaces the list
-    #[arg(
-        long = "accept-differences",
-        value_name = "NAME,...",
-        value_delimiter = ','
-    )]
+    #[arg(long = "accept-differences", value_name = "NAME,...", value_delimiter = ',')]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     accepted_differences: Vec<String>,
     /// Reset a setting, such as probe_interval_ms, to the daemon's option or to none; may be given several times
@@ -206,10 +202,7 @@ mod tests {
 
     fn applied(line: &str, settings: Value) -> Result<Value, ClientError> {
         let settings = from_value(settings).unwrap();
-        changes(line)
-            .unwrap()
-            .applied_to(settings)
-            .map(Value::Object)
+        changes(line).unwrap().applied_to(settings).map(Value::Object)
     }
 
     #[test]
@@ -227,19 +220,12 @@ mod tests {
 
     #[test]
     fn what_cannot_be_meant_is_refused() {
-        for line in [
-            "",
-            "--default nothing",
-            "--exclude-slots 9-5",
-            "--automatic-failover perhaps",
-        ] {
+        for line in ["", "--default nothing", "--exclude-slots 9-5", "--automatic-failover perhaps"]
+        {
             assert!(changes(line).is_err(), "{line}");
         }
         let both = "--failover-after 3 --default failover_after";
-        assert!(matches!(
-            applied(both, json!({})),
-            Err(ClientError::Usage(_))
-        ));
+        assert!(matches!(applied(both, json!({})), Err(ClientError::Usage(_))));
     }
 
     #[test]
@@ -253,12 +239,7 @@ mod tests {
             accepted_differences: ["version".to_owned()].into(),
             ..Default::default()
         });
-        let mut known: Vec<&str> = known
-            .as_object()
-            .unwrap()
-            .keys()
-            .map(String::as_str)
-            .collect();
+        let mut known: Vec<&str> = known.as_object().unwrap().keys().map(String::as_str).collect();
         let mut names = NAMES;
         known.sort_unstable();
         names.sort_unstable();
@@ -269,11 +250,8 @@ mod tests {
     fn settings_are_shown_beside_what_is_in_force() {
         let own = json!({"excluded_slots": [], "failover_after": 5, "probe_timeout_ms": null});
         let effective = json!({"failover_after": 5, "probe_timeout_ms": 1000});
-        let shown = settings_table(
-            &from_value(own).unwrap(),
-            &from_value(effective).unwrap(),
-            None,
-        );
+        let shown =
+            settings_table(&from_value(own).unwrap(), &from_value(effective).unwrap(), None);
         let expected = "\
 SETTING           OWN  EFFECTIVE
 excluded_slots         none

@@ -123,12 +123,7 @@ impl Run for ShardCommand {
                 let reply = session.api.call(api::shard(&cluster, index)).await?;
                 resource::show_fields(session, &reply.json()["data"]["shard"])
             }
-            Self::Create {
-                cluster,
-                nodes,
-                placement,
-                password,
-            } => {
+            Self::Create { cluster, nodes, placement, password } => {
                 let mut body = password.for_nodes(&nodes)?;
                 body.placement = placement.by_address()?;
                 let call = api::create_shard(&cluster, &body);
@@ -138,11 +133,7 @@ impl Run for ShardCommand {
                 let sentence = format!("shard {index} of {cluster} is deleted");
                 done(session, api::delete_shard(&cluster, index), sentence).await
             }
-            Self::Set {
-                cluster,
-                index,
-                attributes,
-            } => {
+            Self::Set { cluster, index, attributes } => {
                 let mut labels = None;
                 if !attributes.label.is_empty() {
                     let current = session.api.call(api::shard(&cluster, index)).await?;
@@ -164,10 +155,7 @@ pub(super) fn slots(ranges: &[SlotRange]) -> String {
 
 /// `disk=ssd, rack=4`.
 fn labels(labels: &Labels) -> String {
-    let texts: Vec<String> = labels
-        .iter()
-        .map(|(key, value)| format!("{key}={value}"))
-        .collect();
+    let texts: Vec<String> = labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
     texts.join(", ")
 }
 

@@ -28,20 +28,14 @@ const COUNTS: u16 = 15;
 pub(super) fn slot_map(shards: &[ShardView], terminal: Option<u16>) -> String {
     let index_width = shards.len().saturating_sub(1).to_string().len();
     let around = COUNTS + 2 + u16::try_from(index_width).unwrap_or_default();
-    let columns = terminal.map_or(COLUMNS, |width| {
-        width.saturating_sub(around).clamp(8, SLOTS)
-    });
+    let columns = terminal.map_or(COLUMNS, |width| width.saturating_sub(around).clamp(8, SLOTS));
 
     let mut lines = vec![format!("{:index_width$}  {}", "", axis(columns))];
     for (index, shard) in shards.iter().enumerate() {
-        let cells: String = (0..columns)
-            .map(|column| cell(shard, column, columns))
-            .collect();
+        let cells: String = (0..columns).map(|column| cell(shard, column, columns)).collect();
         let count = shard.slot_count();
         let share = f64::from(count) * 100.0 / f64::from(SLOTS);
-        lines.push(format!(
-            "{index:>index_width$}  {cells}  {count:>5}  {share:>5.1}%"
-        ));
+        lines.push(format!("{index:>index_width$}  {cells}  {count:>5}  {share:>5.1}%"));
     }
     lines.push(legend(shards, columns));
     lines.join("\n")
@@ -109,13 +103,7 @@ mod tests {
     use crate::clusters::tests::shard;
 
     fn shards(value: Value) -> Vec<ShardView> {
-        value
-            .as_array()
-            .unwrap()
-            .iter()
-            .cloned()
-            .map(shard)
-            .collect()
+        value.as_array().unwrap().iter().cloned().map(shard).collect()
     }
 
     #[test]
@@ -132,10 +120,7 @@ mod tests {
             "2  ································································      0    0.0%",
             "One column is 256 slots. █ all of them, ▒ some, · none, > leaving, < arriving",
         ];
-        assert_eq!(
-            slot_map(&shards, None).lines().collect::<Vec<_>>(),
-            expected
-        );
+        assert_eq!(slot_map(&shards, None).lines().collect::<Vec<_>>(), expected);
     }
 
     #[test]

@@ -50,13 +50,7 @@ impl<'a> Demo<'a> {
         clients: &'a Clients,
     ) -> anyhow::Result<Self> {
         let narrator = Mutex::new(Narrator::new(servers.database.is_some()));
-        let demo = Self {
-            screen,
-            servers,
-            group,
-            clients,
-            narrator,
-        };
+        let demo = Self { screen, servers, group, clients, narrator };
         demo.wait_until_restored().await?;
         demo.narrator.lock().await.news(group, clients).await;
         Ok(demo)
@@ -67,10 +61,9 @@ impl<'a> Demo<'a> {
         loop {
             match self.servers.take_ended() {
                 Some((WITNESS, report)) => bail!(report),
-                Some((site, report)) => self.screen.say(
-                    Tone::Bad,
-                    &format!("{report}\n`start {site}` starts it again"),
-                ),
+                Some((site, report)) => {
+                    self.screen.say(Tone::Bad, &format!("{report}\n`start {site}` starts it again"))
+                }
                 None => {}
             }
             self.show_news().await;
@@ -99,11 +92,7 @@ impl<'a> Demo<'a> {
             Command::Help => self.screen.say(Tone::Plain, HELP),
             Command::Quit => {}
         }
-        Ok(goal.map(|goal| Change {
-            goal,
-            began,
-            counts_before,
-        }))
+        Ok(goal.map(|goal| Change { goal, began, counts_before }))
     }
 
     /// Waits until a change has reached the clients, and sums it up. It can be dropped and called again.
@@ -122,10 +111,7 @@ impl<'a> Demo<'a> {
         let seconds = change.began.elapsed().as_secs_f64();
         let counts = self.clients.counts().since(change.counts_before);
         self.show_news().await;
-        self.screen.say(
-            Tone::Strong,
-            &format!("{result} in {seconds:.1} s: {counts}."),
-        );
+        self.screen.say(Tone::Strong, &format!("{result} in {seconds:.1} s: {counts}."));
         Ok(())
     }
 
@@ -138,15 +124,8 @@ impl<'a> Demo<'a> {
         let words = format!("site check {}", site.map_or("", |it| it.name));
         let output = self.group.output(&words).await?;
         // A forecast with risks is an answer, whatever the exit code.
-        ensure!(
-            !output.stdout.is_empty(),
-            "{}",
-            String::from_utf8_lossy(&output.stderr).trim()
-        );
-        self.screen.say(
-            Tone::Plain,
-            String::from_utf8_lossy(&output.stdout).trim_end(),
-        );
+        ensure!(!output.stdout.is_empty(), "{}", String::from_utf8_lossy(&output.stderr).trim());
+        self.screen.say(Tone::Plain, String::from_utf8_lossy(&output.stdout).trim_end());
         Ok(())
     }
 
@@ -154,10 +133,7 @@ impl<'a> Demo<'a> {
         let text = match self.servers.database {
             Some(_) => {
                 let mut node = connect(self.servers.ports.at(site, Port::Database)).await?;
-                cmd("CONFIG")
-                    .arg(&["SET", "maxmemory", limit])
-                    .exec_async(&mut node)
-                    .await?;
+                cmd("CONFIG").arg(&["SET", "maxmemory", limit]).exec_async(&mut node).await?;
                 format!("the database of {site} gets `CONFIG SET maxmemory {limit}`")
             }
             None => format!("{site} has no database, so nothing changes"),
@@ -167,27 +143,14 @@ impl<'a> Demo<'a> {
     }
 
     async fn apply_plan(&self, site: Location, direction: Direction) -> anyhow::Result<Goal> {
-        let request = PlanRequest {
-            apply: true,
-            ..PlanRequest::default()
-        };
-        let view = self
-            .group
-            .call(sites::create_plan(site.name, direction, &request))
-            .await?;
+        let request = PlanRequest { apply: true, ..PlanRequest::default() };
+        let view = self.group.call(sites::create_plan(site.name, direction, &request)).await?;
         Ok(Goal::PlanDone(view.plan.id))
     }
 
     async fn kill(&self, site: Location) -> anyhow::Result<Goal> {
-        ensure!(
-            self.servers.is_running(site),
-            "{site} is dead already; type `start {site}`"
-        );
-        self.note(
-            "demo",
-            Tone::Bad,
-            format!("all servers of {site} get SIGKILL"),
-        );
+        ensure!(self.servers.is_running(site), "{site} is dead already; type `start {site}`");
+        self.note("demo", Tone::Bad, format!("all servers of {site} get SIGKILL"));
         self.servers.kill(site).await;
         Ok(Goal::Replaced(site))
     }
@@ -229,10 +192,7 @@ impl<'a> Demo<'a> {
             bail!("both sites are dead, and the witness alone is no majority; type `start {site}`");
         };
         let spare = wait_until(&format!("{site} counts as down"), async || {
-            ensure!(
-                !self.group.call(sites::get(site.name)).await?.is_healthy,
-                "it is up"
-            );
+            ensure!(!self.group.call(sites::get(site.name)).await?.is_healthy, "it is up");
             self.group.call(sites::get(other.name)).await
         })
         .await?;
@@ -249,11 +209,7 @@ impl<'a> Demo<'a> {
         wait_until("all clients are served", async || {
             for route in self.clients.routes() {
                 let is_alive = route.site.is_some_and(|it| self.servers.is_running(it));
-                ensure!(
-                    is_alive && route.last_success > since,
-                    "{} get no answer",
-                    route.name()
-                );
+                ensure!(is_alive && route.last_success > since, "{} get no answer", route.name());
             }
             Ok(())
         })
@@ -284,13 +240,7 @@ impl<'a> Demo<'a> {
     }
 
     async fn show_news(&self) {
-        for entry in self
-            .narrator
-            .lock()
-            .await
-            .news(self.group, self.clients)
-            .await
-        {
+        for entry in self.narrator.lock().await.news(self.group, self.clients).await {
             self.screen.show(&entry);
         }
     }

@@ -63,8 +63,7 @@ pub(crate) struct Route {
 
 impl Route {
     pub(crate) fn name(&self) -> String {
-        self.line
-            .map_or("writes".to_owned(), |line| format!("requests from {line}"))
+        self.line.map_or("writes".to_owned(), |line| format!("requests from {line}"))
     }
 }
 
@@ -87,15 +86,8 @@ pub(crate) struct Clients {
 
 impl Clients {
     pub(crate) fn start(ports: Ports, has_database: bool, tasks: &mut JoinSet<()>) -> Arc<Self> {
-        let lines = LINES
-            .iter()
-            .map(|it| Some(it.code))
-            .chain(has_database.then_some(None));
-        let routes = lines.map(|line| Route {
-            line,
-            site: None,
-            last_success: None,
-        });
+        let lines = LINES.iter().map(|it| Some(it.code)).chain(has_database.then_some(None));
+        let routes = lines.map(|line| Route { line, site: None, last_success: None });
         let clients = Arc::new(Self {
             counts: Mutex::default(),
             routes: Mutex::new(routes.collect()),
@@ -129,9 +121,7 @@ impl Clients {
             return;
         };
         let before = mem::replace(&mut route.site, site);
-        let gap = route
-            .last_success
-            .map_or(0.0, |it| it.elapsed().as_secs_f64());
+        let gap = route.last_success.map_or(0.0, |it| it.elapsed().as_secs_f64());
         match site {
             _ if site == before => {}
             None => self.report(Tone::Bad, route.to_string()),
@@ -146,8 +136,6 @@ impl Clients {
     }
 
     fn report(&self, tone: Tone, text: String) {
-        self.entries
-            .lock()
-            .push(ScreenEvent::now("clients", tone, text));
+        self.entries.lock().push(ScreenEvent::now("clients", tone, text));
     }
 }

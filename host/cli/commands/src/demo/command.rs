@@ -18,10 +18,7 @@ Type a command, for east or west:
 /// The commands of `--play`, each with its caption.
 pub(crate) const STORY: [(&str, &str); 8] = [
     ("check east", "what if east died now?"),
-    (
-        "break west",
-        "a setting that nothing notices before a failover",
-    ),
+    ("break west", "a setting that nothing notices before a failover"),
     ("check east", "and now?"),
     ("mend west", "safe again"),
     ("evacuate east", "a planned move, while the clients go on"),

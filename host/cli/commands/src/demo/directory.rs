@@ -42,11 +42,7 @@ impl Directory {
             let reason = reason.trim().trim_start_matches("portolan: ");
             bail!("cannot create a temporary directory: {reason}; name another place in TMPDIR");
         }
-        Ok(Self {
-            path: OsString::from_vec(path).into(),
-            in_use,
-            janitor: Mutex::new(janitor),
-        })
+        Ok(Self { path: OsString::from_vec(path).into(), in_use, janitor: Mutex::new(janitor) })
     }
 
     pub(crate) fn path(&self) -> &Path {

@@ -49,10 +49,7 @@ impl Group {
         command
             .env("PORTOLAN_SERVER", self.server.to_string())
             .env("XDG_CONFIG_HOME", &self.config_home);
-        command
-            .output()
-            .await
-            .context("cannot start a child process")
+        command.output().await.context("cannot start a child process")
     }
 
     /// Like [`Self::output`], for a command that must succeed.

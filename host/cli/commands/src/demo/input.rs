@@ -45,10 +45,7 @@ pub(crate) fn lines() -> Receiver<String> {
 fn read_line(input: &mut impl BufRead) -> io::Result<Option<String>> {
     let mut bytes = Vec::new();
     let length = input.take(MAX_LINE as u64).read_until(b'\n', &mut bytes)?;
-    let mut line = String::from_utf8_lossy(&bytes)
-        .trim_start_matches('\u{feff}')
-        .trim()
-        .to_owned();
+    let mut line = String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').trim().to_owned();
     if length == MAX_LINE && !bytes.ends_with(b"\n") {
         input.skip_until(b'\n')?;
         line.push('…');

@@ -26,30 +26,19 @@ pub(crate) struct Location {
     pub(crate) ip: Ipv4Addr,
 }
 
-pub(crate) const EAST: Location = Location {
-    name: "east",
-    member: 1,
-    ip: Ipv4Addr::new(127, 0, 0, 2),
-};
-pub(crate) const WEST: Location = Location {
-    name: "west",
-    member: 2,
-    ip: Ipv4Addr::new(127, 0, 0, 3),
-};
-pub(crate) const WITNESS: Location = Location {
-    name: "witness",
-    member: 3,
-    ip: Ipv4Addr::LOCALHOST,
-};
+pub(crate) const EAST: Location =
+    Location { name: "east", member: 1, ip: Ipv4Addr::new(127, 0, 0, 2) };
+pub(crate) const WEST: Location =
+    Location { name: "west", member: 2, ip: Ipv4Addr::new(127, 0, 0, 3) };
+pub(crate) const WITNESS: Location =
+    Location { name: "witness", member: 3, ip: Ipv4Addr::LOCALHOST };
 pub(crate) const SITES: [Location; 2] = [EAST, WEST];
 pub(crate) const LOCATIONS: [Location; 3] = [EAST, WEST, WITNESS];
 
 impl Location {
     /// The site with this name.
     pub(crate) fn site(name: &str) -> Option<Self> {
-        SITES
-            .into_iter()
-            .find(|it| it.name.eq_ignore_ascii_case(name))
+        SITES.into_iter().find(|it| it.name.eq_ignore_ascii_case(name))
     }
 }
 
@@ -69,16 +58,8 @@ pub(crate) struct IspLine {
 }
 
 pub(crate) const LINES: [IspLine; 2] = [
-    IspLine {
-        code: "CT",
-        subnet: "203.0.113.0/24",
-        home: EAST,
-    },
-    IspLine {
-        code: "CU",
-        subnet: "198.51.100.0/24",
-        home: WEST,
-    },
+    IspLine { code: "CT", subnet: "203.0.113.0/24", home: EAST },
+    IspLine { code: "CU", subnet: "198.51.100.0/24", home: WEST },
 ];
 
 /// What listens. It has the same port at each location.

@@ -28,10 +28,7 @@ pub(crate) struct Narrator {
 
 impl Narrator {
     pub(crate) fn new(has_database: bool) -> Self {
-        Self {
-            has_database,
-            ..Self::default()
-        }
+        Self { has_database, ..Self::default() }
     }
 
     /// What has happened since the last call, oldest first. A call that is dropped loses nothing.
@@ -50,19 +47,13 @@ impl Narrator {
         {
             self.leader = leader;
             let text = format!("member {} ({location}) leads", location.member);
-            self.unshown
-                .push(ScreenEvent::now("group", Tone::Plain, text));
+            self.unshown.push(ScreenEvent::now("group", Tone::Plain, text));
         }
         for event in group.call(dns::events()).await?.events {
             self.add(("dns", None), event.number, event.at_ms, event.text);
         }
         if self.has_database {
-            for event in group
-                .call(clusters::events(&CLUSTER.parse()?))
-                .await?
-                .data
-                .events
-            {
+            for event in group.call(clusters::events(&CLUSTER.parse()?)).await?.data.events {
                 self.add(("database", None), event.number, event.at_ms, event.text);
             }
         }
@@ -78,12 +69,7 @@ impl Narrator {
         let next = self.next.entry(journal).or_default();
         if number >= *next {
             *next = number + 1;
-            self.unshown.push(ScreenEvent {
-                at_ms,
-                source: journal.0,
-                tone: Tone::Plain,
-                text,
-            });
+            self.unshown.push(ScreenEvent { at_ms, source: journal.0, tone: Tone::Plain, text });
         }
     }
 }
@@ -95,11 +81,7 @@ fn milestones(plan: &Plan) -> Vec<(u64, String)> {
     };
     let done = plan.steps.iter().filter(|it| it.state == StepState::Done);
     let mut all = Vec::from_iter(done.filter_map(|it| Some((it.ended_ms?, achievement(it)?))));
-    let others = plan
-        .report
-        .timeline
-        .iter()
-        .filter(|it| !is_routine(&it.text));
+    let others = plan.report.timeline.iter().filter(|it| !is_routine(&it.text));
     all.extend(others.map(|it| (it.at_ms, it.text.clone())));
     all.sort_by_key(|(at_ms, _)| *at_ms);
     all

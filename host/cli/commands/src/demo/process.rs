@@ -19,9 +19,7 @@ const KEPT_VARIABLES: [&str; 4] = ["PATH", "HOME", "LD_LIBRARY_PATH", "TMPDIR"];
 
 /// This program, without the user's settings. In a process group of its own, it does not get the terminal's Ctrl-C.
 pub(crate) fn this_program() -> Command {
-    let kept = KEPT_VARIABLES
-        .into_iter()
-        .filter_map(|name| Some((name, env::var_os(name)?)));
+    let kept = KEPT_VARIABLES.into_iter().filter_map(|name| Some((name, env::var_os(name)?)));
     let mut command = Command::new(THIS_PROGRAM);
     command.arg0("portolan").env_clear().envs(kept);
     command.stdin(Stdio::null()).process_group(0);
@@ -32,12 +30,7 @@ pub(crate) fn this_program() -> Command {
 /// the child begins as this program, in [`exec`].
 pub(crate) fn supervised(program: impl AsRef<OsStr>) -> Command {
     let mut command = this_program();
-    command.args([
-        "demo",
-        "--child-of",
-        &std::process::id().to_string(),
-        "--exec",
-    ]);
+    command.args(["demo", "--child-of", &std::process::id().to_string(), "--exec"]);
     command.arg(program).kill_on_drop(true);
     command
 }

@@ -38,14 +38,8 @@ impl Proxy {
         let asset =
             |kind: &'static str, text: &'static str| get(([(header::CONTENT_TYPE, kind)], text));
         let router = Router::new()
-            .route(
-                "/demo/bar.js",
-                asset("text/javascript", include_str!("assets/bar.js")),
-            )
-            .route(
-                "/demo/bar.css",
-                asset("text/css", include_str!("assets/bar.css")),
-            )
+            .route("/demo/bar.js", asset("text/javascript", include_str!("assets/bar.js")))
+            .route("/demo/bar.css", asset("text/css", include_str!("assets/bar.css")))
             .route("/demo/state", get(state))
             .route("/demo/{verb}/{site}", post(press))
             .route_layer(from_fn(refuse_other_pages))
@@ -72,11 +66,7 @@ async fn refuse_other_pages(request: Request, next: Next) -> Response {
     if is_local && is_own_page {
         return next.run(request).await;
     }
-    (
-        StatusCode::FORBIDDEN,
-        "only the demo's own pages may ask for this",
-    )
-        .into_response()
+    (StatusCode::FORBIDDEN, "only the demo's own pages may ask for this").into_response()
 }
 
 async fn state(State(proxy): Shared) -> Json<Value> {
@@ -97,23 +87,14 @@ async fn press(
     Path((verb, site)): Path<(String, String)>,
 ) -> (StatusCode, &'static str) {
     let ("kill" | "start", Some(site)) = (verb.as_str(), Location::site(&site)) else {
-        return (
-            StatusCode::NOT_FOUND,
-            "the demo can kill and start east and west",
-        );
+        return (StatusCode::NOT_FOUND, "the demo can kill and start east and west");
     };
     let Some(commands) = &proxy.commands else {
-        return (
-            StatusCode::CONFLICT,
-            "the demo plays by itself; start it without --play",
-        );
+        return (StatusCode::CONFLICT, "the demo plays by itself; start it without --play");
     };
     match commands.try_send(format!("{verb} {site}")) {
         Ok(()) => (StatusCode::ACCEPTED, ""),
-        Err(_) => (
-            StatusCode::TOO_MANY_REQUESTS,
-            "earlier commands are still waiting",
-        ),
+        Err(_) => (StatusCode::TOO_MANY_REQUESTS, "earlier commands are still waiting"),
     }
 }
 
@@ -122,11 +103,7 @@ async fn forward(State(proxy): Shared, request: Request) -> Response {
     let witness = proxy.servers.ports.at(WITNESS, Port::Api);
     let response = async { add_bar(web::send(witness, request).await?).await };
     response.await.unwrap_or_else(|error| {
-        (
-            StatusCode::BAD_GATEWAY,
-            format!("the witness does not answer: {error:#}"),
-        )
-            .into_response()
+        (StatusCode::BAD_GATEWAY, format!("the witness does not answer: {error:#}")).into_response()
     })
 }
 

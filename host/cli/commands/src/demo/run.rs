@@ -61,14 +61,8 @@ pub struct DemoArgs {
 pub async fn run(args: DemoArgs) -> anyhow::Result<()> {
     match args {
         DemoArgs { janitor: true, .. } => directory::run_janitor(),
-        DemoArgs {
-            web_server: Some(address),
-            ..
-        } => web::serve(address).await,
-        DemoArgs {
-            child_of: Some(parent),
-            ..
-        } => process::exec(parent, &args.exec),
+        DemoArgs { web_server: Some(address), .. } => web::serve(address).await,
+        DemoArgs { child_of: Some(parent), .. } => process::exec(parent, &args.exec),
         _ => supervise(&args).await,
     }
 }
@@ -90,10 +84,7 @@ async fn supervise(args: &DemoArgs) -> anyhow::Result<()> {
     };
     let removal = servers.remove().await;
     if removal.is_ok() {
-        screen.say(
-            Tone::Plain,
-            "\nAll processes and data of the demo are removed.",
-        );
+        screen.say(Tone::Plain, "\nAll processes and data of the demo are removed.");
     }
     screen.close().await;
     outcome.and(removal)
@@ -113,9 +104,7 @@ async fn present(
         );
     }
     let group = Group::new(servers)?;
-    set_up(servers, &group)
-        .await
-        .context("the demo cannot start")?;
+    set_up(servers, &group).await.context("the demo cannot start")?;
     let mut tasks = JoinSet::new();
     let clients = Clients::start(servers.ports, servers.database.is_some(), &mut tasks);
     let demo = Demo::new(screen, servers, &group, &clients).await?;
@@ -128,10 +117,7 @@ async fn present(
     tasks.spawn(proxy.serve(console));
 
     let address = servers.ports.at(WITNESS, Port::Console);
-    screen.say(
-        Tone::Strong,
-        &format!("\nConsole: http://{address}/ui/sites\n"),
-    );
+    screen.say(Tone::Strong, &format!("\nConsole: http://{address}/ui/sites\n"));
     if !args.play {
         show_hints(screen, servers);
     }
@@ -145,30 +131,18 @@ async fn present(
 
 fn show_servers(screen: &Screen, servers: &Servers) {
     let directory = servers.directory.path().display();
-    screen.say(
-        Tone::Strong,
-        &format!("Starting two sites and a witness in {directory}"),
-    );
-    for (location, role) in [
-        (EAST, Some("master")),
-        (WEST, Some("replica")),
-        (WITNESS, None),
-    ] {
+    screen.say(Tone::Strong, &format!("Starting two sites and a witness in {directory}"));
+    for (location, role) in [(EAST, Some("master")), (WEST, Some("replica")), (WITNESS, None)] {
         let others = match (role, &servers.database) {
             (Some(role), Some(database)) => format!(", web server, {} {role}", database.name),
             (Some(_), None) => ", web server".to_owned(),
             (None, _) => String::new(),
         };
         let (ip, member) = (location.ip, location.member);
-        screen.say(
-            Tone::Plain,
-            &format!("  {location:7}  {ip}  member {member} with DNS{others}"),
-        );
+        screen.say(Tone::Plain, &format!("  {location:7}  {ip}  member {member} with DNS{others}"));
     }
-    screen.say(
-        Tone::Plain,
-        &format!("Clients on the ISP lines CT and CU keep requesting {DOMAIN}."),
-    );
+    screen
+        .say(Tone::Plain, &format!("Clients on the ISP lines CT and CU keep requesting {DOMAIN}."));
     if servers.database.is_some() {
         screen.say(
             Tone::Plain,
@@ -178,13 +152,8 @@ fn show_servers(screen: &Screen, servers: &Servers) {
 }
 
 fn show_hints(screen: &Screen, servers: &Servers) {
-    let program = std::env::args_os()
-        .next()
-        .unwrap_or_else(|| "portolan".into());
-    let (api, dns) = (
-        servers.ports.at(WITNESS, Port::Api),
-        servers.ports.number(Port::Dns),
-    );
+    let program = std::env::args_os().next().unwrap_or_else(|| "portolan".into());
+    let (api, dns) = (servers.ports.at(WITNESS, Port::Api), servers.ports.number(Port::Dns));
     let hints = [
         "In another terminal:".to_owned(),
         format!("  {} site list --server {api}", program.display()),
@@ -199,8 +168,7 @@ async fn play(demo: &Demo<'_>) -> anyhow::Result<()> {
         if io::stdout().is_terminal() {
             sleep(TIME_TO_READ).await;
         }
-        demo.screen
-            .say(Tone::Strong, &format!("\n> {line:16}# {caption}"));
+        demo.screen.say(Tone::Strong, &format!("\n> {line:16}# {caption}"));
         if let Some(change) = demo.begin(line.parse()?).await? {
             demo.finish(&change).await?;
         }

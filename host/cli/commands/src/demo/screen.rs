@@ -49,12 +49,7 @@ pub(crate) struct ScreenEvent {
 
 impl ScreenEvent {
     pub(crate) fn now(source: &'static str, tone: Tone, text: String) -> Self {
-        Self {
-            at_ms: now_ms(),
-            source,
-            tone,
-            text,
-        }
+        Self { at_ms: now_ms(), source, tone, text }
     }
 }
 
@@ -75,17 +70,11 @@ impl Screen {
                 }
             }
         });
-        Self {
-            lines,
-            started_ms: now_ms(),
-        }
+        Self { lines, started_ms: now_ms() }
     }
 
     pub(crate) fn say(&self, tone: Tone, text: &str) {
-        self.send(Some(Inert::join(
-            text.split('\n').map(|it| tone.paint(it)),
-            "\n",
-        )));
+        self.send(Some(Inert::join(text.split('\n').map(|it| tone.paint(it)), "\n")));
     }
 
     pub(crate) fn show(&self, entry: &ScreenEvent) {
@@ -93,10 +82,7 @@ impl Screen {
             Duration::from_millis(entry.at_ms.saturating_sub(self.started_ms)).as_secs_f64();
         let margin = format!("{seconds:6.1} s  {:8}", entry.source);
         let margin = Inert::styled(&Style::new().dim(), &margin);
-        self.send(Some(Inert::join(
-            [margin, entry.tone.paint(&entry.text)],
-            "  ",
-        )));
+        self.send(Some(Inert::join([margin, entry.tone.paint(&entry.text)], "  ")));
     }
 
     /// Completes when nobody reads any more, even while there is nothing to print.

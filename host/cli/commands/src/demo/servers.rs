@@ -28,8 +28,7 @@ impl Database {
     pub(crate) fn find() -> Option<Self> {
         let folders = env::var_os("PATH")?;
         let is_program = |file: &PathBuf| {
-            file.metadata()
-                .is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o111 != 0)
+            file.metadata().is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o111 != 0)
         };
         let kinds = [("Valkey", "valkey-server"), ("Redis", "redis-server")];
         kinds.into_iter().find_map(|(name, file)| {
@@ -51,12 +50,7 @@ pub(crate) struct Servers {
 
 impl Servers {
     pub(crate) fn new(ports: Ports, database: Option<Database>, directory: Directory) -> Self {
-        Self {
-            ports,
-            database,
-            directory,
-            running: Mutex::default(),
-        }
+        Self { ports, database, directory, running: Mutex::default() }
     }
 
     /// Starts what does not run at a location, with the data that it had. Returns whether that was anything.
@@ -70,10 +64,7 @@ impl Servers {
         let mut missing = self.commands(location);
         missing.retain(|(kind, _)| !running.contains_key(&(location, kind)));
         for (kind, command) in &mut missing {
-            let log = File::options()
-                .create(true)
-                .append(true)
-                .open(self.log(location, kind))?;
+            let log = File::options().create(true).append(true).open(self.log(location, kind))?;
             command.current_dir(&home).stdin(self.directory.hold()?);
             let child = command.stdout(log.try_clone()?).stderr(log).spawn();
             let child = child.with_context(|| format!("cannot start the {kind} of {location}"))?;
@@ -100,9 +91,8 @@ impl Servers {
     /// A server that has ended although the demo has not killed it, and what it said last. Each is returned once.
     pub(crate) fn take_ended(&self) -> Option<(Location, String)> {
         let mut running = self.running.lock();
-        let ((location, kind), status) = running
-            .iter_mut()
-            .find_map(|(key, child)| Some((*key, child.try_wait().ok()??)))?;
+        let ((location, kind), status) =
+            running.iter_mut().find_map(|(key, child)| Some((*key, child.try_wait().ok()??)))?;
         running.remove(&(location, kind));
         let log = fs::read_to_string(self.log(location, kind)).unwrap_or_default();
         let lines = Vec::from_iter(log.lines());
@@ -119,9 +109,7 @@ impl Servers {
     }
 
     fn log(&self, location: Location, kind: &str) -> PathBuf {
-        self.directory
-            .path()
-            .join(format!("{location}/{}.log", kind.replace(' ', "-")))
+        self.directory.path().join(format!("{location}/{}.log", kind.replace(' ', "-")))
     }
 
     fn commands(&self, location: Location) -> Vec<(&'static str, Command)> {
@@ -135,11 +123,7 @@ impl Servers {
             return commands;
         }
         let mut web = supervised(THIS_PROGRAM);
-        web.args([
-            "demo",
-            "--web-server",
-            &self.ports.at(location, Port::Web).to_string(),
-        ]);
+        web.args(["demo", "--web-server", &self.ports.at(location, Port::Web).to_string()]);
         commands.push(("web server", web));
         if let Some(database) = &self.database {
             let mut server = supervised(&database.program);

@@ -37,10 +37,7 @@ async fn watch_for_exits(servers: &Servers) -> anyhow::Result<()> {
 async fn configure(servers: &Servers, group: &Group) -> anyhow::Result<()> {
     wait_until("the group has three voters", async || {
         let all = group.call(members()).await?.members;
-        let voters = all
-            .iter()
-            .filter(|it| it.ready && it.role != MemberRole::Learner)
-            .count();
+        let voters = all.iter().filter(|it| it.ready && it.role != MemberRole::Learner).count();
         ensure!(voters == LOCATIONS.len(), "it has {voters}");
         Ok(())
     })
@@ -51,10 +48,7 @@ async fn configure(servers: &Servers, group: &Group) -> anyhow::Result<()> {
             .context("the database cannot be set up (--no-database leaves it out)")?;
     }
     create_service(servers.ports, group).await?;
-    wait_until("either site can be lost", async || {
-        group.check_redundancy().await
-    })
-    .await
+    wait_until("either site can be lost", async || group.check_redundancy().await).await
 }
 
 async fn create_replica_set(ports: Ports, group: &Group) -> anyhow::Result<()> {
@@ -63,19 +57,13 @@ async fn create_replica_set(ports: Ports, group: &Group) -> anyhow::Result<()> {
     group.run(&format!("namespace create {namespace}")).await?;
     let [east, west] = SITES.map(|site| ports.at(site, Port::Database));
     let nodes = format!("--nodes {east},{west} --site {east}=east,{west}=west");
-    group
-        .run(&format!("cluster create {CLUSTER} --replica-set {nodes}"))
-        .await
+    group.run(&format!("cluster create {CLUSTER} --replica-set {nodes}")).await
 }
 
 async fn create_service(ports: Ports, group: &Group) -> anyhow::Result<()> {
     wait_for_listeners(ports, Port::Web).await?;
     let (record, zone) = DOMAIN.split_once('.').unwrap_or_default();
-    group
-        .run(&format!(
-            "dns provider set embedded --plugin local --zone {zone}"
-        ))
-        .await?;
+    group.run(&format!("dns provider set embedded --plugin local --zone {zone}")).await?;
     // By default a line returns only after a minute without a failure.
     let check = json!({
         "type": "http", "port": ports.number(Port::Web), "path": "/",

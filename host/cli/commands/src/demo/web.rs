@@ -18,9 +18,8 @@ use crate::demo::layout::SITES;
 pub(crate) async fn serve(address: SocketAddr) -> anyhow::Result<()> {
     let site = SITES.into_iter().find(|it| it.ip == address.ip());
     let site = site.with_context(|| format!("{address} is at no site of the demo"))?;
-    let listener = TcpListener::bind(address)
-        .await
-        .with_context(|| format!("cannot listen on {address}"))?;
+    let listener =
+        TcpListener::bind(address).await.with_context(|| format!("cannot listen on {address}"))?;
     let router = Router::new().route("/", get(format!("{site}\n")));
     Ok(axum::serve(listener, router).await?)
 }

@@ -46,14 +46,9 @@ impl Run for Adopt {
         if let Some(file) = &self.file {
             return adopt_file(session, zone, file, &self.names, dry_run, self.skip).await;
         }
-        let spec = AdoptionSpec {
-            names: self.names,
-            provider: self.provider.map(String::from),
-        };
+        let spec = AdoptionSpec { names: self.names, provider: self.provider.map(String::from) };
         let call = adoption::adopt(zone, &spec, dry_run);
-        session
-            .query(call, |report| report_text(&report, dry_run))
-            .await
+        session.query(call, |report| report_text(&report, dry_run)).await
     }
 }
 
@@ -72,12 +67,7 @@ fn report_text(report: &AdoptionReport, dry_run: bool) -> String {
         report.already_managed,
         report.unmanaged + report.foreign,
     ));
-    lines.extend(
-        report
-            .left
-            .iter()
-            .map(|it| format!("  {}: {}", it.key, it.reason)),
-    );
+    lines.extend(report.left.iter().map(|it| format!("  {}: {}", it.key, it.reason)));
     if report.unmanaged > report.left.len() {
         lines.push(format!(
             "  and more; `portolan dns zone scan {zone} --state unmanaged` lists all"

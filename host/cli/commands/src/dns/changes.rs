@@ -59,10 +59,7 @@ impl Run for ZoneHistoryCommand {
             return Err(ClientError::Usage(message.to_owned()));
         };
         if let Some(id) = self.id {
-            let window = DiffWindow {
-                offset: self.offset,
-                limit: self.limit.or(Some(CHANGES)),
-            };
+            let window = DiffWindow { offset: self.offset, limit: self.limit.or(Some(CHANGES)) };
             let offset = self.offset.unwrap_or(0);
             let call = changes::diff(zone, id, window);
             return session.query(call, |diff| text::entry(&diff, offset)).await;
@@ -74,9 +71,7 @@ impl Run for ZoneHistoryCommand {
             limit: self.limit.or(Some(ENTRIES)),
         };
         let call = changes::list(zone, &filter);
-        session
-            .query(call, |list| text::entries(&list, session.width()))
-            .await
+        session.query(call, |list| text::entries(&list, session.width())).await
     }
 }
 
@@ -93,12 +88,7 @@ pub struct ZoneRevertCommand {
     #[arg(long, conflicts_with_all = ["id", "as_of"])]
     last: bool,
     /// Undo everything after this time: "10m ago", "14:30", "yesterday 18:00", "2026-03-01 14:30 +08:00"
-    #[arg(
-        long,
-        value_name = "TIME",
-        allow_hyphen_values = true,
-        conflicts_with = "id"
-    )]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, conflicts_with = "id")]
     as_of: Option<String>,
     /// Only show the preview
     #[arg(long)]
@@ -150,10 +140,7 @@ impl Run for ZoneRevertCommand {
         // The server refuses conflicts and names them, so there is nothing to ask.
         let is_refused = preview.conflicts > 0 && !self.force;
         if !(self.yes || is_empty || is_refused) {
-            confirm(&format!(
-                "this reverts {zone}: {}",
-                text::counts(preview.counts)
-            ))?;
+            confirm(&format!("this reverts {zone}: {}", text::counts(preview.counts)))?;
         }
         let spec = RevertSpec {
             entry: preview.entry,
@@ -161,17 +148,12 @@ impl Run for ZoneRevertCommand {
             preview: self.expect.unwrap_or(preview.preview),
             force: self.force,
         };
-        session
-            .query(changes::revert(zone, &spec), |it| text::outcome(&it))
-            .await
+        session.query(changes::revert(zone, &spec), |it| text::outcome(&it)).await
     }
 }
 
 async fn newest(session: &Session, zone: &ZoneName) -> Result<u64, ClientError> {
-    let filter = ChangeFilter {
-        limit: Some(1),
-        ..ChangeFilter::default()
-    };
+    let filter = ChangeFilter { limit: Some(1), ..ChangeFilter::default() };
     let list = session.fetch(changes::list(zone, &filter)).await?;
     let newest = list.entries.first().map(|it| it.id);
     newest.ok_or_else(|| ClientError::refused(404, format!("the history of {zone} is empty")))

@@ -90,10 +90,7 @@ mod tests {
                 "https://a.example:8443",
                 json!({"type": "https", "host": "a.example", "port": 8443, "path": "/"}),
             ),
-            (
-                ":8080/healthz",
-                json!({"type": "http", "port": 8080, "path": "/healthz"}),
-            ),
+            (":8080/healthz", json!({"type": "http", "port": 8080, "path": "/healthz"})),
             ("/up", json!({"type": "http", "port": 80, "path": "/up"})),
         ] {
             assert_eq!(http(text), Ok(check), "{text}");
@@ -110,15 +107,9 @@ mod tests {
             flags.add_to(&mut changes);
             Value::from(changes)
         };
-        let tcp = CheckFlags {
-            check_tcp: Some(443),
-            ..CheckFlags::default()
-        };
+        let tcp = CheckFlags { check_tcp: Some(443), ..CheckFlags::default() };
         assert_eq!(changes(tcp), json!({"check": {"type": "tcp", "port": 443}}));
-        let none = CheckFlags {
-            no_check: true,
-            ..CheckFlags::default()
-        };
+        let none = CheckFlags { no_check: true, ..CheckFlags::default() };
         assert_eq!(changes(none), json!({"check": null}));
         assert_eq!(changes(CheckFlags::default()), json!({}));
     }

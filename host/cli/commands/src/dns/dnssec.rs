@@ -49,11 +49,7 @@ pub struct SignedZoneName {
 impl Run for DnssecCommand {
     async fn run(self, session: &Session) -> Result<(), ClientError> {
         let call = match self {
-            Self::Enable {
-                zone,
-                parent_servers,
-                public_parent,
-            } => {
+            Self::Enable { zone, parent_servers, public_parent } => {
                 let parent_servers =
                     Some(parent_servers).filter(|it| public_parent || !it.is_empty());
                 dnssec::enable(&zone.zone, &SigningSpec { parent_servers })
@@ -72,44 +68,24 @@ impl Run for DnssecCommand {
 }
 
 fn zones_table(zones: &[SigningView], width: Option<u16>) -> String {
-    let rows = zones.iter().map(|it| {
-        [
-            it.zone.to_string(),
-            word(&it.phase),
-            it.next.clone(),
-            it.troubles.join("; "),
-        ]
-    });
+    let rows = zones
+        .iter()
+        .map(|it| [it.zone.to_string(), word(&it.phase), it.next.clone(), it.troubles.join("; ")]);
     table(["ZONE", "PHASE", "NEXT", "TROUBLE"], rows, width)
 }
 
 /// Records are never wrapped, so that they can be copied.
 fn text(view: &SigningView) -> String {
     let zone = &view.zone;
-    let mut lines = vec![
-        format!("{zone}: {}", word(&view.phase)),
-        format!("next: {}", view.next),
-    ];
-    lines.extend(
-        view.until_ms
-            .map(|until| format!("waits until: {}", time(until))),
-    );
+    let mut lines = vec![format!("{zone}: {}", word(&view.phase)), format!("next: {}", view.next)];
+    lines.extend(view.until_ms.map(|until| format!("waits until: {}", time(until))));
     for key in &view.keys {
-        lines.push(format!(
-            "key {}: {}, made {}",
-            key.tag,
-            word(&key.role),
-            time(key.created_ms)
-        ));
+        lines.push(format!("key {}: {}, made {}", key.tag, word(&key.role), time(key.created_ms)));
     }
-    lines.extend(
-        view.parent_ds
-            .as_ref()
-            .map(|records| match records.is_empty() {
-                true => "the parent has: no DS".to_owned(),
-                false => format!("the parent has: {}", joined(records)),
-            }),
-    );
+    lines.extend(view.parent_ds.as_ref().map(|records| match records.is_empty() {
+        true => "the parent has: no DS".to_owned(),
+        false => format!("the parent has: {}", joined(records)),
+    }));
     lines.extend(view.troubles.iter().map(|it| format!("trouble: {it}")));
     if let (Some(ds), Some(dnskey)) = (&view.ds, &view.dnskey) {
         lines.push(format!(

@@ -18,19 +18,13 @@ pub struct LineHealth {
 impl Run for LineHealth {
     async fn run(self, session: &Session) -> Result<(), ClientError> {
         let reply = session.api.call(dns::health()).await?;
-        let text = if self.outages {
-            outages_text
-        } else {
-            matrix_text
-        };
+        let text = if self.outages { outages_text } else { matrix_text };
         session.print(&reply, |list| text(&list.lines, session.width()))
     }
 }
 
 fn cells(lines: &[LineHealthView]) -> impl Iterator<Item = (&LineHealthView, &LineSiteView)> {
-    lines
-        .iter()
-        .flat_map(|row| row.sites.iter().map(move |cell| (row, cell)))
+    lines.iter().flat_map(|row| row.sites.iter().map(move |cell| (row, cell)))
 }
 
 fn matrix_text(lines: &[LineHealthView], width: Option<u16>) -> String {
@@ -51,14 +45,8 @@ fn matrix_text(lines: &[LineHealthView], width: Option<u16>) -> String {
             ("STATE", word(&cell.state)),
             ("DECIDED BY", decided_by.to_owned()),
             ("SERVICES", unless_zero(cell.services)),
-            (
-                "LATENCY",
-                or_empty(cell.latency_ms.map(|ms| format!("{ms} ms"))),
-            ),
-            (
-                "LAST DAY",
-                or_empty(day.map(|(low, high)| format!("{low}-{high} ms"))),
-            ),
+            ("LATENCY", or_empty(cell.latency_ms.map(|ms| format!("{ms} ms")))),
+            ("LAST DAY", or_empty(day.map(|(low, high)| format!("{low}-{high} ms")))),
             ("OUTAGES", unless_zero(cell.outages.len())),
             ("FAILING", joined(&cell.failing)),
         ]

@@ -16,10 +16,9 @@ pub(super) async fn show(session: &Session, zone: &ZoneFilter) -> Result<(), Cli
             changes_table(changes, session.width())
         });
     };
-    session.print(
-        &session.api.call(dns::zone_history(zone, &at)).await?,
-        |one| changes_table(one.changes.iter().map(|it| (None, it)), session.width()),
-    )
+    session.print(&session.api.call(dns::zone_history(zone, &at)).await?, |one| {
+        changes_table(one.changes.iter().map(|it| (None, it)), session.width())
+    })
 }
 
 /// The server sends the newest change first; the table begins with the oldest.

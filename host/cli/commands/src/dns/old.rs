@@ -55,11 +55,9 @@ impl Run for OldCommand {
             Self::Records(records) => records.run(session).await,
             Self::Drain { code } => SiteCommand::Drain { code }.run(session).await,
             Self::Events(events) => events.run(session).await,
-            Self::Webhooks(command)
-            | Self::Webhook {
-                command: Some(command),
-                ..
-            } => command.run(session).await,
+            Self::Webhooks(command) | Self::Webhook { command: Some(command), .. } => {
+                command.run(session).await
+            }
             Self::Webhook { provider, .. } => {
                 let served = provider.run(Client::clone(&session.api)).await;
                 served.map_err(of_gateway)

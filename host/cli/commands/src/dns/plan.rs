@@ -79,9 +79,7 @@ async fn wait(
     let rejected_before = last_rejection(&plans);
     while !plans.iter().all(is_done) {
         let is_rejected = last_rejection(&plans) > rejected_before;
-        let is_all_tried = plans
-            .iter()
-            .all(|plan| changes_left(plan) == failed(plan).count());
+        let is_all_tried = plans.iter().all(|plan| changes_left(plan) == failed(plan).count());
         if (is_rejected && is_all_tried || began.elapsed() > FAILING_LIMIT)
             && let Some((action, error)) = plans.iter().flat_map(failed).next()
         {
@@ -149,11 +147,7 @@ async fn failure(
         return Ok(Some(reason));
     }
     let is_unfinished = |zone| plans.iter().any(|it| it.zone == zone && !is_done(it));
-    let mut zones = session
-        .fetch(dns::status(&zone.at()))
-        .await?
-        .zones
-        .into_iter();
+    let mut zones = session.fetch(dns::status(&zone.at())).await?.zones.into_iter();
     let failing = zones.find(|it| it.state == ZoneState::Failing && is_unfinished(it.zone.clone()));
     Ok(failing.map(|zone| {
         let mut troubles = zone.troubles.iter();

@@ -132,12 +132,7 @@ fn refusal(sign: Sign, refusal: &RefusalView) -> Row {
         Sign::Refused => "refused",
         _ => "warning",
     };
-    Row {
-        sign,
-        key: refusal.key.to_string(),
-        what: what.to_owned(),
-        why: refusal.reason.clone(),
-    }
+    Row { sign, key: refusal.key.to_string(), what: what.to_owned(), why: refusal.reason.clone() }
 }
 
 fn widest(rows: &[Row], cell: impl Fn(&Row) -> &String) -> usize {
@@ -211,14 +206,8 @@ a.example at ali: 1 to create, 1 to update, 1 to delete, 1 refused, 1 warning, 2
             from_value(plan).unwrap()
         };
         let failed = empty(None, Some("no answer"));
-        assert_eq!(
-            plan_text(&failed, false).to_string(),
-            "b.example: no plan: no answer"
-        );
+        assert_eq!(plan_text(&failed, false).to_string(), "b.example: no plan: no answer");
         let done = empty(Some("ali"), None);
-        assert_eq!(
-            plan_text(&done, false).to_string(),
-            "b.example at ali: nothing to change"
-        );
+        assert_eq!(plan_text(&done, false).to_string(), "b.example at ali: nothing to change");
     }
 }

@@ -63,17 +63,11 @@ impl AccessFlags {
         } else if !proxy.is_empty() {
             fields.insert("proxy".into(), proxy.into());
         }
-        let key_file = self
-            .client_key_file
-            .or(self.client_certificate_file.clone());
+        let key_file = self.client_key_file.or(self.client_certificate_file.clone());
         let files: [(&str, _, Reader); 4] = [
             ("proxy_login", self.proxy_login_file, secret),
             ("ca", self.host_ca_file, certificates),
-            (
-                "client_certificate",
-                self.client_certificate_file,
-                certificates,
-            ),
+            ("client_certificate", self.client_certificate_file, certificates),
             ("client_key", key_file, private_key),
         ];
         for (field, file, read) in files {
@@ -101,11 +95,7 @@ fn limit(text: &str) -> Result<(String, Option<u64>), String> {
     let (name, value) = key_value::label(text)?;
     let number = match value.as_str() {
         "null" => None,
-        digits => Some(
-            digits
-                .parse()
-                .map_err(|_| "write a whole number, or null")?,
-        ),
+        digits => Some(digits.parse().map_err(|_| "write a whole number, or null")?),
     };
     let known = serde_json::from_value::<BindingLimits>(json!({ &name: number }));
     known.map_err(|error| error.to_string())?;
@@ -121,9 +111,7 @@ pub(super) fn rotating_credentials(flags: &[String]) -> Result<Value, ClientErro
         let parts = parts.and_then(|(name, place)| Some((name, place.rsplit_once('#')?)));
         let (name, (named, field)) = parts.ok_or_else(|| wrong("write NAME=FILE#FIELD"))?;
         if *file.get_or_insert(named) != named {
-            return Err(wrong(
-                "all must be in one file, so that they change together",
-            ));
+            return Err(wrong("all must be in one file, so that they change together"));
         }
         fields.insert(name.to_owned(), field.into());
     }

@@ -136,10 +136,8 @@ mod tests {
                               "settings": {"a": 1, "b": null}, "calls_per_second": 50,
                               "verify": {"enabled": false, "servers": []}});
         assert_eq!(fields(changes), expected);
-        let as_configured = ProviderChanges {
-            calls_per_second: Some(0),
-            ..ProviderChanges::default()
-        };
+        let as_configured =
+            ProviderChanges { calls_per_second: Some(0), ..ProviderChanges::default() };
         assert_eq!(fields(as_configured), json!({"calls_per_second": null}));
         assert!(host("").is_err() && host("{").is_err());
     }

@@ -84,16 +84,9 @@ impl TestArguments {
     async fn follow(&self, session: &Session) -> Result<ProviderTest, ClientError> {
         let (name, zone) = (&self.name, self.zone.clone());
         let mut interrupts = signal(SignalKind::interrupt())?;
-        let mut test = session
-            .fetch(dns::start_provider_test(name, &TestOptions { zone }))
-            .await?;
-        session.note(&format!(
-            "testing {name} at names below {SUBTREE}.{}",
-            test.zone
-        ));
-        let again = TestOptions {
-            zone: Some(test.zone.clone()),
-        };
+        let mut test = session.fetch(dns::start_provider_test(name, &TestOptions { zone })).await?;
+        session.note(&format!("testing {name} at names below {SUBTREE}.{}", test.zone));
+        let again = TestOptions { zone: Some(test.zone.clone()) };
         let (mut is_stopped, mut said_at, mut heard_at) = (false, Instant::now(), Instant::now());
         while test.passed.is_none() {
             tokio::select! {

@@ -110,22 +110,12 @@ impl Run for ProviderCommand {
         match self {
             Self::List => resource::list::<ProviderResource>(session, providers_table).await,
             Self::Show { name } => resource::show::<ProviderResource>(session, name.as_str()).await,
-            Self::Set {
-                name,
-                changes,
-                credentials,
-                access,
-                file,
-                force,
-            } => {
+            Self::Set { name, changes, credentials, access, file, force } => {
                 let schema = changes.schema(session, &name).await?;
                 let mut changes = changes.fields(&schema, credentials)?;
                 changes.extend(access.fields()?);
-                let given = SetArguments {
-                    file,
-                    changes,
-                    flags: "--plugin, --zone, --credential-file",
-                };
+                let given =
+                    SetArguments { file, changes, flags: "--plugin, --zone, --credential-file" };
                 resource::set::<ProviderResource>(session, name.as_str(), given, Force { force })
                     .await
             }
@@ -136,11 +126,7 @@ impl Run for ProviderCommand {
             Self::Delete { name, force } => {
                 resource::delete::<ProviderResource>(session, name.as_str(), Force { force }).await
             }
-            Self::Grant {
-                name,
-                mut hosts,
-                private,
-            } => {
+            Self::Grant { name, mut hosts, private } => {
                 let private = private.into_iter();
                 hosts.extend(private.map(|url| json!({"url": url, "private": true})));
                 grant(session, name.as_str(), hosts).await
@@ -204,10 +190,7 @@ async fn change_zones(
     force: Force,
     change: impl FnOnce(&mut Vec<ZoneName>) -> Result<(), ClientError>,
 ) -> Result<(), ClientError> {
-    let existing = session
-        .api
-        .call(ProviderResource::get(name.as_str()))
-        .await?;
+    let existing = session.api.call(ProviderResource::get(name.as_str())).await?;
     let mut zones = existing.read()?.zones;
     change(&mut zones)?;
     let mut document = resource::fields(&existing)?;
@@ -253,10 +236,7 @@ fn providers_table(list: &ProviderList, width: Option<u16>) -> String {
             ("PLUGIN", provider.plugin.clone()),
             ("ZONES", joined(&provider.zones)),
             ("HOSTS", hosts(provider)),
-            (
-                "CREDENTIALS",
-                joined(provider.credentials.keys().chain(rotating)),
-            ),
+            ("CREDENTIALS", joined(provider.credentials.keys().chain(rotating))),
             ("SETTINGS", joined(settings)),
         ]
     });

@@ -120,10 +120,7 @@ impl Run for RecordCommand {
                 (record_sets::patch(&set.address(), &patch), set)
             }
             Self::Add { set, values, flags } => {
-                let patch = SetPatch {
-                    add: flags.values(values),
-                    ..flags.patch()
-                };
+                let patch = SetPatch { add: flags.values(values), ..flags.patch() };
                 (record_sets::patch(&set.address(), &patch), set)
             }
             Self::Pause { set, value } => (record_sets::pause(&set.address(), value), set),
@@ -135,10 +132,7 @@ impl Run for RecordCommand {
                 return session.change(call, &sentence).await;
             }
             Self::Delete { set, values } => {
-                let patch = SetPatch {
-                    remove: values,
-                    ..SetPatch::default()
-                };
+                let patch = SetPatch { remove: values, ..SetPatch::default() };
                 (record_sets::patch(&set.address(), &patch), set)
             }
         };
@@ -159,29 +153,18 @@ impl OneSet {
     }
 
     fn guarded<A>(&self, call: Call<A>) -> Call<A> {
-        call.only_if(
-            self.if_match
-                .map(|tag| Precondition::Unchanged(format!("\"{tag}\""))),
-        )
+        call.only_if(self.if_match.map(|tag| Precondition::Unchanged(format!("\"{tag}\""))))
     }
 }
 
 impl ValueFlags {
     fn patch(&self) -> SetPatch {
-        SetPatch {
-            ttl: self.ttl,
-            adopt: self.adopt.then_some(true),
-            ..SetPatch::default()
-        }
+        SetPatch { ttl: self.ttl, adopt: self.adopt.then_some(true), ..SetPatch::default() }
     }
 
     fn values(&self, contents: Vec<String>) -> Vec<ValueSpec> {
         let value = |content| {
-            ValueSpec(RecordValue {
-                content,
-                weight: self.weight,
-                enabled: !self.paused,
-            })
+            ValueSpec(RecordValue { content, weight: self.weight, enabled: !self.paused })
         };
         contents.into_iter().map(value).collect()
     }

@@ -38,12 +38,7 @@ pub struct ServiceChanges {
     #[arg(long, value_name = "NS/NAME[/SHARD]", value_parser = cluster)]
     follow: Option<Value>,
     /// Which of the cluster's nodes [default: master]
-    #[arg(
-        long,
-        value_name = "master|replica",
-        hide_possible_values = true,
-        requires = "follow"
-    )]
+    #[arg(long, value_name = "master|replica", hide_possible_values = true, requires = "follow")]
     role: Option<Role>,
     /// Serve it at the site that has the masters of this cluster
     #[arg(long, value_name = "NS/NAME|none", value_parser = whole_cluster, conflicts_with = "follow")]
@@ -225,9 +220,7 @@ fn cluster(text: &str) -> Result<Value, String> {
     let (Some(namespace), Some(cluster), shard, None) =
         (parts.next(), parts.next(), parts.next(), parts.next())
     else {
-        return Err(format!(
-            "write NAMESPACE/CLUSTER or NAMESPACE/CLUSTER/SHARD, not {text:?}"
-        ));
+        return Err(format!("write NAMESPACE/CLUSTER or NAMESPACE/CLUSTER/SHARD, not {text:?}"));
     };
     let mut target = json!({"namespace": name(namespace)?, "cluster": name(cluster)?});
     if let Some(shard) = shard {
@@ -265,19 +258,13 @@ mod tests {
                 "--sites sh,bj --spread --adopt=false",
                 json!({"target": {"sites": ["sh", "bj"]}, "spread": true, "adopt": false}),
             ),
-            (
-                "--sites all --lines all",
-                json!({"target": {"sites": "all"}, "lines": null}),
-            ),
+            ("--sites all --lines all", json!({"target": {"sites": "all"}, "lines": null})),
             (
                 "--follow ns/c/2 --role replica --lines default,CT",
                 json!({"target": {"namespace": "ns", "cluster": "c", "shard": 2,
                                   "role": "replica"}, "lines": ["default", "CT"]}),
             ),
-            (
-                "--survivor 1m30s",
-                json!({"survivor": {"interval_ms": 90_000}}),
-            ),
+            ("--survivor 1m30s", json!({"survivor": {"interval_ms": 90_000}})),
             (
                 "--primary sh --spares hk,bj --last-resort sorry --fail-back manual",
                 json!({"primary": "sh", "spares": ["hk", "bj"], "last_resort": "sorry",

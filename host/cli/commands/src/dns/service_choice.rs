@@ -41,10 +41,7 @@ impl ChoiceFlags {
         given([
             ("primary", self.primary),
             ("spares", self.spares.or(no_spares)),
-            (
-                "overrides",
-                (!overrides.is_empty()).then(|| overrides.into()),
-            ),
+            ("overrides", (!overrides.is_empty()).then(|| overrides.into())),
             ("fail_back", self.fail_back.map(|it| json!(it))),
             ("last_resort", self.last_resort),
             ("fastest", self.fastest),
@@ -62,10 +59,7 @@ fn site(text: &str) -> Result<Value, String> {
 
 /// Codes, or `none`.
 fn spares(text: &str) -> Result<Value, String> {
-    let codes = text
-        .split(',')
-        .filter(|_| text != NONE)
-        .map(SiteCode::parse);
+    let codes = text.split(',').filter(|_| text != NONE).map(SiteCode::parse);
     Ok(json!(codes.collect::<Result<Vec<_>, _>>()?))
 }
 
@@ -102,8 +96,7 @@ fn fastest(text: &str) -> Result<Value, String> {
 
 /// A duration, of a flag that also takes `off`.
 pub(super) fn milliseconds(text: &str) -> Result<u64, String> {
-    let duration: humantime::Duration = text
-        .parse()
-        .map_err(|error| format!("write a duration like 20s, or off: {error}"))?;
+    let duration: humantime::Duration =
+        text.parse().map_err(|error| format!("write a duration like 20s, or off: {error}"))?;
     u64::try_from(duration.as_millis()).map_err(|error| error.to_string())
 }

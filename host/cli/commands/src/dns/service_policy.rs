@@ -47,10 +47,7 @@ impl PolicyFlags {
             (None, true) => {
                 let (service, _) = find(session, ServiceResource::get(name.as_str())).await?;
                 let service = json!(service);
-                service["policy"]
-                    .get("plugin")
-                    .map(json_text)
-                    .unwrap_or_default()
+                service["policy"].get("plugin").map(json_text).unwrap_or_default()
             }
         };
         if plugin.is_empty() {
@@ -59,16 +56,10 @@ impl PolicyFlags {
             ));
         }
         let schema = schema_of(session, &plugin, &self.settings).await?;
-        let capacity = self
-            .capacity
-            .iter()
-            .map(|(site, it)| (site.to_string(), json!(it)));
+        let capacity = self.capacity.iter().map(|(site, it)| (site.to_string(), json!(it)));
         let policy = given([
             ("plugin", Some(plugin.into())),
-            (
-                "settings",
-                Some(typed_settings(&schema, &self.settings).into()),
-            ),
+            ("settings", Some(typed_settings(&schema, &self.settings).into())),
             ("capacity", Some(Fields::from_iter(capacity).into())),
             ("hold_ms", self.policy_hold.map(Value::from)),
         ]);
@@ -101,10 +92,7 @@ impl Report {
             load: self.load.into_iter().collect(),
             valid_ms: self.valid_for,
         };
-        let reply = session
-            .api
-            .call(dns::report_figures(self.name.as_str(), &report))
-            .await?;
+        let reply = session.api.call(dns::report_figures(self.name.as_str(), &report)).await?;
         session.print(&reply, |figures| match figures.is_empty() {
             true => format!("{} has no figures", self.name),
             false => figures_table(&figures, session.width()),
@@ -134,9 +122,7 @@ fn figure(text: &str) -> Result<(&str, Option<Amount>), String> {
     match text.rsplit_once('=').ok_or(usage)? {
         (code, NONE) => Ok((code, None)),
         (code, number) => {
-            let number: f64 = number
-                .parse()
-                .map_err(|error| format!("{usage}: {error}"))?;
+            let number: f64 = number.parse().map_err(|error| format!("{usage}: {error}"))?;
             Ok((code, Some(number.try_into()?)))
         }
     }
@@ -145,26 +131,11 @@ fn figure(text: &str) -> Result<(&str, Option<Amount>), String> {
 /// A row for each figure. Empty if there is none.
 pub(super) fn figures_table(figures: &Figures, width: Option<u16>) -> String {
     let row = |kind: &str, code: String, it: &Figure| {
-        [
-            kind.to_owned(),
-            code,
-            it.value.to_string(),
-            or_empty(it.until_ms.map(time)),
-        ]
+        [kind.to_owned(), code, it.value.to_string(), or_empty(it.until_ms.map(time))]
     };
-    let demand = figures
-        .demand
-        .iter()
-        .map(|(line, it)| row("demand", line.to_string(), it));
-    let load = figures
-        .load
-        .iter()
-        .map(|(site, it)| row("load", site.to_string(), it));
-    table(
-        ["FIGURE", "OF", "VALUE", "UNTIL"],
-        demand.chain(load),
-        width,
-    )
+    let demand = figures.demand.iter().map(|(line, it)| row("demand", line.to_string(), it));
+    let load = figures.load.iter().map(|(site, it)| row("load", site.to_string(), it));
+    table(["FIGURE", "OF", "VALUE", "UNTIL"], demand.chain(load), width)
 }
 
 /// The failure and the warnings of a service's policy, each on a new line.
@@ -173,9 +144,6 @@ pub(super) fn status_text(view: &ServiceView) -> String {
     let failure = status.failure.iter();
     let failure = failure
         .map(|why| format!("\ntrouble: its policy fails, so the built-in rule decides: {why}"));
-    let warnings = status
-        .warnings
-        .iter()
-        .map(|it| format!("\nits policy warns: {it}"));
+    let warnings = status.warnings.iter().map(|it| format!("\nits policy warns: {it}"));
     failure.chain(warnings).collect()
 }

@@ -23,14 +23,7 @@ use crate::terminal::for_display;
 use crate::{ClientError, Run, Session};
 
 /// The fields that `show` lists below its title.
-const DETAILS: [&str; 6] = [
-    "overrides",
-    "fail_back",
-    "last_resort",
-    "fastest",
-    "policy",
-    "check",
-];
+const DETAILS: [&str; 6] = ["overrides", "fail_back", "last_resort", "fastest", "policy", "check"];
 
 /// What to do with services.
 #[derive(Debug, Subcommand)]
@@ -95,20 +88,10 @@ impl Run for ServiceCommand {
                 let sent = for_display(reply.json());
                 session.print(&reply, |view| service_text(&view, &sent, session.width()))
             }
-            Self::Set {
-                name,
-                changes,
-                policy,
-                check,
-                file,
-            } => {
+            Self::Set { name, changes, policy, check, file } => {
                 let mut changes = changes.fields(check);
                 changes.extend(policy.fields(session, &name).await?);
-                let given = SetArguments {
-                    file,
-                    changes,
-                    flags: "--zone, --record, --sites",
-                };
+                let given = SetArguments { file, changes, flags: "--zone, --record, --sites" };
                 resource::set::<ServiceResource>(session, name.as_str(), given, NoOptions {}).await
             }
             Self::Report(report) => report.run(session).await,
@@ -228,35 +211,22 @@ fn service_text(view: &ServiceView, sent: &Value, width: Option<u16>) -> String 
         view.service.ttl.seconds(),
         followed_text(&view.service),
         or_empty(view.trouble.as_ref().map(|why| format!("\ntrouble: {why}"))),
-        or_empty(
-            view.away_from_data
-                .as_ref()
-                .map(|why| format!("\naway from its data: {why}"))
-        ),
+        or_empty(view.away_from_data.as_ref().map(|why| format!("\naway from its data: {why}"))),
         status_text(view),
     );
     let details = DETAILS.into_iter().filter(|field| !sent[field].is_null());
     let details = details.map(|field| format!("\n{}", outline(&json!({ field: sent[field] }))));
     let details = Vec::from_iter(details).concat();
     let rows = view.served_by.iter().flat_map(|(line, families)| {
-        families
-            .iter()
-            .map(move |(family, owner)| owner_row(line, *family, owner))
+        families.iter().map(move |(family, owner)| owner_row(line, *family, owner))
     });
     let header = ["LINE", "FAMILY", "SITES", "SINCE", "WHY"];
-    let parts = [
-        title + &details,
-        table(header, rows, width),
-        figures_table(&view.figures, width),
-    ];
+    let parts = [title + &details, table(header, rows, width), figures_table(&view.figures, width)];
     Vec::from_iter(parts.into_iter().filter(|it| !it.is_empty())).join("\n\n")
 }
 
 fn owner_row(line: &LineCode, family: Family, owner: &OwnerView) -> [String; 5] {
-    let weighted = owner
-        .weights
-        .iter()
-        .map(|(site, weight)| format!("{site} (weight {weight})"));
+    let weighted = owner.weights.iter().map(|(site, weight)| format!("{site} (weight {weight})"));
     let mut sites = match owner.weights.is_empty() {
         true => or_nobody(&owner.sites.join(", ")).to_owned(),
         false => Vec::from_iter(weighted).join(", "),
@@ -266,18 +236,9 @@ fn owner_row(line: &LineCode, family: Family, owner: &OwnerView) -> [String; 5] 
     }
     let mut why = owner.why.clone();
     if !owner.waits_for.is_empty() {
-        why = format!(
-            "{why}; waits for its fail-back to {}",
-            joined(&owner.waits_for)
-        );
+        why = format!("{why}; waits for its fail-back to {}", joined(&owner.waits_for));
     }
-    [
-        line.to_string(),
-        family.to_string(),
-        sites,
-        time(owner.since_ms),
-        why,
-    ]
+    [line.to_string(), family.to_string(), sites, time(owner.since_ms), why]
 }
 
 fn or_nobody(sites: &str) -> &str {

@@ -206,10 +206,7 @@ mod tests {
 
     #[test]
     fn only_what_was_given_is_changed() {
-        assert_eq!(
-            SiteChanges::default().fields(CheckFlags::default()),
-            Fields::new()
-        );
+        assert_eq!(SiteChanges::default().fields(CheckFlags::default()), Fields::new());
         let changes = SiteChanges {
             lines: vec![line("CT:10").unwrap(), line("default").unwrap()],
             fallback: number(NONE).ok(),
@@ -219,10 +216,7 @@ mod tests {
         let expected = json!({"lines": [{"line": "CT", "priority": 10}, "default"],
                               "fallback": null, "addresses": {"ipv6": null}});
         assert_eq!(Value::from(changes.fields(CheckFlags::default())), expected);
-        let changes = SiteChanges {
-            lines: vec![Value::Null],
-            ..SiteChanges::default()
-        };
+        let changes = SiteChanges { lines: vec![Value::Null], ..SiteChanges::default() };
         let expected = json!({"lines": []});
         assert_eq!(Value::from(changes.fields(CheckFlags::default())), expected);
     }

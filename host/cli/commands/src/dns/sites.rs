@@ -90,17 +90,9 @@ impl Run for SiteCommand {
             Self::Show { code } => {
                 return resource::show::<SiteResource>(session, code.as_str()).await;
             }
-            Self::Set {
-                code,
-                changes,
-                check,
-                file,
-            } => {
-                let given = SetArguments {
-                    file,
-                    changes: changes.fields(check),
-                    flags: "--line, --ipv4",
-                };
+            Self::Set { code, changes, check, file } => {
+                let given =
+                    SetArguments { file, changes: changes.fields(check), flags: "--line, --ipv4" };
                 let code = code.as_str();
                 return resource::set::<SiteResource>(session, code, given, NoOptions {}).await;
             }

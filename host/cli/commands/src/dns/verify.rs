@@ -25,11 +25,7 @@ impl Run for Verify {
     async fn run(self, session: &Session) -> Result<(), ClientError> {
         let (zone, name) = (None, self.name);
         let provider = self.provider.map(|it| it.to_string());
-        let verify = dns::verify(&ServiceFilter {
-            zone,
-            name,
-            provider,
-        });
+        let verify = dns::verify(&ServiceFilter { zone, name, provider });
         let reply = session.api.call(verify).await?;
         session.print(&reply, |all| text(&all.zones, session.width()))?;
         let zones = reply.read()?.zones;
@@ -50,14 +46,10 @@ fn text(zones: &[Verification], width: Option<u16>) -> String {
     // Providers are named only if a zone has several.
     let is_mirrored = zones.windows(2).any(|pair| pair[0].zone == pair[1].zone);
     let provider = |zone: &Verification| zone.provider.clone().filter(|_| is_mirrored);
-    let names = zones
-        .iter()
-        .flat_map(|zone| zone.names.iter().map(move |name| (zone, name)));
+    let names = zones.iter().flat_map(|zone| zone.names.iter().map(move |name| (zone, name)));
     let rows = names.flat_map(|(zone, name)| {
         let provider = provider(zone);
-        name.lines
-            .iter()
-            .map(move |line| row(name, provider.as_ref(), line))
+        name.lines.iter().map(move |line| row(name, provider.as_ref(), line))
     });
     let mut parts = vec![labelled_table(rows, width)];
     for report in zones {
@@ -65,9 +57,7 @@ fn text(zones: &[Verification], width: Option<u16>) -> String {
         let zone = format!("{}{at}", report.zone);
         parts.extend(report.error.iter().map(|error| format!("{zone}: {error}")));
         if !report.enabled {
-            parts.push(format!(
-                "{zone}: verification is switched off in its provider"
-            ));
+            parts.push(format!("{zone}: verification is switched off in its provider"));
         }
         let names = report.names.iter();
         let reasons = names.filter_map(|it| Some((&it.name, it.reason.as_ref()?)));

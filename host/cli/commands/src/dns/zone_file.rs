@@ -75,10 +75,7 @@ async fn dry_run(
     body: &impl Serialize,
     allow_empty: bool,
 ) -> Result<Option<RecordsView>, CallError> {
-    let options = RecordsOptions {
-        allow_empty,
-        dry_run: true,
-    };
+    let options = RecordsOptions { allow_empty, dry_run: true };
     match session.fetch(dns::put_records(zone, body, options)).await {
         Err(CallError::Refused { message, .. }) if message.contains("unknown field `dry_run`") => {
             session.note("the server is too old to check records without taking them");

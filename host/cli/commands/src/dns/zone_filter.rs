@@ -17,10 +17,7 @@ pub struct ZoneFilter {
 
 impl ZoneFilter {
     pub(super) fn query(&self) -> OneZone {
-        OneZone {
-            zone: self.zone.as_ref().map(ToString::to_string),
-            provider: self.at().provider,
-        }
+        OneZone { zone: self.zone.as_ref().map(ToString::to_string), provider: self.at().provider }
     }
 
     pub(super) fn at(&self) -> OneProvider {

@@ -78,11 +78,9 @@ impl Run for ZoneCommand {
             Self::History(command) => command.run(session).await,
             Self::Revert(command) => command.run(session).await,
             Self::Bind { zone, provider } => bind(session, zone, &provider).await,
-            Self::Unbind {
-                zone,
-                provider,
-                force,
-            } => unbind(session, &zone, &provider, force).await,
+            Self::Unbind { zone, provider, force } => {
+                unbind(session, &zone, &provider, force).await
+            }
             Self::Delete { zone } => {
                 let done = format!("zone {zone} is removed");
                 session.change(dns::remove_zone(&zone), &done).await
@@ -94,14 +92,8 @@ impl Run for ZoneCommand {
 /// A row for each zone at each of its providers.
 fn zones_table(zones: &[ZoneView], width: Option<u16>) -> String {
     let rows = zones.iter().flat_map(|zone| {
-        let each = zone
-            .providers
-            .iter()
-            .map(|it| (Some(&it.provider), it.state));
-        let only = zone
-            .providers
-            .is_empty()
-            .then_some((zone.provider.as_ref(), zone.state));
+        let each = zone.providers.iter().map(|it| (Some(&it.provider), it.state));
+        let only = zone.providers.is_empty().then_some((zone.provider.as_ref(), zone.state));
         each.chain(only).map(move |(provider, state)| {
             [
                 zone.zone.to_string(),

@@ -113,12 +113,7 @@ impl Hook {
 
 /// A token for single zones may not list the providers.
 fn suggest_zone(mut error: GatewayError) -> GatewayError {
-    if let GatewayError::Daemon(CallError::Refused {
-        status: 403,
-        message,
-        ..
-    }) = &mut error
-    {
+    if let GatewayError::Daemon(CallError::Refused { status: 403, message, .. }) = &mut error {
         message.push_str("; name the zone with --zone");
     }
     error

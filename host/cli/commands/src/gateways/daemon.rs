@@ -69,9 +69,7 @@ impl Daemon for Client {
 
     async fn records(&self, zone: &ZoneName) -> Result<(Records, String), GatewayError> {
         let reply = self.call(dns::records(zone)).await?;
-        let tag = reply
-            .tag()
-            .ok_or_else(|| GatewayError::NoTag(zone.clone()))?;
+        let tag = reply.tag().ok_or_else(|| GatewayError::NoTag(zone.clone()))?;
         let records = Records::deserialize(reply.json()).map_err(CallError::from)?;
         Ok((records, tag.to_owned()))
     }
@@ -82,13 +80,9 @@ impl Daemon for Client {
         records: &Records,
         tag: &str,
     ) -> Result<(), GatewayError> {
-        let options = RecordsOptions {
-            allow_empty: true,
-            dry_run: false,
-        };
+        let options = RecordsOptions { allow_empty: true, dry_run: false };
         let unchanged = Some(Precondition::Unchanged(tag.to_owned()));
-        self.call(dns::put_records(zone, records, options).only_if(unchanged))
-            .await?;
+        self.call(dns::put_records(zone, records, options).only_if(unchanged)).await?;
         Ok(())
     }
 
@@ -98,10 +92,7 @@ impl Daemon for Client {
         key: &RecordKey,
         patch: &SetPatch,
     ) -> Result<bool, GatewayError> {
-        match self
-            .call(record_sets::patch(&address(zone, key), patch))
-            .await
-        {
+        match self.call(record_sets::patch(&address(zone, key), patch)).await {
             Ok(_) => Ok(true),
             Err(error) if error.status() == Some(404) => Ok(false),
             // An unmanaged set is in the way. That is the same failure as when the plan refuses the set.

@@ -26,10 +26,7 @@ pub(crate) struct Editor<D> {
 
 impl<D: Daemon> Editor<D> {
     pub(crate) fn new(daemon: D) -> Self {
-        Self {
-            daemon,
-            turn: Mutex::new(()),
-        }
+        Self { daemon, turn: Mutex::new(()) }
     }
 
     /// Applies `change` to the newest records. It must be idempotent, because a write whose answer is lost is
@@ -136,10 +133,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_refusal_and_a_long_outage_are_reported() {
-        for faults in [
-            vec![Fault::Status(403)],
-            vec![Fault::Status(503); RETRIES + 1],
-        ] {
+        for faults in [vec![Fault::Status(403)], vec![Fault::Status(503); RETRIES + 1]] {
             let twin = Twin::default();
             twin.suffer(faults);
             assert!(add_www(&twin).await.is_err());

@@ -60,10 +60,9 @@ impl BasicAuth {
 impl Guard {
     fn from_file(file: &Path) -> Result<Self, GatewayError> {
         let text = SecretText::read(file).map_err(|error| error.to_string());
-        text.and_then(|text| Self::from_login(text.expose().trim()))
-            .map_err(|reason| {
-                GatewayError::Invalid(format!("cannot use {}: {reason}", file.display()))
-            })
+        text.and_then(|text| Self::from_login(text.expose().trim())).map_err(|reason| {
+            GatewayError::Invalid(format!("cannot use {}: {reason}", file.display()))
+        })
     }
 
     fn from_login(login: &str) -> Result<Self, String> {
@@ -83,14 +82,12 @@ impl Guard {
             Self::Open => return Ok(()),
             _ if is_browser => (StatusCode::FORBIDDEN, "requests from browsers are refused"),
             // A page whose name was rebound to 127.0.0.1 reads without either header, but under its own name.
-            Self::Loopback if !host(headers).is_some_and(|host| is_loopback(&host)) => (
-                StatusCode::FORBIDDEN,
-                "the host must be localhost or a loopback address",
-            ),
-            Self::Password(digest) if !has_login(headers, digest) => (
-                StatusCode::UNAUTHORIZED,
-                "the user or the password is wrong or missing",
-            ),
+            Self::Loopback if !host(headers).is_some_and(|host| is_loopback(&host)) => {
+                (StatusCode::FORBIDDEN, "the host must be localhost or a loopback address")
+            }
+            Self::Password(digest) if !has_login(headers, digest) => {
+                (StatusCode::UNAUTHORIZED, "the user or the password is wrong or missing")
+            }
             Self::Loopback | Self::Password(_) => return Ok(()),
         };
         Err(GatewayError::Rejected(status, reason))
@@ -136,12 +133,7 @@ mod tests {
             assert!(!admits(&guard, &[host, ("origin", "null")]));
             assert!(!admits(&guard, &[host, ("sec-fetch-site", "cross-site")]));
         }
-        for host in [
-            "localhost.evil.example",
-            "127.0.0.1.evil.example",
-            "0.0.0.0:8888",
-            "",
-        ] {
+        for host in ["localhost.evil.example", "127.0.0.1.evil.example", "0.0.0.0:8888", ""] {
             assert!(!admits(&guard, &[("host", host)]), "{host}");
         }
     }
@@ -160,12 +152,7 @@ mod tests {
 
     #[test]
     fn a_weak_login_is_refused() {
-        for login in [
-            "",
-            "lego:short",
-            ":0123456789abcdef",
-            "a:b\nc:0123456789abcdef",
-        ] {
+        for login in ["", "lego:short", ":0123456789abcdef", "a:b\nc:0123456789abcdef"] {
             assert!(Guard::from_login(login).is_err(), "{login}");
         }
     }

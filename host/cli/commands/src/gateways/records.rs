@@ -128,9 +128,7 @@ impl From<Records> for RecordsBody {
             }
             KeyedSet { key, set }
         });
-        Self {
-            records: entries.collect(),
-        }
+        Self { records: entries.collect() }
     }
 }
 

@@ -69,10 +69,7 @@ fn router(protocol: Protocol, guard: Guard) -> Router {
         .method_not_allowed_fallback(not_found)
         // `admit` has applied the protocol's own limit.
         .layer(DefaultBodyLimit::disable())
-        .layer(from_fn_with_state(
-            (Arc::new(guard), protocol.body_limit),
-            admit,
-        ))
+        .layer(from_fn_with_state((Arc::new(guard), protocol.body_limit), admit))
 }
 
 /// Like `axum::serve`, which limits neither the number of connections nor the time for the head of a request.
@@ -163,10 +160,7 @@ async fn read(body: Body, limit: usize) -> Result<Bytes, GatewayError> {
             (StatusCode::PAYLOAD_TOO_LARGE, "the body is too large")
         }
         Ok(Err(_)) => (StatusCode::BAD_REQUEST, "the body is incomplete"),
-        Err(_) => (
-            StatusCode::REQUEST_TIMEOUT,
-            "the body did not arrive in time",
-        ),
+        Err(_) => (StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time"),
     };
     Err(GatewayError::Rejected(status, reason))
 }
@@ -240,10 +234,7 @@ mod tests {
         assert!(probe.ends_with("\r\nok\n"), "{probe}");
         for line in ["POST /length", "GET /length", "GET /other"] {
             let answer = exchange(address, &request(line, 0)).await;
-            assert!(
-                answer.contains(" 401 ") && answer.contains("Basic realm"),
-                "{answer}"
-            );
+            assert!(answer.contains(" 401 ") && answer.contains("Basic realm"), "{answer}");
         }
     }
 

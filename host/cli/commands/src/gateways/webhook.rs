@@ -64,11 +64,7 @@ impl WebhookProvider {
         let Some(address) = self.health_listen else {
             return serving.await;
         };
-        let probes = Gateway {
-            address,
-            guard: Guard::Open,
-            protocol: routes::probes(),
-        };
+        let probes = Gateway { address, guard: Guard::Open, protocol: routes::probes() };
         tokio::try_join!(serving, probes.run("probes"))?;
         Ok(())
     }

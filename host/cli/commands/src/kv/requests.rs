@@ -8,10 +8,7 @@ use crate::{ClientError, Session};
 
 /// A transaction without comparisons.
 pub(super) fn steps(then: Vec<TxnStep>) -> Call<TxnOutcome> {
-    kv::transact(&Txn {
-        then,
-        ..Txn::default()
-    })
+    kv::transact(&Txn { then, ..Txn::default() })
 }
 
 /// The id of a new lease, which is for this key.
@@ -45,12 +42,7 @@ pub(super) struct Pages<'a> {
 impl<'a> Pages<'a> {
     pub(super) fn new(session: &'a Session, prefix: &'a str, keys_only: bool) -> Self {
         let next = Some(kv::list(prefix, keys_only, None));
-        Self {
-            session,
-            prefix,
-            keys_only,
-            next,
-        }
+        Self { session, prefix, keys_only, next }
     }
 
     pub(super) async fn next(&mut self) -> Result<Option<Vec<Item>>, ClientError> {

@@ -74,9 +74,7 @@ pub(super) async fn import(session: &Session, file: &Path) -> Result<(), ClientE
             let batch = requests::steps(std::mem::take(&mut steps));
             let sent = session.api.call(batch).await;
             sent.inspect_err(|_| {
-                session.note(&format!(
-                    "{done} of {all} keys are imported; it can be repeated"
-                ))
+                session.note(&format!("{done} of {all} keys are imported; it can be repeated"))
             })?;
             (done, bytes) = (done + size, 0);
         }
@@ -92,9 +90,7 @@ fn parse(file: &Path) -> Result<BTreeMap<String, Vec<u8>>, ClientError> {
     for (number, line) in (1..).zip(input::text(file, Kind::JsonLines)?.lines()) {
         let wrong = |reason: &str| {
             let file = file.display();
-            ClientError::Usage(format!(
-                "{file}, line {number}: {reason}; nothing was imported"
-            ))
+            ClientError::Usage(format!("{file}, line {number}: {reason}; nothing was imported"))
         };
         let line = line.trim();
         if line.is_empty() {
@@ -103,9 +99,7 @@ fn parse(file: &Path) -> Result<BTreeMap<String, Vec<u8>>, ClientError> {
         let item = serde_json::from_str::<ExportLine>(line).ok();
         let pair = item.and_then(|item| Some((item.bytes()?, item.key)));
         let Some((value, key)) = pair.filter(|(_, key)| !key.is_empty()) else {
-            return Err(wrong(
-                r#"expected {"key":"…","value":"…"}, or "value_base64""#,
-            ));
+            return Err(wrong(r#"expected {"key":"…","value":"…"}, or "value_base64""#));
         };
         keys.insert(key, value);
     }

@@ -56,22 +56,10 @@ pub struct ResumeNode {
 impl ResumeNode {
     /// Runs the command, and prints the result.
     pub async fn run(self, session: &Session) -> Result<(), ClientError> {
-        let Self {
-            cluster,
-            node,
-            timeout,
-            force,
-        } = self;
+        let Self { cluster, node, timeout, force } = self;
         // The first request does not wait, so that a wrong address of the group is told at once.
-        let at_once = ResumeNodeBody {
-            timeout_ms: 0,
-            force,
-        };
-        let reply = match session
-            .api
-            .call(api::resume_node(&cluster, &node, &at_once))
-            .await
-        {
+        let at_once = ResumeNodeBody { timeout_ms: 0, force };
+        let reply = match session.api.call(api::resume_node(&cluster, &node, &at_once)).await {
             Err(error) if error.status() == Some(503) && !force => {
                 resume(session, &cluster, &node, timeout).await?
             }
@@ -94,8 +82,5 @@ pub(crate) async fn resume(
         force: false,
     };
     let call = || api::resume_node(cluster, node, &body);
-    until(session, timeout, async || {
-        Ok(session.api.call(call()).await?)
-    })
-    .await
+    until(session, timeout, async || Ok(session.api.call(call()).await?)).await
 }

@@ -24,11 +24,7 @@ pub(crate) struct Progress<'a> {
 
 impl<'a> Progress<'a> {
     pub(crate) fn new(session: &'a Session, skipped: &[NodeAddr]) -> Self {
-        Self {
-            session,
-            done: skipped.to_vec(),
-            last: None,
-        }
+        Self { session, done: skipped.to_vec(), last: None }
     }
 
     pub(crate) fn done(&self) -> &[NodeAddr] {

@@ -66,10 +66,7 @@ fn is_plain(value: &str) -> bool {
 
 impl<'a> RestartCommand<'a> {
     pub(crate) fn new(words: &'a [String]) -> Self {
-        Self {
-            words,
-            running: None,
-        }
+        Self { words, running: None }
     }
 
     /// The program and its arguments for a node.

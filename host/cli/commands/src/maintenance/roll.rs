@@ -71,9 +71,7 @@ impl Roll {
         roller.command.end().await;
         if let Err(error) = outcome {
             let left = roller.progress.what_is_left(&self.cluster);
-            return Err(ClientError::Failed(format!(
-                "the roll has stopped: {error}. {left}"
-            )));
+            return Err(ClientError::Failed(format!("the roll has stopped: {error}. {left}")));
         }
         let rolled = count(roller.progress.done().len() - self.skip.len(), "node");
         match session.json() {
@@ -119,15 +117,10 @@ impl Roller<'_> {
         let cluster = self.observe().await?;
         let is_unknown = |addr: &&NodeAddr| nodes(&cluster).all(|it| it.addr != **addr);
         if let Some(addr) = skip.iter().find(is_unknown) {
-            return Err(ClientError::Usage(format!(
-                "--skip: {name} has no node at {addr}"
-            )));
+            return Err(ClientError::Usage(format!("--skip: {name} has no node at {addr}")));
         }
         if let Some(why) = obstacle(&cluster, skip, None).or_else(|| lone_master(&cluster, skip)) {
-            return Err(ClientError::refused(
-                409,
-                format!("{name} cannot be rolled: {why}"),
-            ));
+            return Err(ClientError::refused(409, format!("{name} cannot be rolled: {why}")));
         }
         let plan = pending(&cluster, skip).into_iter().map(|node| {
             self.process_to_replace(node)?;

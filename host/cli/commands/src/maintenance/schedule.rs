@@ -42,9 +42,7 @@ pub(crate) fn obstacle(
     };
     let of_shard = |(index, shard)| Some(format!("shard {index} {}", shard_fault(shard)?));
     let mut shards = cluster.shards.iter().enumerate();
-    nodes(cluster)
-        .find_map(of_node)
-        .or_else(|| shards.find_map(of_shard))
+    nodes(cluster).find_map(of_node).or_else(|| shards.find_map(of_shard))
 }
 
 /// What is wrong with a node, as the rest of a sentence about it.
@@ -115,18 +113,12 @@ mod tests {
         assert_eq!(after(|_| (), &[]), "");
         let loading = after(|it| it.status = Some(NodeStatus::Loading), &[4]);
         assert_eq!(loading, "node h:4 is loading its data");
-        assert_eq!(
-            after(|it| it.needs_resync = true, &[]),
-            "node h:4 needs a resync"
-        );
+        assert_eq!(after(|it| it.needs_resync = true, &[]), "node h:4 needs a resync");
         assert!(after(|it| it.priority = Some(0), &[]).ends_with("--skip h:3"));
         assert_eq!(after(|it| it.priority = Some(0), &[3]), "");
         assert!(after(|it| it.drained = true, &[]).starts_with("node h:4 is drained"));
         assert!(after(|it| it.drained = true, &[4]).starts_with("shard 1 has no replica"));
-        assert_eq!(
-            after(|it| (it.drained, it.status) = (true, None), &[3, 4]),
-            ""
-        );
+        assert_eq!(after(|it| (it.drained, it.status) = (true, None), &[3, 4]), "");
     }
 
     #[test]

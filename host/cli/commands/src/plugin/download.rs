@@ -59,11 +59,7 @@ impl WebFile {
     async fn signature(&self, client: &Client) -> Result<Option<String>, ClientError> {
         let response = self.get(client).await?;
         // Object stores answer 403 for a file that is missing, and for a query that was signed for another one.
-        let missing = [
-            StatusCode::NOT_FOUND,
-            StatusCode::GONE,
-            StatusCode::FORBIDDEN,
-        ];
+        let missing = [StatusCode::NOT_FOUND, StatusCode::GONE, StatusCode::FORBIDDEN];
         if missing.contains(&response.status()) {
             return Ok(None);
         }
@@ -152,9 +148,7 @@ fn follow(attempt: Attempt<'_>) -> reqwest::redirect::Action {
     } else if was_secure && attempt.url().scheme() != "https" {
         attempt.error("it is redirected from HTTPS to a URL without it")
     } else if let Err(reason) = check(attempt.url()) {
-        attempt.error(format!(
-            "it is redirected to a URL that is refused: {reason}"
-        ))
+        attempt.error(format!("it is redirected to a URL that is refused: {reason}"))
     } else {
         attempt.follow()
     }
@@ -170,10 +164,7 @@ mod tests {
             Ok(file) => file.map_or("a file".to_owned(), |it| it.name()),
             Err(error) => error.to_string(),
         };
-        assert_eq!(
-            name("HTTPS://a.example/b?token=sesame"),
-            "https://a.example/b"
-        );
+        assert_eq!(name("HTTPS://a.example/b?token=sesame"), "https://a.example/b");
         assert_eq!(name("http://[::1]:8000/b"), "http://[::1]:8000/b");
         assert_eq!(name("./https://b"), "a file");
         for (url, reason) in [
@@ -184,10 +175,7 @@ mod tests {
             ("https://me:sesame/@a.example/", "invalid port"),
         ] {
             let error = name(url);
-            assert!(
-                error.contains(reason) && !error.contains("sesame"),
-                "{error}"
-            );
+            assert!(error.contains(reason) && !error.contains("sesame"), "{error}");
         }
     }
 }

@@ -94,12 +94,7 @@ async fn running(session: &Session, name: &str) -> Result<Option<PluginView>, Ca
     let versions = session.fetch(plugins::list()).await?.plugins.into_iter();
     let versions = versions.filter(|it| it.status.name == name && it.status.asks.is_some());
     let versions = versions.filter(|it| it.status.state != PluginState::Held);
-    Ok(versions.min_by_key(|it| {
-        (
-            it.accepted.is_none(),
-            it.status.state == PluginState::Failed,
-        )
-    }))
+    Ok(versions.min_by_key(|it| (it.accepted.is_none(), it.status.state == PluginState::Failed)))
 }
 
 fn upgrade_text(running: &PluginView, plugin: &Inspected, changes: &VersionDiff) -> String {

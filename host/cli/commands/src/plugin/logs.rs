@@ -52,9 +52,7 @@ impl Run for Logs {
 
 fn print(session: &Session, log: &Log, silent_before: &[u64]) -> Result<(), ClientError> {
     for member in log.silent.iter().filter(|it| !silent_before.contains(it)) {
-        session.note(&format!(
-            "member {member} does not answer; its lines are missing"
-        ));
+        session.note(&format!("member {member} does not answer; its lines are missing"));
     }
     for whole @ MemberLine { member, line } in &log.lines {
         let (at, level) = (time(line.at_us / 1_000), &line.level);

@@ -56,20 +56,15 @@ impl Push {
             "component": {"exports": [plugin.export()], "imports": plugin.imports, "target": plugin.manifest.world},
         });
         let config = Config::new(config.to_string(), CONFIG.to_owned(), None);
-        let annotations = package
-            .signature
-            .map(|text| [(SIGNATURE.to_owned(), STANDARD.encode(text))].into());
+        let annotations =
+            package.signature.map(|text| [(SIGNATURE.to_owned(), STANDARD.encode(text))].into());
         let mut manifest = OciImageManifest::build(&layers, &config, annotations);
         manifest.media_type = Some(OCI_IMAGE_MEDIA_TYPE.to_owned());
         let pushed = async {
-            client
-                .push(image, &layers, config, &login, Some(manifest))
-                .await?;
+            client.push(image, &layers, config, &login, Some(manifest)).await?;
             client.fetch_manifest_digest(image, &login).await
         };
-        let digest = pushed
-            .await
-            .map_err(|error| registry.failed("push to", &error))?;
+        let digest = pushed.await.map_err(|error| registry.failed("push to", &error))?;
         let pinned = format!("oci://{}", image.clone_with_digest(digest));
         Ok(told(json, "reference", &pinned, &plugin))
     }
@@ -80,14 +75,8 @@ pub(super) async fn pull(reference: &str) -> Result<Package, ClientError> {
     let registry = Registry::of(reference).await?;
     let (client, image, login) = (&registry.client, &registry.image, registry.auth());
     let failed = |error| registry.failed("pull", &error);
-    let (manifest, _) = client
-        .pull_image_manifest(image, &login)
-        .await
-        .map_err(failed)?;
-    let layer = manifest
-        .layers
-        .iter()
-        .find(|layer| layer.media_type == LAYER);
+    let (manifest, _) = client.pull_image_manifest(image, &login).await.map_err(failed)?;
+    let layer = manifest.layers.iter().find(|layer| layer.media_type == LAYER);
     let size = layer.and_then(|layer| usize::try_from(layer.size).ok());
     let (Some(layer), Some(size @ ..=MAX_BYTES)) = (layer, size) else {
         let most = MAX_BYTES >> 20;
@@ -97,18 +86,12 @@ pub(super) async fn pull(reference: &str) -> Result<Package, ClientError> {
     };
     // A slice takes no more than the manifest has announced.
     let mut component = vec![0; size];
-    client
-        .pull_blob(image, layer, Cursor::new(&mut component[..]))
-        .await
-        .map_err(failed)?;
+    client.pull_blob(image, layer, Cursor::new(&mut component[..])).await.map_err(failed)?;
     let signature = manifest
         .annotations
         .and_then(|mut all| all.remove(SIGNATURE))
         .and_then(|encoded| String::from_utf8(STANDARD.decode(encoded).ok()?).ok());
-    Ok(Package {
-        component,
-        signature,
-    })
+    Ok(Package { component, signature })
 }
 
 struct Registry {
@@ -135,11 +118,7 @@ impl Registry {
         let client = client.map_err(|error| {
             ClientError::Failed(format!("cannot connect to {image}: {}", causes(&error)))
         })?;
-        Ok(Self {
-            client,
-            image,
-            login,
-        })
+        Ok(Self { client, image, login })
     }
 
     fn auth(&self) -> RegistryAuth {
@@ -169,9 +148,7 @@ impl Registry {
 }
 
 fn image(reference: &str) -> Result<Reference, ClientError> {
-    let image = reference
-        .strip_prefix("oci://")
-        .and_then(|rest| rest.parse().ok());
+    let image = reference.strip_prefix("oci://").and_then(|rest| rest.parse().ok());
     // It is not quoted, because somebody may have put a login into it.
     let form = "write the reference as oci://REGISTRY/NAME:TAG, with a name in lower case and without a login";
     image.ok_or_else(|| ClientError::Usage(form.to_owned()))
@@ -180,8 +157,7 @@ fn image(reference: &str) -> Result<Reference, ClientError> {
 /// Only a registry on this machine is asked without TLS.
 fn is_loopback(registry: &str) -> bool {
     let url = Url::parse(&format!("http://{registry}")).ok();
-    url.as_ref()
-        .is_some_and(portolan_api_types::client::is_loopback)
+    url.as_ref().is_some_and(portolan_api_types::client::is_loopback)
 }
 
 fn causes(error: &OciDistributionError) -> String {

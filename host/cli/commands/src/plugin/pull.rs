@@ -30,9 +30,7 @@ impl Pull {
             return Err(ClientError::Usage(forms.to_owned()));
         }
         let (package, plugin) = read(Path::new(&self.reference), &self.pin).await?;
-        let file = self
-            .output
-            .unwrap_or_else(|| format!("{}.wasm", plugin.manifest.name).into());
+        let file = self.output.unwrap_or_else(|| format!("{}.wasm", plugin.manifest.name).into());
         let name = file.display().to_string();
         write(&file, &package)
             .map_err(|error| ClientError::Failed(format!("cannot write {name}: {error}")))?;
@@ -43,8 +41,5 @@ impl Pull {
 fn write(file: &Path, package: &Package) -> io::Result<()> {
     fs::write(file, &package.component)?;
     let beside = Package::signature_file(file);
-    package
-        .signature
-        .as_ref()
-        .map_or(Ok(()), |text| fs::write(beside, text))
+    package.signature.as_ref().map_or(Ok(()), |text| fs::write(beside, text))
 }

@@ -69,9 +69,7 @@ impl SearchIndex {
             parts.push("no plugin matches".to_owned());
         }
         let end = expires.map_or("never expires".to_owned(), |it| format!("expires at {it}"));
-        parts.push(format!(
-            "the index was signed with the key {signer} at {created}, and {end}"
-        ));
+        parts.push(format!("the index was signed with the key {signer} at {created}, and {end}"));
         Ok(parts.join("\n\n"))
     }
 }

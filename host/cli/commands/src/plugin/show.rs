@@ -52,11 +52,7 @@ pub(super) fn plugin_text(plugin: &PluginView) -> String {
     }
     let signed = status.signed_by.iter();
     let mut lines = Vec::from_iter(signed.map(|key| format!("signed with the key {key}")));
-    lines.extend(
-        status
-            .included
-            .then(|| "included in the program".to_owned()),
-    );
+    lines.extend(status.included.then(|| "included in the program".to_owned()));
     lines.extend(status.error.clone());
     lines.extend(plugin.elsewhere.iter().map(elsewhere_text));
     let description = status.description.as_deref().unwrap_or_default();
@@ -100,10 +96,7 @@ fn calls(status: &PluginStatus) -> Vec<String> {
     let (calls, failures) = (status.calls, status.failures);
     let failed = status.last_failures.iter().map(|it| {
         let (at, count) = (time(it.at_ms), it.failures);
-        format!(
-            "{} for {} at {at} ({count} so far): {}",
-            it.function, it.binding, it.error
-        )
+        format!("{} for {} at {at} ({count} so far): {}", it.function, it.binding, it.error)
     });
     let suspended = status.breaker.iter().map(|it| {
         let (count, pause) = (it.failures, duration(it.retry_in_ms));
@@ -113,9 +106,7 @@ fn calls(status: &PluginStatus) -> Vec<String> {
         )
     });
     [
-        vec![format!(
-            "calls on this member: {calls}, of which {failures} failed"
-        )],
+        vec![format!("calls on this member: {calls}, of which {failures} failed")],
         facts::section("last failures", failed),
         facts::section("suspended by the breaker", suspended),
     ]
@@ -168,9 +159,6 @@ mod tests {
     read for a at 1970-01-01T00:00:00.000Z (5 so far): a trap
   suspended by the breaker:
     read for a after 5 failures in a row, next attempt in 12s: a trap";
-        assert_eq!(
-            plugin_text(&serde_json::from_value(plugin).unwrap()),
-            expected
-        );
+        assert_eq!(plugin_text(&serde_json::from_value(plugin).unwrap()), expected);
     }
 }

@@ -65,10 +65,7 @@ async fn fetch(source: &Path, pin: &Pin) -> Result<(String, Package), ClientErro
         ));
     }
     let (component, signature) = file.download(MAX_BYTES).await?;
-    let package = Package {
-        component,
-        signature,
-    };
+    let package = Package { component, signature };
     Ok((file.name(), package))
 }
 

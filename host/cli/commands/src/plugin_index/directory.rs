@@ -55,8 +55,5 @@ fn components(directory: &Path) -> Result<Vec<PathBuf>, IndexError> {
 }
 
 fn wrong(path: &Path, reason: impl Display) -> IndexError {
-    IndexError::File {
-        path: path.to_owned(),
-        reason: reason.to_string(),
-    }
+    IndexError::File { path: path.to_owned(), reason: reason.to_string() }
 }

@@ -55,9 +55,7 @@ impl PluginIndex {
         }
         let mut seen = BTreeMap::new();
         for entry in &plugins {
-            let IndexEntry {
-                name, version, url, ..
-            } = entry;
+            let IndexEntry { name, version, url, .. } = entry;
             Manifest::check_identity(name, version)
                 .and_then(|()| entry.provenance.check())
                 .map_err(|reason| IndexError::Invalid(format!("{url}: {reason}")))?;
@@ -71,12 +69,7 @@ impl PluginIndex {
         }
         plugins = seen.into_values().cloned().collect();
         plugins.sort_by(|a, b| rank(a).cmp(&rank(b)));
-        Ok(Self {
-            plugin_index: FORMAT,
-            created,
-            expires,
-            plugins,
-        })
+        Ok(Self { plugin_index: FORMAT, created, expires, plugins })
     }
 
     /// Reads an index, if one of these keys has signed it and it is current. Returns which key that is, too. Nothing is
@@ -88,10 +81,7 @@ impl PluginIndex {
         now: Timestamp,
         max_age: Option<Duration>,
     ) -> Result<(Self, KeyId), IndexError> {
-        let signed = Package {
-            component: file,
-            signature,
-        };
+        let signed = Package { component: file, signature };
         let signer = signed.signer(keys).map_err(IndexError::Unsigned)?;
         let index = Self::parse(signed.component)?;
         if let Some(expires) = index.expires.filter(|&expires| expires <= now) {
@@ -144,10 +134,9 @@ fn rank(entry: &IndexEntry) -> (&str, Reverse<Preference<'_>>) {
 
 fn check_size(bytes: usize) -> Result<(), IndexError> {
     match bytes > MAX_BYTES {
-        true => Err(IndexError::Invalid(format!(
-            "it is larger than {} MiB; split it",
-            MAX_BYTES >> 20
-        ))),
+        true => {
+            Err(IndexError::Invalid(format!("it is larger than {} MiB; split it", MAX_BYTES >> 20)))
+        }
         false => Ok(()),
     }
 }

@@ -9,12 +9,8 @@ use serde::{Deserialize, Serialize};
 const MAX_BYTES: usize = 512;
 
 /// All but the separator and the unreserved characters of RFC 3986.
-const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
-    .remove(b'/')
-    .remove(b'-')
-    .remove(b'.')
-    .remove(b'_')
-    .remove(b'~');
+const ESCAPED: &AsciiSet =
+    &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// A file in the folder of an index, or below it. As text, it is a relative URL: `acme/1.0.0%2Bcn.wasm`.
 ///

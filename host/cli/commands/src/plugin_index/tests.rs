@@ -40,22 +40,10 @@ fn an_index_counts_with_the_right_signature_and_while_it_is_current() {
     assert_eq!(open(&file, signed(), 6, Some(DAY * 6)).as_ref(), Ok(&index));
     for (opened, reason) in [
         (open(&file, None, 0, None), "it has no signature"),
-        (
-            open(&file, Some(stranger.sign(&file, "")), 0, None),
-            "which is not trusted",
-        ),
-        (
-            open(b"no JSON", signed(), 0, None),
-            "it is not what the key",
-        ),
-        (
-            open(&file, signed(), 7, None),
-            "expired at 2027-01-08T00:00:00Z",
-        ),
-        (
-            open(&file, signed(), 2, Some(DAY)),
-            "written at 2027-01-01T00:00:00Z",
-        ),
+        (open(&file, Some(stranger.sign(&file, "")), 0, None), "which is not trusted"),
+        (open(b"no JSON", signed(), 0, None), "it is not what the key"),
+        (open(&file, signed(), 7, None), "expired at 2027-01-08T00:00:00Z"),
+        (open(&file, signed(), 2, Some(DAY)), "written at 2027-01-01T00:00:00Z"),
     ] {
         let error = opened.unwrap_err();
         assert!(error.contains(reason), "{error}");
@@ -69,10 +57,7 @@ fn a_component_is_below_the_folder_of_its_index() {
         entry["url"] = json!(url);
         parse(&document(&[entry])).map(|index| index.plugins[0].url.to_string())
     };
-    assert_eq!(
-        at("a/it's $(b).wasm").unwrap(),
-        "a/it%27s%20%24%28b%29.wasm"
-    );
+    assert_eq!(at("a/it's $(b).wasm").unwrap(), "a/it%27s%20%24%28b%29.wasm");
     for url in [
         "https://b.example/a",
         "//b.example/a",

@@ -40,12 +40,8 @@ impl TryFrom<String> for Timestamp {
     type Error = &'static str;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
-        let time = text
-            .is_ascii()
-            .then(|| humantime::parse_rfc3339(&text).ok());
-        time.flatten()
-            .map(Self::of)
-            .ok_or("write a time in UTC, like 2027-01-31T12:00:00Z")
+        let time = text.is_ascii().then(|| humantime::parse_rfc3339(&text).ok());
+        time.flatten().map(Self::of).ok_or("write a time in UTC, like 2027-01-31T12:00:00Z")
     }
 }
 

@@ -26,12 +26,7 @@ impl Session {
     pub(crate) fn new(api: Client, token_in_clear: bool, json: bool) -> Self {
         let terminal = Term::stdout();
         let width = terminal.size_checked().map(|(_, columns)| columns);
-        Self {
-            api,
-            token_in_clear,
-            json,
-            width: width.filter(|_| terminal.is_term()),
-        }
+        Self { api, token_in_clear, json, width: width.filter(|_| terminal.is_term()) }
     }
 
     /// Whether to print JSON.
@@ -152,10 +147,7 @@ mod tests {
         };
         assert_eq!(show(json!("voter")).unwrap(), "m2:1");
         let later = show(json!("witness")).unwrap();
-        assert!(
-            later.contains("witness") && later.contains("m2:1"),
-            "{later}"
-        );
+        assert!(later.contains("witness") && later.contains("m2:1"), "{later}");
         assert_eq!(show(json!(7)).unwrap_err().exit_code(), 1);
     }
 }

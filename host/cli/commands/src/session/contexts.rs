@@ -93,9 +93,7 @@ impl Contexts {
 
         let mut contexts = Self::read()?;
         change(&mut contexts)?;
-        let text = toml::to_string(&contexts)
-            .map_err(io::Error::other)
-            .map_err(failed)?;
+        let text = toml::to_string(&contexts).map_err(io::Error::other).map_err(failed)?;
         let mut new = NamedTempFile::new_in(directory).map_err(failed)?;
         new.write_all(text.as_bytes()).map_err(failed)?;
         new.as_file().sync_all().map_err(failed)?;
@@ -115,13 +113,10 @@ impl Contexts {
                 "the context {name} needs an address: `portolan context set {name} --server HOST:PORT`"
             )));
         }
-        let ca = context
-            .ca
-            .as_ref()
-            .map(|ca| match ca.starts_with(FINGERPRINT) {
-                true => ca.clone(),
-                false => self.path(Path::new(ca)).display().to_string(),
-            });
+        let ca = context.ca.as_ref().map(|ca| match ca.starts_with(FINGERPRINT) {
+            true => ca.clone(),
+            false => self.path(Path::new(ca)).display().to_string(),
+        });
         let token_file = context.token_file.as_deref();
         Ok(Some(Group {
             servers: Group::servers(context.servers.iter().map(String::as_str))?,

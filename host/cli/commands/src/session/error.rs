@@ -41,9 +41,7 @@ impl ClientError {
             Self::Drift(_) => 6,
             Self::Command(status) => *status,
             Self::Call(CallError::Refused { status: 404, .. }) => 3,
-            Self::Call(CallError::Refused {
-                status: 409 | 412, ..
-            }) => 4,
+            Self::Call(CallError::Refused { status: 409 | 412, .. }) => 4,
             Self::Call(CallError::Unreachable { .. }) => 5,
             Self::Call(_) | Self::Failed(_) | Self::Output(_) => 1,
         }
@@ -56,12 +54,7 @@ impl ClientError {
             409 | 412 => Some("conflict".to_owned()),
             _ => None,
         };
-        CallError::Refused {
-            status,
-            code,
-            message,
-        }
-        .into()
+        CallError::Refused { status, code, message }.into()
     }
 
     /// For programs: the form of the API's errors, with the exit code.

@@ -126,9 +126,7 @@ mod tests {
     fn a_context_without_a_token_does_not_get_that_of_another_group() {
         let token = |variables| {
             let context = Some(group("a"));
-            Group::choose(group(""), group(variables), context, true)
-                .0
-                .token
+            Group::choose(group(""), group(variables), context, true).0.token
         };
         assert_eq!(token("c variable"), None);
         assert_eq!(token(" variable"), group(" variable").token);

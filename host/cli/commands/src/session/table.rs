@@ -17,9 +17,8 @@ pub fn table<const N: usize>(
     width: Option<u16>,
 ) -> String {
     let rows: Vec<[String; N]> = rows.into_iter().collect();
-    let used: Vec<usize> = (0..N)
-        .filter(|column| rows.iter().any(|row| !row[*column].is_empty()))
-        .collect();
+    let used: Vec<usize> =
+        (0..N).filter(|column| rows.iter().any(|row| !row[*column].is_empty())).collect();
     if used.is_empty() {
         return String::new();
     }
@@ -44,9 +43,7 @@ pub fn labelled_table<const N: usize>(
     width: Option<u16>,
 ) -> String {
     let mut rows = rows.into_iter().peekable();
-    let header = rows
-        .peek()
-        .map_or([""; N], |row| row.each_ref().map(|cell| cell.0));
+    let header = rows.peek().map_or([""; N], |row| row.each_ref().map(|cell| cell.0));
     table(header, rows.map(|row| row.map(|cell| cell.1)), width)
 }
 
@@ -54,10 +51,8 @@ pub fn labelled_table<const N: usize>(
 fn wrap(table: &mut Table, width: u16) {
     table.set_content_arrangement(ContentArrangement::Dynamic);
     table.set_width(width);
-    let words: Vec<u16> = table
-        .column_iter()
-        .map(|column| longest_word(table, column.index) + GAP)
-        .collect();
+    let words: Vec<u16> =
+        table.column_iter().map(|column| longest_word(table, column.index) + GAP).collect();
     if words.iter().map(|word| u32::from(*word)).sum::<u32>() <= u32::from(width) {
         let at_least = |word| ColumnConstraint::LowerBoundary(Width::Fixed(word));
         table.set_constraints(words.into_iter().map(at_least));
@@ -66,9 +61,8 @@ fn wrap(table: &mut Table, width: u16) {
 
 fn longest_word(table: &Table, column: usize) -> u16 {
     let cells = table.column_cells_with_header_iter(column).flatten();
-    let longest = cells
-        .flat_map(|cell| cell.content().split(' ').map(measure_text_width).max())
-        .max();
+    let longest =
+        cells.flat_map(|cell| cell.content().split(' ').map(measure_text_width).max()).max();
     u16::try_from(longest.unwrap_or_default()).unwrap_or(u16::MAX - GAP)
 }
 
@@ -127,10 +121,7 @@ mod tests {
     fn a_table_has_the_columns_that_say_something() {
         let row = |cells: [&str; 3]| cells.map(str::to_owned);
         let rows = [row(["1", "", "first"]), row(["20", "", ""])];
-        assert_eq!(
-            table(["ID", "ZONE", "TEXT"], rows, None),
-            "ID  TEXT\n1   first\n20"
-        );
+        assert_eq!(table(["ID", "ZONE", "TEXT"], rows, None), "ID  TEXT\n1   first\n20");
         assert_eq!(table(["ID"], [], None), "");
     }
 
@@ -161,9 +152,6 @@ mod tests {
         }
         assert_eq!(time(1_795_292_134_123), "2026-11-21T20:15:34.123Z");
         assert_eq!(time(u64::MAX), "9999-12-31T23:59:59.999Z");
-        assert_eq!(
-            (count(1, "node"), count(0, "node")),
-            ("1 node".into(), "0 nodes".into())
-        );
+        assert_eq!((count(1, "node"), count(0, "node")), ("1 node".into(), "0 nodes".into()));
     }
 }

@@ -117,10 +117,9 @@ pub fn for_display(value: &Value) -> Value {
     match value {
         Value::String(text) => one_line(text).into(),
         Value::Array(items) => items.iter().map(for_display).collect(),
-        Value::Object(fields) => fields
-            .iter()
-            .map(|(name, value)| (one_line(name), for_display(value)))
-            .collect(),
+        Value::Object(fields) => {
+            fields.iter().map(|(name, value)| (one_line(name), for_display(value))).collect()
+        }
         Value::Null | Value::Bool(_) | Value::Number(_) => value.clone(),
     }
 }
@@ -163,10 +162,7 @@ mod tests {
         let escaped = r"a\u001b[2J\u000d\u009b\u202e";
         assert_eq!(Inert::from(text).0, format!("{escaped}\t上海\n"));
         assert_eq!(one_line(text), format!(r"{escaped}\t上海\n"));
-        assert_eq!(
-            for_display(&json!({"a\n": ["\u{7}", 1]})),
-            json!({r"a\n": [r"\u0007", 1]})
-        );
+        assert_eq!(for_display(&json!({"a\n": ["\u{7}", 1]})), json!({r"a\n": [r"\u0007", 1]}));
     }
 
     #[test]

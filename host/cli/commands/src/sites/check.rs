@@ -34,18 +34,13 @@ impl Check {
             None => {
                 let reply = session.api.call(sites::check_all(asks_providers)).await?;
                 session.print(&reply, |it| losses(&it.forecasts, layout))?;
-                reply.json()["forecasts"]
-                    .as_array()
-                    .cloned()
-                    .unwrap_or_default()
+                reply.json()["forecasts"].as_array().cloned().unwrap_or_default()
             }
         };
         let at_risk = forecasts.iter().filter(|it| it["risks"].get(0).is_some());
         match joined(at_risk.map(|it| json_text(&it["scenario"]["site"]))).as_str() {
             "" => Ok(()),
-            sites => Err(ClientError::Failed(format!(
-                "{sites} cannot be lost safely"
-            ))),
+            sites => Err(ClientError::Failed(format!("{sites} cannot be lost safely"))),
         }
     }
 }

@@ -61,22 +61,11 @@ impl SiteCommand {
             Self::List => listing::list(session).await,
             Self::Show { site } => listing::show(session, &site).await,
             Self::Check(check) => check.run(session).await,
-            Self::Evacuate {
-                to,
-                traffic_only,
-                plan,
-            } => {
-                let request = PlanRequest {
-                    to,
-                    traffic_only,
-                    ..plan.request()
-                };
+            Self::Evacuate { to, traffic_only, plan } => {
+                let request = PlanRequest { to, traffic_only, ..plan.request() };
                 plan.create(session, Direction::Evacuate, &request).await
             }
-            Self::Return(plan) => {
-                plan.create(session, Direction::Return, &plan.request())
-                    .await
-            }
+            Self::Return(plan) => plan.create(session, Direction::Return, &plan.request()).await,
             Self::Plan(command) => command.run(session).await,
             Self::Hook(command) => command.run(session).await,
             Self::Credential(command) => command.run(session).await,

@@ -81,10 +81,7 @@ impl CredentialChanges {
             // White space around the value of a header is no part of it (RFC 9110, 5.5).
             ("value", Some(value.expose().trim().into())),
         ]));
-        require(
-            "credential",
-            [("--origin", credential.contains_key("origin"))],
-        )?;
+        require("credential", [("--origin", credential.contains_key("origin"))])?;
         Ok(credential)
     }
 }
@@ -92,13 +89,7 @@ impl CredentialChanges {
 fn table(list: &CredentialList, width: Option<u16>) -> String {
     let rows = list.credentials.iter().cloned();
     labelled_table(
-        rows.map(|it| {
-            [
-                ("NAME", it.name),
-                ("ORIGIN", it.origin),
-                ("HEADER", it.header),
-            ]
-        }),
+        rows.map(|it| [("NAME", it.name), ("ORIGIN", it.origin), ("HEADER", it.header)]),
         width,
     )
 }

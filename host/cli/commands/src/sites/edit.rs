@@ -24,9 +24,7 @@ pub(crate) async fn set<R: Resource<PutOptions = NoOptions>>(
         }
     };
     let put = R::put(name, &document, NoOptions {}).only_if(precondition);
-    session
-        .change(put, &format!("{} {name} is set", R::NOUN))
-        .await
+    session.change(put, &format!("{} {name} is set", R::NOUN)).await
 }
 
 /// Takes a field that is an object out of a document; it is empty if there is none.
@@ -45,9 +43,6 @@ pub(crate) fn require<const N: usize>(
     let missing = Vec::from_iter(flags.iter().filter(|it| !it.1).map(|it| it.0));
     match missing.is_empty() {
         true => Ok(()),
-        false => Err(ClientError::Usage(format!(
-            "the {noun} also needs {}",
-            missing.join("; ")
-        ))),
+        false => Err(ClientError::Usage(format!("the {noun} also needs {}", missing.join("; ")))),
     }
 }

@@ -26,8 +26,8 @@ pub(crate) fn optional<T: Serialize, E: Display>(
 ) -> impl Fn(&str) -> Result<Value, String> + Clone {
     move |text| match text == unset {
         true => Ok(Value::Null),
-        false => parse(text)
-            .map(|it| json!(it))
-            .map_err(|error| format!("{error}; or write {unset}")),
+        false => {
+            parse(text).map(|it| json!(it)).map_err(|error| format!("{error}; or write {unset}"))
+        }
     }
 }

@@ -33,10 +33,7 @@ pub(crate) async fn follow(
     };
     let mut view = reply.map(for_display).read()?;
     let id = view.plan.id;
-    say(&format!(
-        "{}\n\nSteps (the plan goes on if you press Ctrl-C):",
-        heading(&view)
-    ))?;
+    say(&format!("{}\n\nSteps (the plan goes on if you press Ctrl-C):", heading(&view)))?;
     let (mut progress, mut asked) = (Progress::default(), None);
     loop {
         for line in progress.news(&view.plan, Instant::now()) {
@@ -60,9 +57,7 @@ pub(crate) async fn follow(
     session.print(&reply, |view| format!("\n{}", conclusion(&view)))?;
     match view.plan.state {
         PlanState::Done => Ok(()),
-        state => Err(ClientError::Failed(format!(
-            "plan {id} is not done: {state}"
-        ))),
+        state => Err(ClientError::Failed(format!("plan {id} is not done: {state}"))),
     }
 }
 
@@ -104,20 +99,10 @@ struct Progress {
 
 impl Progress {
     fn news(&mut self, plan: &Plan, now: Instant) -> Vec<String> {
-        let width = plan
-            .steps
-            .iter()
-            .map(|it| task(it).len())
-            .max()
-            .unwrap_or(0);
+        let width = plan.steps.iter().map(|it| task(it).len()).max().unwrap_or(0);
         let mut lines = Vec::new();
         while let Some(step) = plan.steps.get(self.next) {
-            let line = format!(
-                "  {:>2}  {:width$}  {}",
-                self.next,
-                task(step),
-                status(step)
-            );
+            let line = format!("  {:>2}  {:width$}  {}", self.next, task(step), status(step));
             match step.state {
                 StepState::Pending => break,
                 StepState::Running => {
@@ -138,11 +123,7 @@ impl Progress {
 
 fn status(step: &Step) -> String {
     let note = or_empty(step.note.as_ref().map(|note| format!(": {note}")));
-    match (
-        step.state,
-        took_ms(step),
-        step.until_ms.zip(step.started_ms),
-    ) {
+    match (step.state, took_ms(step), step.until_ms.zip(step.started_ms)) {
         (StepState::Done, Some(ms), _) => format!("done in {}{note}", span(ms)),
         (StepState::Running, _, Some((until, began))) => {
             format!("waiting {}{note}", span(until.saturating_sub(began)))

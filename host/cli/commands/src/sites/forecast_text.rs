@@ -29,12 +29,7 @@ pub(crate) fn loss(forecast: &Forecast, layout: Layout) -> String {
 /// A row for the loss of each site, and then the risks.
 pub(crate) fn losses(forecasts: &[Forecast], layout: Layout) -> String {
     let rows = forecasts.iter().map(|it| {
-        let QuorumForecast {
-            is_kept,
-            voters,
-            left,
-            ..
-        } = &it.quorum;
+        let QuorumForecast { is_kept, voters, left, .. } = &it.quorum;
         let quorum = if *is_kept { "kept" } else { "LOST" };
         [
             ("SITE", it.scenario.site.clone()),
@@ -54,17 +49,8 @@ pub(crate) fn losses(forecasts: &[Forecast], layout: Layout) -> String {
     let at_risk = forecasts.iter().flat_map(|it| {
         let site = &it.scenario.site;
         [
-            risks(
-                &format!("Would not recover without {site}:"),
-                failed(it),
-                layout,
-            ),
-            dependencies(
-                &format!("Not proven without {site}:"),
-                it,
-                it.unproven(),
-                layout,
-            ),
+            risks(&format!("Would not recover without {site}:"), failed(it), layout),
+            dependencies(&format!("Not proven without {site}:"), it, it.unproven(), layout),
         ]
     });
     let mut beyond = Vec::new();
@@ -104,18 +90,10 @@ pub(crate) fn effects(forecast: &Forecast, layout: Layout) -> String {
         shards(forecast, layout),
         group,
         match forecast.scenario.change {
-            SiteChange::Loss => dependencies(
-                "Depends on:",
-                forecast,
-                forecast.dependencies.iter(),
-                layout,
-            ),
-            _ => dependencies(
-                "Not proven, and relied on:",
-                forecast,
-                forecast.unproven(),
-                layout,
-            ),
+            SiteChange::Loss => {
+                dependencies("Depends on:", forecast, forecast.dependencies.iter(), layout)
+            }
+            _ => dependencies("Not proven, and relied on:", forecast, forecast.unproven(), layout),
         },
         risks(heading, failed(forecast), layout),
     ])
@@ -123,9 +101,7 @@ pub(crate) fn effects(forecast: &Forecast, layout: Layout) -> String {
 
 /// The risks that are more than a lack of evidence. Those of the kind `unknown` come last.
 fn failed(forecast: &Forecast) -> &[Risk] {
-    let unproven = forecast
-        .unproven()
-        .filter(|_| forecast.scenario.change == SiteChange::Loss);
+    let unproven = forecast.unproven().filter(|_| forecast.scenario.change == SiteChange::Loss);
     &forecast.risks[..forecast.risks.len().saturating_sub(unproven.count())]
 }
 
@@ -136,24 +112,14 @@ fn dependencies<'a>(
     layout: Layout,
 ) -> String {
     let rows = all.map(|it| {
-        let age_ms = it
-            .checked_ms
-            .map(|at_ms| forecast.at_ms.saturating_sub(at_ms));
-        let when = age_ms.map(|ms| {
-            if ms < 1_000 {
-                "now".to_owned()
-            } else {
-                format!("{} ago", span(ms))
-            }
-        });
+        let age_ms = it.checked_ms.map(|at_ms| forecast.at_ms.saturating_sub(at_ms));
+        let when = age_ms
+            .map(|ms| if ms < 1_000 { "now".to_owned() } else { format!("{} ago", span(ms)) });
         [
             ("STATE", it.state.to_string()),
             ("DEPENDENCY", it.kind.to_string()),
             ("OF", it.subject.clone()),
-            (
-                "CHECKED BY",
-                joined(it.checked_by.iter().map(|id| format!("#{id}"))),
-            ),
+            ("CHECKED BY", joined(it.checked_by.iter().map(|id| format!("#{id}")))),
             ("WHEN", or_empty(when)),
             ("FINDING", it.message.clone()),
         ]
@@ -170,11 +136,7 @@ fn unknowable(all: &[String]) -> String {
 
 pub(crate) fn risks(heading: &str, risks: &[Risk], layout: Layout) -> String {
     let rows = risks.iter().map(|it| {
-        [
-            ("RISK", it.kind.to_string()),
-            ("OF", it.subject.clone()),
-            ("WHY", it.message.clone()),
-        ]
+        [("RISK", it.kind.to_string()), ("OF", it.subject.clone()), ("WHY", it.message.clone())]
     });
     layout.section(heading, rows)
 }
@@ -190,10 +152,7 @@ fn lines(forecast: &Forecast, layout: Layout) -> String {
     };
     let mut moves = Vec::from_iter(&forecast.lines);
     moves.sort_by_key(|it| Reverse(it.old_answer_ms()));
-    let mut heading = format!(
-        "Lines: clients keep the old answer for up to {}",
-        span(longest_ms)
-    );
+    let mut heading = format!("Lines: clients keep the old answer for up to {}", span(longest_ms));
     if moves.iter().any(|it| it.provider_ms.is_none()) {
         heading.push_str(", plus a delay that is not measured yet (?)");
     }
@@ -212,10 +171,9 @@ fn lines(forecast: &Forecast, layout: Layout) -> String {
             ("SERVICES", layout.names(&it.services, it.count)),
             ("MOVES", format!("{} -> {}", sites(&it.from), sites(&it.to))),
             match forecast.scenario.change {
-                SiteChange::Loss => (
-                    "DETECTION + PROVIDER + TTL",
-                    format!("{} + {delay}", span(it.detection_ms)),
-                ),
+                SiteChange::Loss => {
+                    ("DETECTION + PROVIDER + TTL", format!("{} + {delay}", span(it.detection_ms)))
+                }
                 _ => ("PROVIDER + TTL", delay),
             },
         ]
@@ -233,17 +191,11 @@ fn shards(forecast: &Forecast, layout: Layout) -> String {
     let (heading, lag_header) = match forecast.scenario.change {
         SiteChange::Loss => {
             let failovers = count(moves.len(), "failover");
-            (
-                format!("Shards: {failovers} within {}", span(longest_ms)),
-                "LAG (WOULD BE LOST)",
-            )
+            (format!("Shards: {failovers} within {}", span(longest_ms)), "LAG (WOULD BE LOST)")
         }
         _ => {
             let handovers = count(moves.len(), "handover");
-            (
-                format!("Shards: {handovers} without loss"),
-                "LAG (IS WAITED FOR)",
-            )
+            (format!("Shards: {handovers} without loss"), "LAG (IS WAITED FOR)")
         }
     };
     let rows = moves.iter().map(|it| {
@@ -270,10 +222,7 @@ fn quorum(quorum: &QuorumForecast) -> String {
     let (left, voters) = (quorum.left.len(), count(quorum.voters, "voter"));
     let mut text = format!("Group: {verb} its quorum, with {left} of {voters} left");
     if quorum.is_kept && quorum.election_ms > 0 {
-        text += &format!(
-            ", and elects a new leader within {}",
-            span(quorum.election_ms)
-        );
+        text += &format!(", and elects a new leader within {}", span(quorum.election_ms));
     }
     for (label, members) in [
         ("at the site", &quorum.lost),
@@ -345,10 +294,7 @@ Would not recover:
         forecast.risks = Vec::from_iter(forecast.dependencies[0].risk());
         (forecast.at_ms, forecast.unknowable) = (5_000, vec!["the load".to_owned()]);
         let text = loss(&forecast, Layout::default());
-        assert!(
-            text.starts_with("If sh died now, its recovery is NOT PROVEN."),
-            "{text}"
-        );
+        assert!(text.starts_with("If sh died now, its recovery is NOT PROVEN."), "{text}");
         let end = "\
 Depends on:
   STATE     DEPENDENCY  OF          CHECKED BY  WHEN    FINDING
@@ -368,18 +314,10 @@ Portolan cannot know:
         large.masters[700].lag = 77;
         large.lines[0].provider_ms = None;
         let text = loss(&large, Layout::default());
-        for part in [
-            "77 writes",
-            "and 992 more",
-            "66s, plus a delay",
-            "6s + ? + 60s",
-        ] {
+        for part in ["77 writes", "and 992 more", "66s, plus a delay", "6s + ? + 60s"] {
             assert!(text.contains(part), "{part}: {text}");
         }
-        let all = Layout {
-            shows_all: true,
-            width: None,
-        };
+        let all = Layout { shows_all: true, width: None };
         assert_eq!(loss(&large, all).matches("shop/cache").count(), 1_000);
     }
 }

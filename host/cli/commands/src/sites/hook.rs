@@ -94,12 +94,7 @@ impl HookCommand {
         match self {
             Self::List => resource::list::<HookResource>(session, table).await,
             Self::Show { name } => resource::show::<HookResource>(session, &name).await,
-            Self::Set {
-                name,
-                changes,
-                call,
-                file,
-            } => {
+            Self::Set { name, changes, call, file } => {
                 let change = |hook| changes.apply(call.fields(), hook);
                 set::<HookResource>(session, &name, file.as_deref(), change).await
             }
@@ -136,10 +131,7 @@ impl HookChanges {
         if replaced.is_some() {
             hook.remove("timeout_ms");
         }
-        let moment = self
-            .before
-            .and(Some(Moment::Before))
-            .or(self.after.and(Some(Moment::After)));
+        let moment = self.before.and(Some(Moment::Before)).or(self.after.and(Some(Moment::After)));
         hook.extend(given([
             ("when", moment.map(|it| json!(it))),
             ("phase", self.before.or(self.after).map(|it| json!(it))),
@@ -151,10 +143,7 @@ impl HookChanges {
         let has_url = hook.get("call").is_some_and(|it| it["url"].is_string());
         let needed = [
             ("--before or --after", hook.contains_key("phase")),
-            (
-                "--url or --approval",
-                has_url || hook.contains_key("approval"),
-            ),
+            ("--url or --approval", has_url || hook.contains_key("approval")),
         ];
         require("hook", needed).map(|()| hook)
     }
@@ -170,17 +159,10 @@ fn table(list: &HookList, width: Option<u16>) -> String {
         [
             ("NAME", hook.name.clone()),
             ("SITE", hook.site.as_deref().unwrap_or("all").to_owned()),
-            (
-                "ON",
-                hook.on
-                    .map_or_else(|| "both".to_owned(), |it| it.to_string()),
-            ),
+            ("ON", hook.on.map_or_else(|| "both".to_owned(), |it| it.to_string())),
             ("WHEN", format!("{} {}", hook.when, hook.phase)),
             ("STEP", task),
-            (
-                "CREDENTIAL",
-                or_empty(call.and_then(|it| it.credential.as_ref())),
-            ),
+            ("CREDENTIAL", or_empty(call.and_then(|it| it.credential.as_ref()))),
         ]
     });
     labelled_table(rows, width)

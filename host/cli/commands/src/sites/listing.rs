@@ -15,9 +15,7 @@ pub(crate) async fn list(session: &Session) -> Result<(), ClientError> {
 
 pub(crate) async fn show(session: &Session, site: &str) -> Result<(), ClientError> {
     let layout = Layout::new(session, true);
-    session
-        .query(sites::get(site), |it| details(&it, layout))
-        .await
+    session.query(sites::get(site), |it| details(&it, layout)).await
 }
 
 fn row(site: &SiteView) -> [(&'static str, String); 8] {
@@ -29,10 +27,7 @@ fn row(site: &SiteView) -> [(&'static str, String); 8] {
         ("MASTERS", masters.to_string()),
         ("REPLICAS", (site.nodes.len() - masters).to_string()),
         ("MEMBER IDS", joined(&site.members)),
-        (
-            "CAN BE LOST",
-            or_empty(site.readiness.as_ref().map(|it| verdict(it.count))),
-        ),
+        ("CAN BE LOST", or_empty(site.readiness.as_ref().map(|it| verdict(it.count)))),
         ("OPEN PLAN", or_empty(site.plan)),
     ]
 }
@@ -48,24 +43,16 @@ fn state(site: &SiteView) -> &'static str {
 }
 
 fn details(site: &SiteView, layout: Layout) -> String {
-    let evacuation = site.evacuation.as_ref().map(|it| {
-        format!(
-            "Out of service since {}, by plan {}.",
-            time(it.since_ms),
-            it.plan
-        )
-    });
-    let lines = site.lines.iter().map(|it| {
-        [
-            ("LINE", it.line.clone()),
-            ("SERVICES", it.services.to_string()),
-        ]
-    });
+    let evacuation = site
+        .evacuation
+        .as_ref()
+        .map(|it| format!("Out of service since {}, by plan {}.", time(it.since_ms), it.plan));
+    let lines = site
+        .lines
+        .iter()
+        .map(|it| [("LINE", it.line.clone()), ("SERVICES", it.services.to_string())]);
     let at_risk = site.readiness.as_ref().map(|it| {
-        let heading = format!(
-            "Would not recover (`portolan site check {}` says more):",
-            site.name
-        );
+        let heading = format!("Would not recover (`portolan site check {}` says more):", site.name);
         risks(&heading, &it.risks, layout)
     });
     paragraphs([

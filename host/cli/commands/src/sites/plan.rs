@@ -117,15 +117,10 @@ pub struct Followed {
 
 impl PlanCommand {
     pub(crate) async fn run(self, session: &Session) -> Result<(), ClientError> {
-        let stopping = |plan| Followed {
-            plan,
-            no_wait: true,
-        };
+        let stopping = |plan| Followed { plan, no_wait: true };
         let (action, Followed { plan, no_wait }) = match self {
             Self::List => {
-                return session
-                    .query(sites::plans(), |it| table(&it.plans, session.width()))
-                    .await;
+                return session.query(sites::plans(), |it| table(&it.plans, session.width())).await;
             }
             Self::Show { id, follow, all } => {
                 return show(session, id, follow, Layout::new(session, all)).await;

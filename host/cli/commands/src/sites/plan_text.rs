@@ -29,10 +29,7 @@ pub(crate) fn table(plans: &[Plan], width: Option<u16>) -> String {
 /// `evacuation of sh to bj`
 fn purpose(plan: &Plan) -> String {
     let scenario = &plan.scenario;
-    let to = scenario
-        .to
-        .as_ref()
-        .filter(|_| plan.direction() == Direction::Evacuate);
+    let to = scenario.to.as_ref().filter(|_| plan.direction() == Direction::Evacuate);
     let to = or_empty(to.map(|to| format!(" to {to}")));
     let drill = if plan.is_drill { " (drill)" } else { "" };
     format!("{} of {}{to}{drill}", scenario.change, scenario.site)
@@ -40,12 +37,7 @@ fn purpose(plan: &Plan) -> String {
 
 pub(crate) fn title(plan: &Plan) -> String {
     let forced = if plan.force { ", forced" } else { "" };
-    format!(
-        "Plan {}: {}, {}{forced}",
-        plan.id,
-        purpose(plan),
-        plan.order
-    )
+    format!("Plan {}: {}, {}{forced}", plan.id, purpose(plan), plan.order)
 }
 
 /// The title, and what the plan is expected to do.
@@ -56,13 +48,7 @@ pub(crate) fn introduction(view: &PlanView, layout: Layout) -> String {
 
 /// All that is known of a plan.
 pub(crate) fn whole(view: &PlanView, layout: Layout) -> String {
-    let (plan, in_full) = (
-        &view.plan,
-        Layout {
-            shows_all: true,
-            ..layout
-        },
-    );
+    let (plan, in_full) = (&view.plan, Layout { shows_all: true, ..layout });
     let has_begun = plan.state != PlanState::Proposed;
     let steps = plan.steps.iter().enumerate().map(|(index, step)| {
         [
@@ -112,9 +98,8 @@ pub(crate) fn conclusion(view: &PlanView) -> String {
     let mut lines = vec![format!("Plan {} {}", plan.id, standing(plan))];
     lines.extend(report(plan).iter().map(|line| format!("  {line}")));
     let width = commands.iter().map(|it| it.0.len()).max().unwrap_or(0);
-    let commands = commands
-        .iter()
-        .map(|(purpose, words)| format!("{purpose:width$}  portolan site {words}"));
+    let commands =
+        commands.iter().map(|(purpose, words)| format!("{purpose:width$}  portolan site {words}"));
     paragraphs([lines.join("\n"), Vec::from_iter(commands).join("\n")])
 }
 
@@ -155,22 +140,12 @@ fn report(plan: &Plan) -> Vec<String> {
     let report = &plan.report;
     let mut lines = Vec::from_iter(report.longest_stall.as_ref().map(|it| {
         let stall = span(it.duration_ms);
-        format!(
-            "longest stall of writes: {stall}, at shard {} of {}",
-            it.shard, it.cluster
-        )
+        format!("longest stall of writes: {stall}, at shard {} of {}", it.shard, it.cluster)
     }));
-    lines.extend(
-        report
-            .differences
-            .iter()
-            .map(|it| format!("not as forecast: {it}")),
-    );
+    lines.extend(report.differences.iter().map(|it| format!("not as forecast: {it}")));
     lines.extend(report.unproven.iter().map(|it| format!("not proven: {it}")));
-    let has_stalled = report
-        .longest_stall
-        .as_ref()
-        .is_some_and(|it| it.duration_ms > LONG_STALL_MS);
+    let has_stalled =
+        report.longest_stall.as_ref().is_some_and(|it| it.duration_ms > LONG_STALL_MS);
     if plan.state == PlanState::Done
         && report.differences.is_empty()
         && report.unproven.is_empty()
@@ -195,18 +170,14 @@ fn next_commands(PlanView { plan, forecast }: &PlanView) -> Vec<(&'static str, S
     let at_step = |verb: &str| format!("plan {verb} {id} --step {}", or_empty(index));
     let rollback = ("To take it back:", act("rollback"));
     let has_risks = !plan.force && forecast.as_ref().is_some_and(|it| !it.risks.is_empty());
-    let force = (
-        "To accept the risks:",
-        format!("{} --force", planning(plan)),
-    );
+    let force = ("To accept the risks:", format!("{} --force", planning(plan)));
     match plan.state {
         PlanState::Proposed if has_risks => vec![("Once the risks are gone:", act("apply")), force],
         PlanState::Proposed => vec![("To carry it out:", act("apply"))],
         PlanState::Running => vec![("To follow it:", act("show") + " --follow")],
-        PlanState::AwaitingApproval => vec![
-            ("To approve:", at_step("approve")),
-            ("To reject:", at_step("reject")),
-        ],
+        PlanState::AwaitingApproval => {
+            vec![("To approve:", at_step("approve")), ("To reject:", at_step("reject"))]
+        }
         PlanState::Paused => vec![("To go on:", act("resume")), rollback],
         PlanState::Failed => {
             let mut commands = vec![("To try the step again:", act("resume"))];
@@ -225,10 +196,7 @@ fn next_commands(PlanView { plan, forecast }: &PlanView) -> Vec<(&'static str, S
 }
 
 fn can_be_skipped(step: &Step) -> bool {
-    !matches!(
-        step.kind,
-        StepKind::Check | StepKind::MoveLines | StepKind::MoveMasters
-    )
+    !matches!(step.kind, StepKind::Check | StepKind::MoveLines | StepKind::MoveMasters)
 }
 
 /// The command that makes such a plan.

@@ -79,11 +79,7 @@ impl WindowCommand {
                 let text = |view| labelled_table([row(&view)], session.width());
                 session.query(WindowResource::get(&name), text).await
             }
-            Self::Set {
-                name,
-                changes,
-                file,
-            } => {
+            Self::Set { name, changes, file } => {
                 let change = |mut view| changes.apply(take(&mut view, "window"));
                 set::<WindowResource>(session, &name, file.as_deref(), change).await
             }
@@ -132,16 +128,10 @@ fn row(view: &WindowView) -> [(&'static str, String); 10] {
         ("SITE", window.site.clone()),
         ("TO", or_empty(window.to.as_ref())),
         ("ORDER", or_empty(window.order)),
-        (
-            "OPENS",
-            or_empty(window.at.as_ref().or(window.cron.as_ref())),
-        ),
+        ("OPENS", or_empty(window.at.as_ref().or(window.cron.as_ref()))),
         ("TIME ZONE", window.time_zone.clone()),
         ("FOR", or_empty(window.duration_ms.map(span))),
-        (
-            "NEXT",
-            view.next_ms.map_or_else(|| "never".to_owned(), time),
-        ),
+        ("NEXT", view.next_ms.map_or_else(|| "never".to_owned(), time)),
         ("LAST PLAN", or_empty(view.last_plan)),
     ]
 }

@@ -29,9 +29,7 @@ pub(super) fn text<'a>(
     if rows.is_empty() {
         return String::new();
     }
-    let header = [
-        "CLUSTER", "ENGINE", "MODE", "TLS", "SHARDS", "NODES", "DOWN", "DRAINED",
-    ];
+    let header = ["CLUSTER", "ENGINE", "MODE", "TLS", "SHARDS", "NODES", "DOWN", "DRAINED"];
     let headline = format!("Clusters: {}", count(rows.len(), "cluster"));
     section(headline, &table(header, rows, width))
 }

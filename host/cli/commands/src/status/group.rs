@@ -55,9 +55,6 @@ MEMBER  ADDRESS  ROLE     HEARD    STATE
 1       m1:1     leader            ready
 2       m2:1     voter    1s ago   ready
 3       m3:1     learner  50s ago  does not answer here: gone";
-        assert_eq!(
-            text(&serde_json::from_value(group).unwrap(), None),
-            expected
-        );
+        assert_eq!(text(&serde_json::from_value(group).unwrap(), None), expected);
     }
 }

@@ -17,9 +17,7 @@ pub(super) fn count_by_state(states: impl Iterator<Item = String>) -> String {
             None => counts.push((state, 1)),
         }
     }
-    let texts = counts
-        .iter()
-        .map(|(state, count)| format!("{count} {state}"));
+    let texts = counts.iter().map(|(state, count)| format!("{count} {state}"));
     texts.collect::<Vec<_>>().join(", ")
 }
 

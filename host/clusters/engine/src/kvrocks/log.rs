@@ -62,12 +62,7 @@ impl Kvrocks {
         most: &str,
     ) -> Result<Vec<WriteBatch>, NodeError> {
         type Updates = (String, i64, String, i64, String, Vec<String>);
-        let poll = command(&[
-            "POLLUPDATES",
-            &from.saturating_sub(1).to_string(),
-            "MAX",
-            most,
-        ]);
+        let poll = command(&["POLLUPDATES", &from.saturating_sub(1).to_string(), "MAX", most]);
         let (.., updates) = match self.links.ask::<Updates>(node, &poll).await {
             Err(NodeError::Refused(reason)) if reason.contains(BEYOND_THE_END) => {
                 return Ok(vec![]);
@@ -154,10 +149,7 @@ impl LogPage {
         let end = theirs.last().map_or(u64::MAX, WriteBatch::end);
         // The log of a replica that was made by a full copy begins late.
         let mut page = Self {
-            next: ours
-                .first()
-                .map(|batch| batch.first)
-                .filter(|first| *first >= end),
+            next: ours.first().map(|batch| batch.first).filter(|first| *first >= end),
             ..Self::default()
         };
         for batch in ours.iter().filter(|batch| batch.first < end) {

@@ -73,12 +73,7 @@ impl Kvrocks {
     ) -> Result<Probe, NodeError> {
         probe.process = process(info);
         let mut writes = WriteProbe::of(info, probe.sequence);
-        let before = self
-            .writes
-            .lock()
-            .get(&node.addr)
-            .copied()
-            .unwrap_or_default();
+        let before = self.writes.lock().get(&node.addr).copied().unwrap_or_default();
         let is_doubtful = writes.are_doubtful(before) || no_room(info).is_some();
         let reason = match probe.role {
             Role::Master if is_doubtful => self.try_write(node, &probe, info).await?,
@@ -87,10 +82,7 @@ impl Kvrocks {
         };
         writes.is_refused = reason.is_some();
         self.writes.lock().insert(node.addr.clone(), writes);
-        probe.write_refusal = reason.map(|reason| WriteRefusal {
-            reason,
-            is_storage: true,
-        });
+        probe.write_refusal = reason.map(|reason| WriteRefusal { reason, is_storage: true });
         Ok(probe)
     }
 
@@ -173,10 +165,9 @@ mod tests {
 
     #[test]
     fn the_disk_and_the_limit_of_the_database_can_be_full() {
-        for info in [
-            "disk_capacity:9000000\nused_disk_size:8999999",
-            "used_db_size:11\nmax_db_size:10",
-        ] {
+        for info in
+            ["disk_capacity:9000000\nused_disk_size:8999999", "used_db_size:11\nmax_db_size:10"]
+        {
             assert!(no_room(info).is_some(), "{info}");
         }
         let well = "used_db_size:11\nmax_db_size:0\n\

@@ -36,11 +36,9 @@ impl Kvrocks {
             return Err(NodeError::Refused("it has another topology".into()));
         };
         (me.role, me.master) = (Role::Master, None);
-        self.force_nodes(replica, &lines(&apart), topology.version)
-            .await?;
+        self.force_nodes(replica, &lines(&apart), topology.version).await?;
         let mark = self.overtake(replica, master).await;
-        self.force_nodes(replica, &lines(topology), topology.version)
-            .await?;
+        self.force_nodes(replica, &lines(topology), topology.version).await?;
         mark
     }
 

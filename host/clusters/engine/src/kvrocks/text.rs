@@ -46,13 +46,7 @@ pub(super) fn lines(topology: &Topology) -> String {
         if !text.is_empty() {
             text.push('\n');
         }
-        let TopologyNode {
-            id,
-            addr,
-            role,
-            master,
-            slots,
-        } = member;
+        let TopologyNode { id, addr, role, master, slots } = member;
         let (host, port) = (addr.host(), addr.port());
         // Writing to a string does not fail.
         let _ = match (role, master) {
@@ -70,10 +64,7 @@ pub(super) fn lines(topology: &Topology) -> String {
 pub(super) fn parse_nodes(text: &str) -> Result<Vec<TopologyNode>, String> {
     let line = |line: &str| -> Option<TopologyNode> {
         let fields: Vec<&str> = line.split_ascii_whitespace().collect();
-        let is_slave = fields
-            .get(2)?
-            .split(',')
-            .any(|flag| flag == "slave" || flag == "replica");
+        let is_slave = fields.get(2)?.split(',').any(|flag| flag == "slave" || flag == "replica");
         let mut slots = SlotSet::default();
         for word in fields.iter().skip(8) {
             // Square brackets mark a running migration: `[5->-<id>]`, `[5-<-<id>]`.
@@ -119,11 +110,7 @@ mod tests {
             master: Some(MASTER.parse().unwrap()),
             slots: SlotSet::default(),
         };
-        Topology {
-            version: 7,
-            members: vec![master, replica],
-            ..Topology::default()
-        }
+        Topology { version: 7, members: vec![master, replica], ..Topology::default() }
     }
 
     #[test]
@@ -161,10 +148,7 @@ mod tests {
         assert_eq!(read.destination.as_str(), REPLICA);
         assert_eq!(read.state, MigrationState::Succeeded);
         let old = parse_migration(&text("migrating_slot: 7", "fail")).unwrap();
-        assert_eq!(
-            (old.slots.to_string(), old.state),
-            ("7".into(), MigrationState::Failed)
-        );
+        assert_eq!((old.slots.to_string(), old.state), ("7".into(), MigrationState::Failed));
         assert_eq!(parse_migration(&text("migrating_slot: -1", "none")), None);
         assert_eq!(parse_migration("cluster_state:ok\r\n"), None);
     }

@@ -37,10 +37,7 @@ impl Clusterx for Kvrocks {
         commands.cmd("INFO").arg("replication");
         let (_, _, info): (String, String, String) = self.links.ask_all(node, &commands).await?;
         let after = replication(&info)?;
-        Ok(Applied {
-            is_linked: after.is_linked,
-            sequence: after.sequence,
-        })
+        Ok(Applied { is_linked: after.is_linked, sequence: after.sequence })
     }
 
     async fn replace_topology(
@@ -81,11 +78,7 @@ impl Kvrocks {
         let mut beside = rest.members.clone();
         beside.push(itself.clone());
         for (members, version) in [(beside, version + 1), (vec![itself], version + 2)] {
-            let topology = Topology {
-                version,
-                members,
-                ..Topology::default()
-            };
+            let topology = Topology { version, members, ..Topology::default() };
             self.force_nodes(node, &lines(&topology), version).await?;
         }
         Ok(())

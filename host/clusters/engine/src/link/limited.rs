@@ -33,11 +33,7 @@ impl Unanswered {
 
     fn add(&self, bytes: usize) -> io::Result<()> {
         let (arrived, has_values) = &*self.0;
-        let limit = if has_values.load(Ordering::Relaxed) {
-            MAX_VALUES
-        } else {
-            MAX_ANSWER
-        };
+        let limit = if has_values.load(Ordering::Relaxed) { MAX_VALUES } else { MAX_ANSWER };
         if arrived.fetch_add(bytes, Ordering::Relaxed) <= limit << 20 {
             return Ok(());
         }

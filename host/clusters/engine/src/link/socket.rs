@@ -35,10 +35,7 @@ async fn dial(addr: &NodeAddr) -> io::Result<TcpStream> {
 
 async fn read_line(stream: impl AsyncRead + Unpin) -> io::Result<String> {
     let mut line = vec![];
-    match BufReader::new(stream.take(MAX_LINE))
-        .read_until(b'\n', &mut line)
-        .await?
-    {
+    match BufReader::new(stream.take(MAX_LINE)).read_until(b'\n', &mut line).await? {
         0 => Err(io::ErrorKind::UnexpectedEof.into()),
         _ => Ok(String::from_utf8_lossy(&line).trim_end().to_owned()),
     }
@@ -103,9 +100,7 @@ pub(super) async fn open_tls(
 /// Why a server closes connections in clear that it has accepted: it has too many, or accepts none from other hosts.
 /// It says so before it gets a command, and a command that was already sent hides that.
 pub(super) async fn turned_away(addr: &NodeAddr) -> Option<NodeError> {
-    let greeting = timeout(GREETING_TIMEOUT, async {
-        read_line(dial(addr).await?).await
-    });
+    let greeting = timeout(GREETING_TIMEOUT, async { read_line(dial(addr).await?).await });
     let words = greeting.await.ok()?.ok()?;
     Some(NodeError::Refused(words.strip_prefix('-')?.to_owned()))
 }

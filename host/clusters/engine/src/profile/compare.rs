@@ -34,11 +34,7 @@ pub enum Severity {
 
 impl Difference {
     fn new(severity: Severity, name: &str, text: String) -> Self {
-        Self {
-            name: name.to_owned(),
-            text,
-            severity,
-        }
+        Self { name: name.to_owned(), text, severity }
     }
 
     fn of(name: &str, text: String) -> Self {
@@ -127,9 +123,8 @@ fn settings(ours: &Named, master: &Named) -> Vec<Difference> {
 
 /// Modules bring settings of their own, so any text may be a secret.
 fn can_be_shown(name: &str, value: &str) -> bool {
-    let is_secret = ["pass", "auth", "secret", "token", "seed", "."]
-        .iter()
-        .any(|it| name.contains(it));
+    let is_secret =
+        ["pass", "auth", "secret", "token", "seed", "."].iter().any(|it| name.contains(it));
     WORDS.contains(&name)
         || matches!(value, "yes" | "no")
         || !is_secret && value.parse::<i64>().is_ok()
@@ -137,9 +132,7 @@ fn can_be_shown(name: &str, value: &str) -> bool {
 
 /// The names that the master has, and that the replica lacks or has otherwise.
 fn unlike(ours: &Named, master: &Named) -> Option<String> {
-    let unlike = master
-        .iter()
-        .filter(|(name, it)| ours.get(*name) != Some(it));
+    let unlike = master.iter().filter(|(name, it)| ours.get(*name) != Some(it));
     listed(unlike.map(|(name, _)| name.as_str()))
 }
 
@@ -175,9 +168,7 @@ mod tests {
     use super::*;
 
     fn with(settings: &[(&str, &str)]) -> Profile {
-        let settings = settings
-            .iter()
-            .map(|(name, value)| (name.to_string(), value.to_string()));
+        let settings = settings.iter().map(|(name, value)| (name.to_string(), value.to_string()));
         Profile {
             settings: Some(settings.collect()),
             users: Some(Named::new()),
@@ -217,11 +208,9 @@ mod tests {
 
     #[test]
     fn no_difference_shows_a_secret() {
-        for (name, secret) in [
-            ("requirepass", "123456"),
-            ("search.login", "123456"),
-            ("unknown", "hunter2"),
-        ] {
+        for (name, secret) in
+            [("requirepass", "123456"), ("search.login", "123456"), ("unknown", "hunter2")]
+        {
             let text = differs(name, secret, "7").unwrap();
             assert!(!text.contains(secret), "{text}");
         }
@@ -229,19 +218,9 @@ mod tests {
 
     #[test]
     fn only_a_lower_limit_that_the_data_fills_loses_it() {
-        let node = |used, limit| Profile {
-            room: Room {
-                used,
-                limit,
-                machine: None,
-            },
-            ..with(&[])
-        };
-        let lacks = |master, successor| {
-            node(1_000, successor)
-                .lack_of_room(&node(1_000, master))
-                .is_some()
-        };
+        let node = |used, limit| Profile { room: Room { used, limit, machine: None }, ..with(&[]) };
+        let lacks =
+            |master, successor| node(1_000, successor).lack_of_room(&node(1_000, master)).is_some();
         assert!(lacks(None, Some(500)) && lacks(Some(9_000), Some(1_000)));
         assert!(
             !lacks(Some(1_000), Some(1_000))
@@ -252,13 +231,7 @@ mod tests {
 
     #[test]
     fn what_a_node_does_not_show_is_not_taken_to_be_equal() {
-        let silent = Profile {
-            users: None,
-            ..with(&[])
-        };
-        assert_eq!(
-            silent.differences_from(&with(&[]))[0].severity,
-            Severity::Unknown
-        );
+        let silent = Profile { users: None, ..with(&[]) };
+        assert_eq!(silent.differences_from(&with(&[]))[0].severity, Severity::Unknown);
     }
 }

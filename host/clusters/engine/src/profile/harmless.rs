@@ -46,23 +46,19 @@ const LIMITS: Names = &[
 ];
 
 fn is_among(names: Names, name: &str) -> bool {
-    names
-        .iter()
-        .any(|it| match (it.strip_prefix('*'), it.strip_suffix('*')) {
-            (Some(_), Some(_)) => name.contains(it.trim_matches('*')),
-            (Some(end), None) => name.ends_with(end),
-            (None, Some(start)) => name.starts_with(start),
-            (None, None) => name == *it,
-        })
+    names.iter().any(|it| match (it.strip_prefix('*'), it.strip_suffix('*')) {
+        (Some(_), Some(_)) => name.contains(it.trim_matches('*')),
+        (Some(end), None) => name.ends_with(end),
+        (None, Some(start)) => name.starts_with(start),
+        (None, None) => name == *it,
+    })
 }
 
 /// Whether it does no harm that a master has one value, and its successor another.
 pub(super) fn is_harmless(name: &str, master: &str, successor: &str) -> bool {
     let is_unset = |value| matches!(value, "" | "0");
     let limit = |value: &str| value.parse::<u64>().ok().map(|it| it.wrapping_sub(1));
-    [PLACE, DIAGNOSTICS, TUNING, ROLE]
-        .into_iter()
-        .any(|it| is_among(it, name))
+    [PLACE, DIAGNOSTICS, TUNING, ROLE].into_iter().any(|it| is_among(it, name))
         || is_among(OWN, name) && is_unset(master) == is_unset(successor)
         || is_among(LIMITS, name) && limit(master).is_some_and(|it| Some(it) <= limit(successor))
         || (name, successor) == ("appendonly", "yes")

@@ -30,8 +30,7 @@ impl Redis {
             return Ok(());
         }
         let spoilt = Zeroizing::new([PREFIX, &password].concat());
-        self.execute(node, &["CONFIG", "SET", SETTING, &spoilt])
-            .await
+        self.execute(node, &["CONFIG", "SET", SETTING, &spoilt]).await
     }
 
     pub(crate) async fn restore_password(&self, node: &NodeAccess) -> Result<(), NodeError> {

@@ -61,9 +61,7 @@ impl Redis {
                 state = MigrationState::Running;
                 break;
             }
-            let progress = self
-                .move_slot(transfer, slot, &source, &target, deadline)
-                .await?;
+            let progress = self.move_slot(transfer, slot, &source, &target, deadline).await?;
             keys += progress.keys;
             if !progress.is_whole {
                 state = MigrationState::Running;
@@ -170,15 +168,12 @@ impl Redis {
             size
         };
         // None for a key that has expired or was deleted meanwhile.
-        let sizes: Vec<Option<u64>> = match self
-            .links
-            .within(source, database, keys.iter().map(size))
-            .await
-        {
-            // A user who may not ask moves one key at a time, as if each were huge.
-            Err(NodeError::Refused(_)) => vec![Some(u64::MAX)],
-            sizes => sizes?,
-        };
+        let sizes: Vec<Option<u64>> =
+            match self.links.within(source, database, keys.iter().map(size)).await {
+                // A user who may not ask moves one key at a time, as if each were huge.
+                Err(NodeError::Refused(_)) => vec![Some(u64::MAX)],
+                sizes => sizes?,
+            };
         keys.truncate(batch_size(&sizes));
         let bytes: u64 = sizes.iter().take(keys.len()).flatten().sum();
         let mut migrate = Cmd::new();
@@ -201,9 +196,7 @@ impl Redis {
         let send = async |options: &[&str]| {
             let mut migrate = migrate.clone();
             migrate.arg(options).arg("KEYS").arg(&keys);
-            self.slow_links
-                .within::<(Value,)>(source, database, [migrate])
-                .await
+            self.slow_links.within::<(Value,)>(source, database, [migrate]).await
         };
         // What the source sends before it times out may arrive much later, and must not replace anything then.
         match send(&[]).await {
@@ -227,10 +220,7 @@ impl Redis {
             count.arg("CLUSTER").arg("COUNTKEYSINSLOT").arg(slot);
             count
         };
-        let counts: Vec<u64> = self
-            .links
-            .within(node, database, slots.iter().map(count))
-            .await?;
+        let counts: Vec<u64> = self.links.within(node, database, slots.iter().map(count)).await?;
         Ok(counts.iter().sum())
     }
 }

@@ -69,10 +69,7 @@ impl Redis {
         command.arg("CLUSTER").arg("MIGRATESLOTS");
         command.arg("SLOTSRANGE").arg(first).arg(last);
         command.arg("NODE").arg(transfer.target_id.as_str());
-        self.links
-            .ask::<Value>(&transfer.source, &command)
-            .await
-            .map(drop)
+        self.links.ask::<Value>(&transfer.source, &command).await.map(drop)
     }
 
     /// Refuses a transfer if keys are in a database that the target does not have: they would be lost.
@@ -131,10 +128,7 @@ impl Redis {
         transfer: &Transfer,
     ) -> Result<Option<Migration>, NodeError> {
         let Some(own) = self.atomic_migrations(transfer).await? else {
-            return self
-                .key_by_key(transfer, &transfer.slots.into())
-                .await
-                .map(Some);
+            return self.key_by_key(transfer, &transfer.slots.into()).await.map(Some);
         };
         let status = self.poll_atomic(transfer, &own).await?;
         if status.is_some() {
@@ -155,8 +149,7 @@ impl Redis {
         if let Some(own) = self.atomic_migrations(transfer).await? {
             let mut running = own.iter().filter(|own| !own.is_over());
             if running.any(|own| ours(own, transfer)) {
-                self.execute(&transfer.source, &["CLUSTER", "CANCELSLOTMIGRATIONS"])
-                    .await?;
+                self.execute(&transfer.source, &["CLUSTER", "CANCELSLOTMIGRATIONS"]).await?;
                 return Ok(Stopped::NotYet);
             }
         }
@@ -165,8 +158,7 @@ impl Redis {
         let open = open_slots(transfer, &source, &target);
         let deadline = Instant::now() + SLICE;
         for slot in open.iter() {
-            self.move_slot(transfer, slot, &source, &target, deadline)
-                .await?;
+            self.move_slot(transfer, slot, &source, &target, deadline).await?;
             if Instant::now() > deadline {
                 return Ok(Stopped::NotYet);
             }

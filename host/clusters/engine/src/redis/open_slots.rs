@@ -34,21 +34,11 @@ impl Redis {
             .filter(|it| it.role == Role::Master && it.id != old.id && it.is_there());
         let asked = others.map(|other| async move {
             let access = replica.to(other.addr.as_ref()?);
-            let theirs = timeout(PING, self.view_of(&access, &other.id))
-                .await
-                .ok()?
-                .ok()?;
+            let theirs = timeout(PING, self.view_of(&access, &other.id)).await.ok()?.ok()?;
             let mark = |slot| set_slot(slot, "MIGRATING", &other.id);
-            Some(Vec::from_iter(
-                theirs.me().importing.common(&old.slots).iter().map(mark),
-            ))
+            Some(Vec::from_iter(theirs.me().importing.common(&old.slots).iter().map(mark)))
         });
-        join_all(asked)
-            .await
-            .into_iter()
-            .flatten()
-            .flatten()
-            .collect()
+        join_all(asked).await.into_iter().flatten().flatten().collect()
     }
 
     /// Tells a master who owns the slots that it imports, where their owner has been replaced.
@@ -89,31 +79,21 @@ impl Redis {
         let mut commands = Pipeline::new();
         commands.add_command(set_slot(slot, "NODE", source));
         commands.add_command(set_slot(slot, "IMPORTING", source));
-        self.links
-            .ask_all::<Value>(target, &commands)
-            .await
-            .map(|_| true)
+        self.links.ask_all::<Value>(target, &commands).await.map(|_| true)
     }
 
     /// See [`Engine::reopen`](crate::Engine::reopen).
     pub(super) async fn reopen_slots(&self, transfer: &Transfer) -> Result<u64, NodeError> {
         let (source, target) = self.both_views(transfer).await?;
-        let open = target
-            .me()
-            .importing
-            .common(&transfer.slots.into())
-            .common(&source.me().slots);
+        let open = target.me().importing.common(&transfer.slots.into()).common(&source.me().slots);
         for slot in open.iter() {
-            self.name_source(&transfer.target, &target, slot, &transfer.source_id)
-                .await?;
+            self.name_source(&transfer.target, &target, slot, &transfer.source_id).await?;
         }
         let mut conflicts = 0;
         for slot in open.without(&source.me().migrating).iter() {
             let mut list = command(&["CLUSTER", "GETKEYSINSLOT"]);
-            let moved: Vec<Vec<u8>> = self
-                .slow_links
-                .ask(&transfer.target, list.arg(slot).arg(i32::MAX))
-                .await?;
+            let moved: Vec<Vec<u8>> =
+                self.slow_links.ask(&transfer.target, list.arg(slot).arg(i32::MAX)).await?;
             if moved.is_empty() {
                 continue;
             }
@@ -152,14 +132,9 @@ impl Redis {
                 exist.cmd("EXISTS").arg(key);
             }
             // For a key that it does not have, the source answers with a redirection.
-            let answers: Vec<Value> = self
-                .links
-                .ask_all(&transfer.source, exist.ignore_errors())
-                .await?;
-            for (key, _) in keys
-                .iter()
-                .zip(answers)
-                .filter(|(_, answer)| *answer == Value::Int(1))
+            let answers: Vec<Value> =
+                self.links.ask_all(&transfer.source, exist.ignore_errors()).await?;
+            for (key, _) in keys.iter().zip(answers).filter(|(_, answer)| *answer == Value::Int(1))
             {
                 let mut read = Pipeline::new();
                 read.cmd("DUMP").arg(key).cmd("PTTL").arg(key);
@@ -173,16 +148,10 @@ impl Redis {
                     continue;
                 }
                 let mut keep = Pipeline::new();
-                keep.cmd("ASKING")
-                    .cmd("RESTORE")
-                    .arg([prefix.as_bytes(), key].concat());
+                keep.cmd("ASKING").cmd("RESTORE").arg([prefix.as_bytes(), key].concat());
                 keep.arg(ttl_ms.max(0)).arg(theirs).arg("REPLACE");
-                self.slow_links
-                    .ask_all::<Value>(&transfer.target, &keep)
-                    .await?;
-                self.links
-                    .ask::<Value>(&transfer.source, command(&["DEL"]).arg(key))
-                    .await?;
+                self.slow_links.ask_all::<Value>(&transfer.target, &keep).await?;
+                self.links.ask::<Value>(&transfer.source, command(&["DEL"]).arg(key)).await?;
                 conflicts += 1;
             }
         }
@@ -191,11 +160,5 @@ impl Redis {
 }
 
 fn set_slot(slot: u16, state: &str, node: &NodeId) -> Cmd {
-    command(&[
-        "CLUSTER",
-        "SETSLOT",
-        &slot.to_string(),
-        state,
-        node.as_str(),
-    ])
+    command(&["CLUSTER", "SETSLOT", &slot.to_string(), state, node.as_str()])
 }

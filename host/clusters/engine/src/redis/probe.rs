@@ -57,10 +57,7 @@ impl Redis {
             return Ok(None);
         }
         match self.execute(node, &["PING"]).await {
-            Err(NodeError::Refused(reason)) => Ok(Some(WriteRefusal {
-                reason,
-                is_storage: true,
-            })),
+            Err(NodeError::Refused(reason)) => Ok(Some(WriteRefusal { reason, is_storage: true })),
             answer => answer.map(|()| None),
         }
     }
@@ -78,10 +75,7 @@ fn limit_error(info: &str) -> Option<WriteRefusal> {
     } else {
         return None;
     };
-    Some(WriteRefusal {
-        reason: reason.to_owned(),
-        is_storage: false,
-    })
+    Some(WriteRefusal { reason: reason.to_owned(), is_storage: false })
 }
 
 /// The size of the append-only file, as it would be after a restart.

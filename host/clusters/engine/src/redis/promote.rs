@@ -90,11 +90,7 @@ impl Redis {
             OldMaster::Stuck if !is_decided => Err(replaced_by(addr)),
             OldMaster::Silent | OldMaster::Stuck | OldMaster::Another => {
                 let now = self.view(node).await?;
-                let heir = old
-                    .slots
-                    .iter()
-                    .next()
-                    .and_then(|slot| now.get(now.owner(slot)?));
+                let heir = old.slots.iter().next().and_then(|slot| now.get(now.owner(slot)?));
                 match heir.filter(|heir| heir.id != old.id && heir.id != now.me().id) {
                     Some(heir) => Err(replaced_by(heir.addr.as_ref().unwrap_or(addr))),
                     None => self.force_failover(node).await,
@@ -240,11 +236,8 @@ impl Redis {
                 return elected;
             }
             let now = self.view(node).await?;
-            let follows = now
-                .me()
-                .master
-                .as_ref()
-                .filter(|it| Some(*it) != before.me().master.as_ref());
+            let follows =
+                now.me().master.as_ref().filter(|it| Some(*it) != before.me().master.as_ref());
             if let Some(addr) = follows.and_then(|id| now.get(id)?.addr.as_ref()) {
                 return Err(replaced_by(addr));
             }
@@ -266,9 +259,7 @@ impl Redis {
         time: Duration,
     ) -> Result<Pushed, NodeError> {
         let mut commands = Pipeline::new();
-        commands
-            .add_command(command(&["CLUSTER", "FAILOVER"]))
-            .arg(how);
+        commands.add_command(command(&["CLUSTER", "FAILOVER"])).arg(how);
         for mark in marks {
             commands.add_command(mark);
         }

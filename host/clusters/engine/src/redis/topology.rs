@@ -76,13 +76,11 @@ impl Redis {
         if force {
             self.serves_clients(node).await?;
         }
-        Ok(
-            if [met, followed, placed, forgot].contains(&Pushed::Changed) {
-                Pushed::Changed
-            } else {
-                Pushed::Unchanged
-            },
-        )
+        Ok(if [met, followed, placed, forgot].contains(&Pushed::Changed) {
+            Pushed::Changed
+        } else {
+            Pushed::Unchanged
+        })
     }
 
     /// The view of a node, which must have this id.
@@ -114,8 +112,7 @@ impl Redis {
         for entry in &view.entries {
             let is_needed = view.me().master.as_ref() == Some(&entry.id);
             if !is_needed && !topology.members.iter().any(|member| member.id == entry.id) {
-                self.execute(node, &["CLUSTER", "FORGET", entry.id.as_str()])
-                    .await?;
+                self.execute(node, &["CLUSTER", "FORGET", entry.id.as_str()]).await?;
                 pushed = Pushed::Changed;
             }
         }
@@ -136,8 +133,7 @@ impl Redis {
                 continue;
             }
             if force || topology.removed.contains(&entry.id) {
-                self.execute(node, &["CLUSTER", "FORGET", entry.id.as_str()])
-                    .await?;
+                self.execute(node, &["CLUSTER", "FORGET", entry.id.as_str()]).await?;
                 pushed = Pushed::Changed;
             } else {
                 let addr = entry.addr.as_ref().map_or("?", NodeAddr::as_str);
@@ -167,9 +163,8 @@ impl Redis {
             // Distinct epochs from the start save the masters from resolving collisions.
             // Replicas get the lower ones: Valkey ignores a replica whose master has a lower epoch than it once had.
             let of = |role| topology.members.iter().filter(move |m| m.role == role);
-            let position = of(Role::Slave)
-                .chain(of(Role::Master))
-                .position(|m| m.id == view.me().id);
+            let position =
+                of(Role::Slave).chain(of(Role::Master)).position(|m| m.id == view.me().id);
             let epoch = (position.unwrap_or(0) + 1).to_string();
             let words = ["CLUSTER", "SET-CONFIG-EPOCH", &epoch];
             if let Err(error @ NodeError::Unreachable(_)) = self.execute(node, &words).await {
@@ -325,8 +320,7 @@ impl Redis {
                 && !is_replaced(topology, master, &view);
             // A master that still has slots follows on its own, as soon as it hears who owns them now.
             if known && (me.role == Role::Slave || me.slots.is_empty()) {
-                self.execute(node, &["CLUSTER", "REPLICATE", master.as_str()])
-                    .await?;
+                self.execute(node, &["CLUSTER", "REPLICATE", master.as_str()]).await?;
                 return Ok(Pushed::Changed);
             }
             if Instant::now() > deadline {
@@ -343,10 +337,7 @@ impl Redis {
 
 /// Whether a node follows another node of its own shard, whose master it is to become.
 fn is_own(topology: &Topology, id: &NodeId, view: &GossipView) -> bool {
-    let mut replaced = topology
-        .members
-        .iter()
-        .filter(|member| member.master.as_ref() == Some(id));
+    let mut replaced = topology.members.iter().filter(|member| member.master.as_ref() == Some(id));
     let followed = view.me().master.as_ref();
     // A master that is replaced may be removed before its replica has taken over.
     let is_removed = followed.is_some_and(|master| topology.removed.contains(master));
@@ -361,10 +352,8 @@ fn is_known(topology: &Topology, id: &NodeId) -> bool {
 
 /// Whether one of its replicas has replaced this master, as one node sees it.
 fn is_replaced(topology: &Topology, master: &NodeId, view: &GossipView) -> bool {
-    let mut replicas = topology
-        .members
-        .iter()
-        .filter(|member| member.master.as_ref() == Some(master));
+    let mut replicas =
+        topology.members.iter().filter(|member| member.master.as_ref() == Some(master));
     replicas.any(|member| {
         let entry = view.get(&member.id);
         entry.is_some_and(|entry| !entry.slots.is_empty())

@@ -70,9 +70,7 @@ impl GossipView {
     /// The same view, with `addr` as the address of the node itself. A node that has never met another one
     /// does not know its own address.
     pub(super) fn reached_at(mut self, addr: &NodeAddr) -> Self {
-        self.entries[self.me]
-            .addr
-            .get_or_insert_with(|| addr.clone());
+        self.entries[self.me].addr.get_or_insert_with(|| addr.clone());
         self
     }
 
@@ -161,11 +159,7 @@ fn entry(fields: &[&str]) -> Option<GossipEntry> {
         id: id.parse().ok()?,
         addr: NodeAddr::listed(addr),
         bus_port: bus_port(addr),
-        role: if is(flags, "slave") {
-            Role::Slave
-        } else {
-            Role::Master
-        },
+        role: if is(flags, "slave") { Role::Slave } else { Role::Master },
         is_failing: is(flags, "fail") || is(flags, "fail?"),
         is_connected: *link == "connected",
         is_barred: is(flags, "nofailover"),
@@ -227,10 +221,7 @@ mod tests {
         let slave = view.get(&A.parse().unwrap()).unwrap();
         assert_eq!(slave.role, Role::Slave);
         assert_eq!(slave.master.as_ref().unwrap().as_str(), B);
-        assert_eq!(
-            view.entries[2].addr.as_ref().unwrap().as_str(),
-            "[::1]:30003"
-        );
+        assert_eq!(view.entries[2].addr.as_ref().unwrap().as_str(), "[::1]:30003");
         assert_eq!(view.entries[3].addr, None);
         let bus: Vec<_> = view.entries.iter().map(|entry| entry.bus_port).collect();
         assert_eq!(bus, [Some(31004), Some(31002), Some(31003), None]);

@@ -59,18 +59,13 @@ impl Redis {
                     is_diskless: self.links.setting(node, DISKLESS).await?.as_deref()
                         == Some("yes"),
                 };
-                let changes = vec![
-                    (DELAY, own.encode().to_string()),
-                    (DISKLESS, "yes".to_owned()),
-                ];
+                let changes = vec![(DELAY, own.encode().to_string()), (DISKLESS, "yes".to_owned())];
                 (changes, (max_replicas > 0).then_some(0))
             }
             (Some(own), false) => {
                 let diskless = if own.is_diskless { "yes" } else { "no" };
-                let changes = vec![
-                    (DELAY, own.delay_s.to_string()),
-                    (DISKLESS, diskless.to_owned()),
-                ];
+                let changes =
+                    vec![(DELAY, own.delay_s.to_string()), (DISKLESS, diskless.to_owned())];
                 (changes, Some(own.max_replicas).filter(|it| *it > 0))
             }
             _ => return Ok(()),

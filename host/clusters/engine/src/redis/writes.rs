@@ -21,12 +21,7 @@ impl LastWrites {
     /// Notes a probe, and returns its [`Probe::last_write`].
     pub(super) fn note(&self, addr: &NodeAddr, probe: &Probe) -> Option<u64> {
         let data = probe.lineage.as_ref()?;
-        let state = (
-            probe.process.clone(),
-            data.keys,
-            data.log_bytes,
-            data.unsaved,
-        );
+        let state = (probe.process.clone(), data.keys, data.log_bytes, data.unsaved);
         let mut all = self.0.lock();
         match all.get(addr) {
             Some((known, since)) if *known == state && *since <= probe.sequence => Some(*since),
@@ -53,12 +48,8 @@ impl Redis {
             Ok(writing) => writing.contains(name),
             Err(_) => !NEVER_WRITING.contains(&name.split('|').next().unwrap_or(name)),
         };
-        let sum = |names: [&str; 2]| {
-            names
-                .iter()
-                .filter_map(|it| number::<u64>(&info, it))
-                .sum::<u64>()
-        };
+        let sum =
+            |names: [&str; 2]| names.iter().filter_map(|it| number::<u64>(&info, it)).sum::<u64>();
         Ok(SinceStart {
             writes: command_calls(&info, is_writing),
             dropped_keys: sum(["expired_keys", "evicted_keys"]),

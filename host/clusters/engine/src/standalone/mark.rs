@@ -59,25 +59,14 @@ impl Mark {
         let Some(title) = settings.get(TITLE) else {
             let number = |name| settings.get(name)?.parse::<u64>().ok();
             let (tag, version) = (number(TAG.0)?, number(VERSION.0)?);
-            let stamp = Some(tag)
-                .filter(|tag| *tag >= BASE)
-                .zip(version.checked_sub(BASE));
-            return Some(Self {
-                stamp,
-                is_paused: false,
-                directory,
-                title: None,
-            });
+            let stamp = Some(tag).filter(|tag| *tag >= BASE).zip(version.checked_sub(BASE));
+            return Some(Self { stamp, is_paused: false, directory, title: None });
         };
-        let (ours, theirs): (Vec<_>, Vec<_>) = title
-            .split(' ')
-            .partition(|word| word.starts_with(TITLE_PREFIX));
+        let (ours, theirs): (Vec<_>, Vec<_>) =
+            title.split(' ').partition(|word| word.starts_with(TITLE_PREFIX));
         let stamp = ours.iter().find_map(|word| {
             let (tag, version) = word.strip_prefix(TITLE_PREFIX)?.split_once(':')?;
-            Some((
-                u32::from_str_radix(tag, 16).ok()?.into(),
-                version.parse().ok()?,
-            ))
+            Some((u32::from_str_radix(tag, 16).ok()?.into(), version.parse().ok()?))
         });
         Some(Self {
             stamp,
@@ -91,27 +80,18 @@ impl Mark {
     pub(super) fn commands(&self) -> Vec<Cmd> {
         let set = |name, value: String| command(&["CONFIG", "SET", name, &value]);
         let Some(title) = &self.title else {
-            let (tag, version) = self
-                .stamp
-                .map_or((TAG.1, VERSION.1), |(tag, version)| (tag, BASE + version));
-            return vec![
-                set(TAG.0, tag.to_string()),
-                set(VERSION.0, version.to_string()),
-            ];
+            let (tag, version) =
+                self.stamp.map_or((TAG.1, VERSION.1), |(tag, version)| (tag, BASE + version));
+            return vec![set(TAG.0, tag.to_string()), set(VERSION.0, version.to_string())];
         };
         let mut words = vec![title.clone()];
-        words.extend(
-            self.stamp
-                .map(|(tag, version)| format!("{TITLE_PREFIX}{tag:08x}:{version}")),
-        );
+        words.extend(self.stamp.map(|(tag, version)| format!("{TITLE_PREFIX}{tag:08x}:{version}")));
         words.extend(self.is_paused.then(|| TITLE_FENCED.to_owned()));
         vec![set(TITLE, words.join(" "))]
     }
 
     pub(super) fn set(&mut self, id: &NodeId, version: u64) {
-        self.stamp = u64::from_str_radix(&id.as_str()[..TAG_DIGITS], 16)
-            .ok()
-            .zip(Some(version));
+        self.stamp = u64::from_str_radix(&id.as_str()[..TAG_DIGITS], 16).ok().zip(Some(version));
     }
 
     pub(super) fn clear(&mut self) {
@@ -125,9 +105,7 @@ impl Mark {
     }
 
     pub(super) fn state(&self) -> ClusterState {
-        self.stamp.map_or(ClusterState::Outside, |(_, version)| {
-            ClusterState::At(version)
-        })
+        self.stamp.map_or(ClusterState::Outside, |(_, version)| ClusterState::At(version))
     }
 }
 
@@ -162,10 +140,7 @@ mod tests {
 
     fn read(settings: &[(&str, &str)]) -> Mark {
         Mark::read(
-            &settings
-                .iter()
-                .map(|(name, value)| (name.to_string(), value.to_string()))
-                .collect(),
+            &settings.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect(),
         )
         .unwrap()
     }
@@ -199,17 +174,11 @@ mod tests {
     fn a_node_is_known_by_its_tag_and_without_one_by_its_directory() {
         let probe = |dir, title| {
             let mark = read(&[("dir", dir), (TITLE, title)]);
-            Probe {
-                id: mark.id().parse().ok(),
-                ..Probe::new(mark.state(), Role::Master, 0)
-            }
+            Probe { id: mark.id().parse().ok(), ..Probe::new(mark.state(), Role::Master, 0) }
         };
         let id = probe("/data", "{title} portolan:4000000a:1").id.unwrap();
         let is_itself = |dir, title| check_identity(&id, &probe(dir, title)).is_ok();
-        assert!(is_itself(
-            "/data",
-            "{title} portolan:4000000a:7 portolan:fenced"
-        ));
+        assert!(is_itself("/data", "{title} portolan:4000000a:7 portolan:fenced"));
         assert!(is_itself("/data", "{title}"));
         assert!(!is_itself("/data", "{title} portolan:4000000b:1"));
         assert!(!is_itself("/other", "{title}"));

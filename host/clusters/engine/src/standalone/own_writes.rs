@@ -30,10 +30,7 @@ impl Standalone {
                 Some(shared) => Some(shared)
                     .filter(|_| since_start.was_followed && history.shared_up_to.is_none()),
                 // It knew that it was a replica, and somebody else has promoted it.
-                None => probe
-                    .lineage
-                    .as_ref()
-                    .and_then(|it| Some(it.parent.as_ref()?.1)),
+                None => probe.lineage.as_ref().and_then(|it| Some(it.parent.as_ref()?.1)),
             },
             _ => None,
         };
@@ -67,9 +64,7 @@ impl Standalone {
         let info: String = links.ask(node, &command(&["INFO", "commandstats"])).await?;
         let described: Vec<Value> = links.ask(node, &command(&["COMMAND"])).await?;
         let writing = Vec::from_iter(described.into_iter().filter_map(name_if_writing));
-        Ok(command_calls(&info, |name| {
-            writing.iter().any(|it| it == name)
-        }))
+        Ok(command_calls(&info, |name| writing.iter().any(|it| it == name)))
     }
 }
 

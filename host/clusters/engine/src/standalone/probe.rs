@@ -64,9 +64,7 @@ pub(super) async fn read_while_loading(
     if kind == EngineKind::Kvrocks && field(&info, "loading") == Some("1") {
         return Err(NodeError::Loading);
     }
-    let settings = answers
-        .into_iter()
-        .flat_map(from_redis_value::<HashMap<String, String>>);
+    let settings = answers.into_iter().flat_map(from_redis_value::<HashMap<String, String>>);
     let mark = Mark::read(&settings.flatten().collect()).ok_or_else(|| {
         NodeError::Unsupported("does not show its settings: a replica set needs the command CONFIG, and Redis 6.2 or later".into())
     })?;
@@ -83,9 +81,7 @@ pub(super) async fn read_while_loading(
 
 impl Standalone {
     pub(super) async fn read_state(&self, node: &NodeAccess) -> Result<Probe, NodeError> {
-        let Reading {
-            mut probe, info, ..
-        } = read(self.kind(), self.links(), node).await?;
+        let Reading { mut probe, info, .. } = read(self.kind(), self.links(), node).await?;
         if field(&info, "pubsub_channels") != Some("0") {
             let count = command(&["PUBSUB", "NUMSUB", SENTINEL_CHANNEL]);
             let counted = self.links().ask::<(String, u32)>(node, &count).await;
@@ -101,12 +97,7 @@ impl Standalone {
         &self,
         node: &NodeAccess,
     ) -> Result<bool, NodeError> {
-        Ok(self
-            .links()
-            .setting(node, "slave-read-only")
-            .await?
-            .as_deref()
-            == Some("no"))
+        Ok(self.links().setting(node, "slave-read-only").await?.as_deref() == Some("no"))
     }
 }
 

@@ -42,11 +42,7 @@ const UNLISTING: (usize, Duration) = (20, Duration::from_millis(100));
 #[derive(Clone, Copy)]
 pub(super) enum Change<'a> {
     /// Give it its place in a topology.
-    Apply {
-        id: &'a NodeId,
-        topology: &'a Topology,
-        mode: PushMode,
-    },
+    Apply { id: &'a NodeId, topology: &'a Topology, mode: PushMode },
     /// Keep a Kvrocks replica from its master.
     Hold,
     /// Keep a master from taking writes.
@@ -74,25 +70,16 @@ impl Standalone {
             command(&["CLIENT", "PAUSE", FIRST_PAUSE_MS, "WRITE"]),
             command(&["CLIENT", "SETNAME", CLIENT_NAME]),
         ];
-        let (_, reading) = tokio::join!(
-            link.run(node, first),
-            read_while_loading(self.kind(), &link, node)
-        );
-        let Reading {
-            mut mark,
-            probe,
-            info,
-        } = reading?;
+        let (_, reading) =
+            tokio::join!(link.run(node, first), read_while_loading(self.kind(), &link, node));
+        let Reading { mut mark, probe, info } = reading?;
         check_identity(id, &probe)?;
         if field(&info, "run_id") == process || probe.role == Role::Slave {
             return Ok(());
         }
         mark.is_paused = true;
         let pause = command(&["CLIENT", "PAUSE", RESTART_PAUSE_MS, "WRITE"]);
-        match link
-            .run(node, [pause].into_iter().chain(mark.commands()))
-            .await
-        {
+        match link.run(node, [pause].into_iter().chain(mark.commands())).await {
             // Redis 6 takes the pause while it loads, but not the mark that has a push end it.
             Err(NodeError::Refused(_)) if field(&info, "loading") == Some("1") => {
                 Err(NodeError::Loading)
@@ -111,18 +98,9 @@ impl Standalone {
             let link = NodeConnections::single(CLIENT_NAME, node).await?;
             let changed = async {
                 let Reading { mark, probe, .. } = read(self.kind(), &link, node).await?;
-                let after = Applied {
-                    is_linked: probe.is_linked,
-                    sequence: probe.sequence,
-                };
-                let mut session = Session {
-                    engine: self,
-                    link: &link,
-                    node,
-                    mark,
-                    before: probe,
-                    after,
-                };
+                let after = Applied { is_linked: probe.is_linked, sequence: probe.sequence };
+                let mut session =
+                    Session { engine: self, link: &link, node, mark, before: probe, after };
                 session.run(change).await.map(|()| session.after)
             };
             match Box::pin(changed).await {
@@ -177,17 +155,11 @@ impl Session<'_> {
             && version > topology.version
             && !mode.force
         {
-            return Err(NodeError::Refused(format!(
-                "it has the later version {version}"
-            )));
+            return Err(NodeError::Refused(format!("it has the later version {version}")));
         }
         self.mark.set(id, topology.version);
         let is_held = match topology.master_of(id) {
-            None if topology
-                .members
-                .iter()
-                .any(|it| it.id == *id && it.slots.is_empty()) =>
-            {
+            None if topology.members.iter().any(|it| it.id == *id && it.slots.is_empty()) => {
                 return self.fence().await;
             }
             None => {
@@ -199,11 +171,9 @@ impl Session<'_> {
                 if mode.is_held && matches!(self.engine, Standalone::Kvrocks(_)) {
                     self.follow(HELD).await?;
                 } else if self.before.follows.as_ref() != Some(&master.addr) {
-                    self.follow([master.addr.host(), &master.addr.port().to_string()])
-                        .await?;
+                    self.follow([master.addr.host(), &master.addr.port().to_string()]).await?;
                 }
-                self.require_replicas(topology.min_replicas.and(Some(0)))
-                    .await?;
+                self.require_replicas(topology.min_replicas.and(Some(0))).await?;
                 mode.is_held
             }
         };
@@ -250,8 +220,7 @@ impl Session<'_> {
                 {
                     // A replica that loses its link sleeps for a second, and cannot take over meanwhile.
                     if !self.is_replica(master).await {
-                        self.send([command(&["CLIENT", "KILL", "TYPE", "slave"])])
-                            .await?;
+                        self.send([command(&["CLIENT", "KILL", "TYPE", "slave"])]).await?;
                     }
                     sleep(UNLISTING.1).await;
                     attempts += 1;
@@ -264,10 +233,7 @@ impl Session<'_> {
         }
         // Kvrocks does not report its replication while it loads a full copy.
         if let Ok(now) = replication(&info) {
-            self.after = Applied {
-                is_linked: now.is_linked,
-                sequence: now.sequence,
-            };
+            self.after = Applied { is_linked: now.is_linked, sequence: now.sequence };
         }
         Ok(())
     }
@@ -308,8 +274,7 @@ impl Session<'_> {
                 // The mark must not show a pause that is refused, and a long pause must not begin without its mark.
                 self.send([pause("1")]).await?;
                 self.mark.is_paused = true;
-                self.send([pause(PAUSE_MS)].into_iter().chain(self.mark.commands()))
-                    .await
+                self.send([pause(PAUSE_MS)].into_iter().chain(self.mark.commands())).await
             }
         }
     }
@@ -319,17 +284,12 @@ impl Session<'_> {
         let mut commands = Pipeline::new();
         commands.cmd("CLIENT").arg("ID").cmd("CLIENT").arg("LIST");
         let (own, list): (u64, Vec<u8>) = self.link.ask_all(self.node, &commands).await?;
-        let (name, own, list) = (
-            format!(" name={CLIENT_NAME} "),
-            own.to_string(),
-            String::from_utf8_lossy(&list),
-        );
+        let (name, own, list) =
+            (format!(" name={CLIENT_NAME} "), own.to_string(), String::from_utf8_lossy(&list));
         let sessions = list.lines().filter(|line| line.contains(&name));
         let ids = sessions.filter_map(|line| line.strip_prefix("id=")?.split(' ').next());
-        let kills: Vec<Cmd> = ids
-            .filter(|id| *id != own)
-            .map(|id| command(&["CLIENT", "KILL", "ID", id]))
-            .collect();
+        let kills: Vec<Cmd> =
+            ids.filter(|id| *id != own).map(|id| command(&["CLIENT", "KILL", "ID", id])).collect();
         match kills.is_empty() {
             true => Ok(false),
             false => self.send(kills).await.map(|()| true),

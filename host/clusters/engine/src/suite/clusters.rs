@@ -85,10 +85,7 @@ pub async fn a_planned_failover_keeps_the_data(stage: &dyn Stage) -> ScenarioRes
         resumed.map_err(|error| failure(STEP, format!("resuming: {error}")))?;
     }
     rig.settle(STEP).await.map_err(|error| {
-        failure(
-            STEP,
-            format!("{error}; at first the pushes came to {pushed:?}"),
-        )
+        failure(STEP, format!("{error}; at first the pushes came to {pushed:?}"))
     })?;
     rig.has(STEP, 1, &pairs).await?;
     rig.refuses(STEP, 0, &pairs[0].0).await?;
@@ -149,9 +146,7 @@ pub async fn a_removed_replica_is_forgotten(stage: &dyn Stage) -> ScenarioResult
     rig.settle(STEP).await?;
     until(STEP, async || {
         let topology = stage.engine().topology(&gone.access).await;
-        ensure(STEP, topology == Ok(None), || {
-            format!("it has the topology {topology:?}")
-        })?;
+        ensure(STEP, topology == Ok(None), || format!("it has the topology {topology:?}"))?;
         let inspection = stage.engine().inspect(&gone.access).await;
         let inspection = inspection.map_err(|error| failure(STEP, error))?;
         ensure(STEP, !inspection.in_cluster, || format!("{inspection:?}"))
@@ -161,13 +156,6 @@ pub async fn a_removed_replica_is_forgotten(stage: &dyn Stage) -> ScenarioResult
     tokio::time::sleep(PATIENCE / 15).await;
     rig.settle(STEP).await?;
     let slots = SlotSet::all();
-    let served = rig
-        .topology
-        .members
-        .iter()
-        .map(|member| member.slots.count())
-        .sum::<u16>();
-    ensure(STEP, served == slots.count(), || {
-        "the suite lost slots".into()
-    })
+    let served = rig.topology.members.iter().map(|member| member.slots.count()).sum::<u16>();
+    ensure(STEP, served == slots.count(), || "the suite lost slots".into())
 }

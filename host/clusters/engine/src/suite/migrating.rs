@@ -26,9 +26,7 @@ pub async fn a_migration_carries_slots_and_keys(stage: &dyn Stage) -> ScenarioRe
     let transfer = transfer(&rig, moving);
     start(&rig, &transfer).await?;
     let again = stage.engine().migrate(&transfer).await;
-    ensure(STEP, again.is_ok(), || {
-        format!("asked once more, the source says {again:?}")
-    })?;
+    ensure(STEP, again.is_ok(), || format!("asked once more, the source says {again:?}"))?;
     carry_through(&mut rig, moving).await?;
 
     rig.settle("the topology after a migration").await?;
@@ -37,9 +35,7 @@ pub async fn a_migration_carries_slots_and_keys(stage: &dyn Stage) -> ScenarioRe
     for (key, _) in pairs.iter().take(3) {
         rig.refuses(STEP, SOURCE, key).await?;
         let read = stage.read(rig.access(SOURCE), key).await;
-        ensure(STEP, read.is_err(), || {
-            format!("the source still answers for {key}: {read:?}")
-        })?;
+        ensure(STEP, read.is_err(), || format!("the source still answers for {key}: {read:?}"))?;
         rig.write(STEP, TARGET, key, "written after it").await?;
     }
     Ok(())
@@ -77,16 +73,12 @@ pub async fn a_stopped_migration_leaves_nothing_between(stage: &dyn Stage) -> Sc
         }
     }
     let again = stage.engine().stop(&whole).await;
-    ensure(STEP, again == Ok(Stopped::Yes), || {
-        format!("stopped once more, it says {again:?}")
-    })?;
+    ensure(STEP, again == Ok(Stopped::Yes), || format!("stopped once more, it says {again:?}"))?;
     let at_target = own_slots(&rig, TARGET).await?.common(&moving.into());
     let at_source = own_slots(&rig, SOURCE).await?.common(&moving.into());
     let both = at_target.common(&at_source);
     ensure(STEP, both.is_empty(), || format!("{both} have two owners"))?;
-    let none = SlotSet::from(moving)
-        .without(&at_target)
-        .without(&at_source);
+    let none = SlotSet::from(moving).without(&at_target).without(&at_source);
     ensure(STEP, none.is_empty(), || format!("{none} have no owner"))?;
     if !at_target.is_empty() {
         rig.move_slots(&at_target, SOURCE, TARGET);
@@ -114,8 +106,7 @@ pub async fn a_stopped_migration_leaves_nothing_between(stage: &dyn Stage) -> Sc
             SlotRange::single(hash_slot(&pair.0)).is_some_and(|slot| slot.overlaps(rest))
         };
         let untouched = here.into_iter().skip(3).filter(goes);
-        rig.has(REST, TARGET, &untouched.collect::<Vec<_>>())
-            .await?;
+        rig.has(REST, TARGET, &untouched.collect::<Vec<_>>()).await?;
     }
     Ok(())
 }
@@ -139,9 +130,7 @@ fn transfer(rig: &Rig<'_>, slots: SlotRange) -> Transfer {
 async fn start(rig: &Rig<'_>, transfer: &Transfer) -> ScenarioResult {
     const STEP: &str = "starting a migration";
     let started = rig.stage.engine().migrate(transfer).await;
-    ensure(STEP, started == Ok(Started::Accepted), || {
-        format!("{started:?}")
-    })
+    ensure(STEP, started == Ok(Started::Accepted), || format!("{started:?}"))
 }
 
 /// Completes a migration as the controller does: slots that have moved change their owner in the topology,
@@ -154,17 +143,11 @@ async fn carry_through(rig: &mut Rig<'_>, slots: SlotRange) -> ScenarioResult {
         if Instant::now() > deadline {
             return Err(failure(STEP, format!("{rest} did not arrive in time")));
         }
-        let status = rig
-            .stage
-            .engine()
-            .poll_migration(&transfer(rig, part))
-            .await;
+        let status = rig.stage.engine().poll_migration(&transfer(rig, part)).await;
         let status = status.map_err(|error| failure(STEP, error))?;
         let status = status.ok_or_else(|| failure(STEP, "the source knows of none"))?;
         let is_ours = status.destination == rig.nodes[TARGET].id && status.slots == part;
-        ensure(STEP, is_ours, || {
-            format!("{part} are on their way, not {status:?}")
-        })?;
+        ensure(STEP, is_ours, || format!("{part} are on their way, not {status:?}"))?;
         let moved = match status.state {
             MigrationState::Succeeded => part.into(),
             MigrationState::Running => status.moved,
@@ -188,6 +171,5 @@ async fn own_slots(rig: &Rig<'_>, index: usize) -> ScenarioResult<SlotSet> {
     let topology = topology.map_err(|error| failure(STEP, error))?;
     let mut members = topology.into_iter().flat_map(|topology| topology.members);
     let own = members.find(|member| member.id == rig.nodes[index].id);
-    own.map(|member| member.slots)
-        .ok_or_else(|| failure(STEP, "it does not list itself"))
+    own.map(|member| member.slots).ok_or_else(|| failure(STEP, "it does not list itself"))
 }

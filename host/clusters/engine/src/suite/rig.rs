@@ -46,11 +46,7 @@ impl<'a> Rig<'a> {
             let inspection = inspection.map_err(|error| failure(STEP, error))?;
             let id = inspection.id.unwrap_or_else(NodeId::random);
             let is_alive = true;
-            nodes.push(RigNode {
-                access,
-                id,
-                is_alive,
-            });
+            nodes.push(RigNode { access, id, is_alive });
         }
         let mut members = vec![];
         for (shard, slots) in nodes.chunks(per_shard).zip(even_split(shards)) {
@@ -61,11 +57,7 @@ impl<'a> Rig<'a> {
                     addr: node.access.addr.clone(),
                     role: if is_master { Role::Master } else { Role::Slave },
                     master: (!is_master).then(|| shard[0].id.clone()),
-                    slots: if is_master {
-                        slots.clone()
-                    } else {
-                        SlotSet::default()
-                    },
+                    slots: if is_master { slots.clone() } else { SlotSet::default() },
                 });
             }
         }
@@ -159,10 +151,7 @@ impl<'a> Rig<'a> {
         let topology = engine.topology(&node.access).await;
         let topology = topology.map_err(|error| failure(step, format!("{addr} {error}")))?;
         let topology = topology.ok_or_else(|| failure(step, format!("{addr} is in no cluster")))?;
-        let (found, desired) = (
-            self.of_the_living(&topology),
-            self.of_the_living(&self.topology),
-        );
+        let (found, desired) = (self.of_the_living(&topology), self.of_the_living(&self.topology));
         ensure(step, found == desired, || {
             format!("{addr} has the topology {found:#?} and not {desired:#?}")
         })
@@ -170,11 +159,7 @@ impl<'a> Rig<'a> {
 
     /// The members without dead nodes: the other nodes may report anything about those.
     fn of_the_living(&self, topology: &Topology) -> Vec<TopologyNode> {
-        let dead = |id: &NodeId| {
-            self.nodes
-                .iter()
-                .any(|node| node.id == *id && !node.is_alive)
-        };
+        let dead = |id: &NodeId| self.nodes.iter().any(|node| node.id == *id && !node.is_alive);
         let living = topology.members.iter().filter(|member| !dead(&member.id));
         let mut members: Vec<TopologyNode> = living.cloned().collect();
         members.sort_by(|a, b| a.id.cmp(&b.id));
@@ -239,9 +224,7 @@ impl<'a> Rig<'a> {
         let node = self.access(index);
         until(step, async || {
             let written = self.stage.write(node, key, "stray").await;
-            ensure(step, written.is_err(), || {
-                format!("{} still takes writes to {key}", node.addr)
-            })
+            ensure(step, written.is_err(), || format!("{} still takes writes to {key}", node.addr))
         })
         .await
     }
@@ -291,7 +274,5 @@ pub(super) fn keys_in(slots: &SlotSet, count: usize) -> Vec<(String, String)> {
     let fits =
         |key: &String| SlotRange::single(hash_slot(key)).is_some_and(|slot| slots.contains(slot));
     let keys = (0_u64..).map(|n| format!("key-{n}")).filter(fits);
-    keys.take(count)
-        .map(|key| (key.clone(), format!("value of {key}")))
-        .collect()
+    keys.take(count).map(|key| (key.clone(), format!("value of {key}"))).collect()
 }

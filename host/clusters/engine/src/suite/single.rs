@@ -24,14 +24,8 @@ pub async fn a_fresh_node_is_fit(stage: &dyn Stage) -> ScenarioResult {
     let is_fit = inspection.is_empty && !inspection.in_cluster && inspection.id.is_some() == has_id;
     ensure(STEP, is_fit, || format!("{inspection:?}"))?;
     let topology = stage.engine().topology(&node).await;
-    ensure(STEP, topology == Ok(None), || {
-        format!("it has the topology {topology:?}")
-    })?;
-    stage
-        .engine()
-        .probe(&node)
-        .await
-        .map_err(|error| failure(STEP, error))?;
+    ensure(STEP, topology == Ok(None), || format!("it has the topology {topology:?}"))?;
+    stage.engine().probe(&node).await.map_err(|error| failure(STEP, error))?;
     Ok(())
 }
 
@@ -40,10 +34,7 @@ pub async fn a_wrong_password_is_named(stage: &dyn Stage) -> ScenarioResult {
     const STEP: &str = "a wrong password";
     let node = stage.node().await;
     if node.password.is_none() {
-        return Err(failure(
-            STEP,
-            "the stage has to start its nodes with passwords",
-        ));
+        return Err(failure(STEP, "the stage has to start its nodes with passwords"));
     }
     for password in [Some("another one"), None] {
         let wrong = NodeAccess {
@@ -64,11 +55,7 @@ pub async fn a_wrong_password_is_named(stage: &dyn Stage) -> ScenarioResult {
 pub async fn a_dead_node_is_unreachable_at_once(stage: &dyn Stage) -> ScenarioResult {
     const STEP: &str = "a dead node";
     let node = stage.node().await;
-    stage
-        .engine()
-        .probe(&node)
-        .await
-        .map_err(|error| failure(STEP, error))?;
+    stage.engine().probe(&node).await.map_err(|error| failure(STEP, error))?;
     stage.kill(&node).await;
     for _ in 0..2 {
         let start = Instant::now();
@@ -81,9 +68,7 @@ pub async fn a_dead_node_is_unreachable_at_once(stage: &dyn Stage) -> ScenarioRe
     stage.restart(&node).await;
     super::rig::until(STEP, async || {
         let probe = stage.engine().probe(&node).await;
-        probe
-            .map(drop)
-            .map_err(|error| failure(STEP, format!("after a restart: {error}")))
+        probe.map(drop).map_err(|error| failure(STEP, format!("after a restart: {error}")))
     })
     .await
 }
@@ -97,11 +82,9 @@ pub async fn keys_are_counted(stage: &dyn Stage) -> ScenarioResult {
     rig.fill(STEP, 0, &slots, KEYS).await?;
     let reported = stage.engine().statistics(rig.access(0), &slots).await;
     let reported = reported.map_err(|error| failure(STEP, error))?;
-    ensure(
-        STEP,
-        reported.keys.is_none_or(|keys| keys == KEYS as u64),
-        || format!("{KEYS} keys were written, and {:?} counted", reported.keys),
-    )?;
+    ensure(STEP, reported.keys.is_none_or(|keys| keys == KEYS as u64), || {
+        format!("{KEYS} keys were written, and {:?} counted", reported.keys)
+    })?;
     if !reported.slots.is_empty() {
         let sum: u64 = reported.slots.iter().map(|slot| slot.keys).sum();
         ensure(STEP, sum == KEYS as u64, || {
@@ -111,12 +94,8 @@ pub async fn keys_are_counted(stage: &dyn Stage) -> ScenarioResult {
             let slot = SlotRange::single(counted.slot);
             slot.is_some_and(|slot| slots.contains(slot))
         });
-        ensure(STEP, all_its, || {
-            "slots of other masters are counted".into()
-        })?;
+        ensure(STEP, all_its, || "slots of other masters are counted".into())?;
     }
     let counts = stage.kind() == EngineKind::Redis;
-    ensure(STEP, reported.keys.is_some() || !counts, || {
-        "a Redis counts its keys".into()
-    })
+    ensure(STEP, reported.keys.is_some() || !counts, || "a Redis counts its keys".into())
 }

@@ -94,15 +94,10 @@ mod tests {
 
     fn own_authority(names: &[String], until: i32) -> CertificateDer<'static> {
         let mut params = CertificateParams::new(names).unwrap();
-        params
-            .distinguished_name
-            .push(DnType::CommonName, "db.test");
+        params.distinguished_name.push(DnType::CommonName, "db.test");
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.not_after = date_time_ymd(until, 1, 1);
-        params
-            .self_signed(&KeyPair::generate().unwrap())
-            .unwrap()
-            .into()
+        params.self_signed(&KeyPair::generate().unwrap()).unwrap().into()
     }
 
     fn accepts(trusted: &CertificateDer<'static>, shown: &CertificateDer<'_>, name: &str) -> bool {

@@ -87,11 +87,7 @@ fn follow<T>(
 
 pub(super) fn check_writable(node: &TwinNode, slot: u16) -> Result<(), TwinClientError> {
     let slot = serving(node, slot)?;
-    if node
-        .run
-        .paused_until
-        .is_some_and(|until| Instant::now() < until)
-    {
+    if node.run.paused_until.is_some_and(|until| Instant::now() < until) {
         return Err(TwinClientError::Paused);
     }
     let is_closed = node.run.closed.is_some_and(|closed| closed.overlaps(slot));

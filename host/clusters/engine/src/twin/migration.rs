@@ -42,11 +42,7 @@ impl TwinNetwork {
         if last.is_some_and(|export| export.state == MigrationState::Running) {
             return Ok(Started::Busy);
         }
-        if source
-            .run
-            .closed
-            .is_some_and(|closed| closed.overlaps(slots))
-        {
+        if source.run.closed.is_some_and(|closed| closed.overlaps(slots)) {
             return Ok(Started::AlreadyMigrated);
         }
         let keys = u32::try_from(source.data.count(&slots.into())).unwrap_or(u32::MAX);
@@ -154,10 +150,7 @@ fn send(
     export.state = MigrationState::Succeeded;
     target.data.import(&source.data, export.slots);
     target.run.received.insert(export.slots);
-    target
-        .run
-        .sent
-        .retain(|(sent, _)| !sent.overlaps(export.slots));
+    target.run.sent.retain(|(sent, _)| !sent.overlaps(export.slots));
     if let Some(import) = &mut target.run.import {
         import.state = MigrationState::Succeeded;
     }
@@ -174,9 +167,7 @@ impl TwinNode {
             return Err(NodeError::Refused(reason.into()));
         }
         let export = self.run.export.as_ref();
-        Ok(export
-            .filter(|_| self.role() == Role::Master)
-            .map(Export::report))
+        Ok(export.filter(|_| self.role() == Role::Master).map(Export::report))
     }
 
     /// Whether these slots have arrived here.
@@ -211,11 +202,8 @@ impl TwinNode {
         }
         self.data.clear(slots.into());
         self.run.closed.take_if(|closed| closed.overlaps(slots));
-        self.run.import = Some(SlotImport {
-            slots,
-            from: from.clone(),
-            state: MigrationState::Running,
-        });
+        self.run.import =
+            Some(SlotImport { slots, from: from.clone(), state: MigrationState::Running });
         Ok(())
     }
 

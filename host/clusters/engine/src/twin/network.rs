@@ -71,10 +71,7 @@ impl TwinNetwork {
         let node = self.nodes.get_mut(addr)?;
         let result = change(node);
         if let Some(master) = node.run.link.as_ref().and_then(|link| link.master.clone()) {
-            self.followers
-                .entry(master)
-                .or_default()
-                .insert(addr.clone());
+            self.followers.entry(master).or_default().insert(addr.clone());
         }
         self.settle(addr);
         Some(result)

@@ -26,10 +26,7 @@ pub struct TwinSettings {
 
 impl Default for TwinSettings {
     fn default() -> Self {
-        Self {
-            can_pause: true,
-            compares_histories: false,
-        }
+        Self { can_pause: true, compares_histories: false }
     }
 }
 
@@ -227,10 +224,8 @@ impl TwinNode {
             last_contact_s: link.map(|link| link.heard.elapsed().as_secs()),
             is_held: self.is_held,
             process: Some(self.starts.to_string()),
-            write_refusal: refuses.then(|| WriteRefusal {
-                reason: "its disk is full".into(),
-                is_storage: true,
-            }),
+            write_refusal: refuses
+                .then(|| WriteRefusal { reason: "its disk is full".into(), is_storage: true }),
             ..Probe::new(cluster_state, self.role(), self.data.sequence())
         }
     }

@@ -29,10 +29,7 @@ impl Twin {
         node: &NodeAccess,
         act: impl FnOnce(&mut TwinNode) -> T,
     ) -> Result<T, NodeError> {
-        self.at(node, |network| {
-            network.nodes.get_mut(&node.addr).map(act).ok_or_else(gone)
-        })
-        .await
+        self.at(node, |network| network.nodes.get_mut(&node.addr).map(act).ok_or_else(gone)).await
     }
 
     /// Runs an action at a node, as soon as the node answers.
@@ -102,9 +99,7 @@ impl Engine for Twin {
     }
 
     async fn test_write(&self, node: &NodeAccess, slots: SlotRange) -> Result<(), NodeError> {
-        let taken = self
-            .on(node, |node| check_writable(node, slots.first()))
-            .await?;
+        let taken = self.on(node, |node| check_writable(node, slots.first())).await?;
         taken.map_err(|error| NodeError::Refused(error.to_string()))
     }
 
@@ -152,10 +147,7 @@ impl Engine for Twin {
     }
 
     async fn topology(&self, node: &NodeAccess) -> Result<Option<Topology>, NodeError> {
-        self.on(node, |node| {
-            Some(Topology::clone(&node.membership.as_ref()?.topology))
-        })
-        .await
+        self.on(node, |node| Some(Topology::clone(&node.membership.as_ref()?.topology))).await
     }
 
     async fn compares_histories(&self, node: &NodeAccess) -> Result<bool, NodeError> {
@@ -173,8 +165,7 @@ impl Engine for Twin {
     }
 
     async fn migrate(&self, transfer: &Transfer) -> Result<Started, NodeError> {
-        self.at(&transfer.source, |network| network.migrate(transfer))
-            .await
+        self.at(&transfer.source, |network| network.migrate(transfer)).await
     }
 
     async fn poll_migration(&self, transfer: &Transfer) -> Result<Option<Migration>, NodeError> {
@@ -182,8 +173,7 @@ impl Engine for Twin {
     }
 
     async fn arrival(&self, transfer: &Transfer) -> Result<Arrival, NodeError> {
-        self.on(&transfer.target, |node| node.arrival(transfer.slots))
-            .await
+        self.on(&transfer.target, |node| node.arrival(transfer.slots)).await
     }
 
     async fn abort_import(&self, transfer: &Transfer) -> Result<(), NodeError> {
@@ -197,8 +187,7 @@ impl Engine for Twin {
     }
 
     async fn stop(&self, transfer: &Transfer) -> Result<Stopped, NodeError> {
-        self.at(&transfer.source, |network| Ok(network.stop(transfer)))
-            .await
+        self.at(&transfer.source, |network| Ok(network.stop(transfer))).await
     }
 
     async fn statistics(
@@ -230,10 +219,7 @@ impl Engine for Twin {
     }
 
     async fn reset(&self, node: &NodeAccess) -> Result<(), NodeError> {
-        self.at(node, |network| {
-            network.change(&node.addr, TwinNode::reset).ok_or_else(gone)
-        })
-        .await
+        self.at(node, |network| network.change(&node.addr, TwinNode::reset).ok_or_else(gone)).await
     }
 }
 

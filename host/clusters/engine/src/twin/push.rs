@@ -96,9 +96,6 @@ impl Clusterx for Twin {
         if let Some(until) = busy_until {
             tokio::time::sleep_until(until).await;
         }
-        Ok(Applied {
-            is_linked: after.is_linked,
-            sequence: after.sequence,
-        })
+        Ok(Applied { is_linked: after.is_linked, sequence: after.sequence })
     }
 }

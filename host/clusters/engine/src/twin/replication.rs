@@ -41,11 +41,7 @@ pub(super) struct ReplicaLink {
 
 impl ReplicaLink {
     pub(super) fn new(master: Option<NodeAddr>, from: Instant) -> Self {
-        Self {
-            master,
-            heard: Instant::now(),
-            state: LinkPhase::Connecting(from + CONNECT),
-        }
+        Self { master, heard: Instant::now(), state: LinkPhase::Connecting(from + CONNECT) }
     }
 
     pub(super) fn is_up(&self) -> bool {
@@ -103,10 +99,7 @@ impl TwinNode {
             LinkPhase::Connecting(at) | LinkPhase::Sleeping(at) => Some(match answering {
                 None => LinkPhase::Sleeping(at + RECONNECT),
                 Some(master) if self.can_continue(master) => LinkPhase::Up { feed: master.feed },
-                Some(master) => LinkPhase::Copying {
-                    feed: master.feed,
-                    until: at + FULL_COPY,
-                },
+                Some(master) => LinkPhase::Copying { feed: master.feed, until: at + FULL_COPY },
             }),
         }
     }

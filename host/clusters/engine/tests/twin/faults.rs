@@ -63,18 +63,12 @@ impl Pair {
             master: (position == 1).then(|| self.ids[0].clone()),
             slots: [SlotSet::all(), SlotSet::default()][position].clone(),
         };
-        Topology {
-            version,
-            members: vec![member(0), member(1)],
-            ..Topology::default()
-        }
+        Topology { version, members: vec![member(0), member(1)], ..Topology::default() }
     }
 
     async fn push(&self, position: usize, version: u64) -> Result<Pushed, NodeError> {
         let (node, id) = (&self.nodes[position], &self.ids[position]);
-        self.twin
-            .push(node, id, &self.topology(version), false)
-            .await
+        self.twin.push(node, id, &self.topology(version), false).await
     }
 
     async fn probe(&self, position: usize) -> Result<Probe, NodeError> {
@@ -90,14 +84,8 @@ impl Pair {
 async fn a_node_that_hangs_answers_when_it_goes_on() {
     let pair = Pair::new().await;
     pair.twin.set_hung(pair.master(), true);
-    assert!(
-        timeout(SHORT, pair.probe(0)).await.is_err(),
-        "the caller's patience ends first"
-    );
-    assert_eq!(
-        pair.twin.write(pair.master(), "k", "v"),
-        Err(TwinClientError::NoAnswer)
-    );
+    assert!(timeout(SHORT, pair.probe(0)).await.is_err(), "the caller's patience ends first");
+    assert_eq!(pair.twin.write(pair.master(), "k", "v"), Err(TwinClientError::NoAnswer));
     let asked = async {
         let probe = pair.probe(0);
         let release = async {
@@ -130,10 +118,7 @@ async fn a_lost_push_was_made_or_not() {
     for (lost, then) in [(Lost::Request, 1), (Lost::Answer, 2)] {
         pair.twin.lose_pushes(pair.master(), lost, 1);
         let pushed = pair.push(0, 2).await;
-        assert!(
-            matches!(pushed, Err(NodeError::Unreachable(_))),
-            "{pushed:?}"
-        );
+        assert!(matches!(pushed, Err(NodeError::Unreachable(_))), "{pushed:?}");
         assert_eq!(pair.cluster_state(0).await, ClusterState::At(then));
     }
     assert_eq!(pair.push(0, 2).await, Ok(Pushed::Unchanged));
@@ -149,34 +134,16 @@ async fn a_killed_node_comes_back_with_what_it_had() {
     let pair = Pair::new().await;
     pair.twin.write(pair.master(), "k", "v").unwrap();
     pair.twin.kill(pair.master());
-    assert!(matches!(
-        pair.push(0, 2).await,
-        Err(NodeError::Unreachable(_))
-    ));
-    assert_eq!(
-        pair.twin.value(pair.replica(), "k").as_deref(),
-        Some("v"),
-        "it had arrived"
-    );
+    assert!(matches!(pair.push(0, 2).await, Err(NodeError::Unreachable(_))));
+    assert_eq!(pair.twin.value(pair.replica(), "k").as_deref(), Some("v"), "it had arrived");
     pair.twin.restart(pair.master());
-    assert_eq!(
-        pair.cluster_state(0).await,
-        ClusterState::At(1),
-        "the old topology"
-    );
-    assert_eq!(
-        pair.twin.get(pair.replica(), "k"),
-        Ok(Some("v".to_owned())),
-        "sent on"
-    );
+    assert_eq!(pair.cluster_state(0).await, ClusterState::At(1), "the old topology");
+    assert_eq!(pair.twin.get(pair.replica(), "k"), Ok(Some("v".to_owned())), "sent on");
 
     pair.twin.delete_topology(pair.master());
     pair.twin.restart(pair.master());
     assert_eq!(pair.cluster_state(0).await, ClusterState::Outside);
-    assert_eq!(
-        pair.twin.read(pair.master(), "k"),
-        Err(TwinClientError::NotServed)
-    );
+    assert_eq!(pair.twin.read(pair.master(), "k"), Err(TwinClientError::NotServed));
     pair.push(0, 1).await.unwrap();
     assert_eq!(pair.twin.read(pair.master(), "k"), Ok(Some("v".to_owned())));
 }
@@ -200,19 +167,10 @@ async fn a_replica_lags_as_it_is_told() {
 #[tokio::test(start_paused = true)]
 async fn paused_writes_wait() {
     let pair = Pair::new().await;
-    pair.twin
-        .pause(&pair.nodes[0], Duration::from_secs(60))
-        .await
-        .unwrap();
-    assert_eq!(
-        pair.twin.write(pair.master(), "k", "v"),
-        Err(TwinClientError::Paused)
-    );
+    pair.twin.pause(&pair.nodes[0], Duration::from_secs(60)).await.unwrap();
+    assert_eq!(pair.twin.write(pair.master(), "k", "v"), Err(TwinClientError::Paused));
     pair.twin.resume(&pair.nodes[0]).await.unwrap();
-    assert_eq!(
-        pair.twin.set(pair.replica(), "k", "v").as_ref(),
-        Ok(pair.master())
-    );
+    assert_eq!(pair.twin.set(pair.replica(), "k", "v").as_ref(), Ok(pair.master()));
 }
 
 #[tokio::test(start_paused = true)]
@@ -235,10 +193,7 @@ async fn a_replica_copies_an_emptied_master_after_a_second_unless_it_is_held() {
 #[tokio::test(start_paused = true)]
 async fn a_replica_keeps_diverged_writes_until_it_is_resynchronised_unless_it_compares_histories() {
     for compares_histories in [false, true] {
-        let settings = TwinSettings {
-            compares_histories,
-            ..TwinSettings::default()
-        };
+        let settings = TwinSettings { compares_histories, ..TwinSettings::default() };
         let pair = Pair::with(settings).await;
         let (twin, [master, replica]) = (&pair.twin, &pair.nodes);
         pair.write(&["a", "b"]);
@@ -252,10 +207,7 @@ async fn a_replica_keeps_diverged_writes_until_it_is_resynchronised_unless_it_co
         assert!(twin.is_linked(pair.replica()));
         assert_eq!(pair.agrees(), compares_histories);
 
-        let mark = twin
-            .resync(replica, master, &pair.topology(1))
-            .await
-            .unwrap();
+        let mark = twin.resync(replica, master, &pair.topology(1)).await.unwrap();
         assert_eq!(twin.has_resynced(replica, mark).await, Ok(false));
         sleep(SECOND).await;
         assert_eq!(twin.has_resynced(replica, mark).await, Ok(true));
@@ -267,10 +219,7 @@ async fn a_replica_keeps_diverged_writes_until_it_is_resynchronised_unless_it_co
 async fn a_master_that_is_cut_off_serves_clients_and_its_replica() {
     let pair = Pair::new().await;
     pair.twin.set_cut_off(pair.master(), true);
-    assert!(matches!(
-        pair.probe(0).await,
-        Err(NodeError::Unreachable(_))
-    ));
+    assert!(matches!(pair.probe(0).await, Err(NodeError::Unreachable(_))));
     pair.write(&["a"]);
     let replica = pair.probe(1).await.unwrap();
     assert_eq!((replica.sequence, replica.last_contact_s), (1, Some(0)));

@@ -39,9 +39,7 @@ impl Stage for TwinStage {
     }
 
     async fn read(&self, node: &NodeAccess, key: &str) -> Result<Option<String>, String> {
-        self.0
-            .read(&node.addr, key)
-            .map_err(|error| error.to_string())
+        self.0.read(&node.addr, key).map_err(|error| error.to_string())
     }
 
     async fn kill(&self, node: &NodeAccess) {

@@ -70,10 +70,7 @@ impl RoundInputs<'_> {
     /// Whether slots are moving to a shard.
     fn imports(&self, shard: ProbedShard<'_>) -> bool {
         let mut moving = self.observation.moving.iter();
-        moving.any(|job| {
-            job.ends(self.cluster)
-                .is_some_and(|(_, to)| to == shard.index)
-        })
+        moving.any(|job| job.ends(self.cluster).is_some_and(|(_, to)| to == shard.index))
     }
 
     /// Whether a replica is known to refuse a takeover, or has just failed at one.
@@ -151,11 +148,7 @@ impl RoundPlan {
 
     /// Makes a replica the master. `sequence` is its sequence number.
     fn promote(&mut self, index: usize, replica: &Node, sequence: u64, text: String) {
-        if self
-            .cluster
-            .promote(index, &replica.id, Some(sequence))
-            .is_ok()
-        {
+        if self.cluster.promote(index, &replica.id, Some(sequence)).is_ok() {
             self.events.push((EventKind::Failover, text));
             self.is_urgent = true;
         }
@@ -178,9 +171,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>) -> RoundPlan {
         is_urgent: false,
     };
     note_versions(&mut plan.cluster, seen);
-    let current = cluster
-        .probed(seen)
-        .filter(|it| !inputs.evidence(*it).is_outdated);
+    let current = cluster.probed(seen).filter(|it| !inputs.evidence(*it).is_outdated);
     for shard in current {
         let steps = [
             shortfall::decide,

@@ -50,10 +50,7 @@ pub(super) struct ReplicaHolds {
 
 impl ReplicaHolds {
     pub(super) fn new(nodes: Nodes) -> Self {
-        Self {
-            nodes,
-            holds: Arc::default(),
-        }
+        Self { nodes, holds: Arc::default() }
     }
 
     pub(super) fn holds(&self) -> HoldState {
@@ -81,10 +78,7 @@ impl ReplicaHolds {
     pub(super) async fn fence(&self, cluster: &Cluster, node: &Node) -> Result<(), NodeError> {
         let (engine, access) = self.nodes.reach(cluster, node)?;
         // First: a fence whose answer is lost must be lifted, too.
-        self.holds
-            .lock()
-            .fenced
-            .insert(node.id.clone(), cluster.version);
+        self.holds.lock().fenced.insert(node.id.clone(), cluster.version);
         engine.fence(&access).await
     }
 
@@ -132,13 +126,7 @@ impl ExitWatchers {
         holder: ReplicaHolds,
         wake_up: Arc<Notify>,
     ) -> Self {
-        Self {
-            store,
-            cluster_ref,
-            holder,
-            watchers: BTreeMap::new(),
-            wake_up,
-        }
+        Self { store, cluster_ref, holder, watchers: BTreeMap::new(), wake_up }
     }
 
     /// Starts a watcher for each master that answers and has none.
@@ -167,11 +155,8 @@ impl ExitWatchers {
         let (store, cluster_ref) = (self.store.clone(), self.cluster_ref.clone());
         let (holder, wake_up) = (self.holder.clone(), Arc::clone(&self.wake_up));
         let (master, process) = (master.clone(), probe.process.clone());
-        let (kind, mode, access) = (
-            cluster.engine,
-            cluster.mode,
-            holder.nodes.secrets.access(cluster, &master),
-        );
+        let (kind, mode, access) =
+            (cluster.engine, cluster.mode, holder.nodes.secrets.access(cluster, &master));
         AbortOnDropHandle::new(tokio::spawn(async move {
             let Ok(access) = access else {
                 return;
@@ -179,10 +164,7 @@ impl ExitWatchers {
             let engine = holder.nodes.engines.of(kind, mode);
             let mut closes = 0;
             let cluster = loop {
-                while timeout(RENEW, engine.wait_for_close(&access))
-                    .await
-                    .is_err()
-                {}
+                while timeout(RENEW, engine.wait_for_close(&access)).await.is_err() {}
                 let Ok(Some(stored)) = store.here(&cluster_ref).await else {
                     return;
                 };

@@ -51,12 +51,8 @@ impl SiteLoss<'_> {
         }
         aftermath.hold_elections();
         let cluster_down = aftermath.why_cluster_is_down();
-        let shards = before
-            .shards()
-            .zip(aftermath.cluster.probed(&aftermath.seen));
-        shards
-            .filter_map(|(was, is)| aftermath.outlook(was, is, cluster_down))
-            .collect()
+        let shards = before.shards().zip(aftermath.cluster.probed(&aftermath.seen));
+        shards.filter_map(|(was, is)| aftermath.outlook(was, is, cluster_down)).collect()
     }
 
     fn takes_master_of(self, shard: &Shard) -> bool {
@@ -128,13 +124,9 @@ impl<'a> Aftermath<'a> {
     /// Returns whether the cluster or a node has changed.
     fn round(&mut self, options: &ShardsOptions, moving: &[Job]) -> bool {
         self.now += options.probe_interval();
-        self.health
-            .record_probes(&self.cluster, &self.seen, |_| false, options, self.now);
+        self.health.record_probes(&self.cluster, &self.seen, |_| false, options, self.now);
         let evidence = self.cluster.shards.iter().map(|shard| Evidence {
-            votes: shard
-                .master()
-                .filter(|it| self.health.is_down(&it.id))
-                .map(|_| self.loss.votes),
+            votes: shard.master().filter(|it| self.health.is_down(&it.id)).map(|_| self.loss.votes),
             // Objections that end by themselves are not waited for.
             has_ended: self.loss.takes_master_of(shard),
             ..Evidence::default()
@@ -180,9 +172,7 @@ impl<'a> Aftermath<'a> {
         let shard = &cluster.shards[index];
         let master = shard.master().filter(|_| node.role == Role::Slave);
         probe.role = node.role;
-        probe.follows = master
-            .filter(|_| !cluster.mode.is_sharded())
-            .map(|it| it.addr.clone());
+        probe.follows = master.filter(|_| !cluster.mode.is_sharded()).map(|it| it.addr.clone());
         probe.is_linked = master.is_some() && !self.loss.takes_master_of(shard);
         if probe.cluster_state != ClusterState::Gossip {
             probe.cluster_state = ClusterState::At(cluster.version);
@@ -191,17 +181,8 @@ impl<'a> Aftermath<'a> {
 
     /// How many masters have slots, and how many of them answer.
     fn masters(&self) -> (usize, usize) {
-        let serving = || {
-            self.cluster
-                .probed(&self.seen)
-                .filter(|it| !it.shard.slots.is_empty())
-        };
-        (
-            serving().count(),
-            serving()
-                .filter(|it| matches!(it.master(), Some((_, Ok(_)))))
-                .count(),
-        )
+        let serving = || self.cluster.probed(&self.seen).filter(|it| !it.shard.slots.is_empty());
+        (serving().count(), serving().filter(|it| matches!(it.master(), Some((_, Ok(_))))).count())
     }
 
     /// A majority of the masters of Redis or Valkey replaces the others, whatever Portolan decides.
@@ -279,9 +260,7 @@ impl<'a> Aftermath<'a> {
             left < required as usize && is.nodes().any(|(it, _)| it.is_at(self.loss.site));
         let refusal = cluster_down
             .or(is_short.then_some("it would have fewer replicas than `min-replicas-to-write`"))
-            .or(lost
-                .and(probe.write_refusal.as_ref())
-                .map(|it| it.reason.as_str()));
+            .or(lost.and(probe.write_refusal.as_ref()).map(|it| it.reason.as_str()));
         let obstacle = refusal.map(|reason| {
             Obstacle::new(
                 ObstacleKind::NoWrites,
@@ -299,10 +278,7 @@ impl<'a> Aftermath<'a> {
         if shard.nodes().all(|(node, _)| node.is_at(self.loss.site)) {
             return Obstacle::no_copy(self.loss.site);
         }
-        let refusal = self
-            .refusals
-            .iter()
-            .find(|(index, _)| *index == shard.index);
+        let refusal = self.refusals.iter().find(|(index, _)| *index == shard.index);
         let reason = refusal.map_or("the group would have no quorum", |(_, reason)| reason);
         Obstacle::new(
             ObstacleKind::NoFailover,
@@ -337,11 +313,8 @@ mod tests {
 
     /// Shards of Redis with a master and a replica each. A letter is the site of a node.
     fn placed(mode: ClusterMode, sites: &str) -> Cluster {
-        let mut cluster = Cluster {
-            engine: EngineKind::Redis,
-            mode,
-            ..cluster(sites.len() / 2, 2)
-        };
+        let mut cluster =
+            Cluster { engine: EngineKind::Redis, mode, ..cluster(sites.len() / 2, 2) };
         let nodes = cluster.shards.iter_mut().flat_map(|it| &mut it.nodes);
         for (node, site) in nodes.zip(sites.chars()) {
             (node.placement.site, node.synced_at) = (Some(site.into()), 1);
@@ -360,21 +333,12 @@ mod tests {
         } else {
             ClusterState::At(cluster.version)
         };
-        let seen: Vec<_> = cluster
-            .nodes()
-            .map(|(_, it)| Ok(Probe::new(state, it.role, 100)))
-            .collect();
-        let survey = Survey {
-            cluster,
-            seen: &seen,
-            settings: &vec![settings; seen.len()],
-        };
+        let seen: Vec<_> =
+            cluster.nodes().map(|(_, it)| Ok(Probe::new(state, it.role, 100))).collect();
+        let survey = Survey { cluster, seen: &seen, settings: &vec![settings; seen.len()] };
         let loss = SiteLoss {
             site: "a",
-            votes: DownVotes {
-                down: voters_left,
-                voters: 3,
-            },
+            votes: DownVotes { down: voters_left, voters: 3 },
             election: Duration::ZERO,
         };
         let outlooks = loss.forecast(survey, &[], &[], &ShardsOptions::default());
@@ -402,16 +366,11 @@ mod tests {
         let [master_lost, mut replica_lost] =
             ["ab", "ba"].map(|it| placed(ClusterMode::ReplicaSet, it));
         let none = FailoverSettings::default();
-        let own = FailoverSettings {
-            min_replicas: 1,
-            ..none
-        };
+        let own = FailoverSettings { min_replicas: 1, ..none };
         assert_eq!(without_a(&master_lost, own, 2), [(true, Some(NoWrites))]);
         assert_eq!(without_a(&replica_lost, own, 2), [REFUSES]);
-        (
-            replica_lost.settings.min_replicas_to_write,
-            replica_lost.min_replicas,
-        ) = (Some(1), Some(1));
+        (replica_lost.settings.min_replicas_to_write, replica_lost.min_replicas) =
+            (Some(1), Some(1));
         assert_eq!(without_a(&replica_lost, none, 2), []);
         assert_eq!(without_a(&replica_lost, none, 1), [REFUSES]);
     }

@@ -158,10 +158,7 @@ impl ProbeHistory {
             let (Ok(probe), Some(health)) = (seen, self.nodes.get_mut(&node.id)) else {
                 continue;
             };
-            let known = health
-                .reading
-                .as_ref()
-                .filter(|it| it.process != probe.process);
+            let known = health.reading.as_ref().filter(|it| it.process != probe.process);
             if known.is_some() && !leads(&cluster.shards[index], node) {
                 health.before_restart = known.cloned();
             }
@@ -229,8 +226,7 @@ impl ProbeHistory {
                         }
                         error => format!("{} {error}", node.addr),
                     };
-                    self.events
-                        .extend((!node.is_resting()).then_some((EventKind::NodeDown, text)));
+                    self.events.extend((!node.is_resting()).then_some((EventKind::NodeDown, text)));
                 }
             }
             // The node is alive; it counts neither as down nor as back.
@@ -239,8 +235,7 @@ impl ProbeHistory {
                 health.misses = Streak::default();
                 if std::mem::take(&mut health.is_down) {
                     let text = format!("{} answers again", node.addr);
-                    self.events
-                        .extend((!node.is_resting()).then_some((EventKind::NodeUp, text)));
+                    self.events.extend((!node.is_resting()).then_some((EventKind::NodeUp, text)));
                     // Problems of the node may be reported again.
                     self.reported.clear();
                 }
@@ -277,25 +272,16 @@ impl ProbeHistory {
             let health = self.nodes.entry(node.id.clone()).or_default();
             let is_master = node.role == Role::Master;
             let is_apart = !is_master && !seen.as_ref().is_ok_and(|probe| probe.is_linked);
-            health
-                .appointed
-                .note(node.is_appointed(), self.now, spacing);
-            health
-                .refusals
-                .note(is_master && refuses == Some(true), self.now, spacing);
-            health
-                .stable
-                .note(is_master && refuses == Some(false), self.now, spacing);
-            health
-                .apart
-                .note(is_apart && master.is_some(), self.now, spacing);
+            health.appointed.note(node.is_appointed(), self.now, spacing);
+            health.refusals.note(is_master && refuses == Some(true), self.now, spacing);
+            health.stable.note(is_master && refuses == Some(false), self.now, spacing);
+            health.apart.note(is_apart && master.is_some(), self.now, spacing);
         }
     }
 
     /// Whether an answer comes from the process whose data is known. A master that was restarted may have less.
     pub(super) fn is_trusted(&self, id: &NodeId, probe: &Probe) -> bool {
-        self.reading(id)
-            .is_some_and(|known| known.process == probe.process)
+        self.reading(id).is_some_and(|known| known.process == probe.process)
     }
 
     /// Records the data of a master that was checked, or what a previous leader has stored.
@@ -333,9 +319,7 @@ impl ProbeHistory {
 
     /// Whether a node has missed a probe, and does not count as down yet.
     pub(super) fn suspects_any(&self) -> bool {
-        self.nodes
-            .values()
-            .any(|node| node.misses.count > 0 && !node.is_down)
+        self.nodes.values().any(|node| node.misses.count > 0 && !node.is_down)
     }
 
     /// The number of probes in a row that a node has not answered.
@@ -364,10 +348,7 @@ impl ProbeHistory {
 
     /// Whether a replica was lately chosen as the master, and has not become it.
     pub(super) fn has_failed_takeover(&self, id: &NodeId) -> bool {
-        self.of(id, |node| {
-            node.failed_at
-                .is_some_and(|at| self.now < at + FAILURE_COUNTS)
-        })
+        self.of(id, |node| node.failed_at.is_some_and(|at| self.now < at + FAILURE_COUNTS))
     }
 
     /// The same, since that master has last answered with its data. One that has failed in an earlier outage may have
@@ -404,9 +385,7 @@ impl ProbeHistory {
 
     /// How long a node's sequence number has stood still.
     pub(super) fn idle(&self, id: &NodeId) -> Duration {
-        self.of(id, |node| {
-            node.written_at.map_or(Duration::ZERO, |at| self.now - at)
-        })
+        self.of(id, |node| node.written_at.map_or(Duration::ZERO, |at| self.now - at))
     }
 
     /// A node's sequence number in the answer before the last; none if it has not answered twice.
@@ -437,9 +416,7 @@ impl ProbeHistory {
 
     /// How long ago a node's resynchronisation began, and its mark unless it has failed.
     pub(super) fn resync(&self, id: &NodeId) -> Option<(Duration, Option<u64>)> {
-        self.of(id, |node| {
-            node.resync.map(|(at, mark)| (self.now - at, mark))
-        })
+        self.of(id, |node| node.resync.map(|(at, mark)| (self.now - at, mark)))
     }
 
     /// Records that a node's resynchronisation has begun, or failed to.

@@ -153,9 +153,7 @@ impl<'a> Migrator<'a> {
         if let Some(after) = &outcome.cluster {
             txn = txn.put_guarded(&keys::cluster(cluster_ref), cluster.modified, after);
         }
-        self.store
-            .commit_with(cluster_ref, txn, &outcome.events)
-            .await?;
+        self.store.commit_with(cluster_ref, txn, &outcome.events).await?;
         if let Some(after) = outcome.cluster.filter(|_| outcome.needs_push) {
             self.nodes.push_to_all(cluster_ref, &after, false).await;
         }
@@ -173,20 +171,13 @@ fn apply(next: NextStep, entry: &mut Job, cluster: &Cluster, now_ms: u64) -> Ste
             entry.reason = Some(reason);
             entry.not_before_ms = now_ms + POSTPONE_MS;
         }
-        NextStep::Start {
-            source,
-            was_there,
-            persists,
-            receiver,
-        } => {
+        NextStep::Start { source, was_there, persists, receiver } => {
             let mut started = cluster.clone();
             started.change_node(&source, |node| node.is_volatile |= persists);
             // Even if it is unchanged, so that of this and a requested failover only one is committed.
             outcome.cluster = Some(started);
-            (entry.started_at_ms, entry.reason) = (
-                Some(now_ms),
-                entry.reason.take().filter(|_| entry.attempts > 0),
-            );
+            (entry.started_at_ms, entry.reason) =
+                (Some(now_ms), entry.reason.take().filter(|_| entry.attempts > 0));
             (entry.source, entry.was_there) = (Some(source), was_there);
             entry.receiver = receiver;
             entry.enter(JobState::Starting);
@@ -214,12 +205,7 @@ fn apply(next: NextStep, entry: &mut Job, cluster: &Cluster, now_ms: u64) -> Ste
             entry.progressed(migration.keys, migration.bytes_left);
             entry.reason = entry.is_slow(now_ms).then(|| SLOW.to_owned());
         }
-        NextStep::Move {
-            slots,
-            from,
-            to,
-            keys,
-        } => {
+        NextStep::Move { slots, from, to, keys } => {
             let mut moved = cluster.clone();
             moved.move_slots(&slots, from, to);
             entry.progressed(keys, None);
@@ -234,10 +220,7 @@ fn apply(next: NextStep, entry: &mut Job, cluster: &Cluster, now_ms: u64) -> Ste
                 let is_over = cluster.engine == EngineKind::Redis || entry.slot_only;
                 let state = [JobState::Running, JobState::Done][usize::from(is_over)];
                 entry.enter(state);
-                let text = format!(
-                    "slots {} moved from shard {from} to shard {to}",
-                    entry.slots
-                );
+                let text = format!("slots {} moved from shard {from} to shard {to}", entry.slots);
                 add_event(EventKind::MigrationDone, text);
             } else if !is_target {
                 // The keys were at a third shard: the migration continues from there.
@@ -287,10 +270,7 @@ fn failure(job: &Job) -> String {
     let reason = job.reason.as_deref().unwrap_or("the reason is unknown");
     match job.state {
         JobState::Failed => format!("slots {} are not moved: {reason}", job.slots),
-        _ => format!(
-            "slots {} were not moved in attempt {}: {reason}",
-            job.slots, job.attempts
-        ),
+        _ => format!("slots {} were not moved in attempt {}: {reason}", job.slots, job.attempts),
     }
 }
 

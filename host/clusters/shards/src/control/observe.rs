@@ -99,10 +99,7 @@ impl Observer<'_> {
         // The Sentinel port tells clients of a master that is down, even if nothing can replace it.
         let is_down =
             self.health.is_down(&master.id) && (has_replica || !self.cluster.mode.is_sharded());
-        let restarted = seen
-            .as_ref()
-            .ok()
-            .filter(|it| !self.health.is_trusted(&master.id, it));
+        let restarted = seen.as_ref().ok().filter(|it| !self.health.is_trusted(&master.id, it));
         let is_contested = shard.replicas().any(|(_, seen)| is_master(seen));
         let refuses = self.health.refusals(&master.id) > 0;
         let is_absent = seen.as_ref().is_err_and(|error| error.is_absence());
@@ -119,18 +116,11 @@ impl Observer<'_> {
         let silent = async { is_down && engine.is_silent(&master.addr).await };
         let is_new = restarted.is_some() && self.health.reading(&master.id).is_some();
         let blockers = self.blockers(shard, is_down || refuses || is_new);
-        (
-            evidence.has_ended,
-            evidence.votes,
-            evidence.is_silent,
-            evidence.blockers,
-        ) = tokio::join!(ended, votes, silent, blockers);
+        (evidence.has_ended, evidence.votes, evidence.is_silent, evidence.blockers) =
+            tokio::join!(ended, votes, silent, blockers);
         if is_new && let Ok((_, access)) = self.nodes.reach(self.cluster, master) {
-            evidence.since_start = self
-                .nodes
-                .in_time(self.cluster, engine.since_start(&access))
-                .await
-                .ok();
+            evidence.since_start =
+                self.nodes.in_time(self.cluster, engine.since_start(&access)).await.ok();
         }
         if is_down || is_contested || refuses || restarted.is_some() {
             evidence.views = self.views(shard).await;
@@ -158,15 +148,11 @@ impl Observer<'_> {
     /// Only a replica set needs a new connection for a failover.
     async fn blockers(self, shard: ProbedShard<'_>, is_in_doubt: bool) -> BTreeMap<NodeId, String> {
         let mut asked = vec![];
-        for (node, _) in shard
-            .answering()
-            .filter(|_| is_in_doubt && !self.cluster.mode.is_sharded())
+        for (node, _) in
+            shard.answering().filter(|_| is_in_doubt && !self.cluster.mode.is_sharded())
         {
             asked.push(async move {
-                Some((
-                    node.id.clone(),
-                    self.nodes.blocker(self.cluster, node).await?,
-                ))
+                Some((node.id.clone(), self.nodes.blocker(self.cluster, node).await?))
             });
         }
         join_all(asked).await.into_iter().flatten().collect()
@@ -175,10 +161,7 @@ impl Observer<'_> {
     async fn views(self, shard: ProbedShard<'_>) -> BTreeMap<NodeId, Vec<Peer>> {
         let mut asked = vec![];
         for (node, seen) in shard.nodes() {
-            if seen
-                .as_ref()
-                .is_ok_and(|it| it.cluster_state == ClusterState::Gossip)
-            {
+            if seen.as_ref().is_ok_and(|it| it.cluster_state == ClusterState::Gossip) {
                 asked.push(
                     async move { (node.id.clone(), self.nodes.peers(self.cluster, node).await) },
                 );
@@ -228,10 +211,7 @@ impl Observer<'_> {
             if let Some((_, Some(mark))) = self.health.resync(&node.id)
                 && seen.as_ref().is_ok_and(|probe| probe.is_linked)
                 && let Ok((engine, access)) = self.nodes.reach(self.cluster, node)
-                && self
-                    .nodes
-                    .in_time(self.cluster, engine.has_resynced(&access, mark))
-                    .await
+                && self.nodes.in_time(self.cluster, engine.has_resynced(&access, mark)).await
                     == Ok(true)
             {
                 resynced.insert(node.id.clone());

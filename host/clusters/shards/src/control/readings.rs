@@ -73,10 +73,7 @@ impl Readings {
     /// Whether each master counts the same keys and writes, and has advanced by whole pings: one a second at most.
     fn is_idle_since(&self, earlier: &Self, age: Duration) -> bool {
         let has_only_pinged = |(id, sequence): (&NodeId, &u64)| {
-            let bytes = earlier
-                .masters
-                .get(id)
-                .and_then(|it| sequence.checked_sub(*it));
+            let bytes = earlier.masters.get(id).and_then(|it| sequence.checked_sub(*it));
             self.lineages.contains_key(id)
                 && bytes.is_some_and(|it| {
                     it.is_multiple_of(PING_BYTES) && it / PING_BYTES <= age.as_secs()
@@ -103,12 +100,7 @@ pub(crate) async fn unchecked(
 ) -> Option<String> {
     let readings = Readings::load(store, cluster_ref).await;
     let is_another = readings.processes.get(&master.id)? != probe.process.as_ref()?;
-    is_another.then(|| {
-        format!(
-            "{} was restarted, and its data is being checked",
-            master.addr
-        )
-    })
+    is_another.then(|| format!("{} was restarted, and its data is being checked", master.addr))
 }
 
 /// What was stored last, and when.
@@ -143,9 +135,7 @@ impl StoredReadings {
         let mut readings = Readings::default();
         let is_upgraded = store.is_upgraded();
         let cluster = &stored.document;
-        for (_, master) in cluster
-            .nodes()
-            .filter(|(index, it)| leads(&cluster.shards[*index], it))
+        for (_, master) in cluster.nodes().filter(|(index, it)| leads(&cluster.shards[*index], it))
         {
             let Some(reading) = health.reading(&master.id).cloned() else {
                 continue;
@@ -153,12 +143,8 @@ impl StoredReadings {
             let id = || master.id.clone();
             readings.masters.insert(id(), reading.sequence);
             if is_upgraded {
-                readings
-                    .processes
-                    .extend(reading.process.map(|it| (id(), it)));
-                readings
-                    .lineages
-                    .extend(reading.lineage.map(|it| (id(), it)));
+                readings.processes.extend(reading.process.map(|it| (id(), it)));
+                readings.lineages.extend(reading.lineage.map(|it| (id(), it)));
             }
         }
         let age = self.at.map_or(Duration::MAX, |at| at.elapsed());
@@ -168,11 +154,7 @@ impl StoredReadings {
         // Stored only while the cluster exists: nobody would delete it afterwards.
         let change = Txn::new()
             .guard(Space::Shards, keys::cluster(cluster_ref), stored.modified)
-            .put(
-                Space::Shards,
-                keys::sequences(cluster_ref),
-                encode(&readings),
-            );
+            .put(Space::Shards, keys::sequences(cluster_ref), encode(&readings));
         // If the cluster changes at this moment, the next round stores them.
         if store.commit(change).await.is_ok() {
             (self.readings, self.at) = (readings, Some(Instant::now()));
@@ -209,10 +191,7 @@ mod tests {
         };
         assert!(!is_due(128, 0, EVERY) && is_due(128, 0, EVERY_IF_IDLE));
         assert!(!is_due(128, 1, EVERY / 2) && is_due(128, 1, EVERY));
-        assert!(
-            is_due(127, 0, EVERY) && is_due(1_500, 0, EVERY),
-            "written, then saved"
-        );
+        assert!(is_due(127, 0, EVERY) && is_due(1_500, 0, EVERY), "written, then saved");
         assert!(!is_due(100, 0, Duration::MAX));
         assert!(
             readings(114, None).are_due(&readings(100, None), EVERY),

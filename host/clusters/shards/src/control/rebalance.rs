@@ -29,15 +29,11 @@ pub(super) async fn run(
         if let Err(error) = result {
             // The event tells why. The worker fails only if even that cannot be stored.
             let text = format!("the cluster could not be balanced: {error}");
-            result = shards
-                .store
-                .record(cluster_ref, &[(EventKind::PlanFailed, text)])
-                .await;
+            result = shards.store.record(cluster_ref, &[(EventKind::PlanFailed, text)]).await;
         }
         worker.report(&result);
-        let needed = until_needed(&shards.store, cluster_ref, LOOK, &worker, |it| {
-            it.automatic.is_some()
-        });
+        let needed =
+            until_needed(&shards.store, cluster_ref, LOOK, &worker, |it| it.automatic.is_some());
         ended.run_until_cancelled(needed).await;
     }
 }

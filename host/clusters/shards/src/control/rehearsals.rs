@@ -82,23 +82,11 @@ async fn rehearse_if_due(
     let cluster = shards.store.here(&cluster_ref).await.ok()??.document;
     // Forecasts take the leader's comparison.
     let compares = leads && cluster.has_sites();
-    let rehearsal = shards
-        .nodes
-        .rehearse(&cluster_ref, &cluster, compares)
-        .await;
+    let rehearsal = shards.nodes.rehearse(&cluster_ref, &cluster, compares).await;
     let blockers = rehearsal.blockers.clone();
-    let lasting = blockers
-        .iter()
-        .filter(|it| !it.is_silence || earlier.contains(it));
-    shards
-        .nodes
-        .blockers
-        .set_own(&cluster_ref, lasting.cloned().collect());
-    let probes = shards
-        .nodes
-        .options
-        .with(&cluster.settings)
-        .probe_interval();
+    let lasting = blockers.iter().filter(|it| !it.is_silence || earlier.contains(it));
+    shards.nodes.blockers.set_own(&cluster_ref, lasting.cloned().collect());
+    let probes = shards.nodes.options.with(&cluster.settings).probe_interval();
     let interval = match blockers.is_empty() {
         true => (probes * EVERY.0).min(LONGEST_INTERVAL).max(least),
         false => (probes * EVERY.1).min(LONGEST_INTERVAL),
@@ -115,22 +103,12 @@ async fn rehearse_if_due(
 async fn ask_others(member: &Member, shards: &Shards) {
     loop {
         sleep(LOOK_AGAIN).await;
-        let has_clusters = shards
-            .store
-            .cluster_refs()
-            .await
-            .is_ok_and(|it| !it.is_empty());
-        let others = member
-            .voters()
-            .into_iter()
-            .filter(|id| has_clusters && *id != member.id());
+        let has_clusters = shards.store.cluster_refs().await.is_ok_and(|it| !it.is_empty());
+        let others = member.voters().into_iter().filter(|id| has_clusters && *id != member.id());
         let answers = others.map(|id| async move {
             let answer = member.ask(id, TOPIC, vec![], LOOK_AGAIN).await.ok()?;
             Some((id, serde_json::from_slice(&answer).ok()?))
         });
-        shards
-            .nodes
-            .blockers
-            .set_others(join_all(answers).await.into_iter().flatten().collect());
+        shards.nodes.blockers.set_others(join_all(answers).await.into_iter().flatten().collect());
     }
 }

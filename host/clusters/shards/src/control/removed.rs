@@ -33,9 +33,8 @@ pub(super) async fn run(
 ) {
     while !ended.is_cancelled() {
         worker.report(&Box::pin(try_detach_all(store, nodes, cluster_ref)).await);
-        let needed = until_needed(store, cluster_ref, TRY_AGAIN, &worker, |it| {
-            !it.leaving.is_empty()
-        });
+        let needed =
+            until_needed(store, cluster_ref, TRY_AGAIN, &worker, |it| !it.leaving.is_empty());
         ended.run_until_cancelled(needed).await;
     }
 }
@@ -52,11 +51,7 @@ async fn try_detach_all(
     let mut result = Ok(());
     for node in &stored.document.leaving {
         let detached = match try_detach(store, nodes, cluster_ref, &stored.document, node).await {
-            Ok(true) => {
-                store
-                    .clear_leaving(cluster_ref, std::slice::from_ref(&node.id))
-                    .await
-            }
+            Ok(true) => store.clear_leaving(cluster_ref, std::slice::from_ref(&node.id)).await,
             other => other.map(drop),
         };
         result = result.and(detached);
@@ -90,11 +85,7 @@ async fn try_detach(
             tracing::info!(addr = %node.addr, "detached a removed node");
             Ok(true)
         }
-        Ok(Err(ShardsError::Node {
-            error: NodeError::Unreachable(_),
-            ..
-        }))
-        | Err(_) => Ok(false),
+        Ok(Err(ShardsError::Node { error: NodeError::Unreachable(_), .. })) | Err(_) => Ok(false),
         Ok(Err(error)) => Err(error),
     }
 }

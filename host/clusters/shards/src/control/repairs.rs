@@ -51,11 +51,7 @@ pub(super) struct RepairTasks {
 impl RepairTasks {
     pub(super) fn new(nodes: Nodes, cluster_ref: ClusterRef, holder: ReplicaHolds) -> Self {
         Self {
-            repairer: Repairer {
-                nodes,
-                cluster_ref,
-                holder,
-            },
+            repairer: Repairer { nodes, cluster_ref, holder },
             busy: HashSet::new(),
             tasks: JoinSet::new(),
             pushed: (0, vec![]),
@@ -67,18 +63,14 @@ impl RepairTasks {
     /// Records the results of finished repairs. Returns the nodes that have other content at the `current` version.
     pub(super) fn collect(&mut self, current: u64, health: &mut ProbeHistory) -> Vec<String> {
         let mut differing = vec![];
-        self.interruptions
-            .retain(|(_, version), _| *version == current);
+        self.interruptions.retain(|(_, version), _| *version == current);
         while let Some(done) = self.tasks.try_join_next() {
             // A task that panicked returns no id, so its node stays busy until the next leader.
             let Ok((id, version, outcome)) = done else {
                 continue;
             };
             self.busy.remove(&id);
-            let earlier = self
-                .interruptions
-                .remove(&(id.clone(), version))
-                .unwrap_or(0);
+            let earlier = self.interruptions.remove(&(id.clone(), version)).unwrap_or(0);
             match outcome {
                 RepairResult::UpToDate(was) => {
                     health.record_push(&id, version);
@@ -132,12 +124,8 @@ impl RepairTasks {
         if repairs.is_empty() {
             return;
         }
-        let desired = Arc::new(
-            self.repairer
-                .nodes
-                .desired(&self.repairer.cluster_ref, cluster)
-                .await,
-        );
+        let desired =
+            Arc::new(self.repairer.nodes.desired(&self.repairer.cluster_ref, cluster).await);
         for (node, repair) in repairs {
             self.busy.insert(node.id.clone());
             let (repairer, desired) = (self.repairer.clone(), Arc::clone(&desired));
@@ -194,21 +182,18 @@ impl Repairer {
     }
 
     async fn push(&self, desired: &DesiredTopology, node: &Node, was: &str) -> RepairResult {
-        let (is_interrupted, reason) = match self
-            .nodes
-            .push(&self.cluster_ref, desired, node, false)
-            .await
-        {
-            Ok(Pushed::Unchanged) => return RepairResult::UpToDate(None),
-            Ok(_) => return RepairResult::UpToDate(Some(format!("{} ({was})", node.addr))),
-            // It waits for a migration or a successor, which say why.
-            Err(ShardsError::Unavailable(_)) => return RepairResult::Nothing,
-            Err(ShardsError::Node { error, .. }) => (
-                matches!(error, NodeError::Unreachable(_) | NodeError::Loading),
-                error.to_string(),
-            ),
-            Err(error) => (false, error.to_string()),
-        };
+        let (is_interrupted, reason) =
+            match self.nodes.push(&self.cluster_ref, desired, node, false).await {
+                Ok(Pushed::Unchanged) => return RepairResult::UpToDate(None),
+                Ok(_) => return RepairResult::UpToDate(Some(format!("{} ({was})", node.addr))),
+                // It waits for a migration or a successor, which say why.
+                Err(ShardsError::Unavailable(_)) => return RepairResult::Nothing,
+                Err(ShardsError::Node { error, .. }) => (
+                    matches!(error, NodeError::Unreachable(_) | NodeError::Loading),
+                    error.to_string(),
+                ),
+                Err(error) => (false, error.to_string()),
+            };
         let text = format!(
             "{} is {was} and does not take version {}: {reason}",
             node.addr, desired.cluster.version

@@ -111,9 +111,7 @@ impl<'a> Rounds<'a> {
                 Err(error) => worker.failed(error),
             }
             if let Some(stored) = &self.known {
-                readings
-                    .update(self.store, self.cluster_ref, stored, &self.health)
-                    .await;
+                readings.update(self.store, self.cluster_ref, stored, &self.health).await;
             }
             // The wait for a node that hangs is a part of the interval.
             let due = (began + self.pause(&options)).max(Instant::now() + LEAST_PAUSE);
@@ -189,19 +187,14 @@ impl<'a> Rounds<'a> {
         let Some((mut stored, observation)) = self.observe(&probed, options, began).await? else {
             return Ok(());
         };
-        let differing = self
-            .repairs
-            .collect(stored.document.version, &mut self.health);
+        let differing = self.repairs.collect(stored.document.version, &mut self.health);
         let inputs = RoundInputs {
             cluster: &stored.document,
             observation: &observation,
             health: &self.health,
             options,
             is_upgraded: self.store.is_upgraded(),
-            is_at_level_3: self
-                .store
-                .group
-                .supports(portolan_consensus::Feature::Evidence),
+            is_at_level_3: self.store.group.supports(portolan_consensus::Feature::Evidence),
             // At first for what the last leader has left, and then not in the same round for all clusters.
             compares: self.count == 1
                 || (self.count + stored.created.0).is_multiple_of(COMPARE_EVERY),
@@ -231,8 +224,7 @@ impl<'a> Rounds<'a> {
                 || !self.nodes.reserved.contains(&node.id)
         });
         self.repairs.start(&stored.document, plan.repairs).await;
-        self.exit_watchers
-            .watch(&stored.document, &observation.seen);
+        self.exit_watchers.watch(&stored.document, &observation.seen);
         self.known = Some(stored);
         let events = self.health.take_events();
         if !events.is_empty()
@@ -243,13 +235,7 @@ impl<'a> Rounds<'a> {
         }
         self.keep_answers(&probed, observation.seen, compares).await;
         // The next round decides on what the winner has stored.
-        result.or_else(|error| {
-            if error.is_lost_race() {
-                Ok(())
-            } else {
-                Err(error)
-            }
-        })
+        result.or_else(|error| if error.is_lost_race() { Ok(()) } else { Err(error) })
     }
 
     /// Keeps the probes for the Sentinel port, and for the forecasts of a cluster with sites. Its nodes' settings are read again when it has changed,
@@ -275,10 +261,7 @@ impl<'a> Rounds<'a> {
         };
         self.settings_read_at = probed.modified;
         let reading = |id: &NodeId| self.health.reading(id).cloned();
-        kept.keep(
-            self.cluster_ref,
-            Some(NodeAnswers::new(cluster, seen, settings, reading)),
-        );
+        kept.keep(self.cluster_ref, Some(NodeAnswers::new(cluster, seen, settings, reading)));
     }
 
     /// Stores a decision, after the events that led to it.
@@ -290,10 +273,7 @@ impl<'a> Rounds<'a> {
     ) -> Result<Stored<Cluster>, ShardsError> {
         let earlier = self.health.take_events();
         let all = [&earlier, events].concat();
-        let committed = self
-            .store
-            .amend(self.cluster_ref, stored, after.clone(), &all)
-            .await;
+        let committed = self.store.amend(self.cluster_ref, stored, after.clone(), &all).await;
         if committed.is_err() {
             self.health.restore_events(earlier);
         }
@@ -309,13 +289,8 @@ impl<'a> Rounds<'a> {
         began: Instant,
     ) -> Result<Option<(Stored<Cluster>, RoundProbes)>, ShardsError> {
         let cluster = &probed.document;
-        let vote_requests = VoteRequests::open(
-            &self.store.group,
-            self.cluster_ref,
-            cluster,
-            options,
-            &self.health,
-        );
+        let vote_requests =
+            VoteRequests::open(&self.store.group, self.cluster_ref, cluster, options, &self.health);
         let mut busy = self.holder.holds().pending;
         let mut seen = self.nodes.probe_but(cluster, &busy).await;
         self.health.restore_positions(cluster, &mut seen);
@@ -323,16 +298,13 @@ impl<'a> Rounds<'a> {
         let mut holds = self.holder.holds();
         holds.pending.append(&mut busy);
         let is_busy = |id: &_| holds.pending.contains(id);
-        self.health
-            .record_probes(cluster, &seen, is_busy, options, began);
+        self.health.record_probes(cluster, &seen, is_busy, options, began);
         let down = cluster
             .nodes()
             .zip(&seen)
             .filter(|((_, node), seen)| seen.is_err() && !node.is_resting());
         let up = seen.iter().filter(|seen| seen.is_ok()).count();
-        self.store
-            .metrics
-            .probed(self.cluster_ref, up, down.count());
+        self.store.metrics.probed(self.cluster_ref, up, down.count());
         let observer = Observer {
             nodes: self.nodes,
             cluster,
@@ -347,10 +319,7 @@ impl<'a> Rounds<'a> {
             return Ok(None);
         };
         let same_nodes = |(old, new): (&Shard, &Shard)| {
-            old.nodes
-                .iter()
-                .map(|it| &it.id)
-                .eq(new.nodes.iter().map(|it| &it.id))
+            old.nodes.iter().map(|it| &it.id).eq(new.nodes.iter().map(|it| &it.id))
         };
         let pairs = || cluster.shards.iter().zip(&stored.document.shards);
         if cluster.shards.len() != stored.document.shards.len() || !pairs().all(same_nodes) {
@@ -372,9 +341,5 @@ impl<'a> Rounds<'a> {
 }
 
 fn masters(cluster: &Cluster) -> impl Iterator<Item = &NodeId> {
-    cluster
-        .shards
-        .iter()
-        .filter_map(Shard::master)
-        .map(|master| &master.id)
+    cluster.shards.iter().filter_map(Shard::master).map(|master| &master.id)
 }

@@ -48,16 +48,9 @@ impl VoteRequests {
         let early = suspects.map(|master| {
             let (group, cluster_ref, id) =
                 (Arc::clone(group), cluster_ref.clone(), master.id.clone());
-            let ballot = async move {
-                (
-                    group.votes(&cluster_ref, &id, patience).await,
-                    Instant::now(),
-                )
-            };
-            (
-                master.id.clone(),
-                AbortOnDropHandle::new(tokio::spawn(ballot)),
-            )
+            let ballot =
+                async move { (group.votes(&cluster_ref, &id, patience).await, Instant::now()) };
+            (master.id.clone(), AbortOnDropHandle::new(tokio::spawn(ballot)))
         });
         Self {
             early: parking_lot::Mutex::new(early.collect()),
@@ -72,11 +65,7 @@ impl VoteRequests {
         let early = self.early.lock().remove(master);
         match fresh_majority(early).await {
             Some(votes) => votes,
-            None => {
-                self.group
-                    .votes(&self.cluster_ref, master, self.patience)
-                    .await
-            }
+            None => self.group.votes(&self.cluster_ref, master, self.patience).await,
         }
     }
 }
@@ -105,17 +94,10 @@ pub(super) fn answer(member: &Member, shards: &Arc<Shards>) {
 }
 
 async fn reaches(shards: &Shards, question: ReachRequest) -> Option<bool> {
-    let mut cluster = shards
-        .store
-        .here(&question.cluster_ref)
-        .await
-        .ok()??
-        .document;
+    let mut cluster = shards.store.here(&question.cluster_ref).await.ok()??.document;
     // Its replicas are probed too: they can tell whether it still has its data.
     let is_asked_for = |node: &Node| node.id == question.node;
-    cluster
-        .shards
-        .retain(|shard| shard.nodes.iter().any(is_asked_for));
+    cluster.shards.retain(|shard| shard.nodes.iter().any(is_asked_for));
     let at = cluster.nodes().position(|(_, node)| is_asked_for(node))?;
     let seen = shards.nodes.probe_all(&cluster).await.swap_remove(at);
     Some(!seen.is_err_and(|error| error.is_outage()))

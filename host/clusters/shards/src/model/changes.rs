@@ -24,10 +24,7 @@ impl Cluster {
     ) -> Result<Self, ShardsError> {
         let count = nodes.len();
         if count == 0 {
-            return Err(ShardsError::invalid(
-                "nodes",
-                "a cluster needs at least one node",
-            ));
+            return Err(ShardsError::invalid("nodes", "a cluster needs at least one node"));
         }
         if per_shard == 0 || !count.is_multiple_of(per_shard) {
             return Err(ShardsError::invalid(
@@ -38,17 +35,14 @@ impl Cluster {
                 ),
             ));
         }
-        let shards = u16::try_from(count / per_shard)
-            .ok()
-            .filter(|shards| *shards <= SLOTS)
-            .ok_or_else(|| {
-                ShardsError::invalid("nodes", format!("more shards than the {SLOTS} slots"))
-            })?;
+        let shards =
+            u16::try_from(count / per_shard).ok().filter(|shards| *shards <= SLOTS).ok_or_else(
+                || ShardsError::invalid("nodes", format!("more shards than the {SLOTS} slots")),
+            )?;
         let mut nodes = nodes.into_iter();
-        let shards = even_split(shards).into_iter().map(|slots| Shard {
-            slots,
-            ..new_shard(nodes.by_ref().take(per_shard), 1)
-        });
+        let shards = even_split(shards)
+            .into_iter()
+            .map(|slots| Shard { slots, ..new_shard(nodes.by_ref().take(per_shard), 1) });
         Ok(Self::of(engine, 1, shards.collect()))
     }
 
@@ -90,9 +84,7 @@ impl Cluster {
                     (shard.forks, shard.loss) = (old.forks, old.loss);
                     let master = |nodes: &[Node]| {
                         let mut nodes = nodes.iter();
-                        nodes
-                            .find(|node| node.role == Role::Master)
-                            .map(|node| node.id.clone())
+                        nodes.find(|node| node.role == Role::Master).map(|node| node.id.clone())
                     };
                     if master(&old.nodes) != master(&shard.nodes) {
                         // Its sequence number at that time is unknown.
@@ -150,16 +142,10 @@ impl Cluster {
     /// Adds a shard without slots; the first node is its master.
     pub fn add_shard(&mut self, nodes: Vec<NewNode>) -> Result<(), ShardsError> {
         if nodes.is_empty() {
-            return Err(ShardsError::invalid(
-                "nodes",
-                "a shard needs at least one node",
-            ));
+            return Err(ShardsError::invalid("nodes", "a shard needs at least one node"));
         }
         let version = self.next_version();
-        self.shards.push(Shard {
-            id: self.next_shard,
-            ..new_shard(nodes, version)
-        });
+        self.shards.push(Shard { id: self.next_shard, ..new_shard(nodes, version) });
         self.next_shard += 1;
         self.forget_returned();
         self.version = version;
@@ -231,12 +217,8 @@ impl Cluster {
 
     /// Deletes nodes that are back from the list of removed ones.
     fn forget_returned(&mut self) {
-        let here: HashSet<&NodeId> = self
-            .shards
-            .iter()
-            .flat_map(|shard| &shard.nodes)
-            .map(|node| &node.id)
-            .collect();
+        let here: HashSet<&NodeId> =
+            self.shards.iter().flat_map(|shard| &shard.nodes).map(|node| &node.id).collect();
         self.removed.retain(|id| !here.contains(id));
     }
 
@@ -324,12 +306,8 @@ impl Cluster {
     /// Fences the master of a shard, so that the replica `to` can take over without a loss.
     pub fn begin_handover(&mut self, index: usize, to: &NodeId, timeout_ms: u64, reason: String) {
         self.version = self.next_version();
-        self.shards[index].handover = Some(Handover {
-            to: to.clone(),
-            version: self.version,
-            timeout_ms,
-            reason,
-        });
+        self.shards[index].handover =
+            Some(Handover { to: to.clone(), version: self.version, timeout_ms, reason });
     }
 
     /// Has a master require as many replicas as the operator allows, but no more than follow it. So
@@ -340,10 +318,7 @@ impl Cluster {
             ClusterMode::Sharded => u32::MAX,
             ClusterMode::ReplicaSet => self.shards[index].following(),
         };
-        let allowed = self
-            .settings
-            .min_replicas_to_write
-            .or(self.min_replicas.and(Some(0)));
+        let allowed = self.settings.min_replicas_to_write.or(self.min_replicas.and(Some(0)));
         let required = allowed.map(|allowed| allowed.min(following));
         if required != self.min_replicas {
             self.min_replicas = required;
@@ -398,11 +373,7 @@ fn new_shard(nodes: impl IntoIterator<Item = NewNode>, version: u64) -> Shard {
             Role::Master => version,
             Role::Slave => 0,
         };
-        shard.nodes.push(Node {
-            has_synced: true,
-            synced_at,
-            ..Node::new(node, role)
-        });
+        shard.nodes.push(Node { has_synced: true, synced_at, ..Node::new(node, role) });
     }
     shard
 }
@@ -420,19 +391,10 @@ mod tests {
             assert_eq!(cluster.version, 1);
             assert_eq!(cluster.shards.len(), shards);
             assert!(cluster.shards.iter().all(|s| s.nodes.len() == per_shard));
-            assert!(
-                cluster
-                    .shards
-                    .iter()
-                    .all(|s| s.nodes[0].role == Role::Master)
-            );
+            assert!(cluster.shards.iter().all(|s| s.nodes[0].role == Role::Master));
         }
         let three = cluster(3, 1);
-        let slots: Vec<_> = three
-            .shards
-            .iter()
-            .map(|s| s.slots.ranges()[0].to_string())
-            .collect();
+        let slots: Vec<_> = three.shards.iter().map(|s| s.slots.ranges()[0].to_string()).collect();
         assert_eq!(slots, ["0-5460", "5461-10921", "10922-16383"]);
     }
 
@@ -475,23 +437,14 @@ mod tests {
         let [old, new, _] = [0, 1, 2].map(|place| cluster.shards[0].nodes[place].id.clone());
         assert!(cluster.revert_failover(0, &old).is_none(), "there was none");
         cluster.promote(0, &new, None).unwrap();
-        assert!(
-            cluster.revert_failover(0, &old).is_none(),
-            "it was not appointed"
-        );
+        assert!(cluster.revert_failover(0, &old).is_none(), "it was not appointed");
         assert_eq!(cluster.revert_failover(0, &new).unwrap().id, old);
-        assert_eq!(
-            (cluster.version, cluster.shards[0].is_switching),
-            (3, false)
-        );
+        assert_eq!((cluster.version, cluster.shards[0].is_switching), (3, false));
         cluster.check().unwrap();
 
         cluster.promote(0, &new, None).unwrap();
         cluster.shards[0].is_switching = false;
-        assert!(
-            cluster.revert_failover(0, &new).is_none(),
-            "it has taken over"
-        );
+        assert!(cluster.revert_failover(0, &new).is_none(), "it has taken over");
     }
 
     #[test]

@@ -94,8 +94,7 @@ impl Node {
 
     /// Whether it stands at a site. Names of sites are compared without regard to case.
     pub fn is_at(&self, site: &str) -> bool {
-        self.site()
-            .is_some_and(|own| own.eq_ignore_ascii_case(site))
+        self.site().is_some_and(|own| own.eq_ignore_ascii_case(site))
     }
 
     /// Drains or resumes it. The return of its site leaves it so.

@@ -51,8 +51,7 @@ fn unaccepted<'a>(
     cluster: &'a Cluster,
 ) -> impl Iterator<Item = &'a Difference> {
     let accepted = &cluster.settings.accepted_differences;
-    all.iter()
-        .filter(|it| it.severity == Severity::NoRoom || !accepted.contains(&it.name))
+    all.iter().filter(|it| it.severity == Severity::NoRoom || !accepted.contains(&it.name))
 }
 
 impl Nodes {
@@ -70,10 +69,7 @@ impl Nodes {
         master: &Node,
         replica: &Node,
     ) -> Vec<Difference> {
-        let both = tokio::try_join!(
-            self.profile(cluster, master),
-            self.profile(cluster, replica)
-        );
+        let both = tokio::try_join!(self.profile(cluster, master), self.profile(cluster, replica));
         let all = both.map(|(master, replica)| replica.differences_from(&master));
         Vec::from_iter(unaccepted(&all.unwrap_or_default(), cluster).cloned())
     }
@@ -90,20 +86,14 @@ impl Nodes {
         let replicas = shard.nodes.iter().filter(|it| it.role == Role::Slave);
         let compared = replicas.map(|replica| async move {
             let link = self.link(cluster, shard, seen, replica).await?;
-            let unheard = profile
-                .silence_of(&replica.addr)
-                .filter(|it| *it >= UNHEARD_S);
+            let unheard = profile.silence_of(&replica.addr).filter(|it| *it >= UNHEARD_S);
             Some(Comparison {
                 replica: replica.id.clone(),
                 link: match (link, unheard) {
                     (Link::Live | Link::Slow(_), Some(seconds)) => silent_for(seconds),
                     (link, _) => link,
                 },
-                differences: self
-                    .profile(cluster, replica)
-                    .await
-                    .ok()?
-                    .differences_from(profile),
+                differences: self.profile(cluster, replica).await.ok()?.differences_from(profile),
             })
         });
         Some(join_all(compared).await.into_iter().flatten().collect())
@@ -128,10 +118,7 @@ impl Nodes {
                 break copy;
             }
             if Instant::now() > deadline {
-                let (lag, unit) = (
-                    before.sequence - copy.sequence,
-                    cluster.engine.unit_of_lag(),
-                );
+                let (lag, unit) = (before.sequence - copy.sequence, cluster.engine.unit_of_lag());
                 return Some(Link::Slow(format!(
                     "still lacks {lag} {unit} that its master had a second ago"
                 )));

@@ -19,11 +19,7 @@ impl DesiredTopology {
     /// `moving` are the migrations that are under way.
     pub(crate) fn new(cluster: Cluster, moving: Vec<Job>) -> Self {
         let ranges: Vec<SlotRange> = moving.iter().map(|job| job.slots).collect();
-        Self {
-            topology: topology_of(&cluster, ranges.into()),
-            cluster,
-            moving,
-        }
+        Self { topology: topology_of(&cluster, ranges.into()), cluster, moving }
     }
 
     /// The topology of one node. For a master in a handover, its successor owns its slots already.
@@ -41,10 +37,8 @@ impl DesiredTopology {
             && let Some((index, node)) = self.cluster.nodes().find(|(_, it)| it.id == *id)
         {
             // A replica needs none at first if it takes over.
-            let required = self
-                .cluster
-                .required_replicas(index)
-                .filter(|_| node.role == Role::Master);
+            let required =
+                self.cluster.required_replicas(index).filter(|_| node.role == Role::Master);
             topology.to_mut().min_replicas = required.or(Some(0));
         }
         topology
@@ -53,9 +47,7 @@ impl DesiredTopology {
     /// Whether slots are moving away from the shard of a node.
     pub(crate) fn is_at_source(&self, id: &NodeId) -> bool {
         let sources = self.moving.iter().filter_map(|job| job.ends(&self.cluster));
-        sources
-            .flat_map(|(from, _)| &self.cluster.shards[from].nodes)
-            .any(|it| it.id == *id)
+        sources.flat_map(|(from, _)| &self.cluster.shards[from].nodes).any(|it| it.id == *id)
     }
 
     /// The migration whose slots a master owns in its topology, although their keys may have left. Only the process
@@ -63,9 +55,7 @@ impl DesiredTopology {
     pub(crate) fn sent_by(&self, master: &NodeId) -> Option<&Job> {
         let cluster = &self.cluster;
         let is_source = |job: &&Job| {
-            let source = job
-                .ends(cluster)
-                .and_then(|(from, _)| cluster.shards[from].master());
+            let source = job.ends(cluster).and_then(|(from, _)| cluster.shards[from].master());
             source.is_some_and(|source| source.id == *master)
         };
         let job = self.moving.iter().find(is_source);
@@ -88,14 +78,8 @@ fn topology_of(cluster: &Cluster, migrating: SlotSet) -> Topology {
             id: node.id.clone(),
             addr: node.addr.clone(),
             role: node.role,
-            master: (!is_master)
-                .then(|| shard.master().map(|master| master.id.clone()))
-                .flatten(),
-            slots: if is_master {
-                shard.slots.clone()
-            } else {
-                SlotSet::default()
-            },
+            master: (!is_master).then(|| shard.master().map(|master| master.id.clone())).flatten(),
+            slots: if is_master { shard.slots.clone() } else { SlotSet::default() },
         }
     });
     Topology {
@@ -147,10 +131,7 @@ mod tests {
         let [master, replica] = [0, 1].map(|at| cluster.shards[0].nodes[at].id.clone());
         cluster.begin_handover(0, &replica, 100, String::new());
         let owners = |cluster: &Cluster, id: &NodeId| -> Vec<NodeId> {
-            let members = DesiredTopology::new(cluster.clone(), vec![])
-                .of(id)
-                .members
-                .clone();
+            let members = DesiredTopology::new(cluster.clone(), vec![]).of(id).members.clone();
             let owners = members.into_iter().filter(|it| !it.slots.is_empty());
             owners.map(|member| member.id).collect()
         };

@@ -77,10 +77,7 @@ impl Nodes {
 /// new password alone leaves the links of replicas as they are.
 fn locked_out(shard: ProbedShard<'_>) -> Option<String> {
     let error = shard.master()?.1.as_ref().err()?;
-    let mut links = shard
-        .answering()
-        .map(|(_, probe)| probe.is_linked)
-        .peekable();
+    let mut links = shard.answering().map(|(_, probe)| probe.is_linked).peekable();
     let is_lost = links.peek().is_some() && !links.any(|is_linked| is_linked);
     (is_lost && matches!(error, NodeError::Password(_) | NodeError::InvalidReply(_)))
         .then(|| format!("the other nodes have lost it, and the server at its address {error}"))
@@ -116,10 +113,7 @@ mod tests {
         role: Role,
         sequence: u64,
     ) -> ProbeResult {
-        Ok(Probe {
-            id: id.cloned(),
-            ..Probe::new(cluster_state, role, sequence)
-        })
+        Ok(Probe { id: id.cloned(), ..Probe::new(cluster_state, role, sequence) })
     }
 
     #[test]
@@ -130,17 +124,11 @@ mod tests {
         let judged =
             |id, cluster_state| check_identity(node, says(id, cluster_state, Role::Master, 5));
         assert!(judged(Some(&node.id), ClusterState::Gossip).is_ok());
-        assert!(
-            judged(Some(&other), ClusterState::Outside).is_ok(),
-            "it is told its id"
-        );
+        assert!(judged(Some(&other), ClusterState::Outside).is_ok(), "it is told its id");
         assert!(judged(None, ClusterState::Outside).is_ok());
         for cluster_state in [ClusterState::Gossip, ClusterState::At(7)] {
             let stranger = judged(Some(&other), cluster_state);
-            assert!(
-                matches!(stranger, Err(NodeError::Stranger(_))),
-                "{stranger:?}"
-            );
+            assert!(matches!(stranger, Err(NodeError::Stranger(_))), "{stranger:?}");
         }
     }
 
@@ -155,10 +143,7 @@ mod tests {
         let outside = |sequence| says(None, ClusterState::Outside, Role::Master, sequence);
         assert!(is_empty(outside(0), &replica));
         assert!(is_empty(outside(1), &replica));
-        assert!(
-            !is_empty(outside(90), &replica),
-            "it forgot its cluster alone"
-        );
+        assert!(!is_empty(outside(90), &replica), "it forgot its cluster alone");
         let at = says(None, ClusterState::At(1), Role::Master, 0);
         assert!(!is_empty(at, &replica), "it knows its cluster");
         let fresh = says(None, ClusterState::At(1), Role::Slave, 0);

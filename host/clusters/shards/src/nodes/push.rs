@@ -100,10 +100,7 @@ impl Nodes {
         let (appointed, others): (Vec<&Node>, Vec<&Node>) = nodes.partition(|it| it.is_appointed());
         let mut results = self.push_each(cluster_ref, desired, appointed, force).await;
         results.extend(self.push_each(cluster_ref, desired, others, force).await);
-        let mut push = PushReport {
-            version: cluster.version,
-            ..PushReport::default()
-        };
+        let mut push = PushReport { version: cluster.version, ..PushReport::default() };
         for pushed in results {
             match pushed {
                 Ok(addr) => push.reached.push(addr),
@@ -153,14 +150,9 @@ impl Nodes {
         // Until the other nodes have told it that it is replaced, it takes writes that it then drops.
         let is_deposed = cluster.uses_gossip()
             && node.shared_up_to.is_some()
-            && self
-                .probe(cluster, node)
-                .await
-                .is_ok_and(|it| it.role == Role::Master);
+            && self.probe(cluster, node).await.is_ok_and(|it| it.role == Role::Master);
         let is_paused = is_deposed && engine.pause(&access, DEPOSED_PAUSE).await.is_ok();
-        let pushed = self
-            .give_topology(cluster_ref, desired, node, force)
-            .await?;
+        let pushed = self.give_topology(cluster_ref, desired, node, force).await?;
         if is_paused {
             // The pause ends by itself, too.
             let _ = engine.resume(&access).await;
@@ -182,10 +174,9 @@ impl Nodes {
         };
         match self.probe(cluster, successor).await {
             Ok(probe) if probe.role == Role::Master => Ok(()),
-            _ => Err(ShardsError::Unavailable(format!(
-                "{} has not taken over yet",
-                successor.addr
-            ))),
+            _ => {
+                Err(ShardsError::Unavailable(format!("{} has not taken over yet", successor.addr)))
+            }
         }
     }
 
@@ -213,9 +204,7 @@ impl Nodes {
         // A migration has its own reason to keep the replicas of its source from elections.
         let is_barred =
             node.is_barred() || node.is_kept_from_elections && desired.is_at_source(&node.id);
-        let barred = self
-            .keep_from_elections(cluster_ref, &desired.cluster, node, is_barred)
-            .await;
+        let barred = self.keep_from_elections(cluster_ref, &desired.cluster, node, is_barred).await;
         let push = async |topology: &Topology| {
             let pushed = engine.push(&access, &node.id, topology, force).await;
             pushed.map_err(ShardsError::node(&node.addr))
@@ -228,8 +217,7 @@ impl Nodes {
         let kind = desired.cluster.engine;
         let drops_them = self.drops_writes(&desired.cluster, node).await;
         if strayed.has_topology {
-            self.note_strayed(cluster_ref, node, strayed, drops_them, kind)
-                .await?;
+            self.note_strayed(cluster_ref, node, strayed, drops_them, kind).await?;
             return Ok(Pushed::Changed);
         }
         // A former master takes writes until it is fenced. One that is ahead may refuse the topology, and go on.
@@ -241,19 +229,15 @@ impl Nodes {
                 pushed => return Ok(pushed),
             }
         }
-        self.note_strayed(cluster_ref, node, strayed, drops_them, kind)
-            .await?;
+        self.note_strayed(cluster_ref, node, strayed, drops_them, kind).await?;
         let histories = &mut topology.to_mut().histories;
         let history = histories.iter_mut().find(|history| history.id == node.id);
-        history
-            .into_iter()
-            .for_each(|history| history.is_recorded = true);
+        history.into_iter().for_each(|history| history.is_recorded = true);
         if let Pushed::Strayed(mut last) = push(&topology).await?
             && last.sequence > strayed.sequence
         {
             last.writes = last.sequence - strayed.sequence;
-            self.note_strayed(cluster_ref, node, last, drops_them, kind)
-                .await?;
+            self.note_strayed(cluster_ref, node, last, drops_them, kind).await?;
         }
         Ok(Pushed::Changed)
     }
@@ -269,9 +253,7 @@ impl Nodes {
         if !cluster.uses_gossip() || !is_barred && !node.is_kept_from_elections {
             return Ok(());
         }
-        self.probe(cluster, node)
-            .await
-            .map_err(ShardsError::node(&node.addr))?;
+        self.probe(cluster, node).await.map_err(ShardsError::node(&node.addr))?;
         let note = || {
             self.store.update(cluster_ref, |cluster| {
                 cluster.change_node(&node.id, |node| node.is_kept_from_elections = is_barred);
@@ -281,10 +263,7 @@ impl Nodes {
         if !node.is_kept_from_elections {
             let peers = self.peers(cluster, node).await;
             // The operator's own setting stays.
-            if !peers
-                .iter()
-                .any(|peer| peer.id == node.id && !peer.is_barred)
-            {
+            if !peers.iter().any(|peer| peer.id == node.id && !peer.is_barred) {
                 return Ok(());
             }
             note().await?;
@@ -345,11 +324,7 @@ impl Nodes {
             // over has acknowledged none since: what it has is the rest of an import.
             if node.synced_at > 0 && !cluster.shards[index].has_handed_over(now) {
                 let cause = format!("only {addr} has them, and another node is the master");
-                events.push(writes_lost(
-                    index,
-                    &format!("up to {writes} writes"),
-                    &cause,
-                ));
+                events.push(writes_lost(index, &format!("up to {writes} writes"), &cause));
             }
             cluster.change_node(&node.id, |node| {
                 node.needs_resync |= !drops_them;
@@ -432,10 +407,7 @@ impl Nodes {
                 engine.withhold(&access, false).await?;
             }
             if cluster.min_replicas > Some(0) && node.role == Role::Master {
-                let unfenced = Topology {
-                    min_replicas: Some(0),
-                    ..desired.topology.clone()
-                };
+                let unfenced = Topology { min_replicas: Some(0), ..desired.topology.clone() };
                 engine.push(&access, &node.id, &unfenced, false).await?;
             }
             match cluster.mode.is_sharded() {

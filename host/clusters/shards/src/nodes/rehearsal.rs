@@ -47,10 +47,7 @@ impl Rehearsal {
 
     /// How a replica compares with its master, if both have answered.
     pub fn comparison_of(&self, replica: &NodeId) -> Option<&Comparison> {
-        self.comparisons
-            .iter()
-            .flatten()
-            .find(|it| it.replica == *replica)
+        self.comparisons.iter().flatten().find(|it| it.replica == *replica)
     }
 
     /// Whether all nodes have answered, and nothing was wrong.
@@ -60,10 +57,7 @@ impl Rehearsal {
         let replicas = cluster.nodes().count() - cluster.shards.len();
         self.blockers.is_empty()
             && self.answered.len() > replicas
-            && self
-                .comparisons
-                .iter()
-                .all(|all| all.len() == replicas && all.iter().all(is_equal))
+            && self.comparisons.iter().all(|all| all.len() == replicas && all.iter().all(is_equal))
     }
 }
 
@@ -74,9 +68,7 @@ pub(crate) struct Rehearsals(Arc<Mutex<HashMap<ClusterRef, Arc<Rehearsal>>>>);
 impl Rehearsals {
     pub(crate) fn recent(&self, cluster_ref: &ClusterRef) -> Option<Arc<Rehearsal>> {
         let all = self.0.lock();
-        let valid = VALID
-            .0
-            .max(VALID.1 * all.len().try_into().unwrap_or(u32::MAX));
+        let valid = VALID.0.max(VALID.1 * all.len().try_into().unwrap_or(u32::MAX));
         all.get(cluster_ref).filter(|it| it.age() < valid).cloned()
     }
 
@@ -113,11 +105,7 @@ impl Blocker {
             }
             error => error.to_string(),
         };
-        Some(Self {
-            node: node.id.clone(),
-            text,
-            is_silence: error.is_absence(),
-        })
+        Some(Self { node: node.id.clone(), text, is_silence: error.is_absence() })
     }
 }
 
@@ -125,10 +113,7 @@ impl Nodes {
     /// Why a node refuses to take part in a failover now. One that is slow to answer has not refused.
     pub(crate) async fn blocker(&self, cluster: &Cluster, node: &Node) -> Option<String> {
         let (engine, access) = self.reach(cluster, node).ok()?;
-        let error = self
-            .in_time(cluster, engine.rehearse(&access))
-            .await
-            .err()?;
+        let error = self.in_time(cluster, engine.rehearse(&access)).await.err()?;
         let blocker = Blocker::of(node, &error).filter(|it| !it.is_silence)?;
         Some(format!("{} {}", node.addr, blocker.text))
     }
@@ -153,10 +138,7 @@ impl Nodes {
             blockers: blockers.concat(),
             comparisons,
         });
-        self.rehearsals
-            .0
-            .lock()
-            .insert(cluster_ref.clone(), Arc::clone(&rehearsal));
+        self.rehearsals.0.lock().insert(cluster_ref.clone(), Arc::clone(&rehearsal));
         rehearsal
     }
 
@@ -166,9 +148,8 @@ impl Nodes {
         cluster: &Cluster,
         nodes: &[Node],
     ) -> (Vec<NodeId>, Vec<Blocker>) {
-        let present = nodes
-            .iter()
-            .filter(|it| !matches!(it.outage, Some(Outage::Down | Outage::Stranger)));
+        let present =
+            nodes.iter().filter(|it| !matches!(it.outage, Some(Outage::Down | Outage::Stranger)));
         let tried = present.map(|node| async move {
             let login = async {
                 let (engine, access) = self.reach(cluster, node)?;
@@ -188,10 +169,7 @@ impl Nodes {
         for (replica, login) in &logins {
             let Some(login) = login else { continue };
             for (master, _) in logins.iter().filter(|(it, _)| it.id != replica.id) {
-                let attempt = NodeAccess {
-                    addr: master.addr.clone(),
-                    ..login.clone()
-                };
+                let attempt = NodeAccess { addr: master.addr.clone(), ..login.clone() };
                 let known = verdicts.iter().find(|(it, _)| *it == attempt);
                 let verdict = match known {
                     Some((_, verdict)) => verdict.clone(),
@@ -210,18 +188,11 @@ impl Nodes {
                     _ => continue,
                 };
                 let text = format!("could not follow {}, which {cause}", master.addr);
-                blockers.push(Blocker {
-                    node: replica.id.clone(),
-                    text,
-                    is_silence: false,
-                });
+                blockers.push(Blocker { node: replica.id.clone(), text, is_silence: false });
                 break;
             }
         }
-        (
-            logins.iter().map(|(it, _)| it.id.clone()).collect(),
-            blockers,
-        )
+        (logins.iter().map(|(it, _)| it.id.clone()).collect(), blockers)
     }
 
     async fn admits(
@@ -275,10 +246,7 @@ impl Blockers {
             }
         }
         let own = found.own.get(cluster_ref).into_iter().flatten();
-        texts.extend(
-            own.filter(|it| it.node == *node)
-                .map(|it| (&it.text, it.text.clone())),
-        );
+        texts.extend(own.filter(|it| it.node == *node).map(|it| (&it.text, it.text.clone())));
         texts.into_values().collect()
     }
 }

@@ -21,10 +21,6 @@ impl ReservedNodes {
     }
 
     pub(crate) fn contains(&self, id: &NodeId) -> bool {
-        self.0
-            .lock()
-            .iter()
-            .filter_map(Weak::upgrade)
-            .any(|ids| ids.contains(id))
+        self.0.lock().iter().filter_map(Weak::upgrade).any(|ids| ids.contains(id))
     }
 }

@@ -68,10 +68,9 @@ impl MoveChecks<'_> {
         let master = master.ok_or_else(|| format!("shard {shard} has no master"))?;
         match self.seen.get(&master.id) {
             Some(Ok(_)) => Ok(()),
-            Some(Err(error)) => Err(format!(
-                "the master of shard {shard}: {}: {error}",
-                master.addr
-            )),
+            Some(Err(error)) => {
+                Err(format!("the master of shard {shard}: {}: {error}", master.addr))
+            }
             None => Err(format!("the master of shard {shard} was not probed")),
         }
     }

@@ -41,14 +41,8 @@ pub(crate) struct SnapshotInputs<'a> {
 pub(crate) fn snapshot(cluster: &Cluster, around: &SnapshotInputs<'_>) -> policy::Snapshot {
     let shards = cluster.shards.iter().zip(0..).map(|(shard, index)| {
         let mut labels = shard.traits.labels.clone();
-        let (site, sites) = (
-            shard.master_site().map(str::to_owned),
-            Vec::from_iter(shard.sites()),
-        );
-        labels.extend(
-            site.clone()
-                .map(|site| ("portolan/master-site".to_owned(), site)),
-        );
+        let (site, sites) = (shard.master_site().map(str::to_owned), Vec::from_iter(shard.sites()));
+        labels.extend(site.clone().map(|site| ("portolan/master-site".to_owned(), site)));
         labels.extend((!sites.is_empty()).then(|| ("portolan/sites".to_owned(), sites.join(","))));
         policy::Shard {
             id: shard.id,
@@ -110,10 +104,7 @@ fn seed(version: u64) -> u64 {
 }
 
 fn range(range: SlotRange) -> policy::SlotRange {
-    policy::SlotRange {
-        first: range.first(),
-        last: range.last(),
-    }
+    policy::SlotRange { first: range.first(), last: range.last() }
 }
 
 fn ranges(slots: &SlotSet) -> Vec<policy::SlotRange> {
@@ -147,9 +138,8 @@ fn nodes(cluster: &Cluster, around: &SnapshotInputs<'_>) -> Vec<policy::Node> {
     let nodes = cluster.nodes().map(|(index, node)| {
         let master = cluster.shards[index].master();
         let at = master.and_then(|master| sequence(&master.id));
-        let behind = at
-            .zip(sequence(&node.id))
-            .map(|(master, replica)| master.saturating_sub(replica));
+        let behind =
+            at.zip(sequence(&node.id)).map(|(master, replica)| master.saturating_sub(replica));
         let load = around.sample.first.get(&node.id);
         policy::Node {
             id: node.id.to_string(),
@@ -181,10 +171,8 @@ fn statistics(cluster: &Cluster, sample: &LoadSample) -> Vec<policy::SlotStatist
             continue;
         };
         let keys: u64 = load.slots.iter().map(|slot| slot.keys).sum();
-        let bytes_per_key = load
-            .data_bytes
-            .filter(|_| keys > 0)
-            .map(|bytes| bytes as f64 / keys as f64);
+        let bytes_per_key =
+            load.data_bytes.filter(|_| keys > 0).map(|bytes| bytes as f64 / keys as f64);
         let count = f64::from(shard.slots.count());
         let ops_per_slot = load.ops_per_second.map(|ops| ops / count);
         if load.slots.is_empty() {
@@ -193,9 +181,7 @@ fn statistics(cluster: &Cluster, sample: &LoadSample) -> Vec<policy::SlotStatist
                 policy::SlotStatistics {
                     range: range(*slots),
                     keys: None,
-                    bytes: load
-                        .data_bytes
-                        .map(|bytes| (bytes as f64 * share / count) as u64),
+                    bytes: load.data_bytes.map(|bytes| (bytes as f64 * share / count) as u64),
                     ops_per_second: ops_per_slot.map(|ops| ops * share),
                     cpu_usec_per_second: None,
                     network_bytes_per_second: None,
@@ -204,11 +190,8 @@ fn statistics(cluster: &Cluster, sample: &LoadSample) -> Vec<policy::SlotStatist
             continue;
         }
         let second = sample.second.get(&master.id);
-        let second: HashMap<u16, &SlotStatistics> = second
-            .iter()
-            .flat_map(|load| &load.slots)
-            .map(|slot| (slot.slot, slot))
-            .collect();
+        let second: HashMap<u16, &SlotStatistics> =
+            second.iter().flat_map(|load| &load.slots).map(|slot| (slot.slot, slot)).collect();
         for first in &load.slots {
             let then = second.get(&first.slot);
             let rate = |of: fn(&SlotStatistics) -> Option<u64>| {
@@ -303,10 +286,7 @@ mod tests {
         assert_eq!(slot.network_bytes_per_second, None);
         assert_eq!(slot.ops_per_second, Some(1.0));
         assert_eq!(shown.active.len(), 1);
-        assert_eq!(
-            (shown.active[0].from_shard, shown.active[0].to_shard),
-            (0, 1)
-        );
+        assert_eq!((shown.active[0].from_shard, shown.active[0].to_shard), (0, 1));
         assert_eq!(shown.recent.len(), 1);
         assert_eq!(shown.excluded.len(), 1);
         assert_ne!(seed(1), seed(2));

@@ -49,9 +49,7 @@ impl NewNodes {
     ) -> Result<(), ShardsError> {
         let mut nodes: BTreeMap<_, _> = nodes.collect();
         for (addr, placement) in &self.placement {
-            let addr: NodeAddr = addr
-                .parse()
-                .map_err(ShardsError::invalid_name("placement"))?;
+            let addr: NodeAddr = addr.parse().map_err(ShardsError::invalid_name("placement"))?;
             placement.check()?;
             let node = nodes.get_mut(&addr).ok_or_else(|| {
                 ShardsError::invalid("placement", format!("{addr} is none of the nodes"))
@@ -132,11 +130,7 @@ impl Shards {
         if mode.is_sharded() && request.spread.unwrap_or(has_sites) {
             nodes = spread(nodes, per_shard);
         }
-        let mut cluster = Cluster {
-            mode,
-            sealed_tls,
-            ..Cluster::lay_out(kind, nodes, per_shard)?
-        };
+        let mut cluster = Cluster { mode, sealed_tls, ..Cluster::lay_out(kind, nodes, per_shard)? };
         if !mode.is_sharded() {
             // Until the first push, each of them is a master.
             for replica in &mut cluster.shards[0].nodes[1..] {
@@ -147,10 +141,7 @@ impl Shards {
         let nodes = cluster.nodes().map(|(_, node)| node).collect();
         let mut warnings = self.nodes.warnings(&cluster, nodes).await;
         warnings.extend(self.rehearse_new(&cluster_ref, &cluster).await);
-        Ok(PushReport {
-            warnings,
-            ..self.nodes.push_to_all(&cluster_ref, &cluster, false).await
-        })
+        Ok(PushReport { warnings, ..self.nodes.push_to_all(&cluster_ref, &cluster, false).await })
     }
 
     /// Rehearses a failover in a cluster that was just stored, and returns a warning for each failure.
@@ -164,10 +155,7 @@ impl Shards {
         blockers.retain(|it| !it.is_silence);
         let warnings = blockers.iter().filter_map(|blocker| {
             let (_, node) = cluster.nodes().find(|(_, it)| it.id == blocker.node)?;
-            Some(format!(
-                "a failover would not work: {} {}",
-                node.addr, blocker.text
-            ))
+            Some(format!("a failover would not work: {} {}", node.addr, blocker.text))
         });
         let warnings = warnings.collect();
         self.nodes.blockers.set_own(cluster_ref, blockers);
@@ -212,12 +200,7 @@ impl Shards {
         reveal: bool,
     ) -> Result<ClusterView, ShardsError> {
         let (mut view, cluster) = self.viewed(namespace, name, reveal).await?;
-        self.look(
-            &parse_cluster(namespace, name, "cluster")?,
-            &mut view,
-            &cluster,
-        )
-        .await;
+        self.look(&parse_cluster(namespace, name, "cluster")?, &mut view, &cluster).await;
         Ok(view)
     }
 
@@ -239,13 +222,11 @@ impl Shards {
         let answering = cluster.nodes().zip(&seen).filter(|(_, seen)| seen.is_ok());
         let answering: Vec<&Node> = answering.map(|((_, node), _)| node).collect();
         if let Some(tls) = &mut view.tls {
-            tls.certificates
-                .extend(self.node_certificates(cluster, &answering).await);
+            tls.certificates.extend(self.node_certificates(cluster, &answering).await);
         }
         view.warnings = self.nodes.warnings(cluster, answering).await;
         view.warnings.extend(sentinels_warning(&seen));
-        view.warnings
-            .extend(unknown_replicas_warning(cluster_ref, cluster, &seen).await);
+        view.warnings.extend(unknown_replicas_warning(cluster_ref, cluster, &seen).await);
     }
 
     /// One shard of a cluster.
@@ -361,12 +342,8 @@ impl Shards {
 
 /// The warning for nodes that Sentinels watch.
 pub(super) fn sentinels_warning(seen: &[ProbeResult]) -> Option<String> {
-    let count = seen
-        .iter()
-        .flatten()
-        .map(|probe| probe.sentinels)
-        .max()
-        .filter(|count| *count > 0)?;
+    let count =
+        seen.iter().flatten().map(|probe| probe.sentinels).max().filter(|count| *count > 0)?;
     Some(format!(
         "Sentinels still act on its nodes ({count} connected), and may undo a failover: stop them once the clients ask Portolan"
     ))

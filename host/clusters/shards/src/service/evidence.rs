@@ -33,9 +33,8 @@ impl Shards {
             let last = last.filter(|it| {
                 it.version == cluster.version && (it.comparisons.is_some() || !compares)
             });
-            let is_due = last
-                .as_ref()
-                .is_none_or(|it| afresh && (are_few || !it.is_clean(cluster)));
+            let is_due =
+                last.as_ref().is_none_or(|it| afresh && (are_few || !it.is_clean(cluster)));
             if is_due && spent < NODES_AT_ONCE {
                 spent += size(cluster);
                 due.push(async move {
@@ -53,9 +52,6 @@ impl Shards {
 
     /// Whether this member, as the leader, would replace a master of a cluster by itself.
     pub fn fails_over(&self, cluster: &Cluster) -> bool {
-        self.nodes
-            .options
-            .with(&cluster.settings)
-            .automatic_failover
+        self.nodes.options.with(&cluster.settings).automatic_failover
     }
 }

@@ -70,11 +70,7 @@ impl FailoverRequest {
 }
 
 fn or_default(ms: u64, default: Duration) -> Duration {
-    if ms == 0 {
-        default
-    } else {
-        Duration::from_millis(ms)
-    }
+    if ms == 0 { default } else { Duration::from_millis(ms) }
 }
 
 /// A failover that was checked, with the cluster that it is based on.
@@ -132,19 +128,12 @@ impl Shards {
         if !shard.shard.is_followed_by(theirs) {
             return Err(failover.not_following());
         }
-        let has_lost = shard
-            .shard
-            .loss
-            .as_ref()
-            .is_some_and(|it| it.kept_by.is_some());
+        let has_lost = shard.shard.loss.as_ref().is_some_and(|it| it.kept_by.is_some());
         let mut differences = vec![];
         if here.is_ok() {
             differences = self.nodes.objections(&cluster, master, replica).await;
         }
-        if let Some(worst) = differences
-            .first()
-            .filter(|it| it.severity == Severity::NoRoom)
-        {
+        if let Some(worst) = differences.first().filter(|it| it.severity == Severity::NoRoom) {
             return Err(ShardsError::Conflict(format!(
                 "{} {}; nothing was changed",
                 replica.addr, worst.text
@@ -177,9 +166,8 @@ impl Shards {
                 let held = theirs
                     .is_held
                     .then(|| format!("{} is still kept from its master", replica.addr));
-                if let Some(reason) = unchecked(&self.store, &cluster_ref, master, ours)
-                    .await
-                    .or(held)
+                if let Some(reason) =
+                    unchecked(&self.store, &cluster_ref, master, ours).await.or(held)
                 {
                     return Err(ShardsError::Conflict(format!(
                         "{reason}; nothing was changed: try again"
@@ -192,9 +180,8 @@ impl Shards {
             }
         };
         differences.retain(|it| it.severity == Severity::Differs);
-        let warnings = differences
-            .iter()
-            .map(|it| format!("the new master {} {}", replica.addr, it.text));
+        let warnings =
+            differences.iter().map(|it| format!("the new master {} {}", replica.addr, it.text));
         pushed.warnings.extend(warnings);
         Ok((replica.id.clone(), pushed))
     }
@@ -210,9 +197,7 @@ impl Shards {
             if !cluster.mode.is_sharded() && node.role == Role::Slave && seen.is_ok() {
                 asked.push(async move {
                     let blocker = self.nodes.blocker(cluster, node).await?;
-                    *seen = Err(NodeError::Unsupported(format!(
-                        "cannot take over: {blocker}"
-                    )));
+                    *seen = Err(NodeError::Unsupported(format!("cannot take over: {blocker}")));
                     Some(blocker)
                 });
             }
@@ -272,10 +257,7 @@ impl Failover<'_> {
                 after.change_node(&node.id, |now| now.version_ahead = node.version_ahead);
             }
             let events = change(&mut after)?;
-            Ok(store
-                .amend(self.cluster_ref, &now, after, &events)
-                .await?
-                .document)
+            Ok(store.amend(self.cluster_ref, &now, after, &events).await?.document)
         })
         .await
     }
@@ -293,17 +275,13 @@ impl Failover<'_> {
             // It gives up nothing, so it can replace the new master from the first moment.
             cluster.change_node(&self.master.id, |node| node.has_synced = true);
         }
-        let (given_up, lost) = had
-            .map(|had| given_up(cluster.engine, self.index, had, sequence))
-            .unwrap_or_default();
+        let (given_up, lost) =
+            had.map(|had| given_up(cluster.engine, self.index, had, sequence)).unwrap_or_default();
         let text = format!(
             "{} takes over shard {} from {}, as requested{given_up}",
             self.replica.addr, self.index, self.master.addr
         );
-        Ok([(EventKind::Failover, text)]
-            .into_iter()
-            .chain(lost)
-            .collect())
+        Ok([(EventKind::Failover, text)].into_iter().chain(lost).collect())
     }
 
     /// Replaces a master that is down, or has less than the replica.
@@ -311,10 +289,7 @@ impl Failover<'_> {
         let Shards { store, nodes, .. } = self.shards;
         let mut readings = stored_readings(store, self.cluster_ref).await.into_iter();
         let known = readings.find(|(id, _)| *id == self.master.id);
-        let (sequence, had) = (
-            theirs.sequence,
-            known.and_then(|(_, it)| it.goal_for(theirs)),
-        );
+        let (sequence, had) = (theirs.sequence, known.and_then(|(_, it)| it.goal_for(theirs)));
         let after = self.commit(|cluster| {
             let loss = cluster.shards[self.index].loss.as_ref();
             if loss.is_some_and(|loss| loss.kept_by.is_some()) {
@@ -325,30 +300,24 @@ impl Failover<'_> {
             }
             self.promote(cluster, sequence, Some(had))
         });
-        let pushed = nodes
-            .push_to_all(self.cluster_ref, &after.await?, false)
-            .await;
+        let pushed = nodes.push_to_all(self.cluster_ref, &after.await?, false).await;
         self.has_taken_over(pushed).await
     }
 
     /// Has Redis or Valkey nodes change their roles: the master pauses its writes until the replica has them.
     async fn let_nodes_hand_over(self) -> Result<PushReport, ShardsError> {
         let nodes = &self.shards.nodes;
-        let (ours, theirs) = self
-            .wait_until(|ours, theirs| theirs.sequence >= ours.sequence)
-            .await?;
+        let (ours, theirs) =
+            self.wait_until(|ours, theirs| theirs.sequence >= ours.sequence).await?;
         let is_behind = theirs.sequence < ours.sequence;
         let had = is_behind.then_some(Some(ours.sequence));
-        let after = self
-            .commit(|cluster| self.promote(cluster, theirs.sequence, had))
-            .await?;
+        let after = self.commit(|cluster| self.promote(cluster, theirs.sequence, had)).await?;
         if is_behind {
             let access = nodes.secrets.access(&after, self.replica)?;
             // If this fails, the push tries the other way, and says why that fails.
             let _ = nodes.engine(&after).take_over(&access).await;
         }
-        self.has_taken_over(nodes.push_to_all(self.cluster_ref, &after, false).await)
-            .await
+        self.has_taken_over(nodes.push_to_all(self.cluster_ref, &after, false).await).await
     }
 
     /// Checks that a replica has taken over. If not, the old master stays the master. A node of a sharded cluster of
@@ -368,10 +337,7 @@ impl Failover<'_> {
         if probe.is_ok_and(|probe| probe.role == Role::Master) {
             return Ok(pushed);
         }
-        let failed = pushed
-            .failed
-            .iter()
-            .find(|failed| failed.addr == replica.addr);
+        let failed = pushed.failed.iter().find(|failed| failed.addr == replica.addr);
         let reason = failed.map_or("it is still a replica", |failed| &failed.reason);
         let text = format!(
             "{} has not taken over shard {index}, and {} is still its master: {reason}",
@@ -380,10 +346,7 @@ impl Failover<'_> {
         let reverted = self.shards.store.update(self.cluster_ref, |cluster| {
             // Clients may have been sent to one that a round has confirmed meanwhile.
             let is_open = uses_gossip || cluster.nodes().any(|(_, it)| it.is_appointed());
-            match is_open
-                .then(|| cluster.revert_failover(index, &replica.id))
-                .flatten()
-            {
+            match is_open.then(|| cluster.revert_failover(index, &replica.id)).flatten() {
                 Some(_) => Ok(vec![(EventKind::FailoverRefused, text.clone())]),
                 None => Err(ShardsError::Conflict(format!(
                     "{} has not taken over: {reason}; check which node is the master now",
@@ -396,9 +359,7 @@ impl Failover<'_> {
             // That lifts the fence.
             self.shards
                 .nodes
-                .push_to(self.cluster_ref, &after, false, |it| {
-                    it.id == self.master.id
-                })
+                .push_to(self.cluster_ref, &after, false, |it| it.id == self.master.id)
                 .await;
         }
         Err(ShardsError::Conflict(text))
@@ -455,11 +416,7 @@ impl Failover<'_> {
 }
 
 fn roles(cluster: &Cluster, index: usize) -> impl Iterator<Item = (&NodeId, &NodeAddr, Role)> {
-    let nodes = cluster
-        .shards
-        .get(index)
-        .into_iter()
-        .flat_map(|it| &it.nodes);
+    let nodes = cluster.shards.get(index).into_iter().flat_map(|it| &it.nodes);
     nodes.map(|node| (&node.id, &node.addr, node.role))
 }
 
@@ -468,10 +425,7 @@ fn preferred<'a>(shard: ProbedShard<'a>, id: &str) -> Result<(&'a Node, &'a Prob
     let at = "preferred_node_id";
     let id: NodeId = id.parse().map_err(ShardsError::invalid_name(at))?;
     let (node, seen) = shard.node(&id).ok_or_else(|| {
-        ShardsError::invalid(
-            at,
-            format!("no node of shard {} has the id {id}", shard.index),
-        )
+        ShardsError::invalid(at, format!("no node of shard {} has the id {id}", shard.index))
     })?;
     if node.role == Role::Master {
         let text = format!("{} is the master already", node.addr);
@@ -491,9 +445,7 @@ fn preferred<'a>(shard: ProbedShard<'a>, id: &str) -> Result<(&'a Node, &'a Prob
         );
         return Err(ShardsError::invalid(at, text));
     }
-    let probe = seen
-        .as_ref()
-        .map_err(|error| ShardsError::node(&node.addr)(error.clone()))?;
+    let probe = seen.as_ref().map_err(|error| ShardsError::node(&node.addr)(error.clone()))?;
     Ok((node, probe))
 }
 
@@ -514,9 +466,8 @@ fn chosen<'a>(
     {
         return Ok(preferred);
     }
-    let mut replicas = shard
-        .replicas()
-        .filter_map(|(node, seen)| Some((node, seen.as_ref().ok()?)));
+    let mut replicas =
+        shard.replicas().filter_map(|(node, seen)| Some((node, seen.as_ref().ok()?)));
     let found = replicas.find(|(node, probe)| match &best {
         Ok((best, _)) => best.id == node.id,
         Err(_) => master_answers && !node.needs_resync && !is_barred(node, probe, views),

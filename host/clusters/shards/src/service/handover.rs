@@ -15,23 +15,16 @@ impl Failover<'_> {
     /// `before` is the master's probe. A master that can pause is paused as well, so that its clients wait instead
     /// of being sent back and forth.
     pub(super) async fn hand_over(self, before: &Probe) -> Result<PushReport, ShardsError> {
-        let Self {
-            cluster_ref,
-            master,
-            replica,
-            request,
-            ..
-        } = self;
+        let Self { cluster_ref, master, replica, request, .. } = self;
         let nodes = &self.shards.nodes;
         self.keeps_its_keys().await?;
         let mut can_fence = self.shards.store.is_upgraded();
         let access = nodes.secrets.access(self.cluster, master)?;
         let engine = nodes.engine(self.cluster);
         let paused = match self.cluster.mode {
-            ClusterMode::Sharded => engine
-                .pause(&access, request.pause_timeout())
-                .await
-                .map(|()| true),
+            ClusterMode::Sharded => {
+                engine.pause(&access, request.pause_timeout()).await.map(|()| true)
+            }
             // Its fence is the pause, and has to outlast this request if the master misses its demotion.
             ClusterMode::ReplicaSet => {
                 can_fence = self.prepare_fence().await?;
@@ -56,13 +49,9 @@ impl Failover<'_> {
                 false => self.switch_unfenced().await?,
             };
             // The successor first: the old master sends its clients there.
-            let first = nodes
-                .push_to(cluster_ref, &after, false, |it| it.id == replica.id)
-                .await;
+            let first = nodes.push_to(cluster_ref, &after, false, |it| it.id == replica.id).await;
             let first = self.has_taken_over(first).await?;
-            let second = nodes
-                .push_to(cluster_ref, &after, false, |it| it.id == master.id)
-                .await;
+            let second = nodes.push_to(cluster_ref, &after, false, |it| it.id == master.id).await;
             Ok::<_, ShardsError>((after, first.and(second)))
         };
         let switched = switched.await;
@@ -77,16 +66,10 @@ impl Failover<'_> {
     /// Whether the master of a replica set can be fenced. Its clients are not stopped for a replica without a link.
     async fn prepare_fence(self) -> Result<bool, ShardsError> {
         let failed = || ShardsError::node(&self.master.addr);
-        let (engine, access) = self
-            .shards
-            .nodes
-            .reach(self.cluster, self.master)
-            .map_err(failed())?;
+        let (engine, access) =
+            self.shards.nodes.reach(self.cluster, self.master).map_err(failed())?;
         match engine.check_fence(&access).await {
-            Ok(()) => self
-                .wait_until(|_, theirs| theirs.is_linked)
-                .await
-                .map(|_| true),
+            Ok(()) => self.wait_until(|_, theirs| theirs.is_linked).await.map(|_| true),
             Err(NodeError::Unsupported(_)) if self.request.force => Ok(false),
             Err(NodeError::Unsupported(reason)) => Err(ShardsError::Conflict(format!(
                 "{} {reason}; nothing was changed: with \"force\": true, writes that it acknowledges while {} takes over \
@@ -98,49 +81,36 @@ impl Failover<'_> {
     }
 
     async fn switch_unfenced(self) -> Result<Cluster, ShardsError> {
-        let (ours, theirs) = self
-            .wait_until(|ours, theirs| theirs.sequence >= ours.sequence)
-            .await?;
+        let (ours, theirs) =
+            self.wait_until(|ours, theirs| theirs.sequence >= ours.sequence).await?;
         let had = (theirs.sequence < ours.sequence).then_some(Some(ours.sequence));
-        self.commit(|cluster| self.promote(cluster, theirs.sequence, had))
-            .await
+        self.commit(|cluster| self.promote(cluster, theirs.sequence, had)).await
     }
 
     /// Returns the cluster with the new master. After an error, the old one has its slots back.
     async fn fence_and_switch(self, before: &Probe) -> Result<Cluster, ShardsError> {
-        let Self {
-            cluster_ref,
-            master,
-            ..
-        } = self;
+        let Self { cluster_ref, master, .. } = self;
         let fenced = self.commit(|cluster| {
             self.begin_handover(cluster);
             Ok(vec![])
         });
         let fenced = fenced.await?;
         let waited = self.fence_and_wait(&fenced, before).await;
-        let ended = self.shards.store.update(cluster_ref, |cluster| {
-            self.end_handover(cluster, &fenced, &waited)
-        });
+        let ended = self
+            .shards
+            .store
+            .update(cluster_ref, |cluster| self.end_handover(cluster, &fenced, &waited));
         let after = ended.await?;
         if self.is_stored_in(&after) {
             return Ok(after);
         }
-        self.shards
-            .nodes
-            .push_to(cluster_ref, &after, false, |it| it.id == master.id)
-            .await;
+        self.shards.nodes.push_to(cluster_ref, &after, false, |it| it.id == master.id).await;
         Err(waited.err().unwrap_or_else(|| self.overtaken()))
     }
 
     pub(super) fn begin_handover(self, cluster: &mut Cluster) {
         let timeout_ms = u64::try_from(self.request.sync_timeout().as_millis()).unwrap_or(u64::MAX);
-        cluster.begin_handover(
-            self.index,
-            &self.replica.id,
-            timeout_ms,
-            "as requested".into(),
-        );
+        cluster.begin_handover(self.index, &self.replica.id, timeout_ms, "as requested".into());
     }
 
     /// Completes or aborts the handover that `fenced` has begun, by what [`Self::fence_and_wait`] has returned.
@@ -161,10 +131,7 @@ impl Failover<'_> {
             Ok(probes) => probes,
             Err(error) => {
                 cluster.abort_handover(index);
-                let text = format!(
-                    "{} gets the slots of shard {index} back: {error}",
-                    master.addr
-                );
+                let text = format!("{} gets the slots of shard {index} back: {error}", master.addr);
                 return Ok(vec![(EventKind::FailoverRefused, text)]);
             }
         };
@@ -182,9 +149,7 @@ impl Failover<'_> {
 
     /// Whether the replica is a master in a cluster.
     pub(super) fn is_stored_in(self, cluster: &Cluster) -> bool {
-        cluster
-            .nodes()
-            .any(|(_, it)| it.id == self.replica.id && it.role == Role::Master)
+        cluster.nodes().any(|(_, it)| it.id == self.replica.id && it.role == Role::Master)
     }
 
     /// Returns the last probes of the master and the replica.
@@ -196,9 +161,7 @@ impl Failover<'_> {
         let nodes = &self.shards.nodes;
         let desired = nodes.desired(self.cluster_ref, fenced).await;
         // A master whose disk is full takes a topology and may answer with an error. Its probe shows the fence.
-        let pushed = nodes
-            .push(self.cluster_ref, &desired, self.master, false)
-            .await;
+        let pushed = nodes.push(self.cluster_ref, &desired, self.master, false).await;
         self.end_import(fenced).await?;
         let is_fenced = |ours: &Probe| {
             matches!(ours.cluster_state, ClusterState::At(at) if at >= fenced.version)
@@ -222,9 +185,7 @@ impl Failover<'_> {
     async fn keeps_its_keys(self) -> Result<(), ShardsError> {
         let nodes = &self.shards.nodes;
         for job in self.shards.store.under_way(self.cluster_ref).await {
-            let ends = job
-                .ends(self.cluster)
-                .filter(|(from, _)| *from == self.index);
+            let ends = job.ends(self.cluster).filter(|(from, _)| *from == self.index);
             let Some(target) = ends.and_then(|(_, to)| self.cluster.shards[to].master()) else {
                 continue;
             };

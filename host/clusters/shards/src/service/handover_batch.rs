@@ -35,8 +35,7 @@ pub struct HandoverReport {
 
 impl HandoverReport {
     fn retry(&mut self, index: usize, reason: impl ToString) {
-        self.errors
-            .push((index, ShardsError::Unavailable(reason.to_string())));
+        self.errors.push((index, ShardsError::Unavailable(reason.to_string())));
     }
 }
 
@@ -85,10 +84,8 @@ pub(super) async fn hand_over_all(
         if stop.is_cancelled() {
             break;
         }
-        let ids: Vec<NodeId> = batch
-            .iter()
-            .flat_map(|it| [it.master.id.clone(), it.replica.id.clone()])
-            .collect();
+        let ids: Vec<NodeId> =
+            batch.iter().flat_map(|it| [it.master.id.clone(), it.replica.id.clone()]).collect();
         let _reserved = shards.nodes.reserved.reserve(ids);
         match cluster.uses_gossip() {
             true => switch_roles(&batch, &before, report).await?,
@@ -103,14 +100,7 @@ async fn check_ready(
     failover: Failover<'_>,
     queue: &Migrations,
 ) -> Result<(Probe, Probe), ShardsError> {
-    let Failover {
-        shards,
-        cluster_ref,
-        cluster,
-        master,
-        replica,
-        ..
-    } = failover;
+    let Failover { shards, cluster_ref, cluster, master, replica, .. } = failover;
     failover.check(cluster, queue)?;
     if !cluster.mode.is_sharded()
         && let Some(blocker) = shards.nodes.blocker(cluster, replica).await
@@ -120,17 +110,10 @@ async fn check_ready(
     let keeps_up = async {
         let first = shards.nodes.probe(cluster, master).await;
         let goal = first.map_err(ShardsError::node(&master.addr))?.sequence;
-        let request = &FailoverRequest {
-            sync_timeout_ms: MAX_DELAY_MS,
-            ..FailoverRequest::default()
-        };
-        let briefly = Failover {
-            request,
-            ..failover
-        };
-        briefly
-            .wait_until(|_, theirs| !theirs.is_linked || theirs.sequence >= goal)
-            .await
+        let request =
+            &FailoverRequest { sync_timeout_ms: MAX_DELAY_MS, ..FailoverRequest::default() };
+        let briefly = Failover { request, ..failover };
+        briefly.wait_until(|_, theirs| !theirs.is_linked || theirs.sequence >= goal).await
     };
     let ((ours, theirs), ()) = tokio::try_join!(keeps_up, check_epochs(failover))?;
     let follows = theirs.is_linked && cluster.shards[failover.index].is_followed_by(&theirs);
@@ -159,27 +142,17 @@ async fn check_ready(
 /// A replica of Redis or Valkey takes the epoch after the highest one that it knows. Its master would outbid that if
 /// it had a higher one, or raised its own because another master has the same.
 async fn check_epochs(failover: Failover<'_>) -> Result<(), ShardsError> {
-    let Failover {
-        shards,
-        cluster,
-        master,
-        replica,
-        ..
-    } = failover;
+    let Failover { shards, cluster, master, replica, .. } = failover;
     if !cluster.uses_gossip() {
         return Ok(());
     }
     let peers = |node| shards.nodes.peers(cluster, node);
     let (ours, theirs) = tokio::join!(peers(master), peers(replica));
-    let is_agreed = ours
-        .iter()
-        .find(|it| it.id == master.id)
-        .is_some_and(|own| {
-            let mut others = ours
-                .iter()
-                .filter(|it| it.id != own.id && !it.is_failing && !it.slots.is_empty());
-            others.all(|it| it.epoch != own.epoch) && theirs.iter().any(|it| it.epoch >= own.epoch)
-        });
+    let is_agreed = ours.iter().find(|it| it.id == master.id).is_some_and(|own| {
+        let mut others =
+            ours.iter().filter(|it| it.id != own.id && !it.is_failing && !it.slots.is_empty());
+        others.all(|it| it.epoch != own.epoch) && theirs.iter().any(|it| it.epoch >= own.epoch)
+    });
     match is_agreed {
         true => Ok(()),
         false => Err(ShardsError::Unavailable(format!(
@@ -213,9 +186,7 @@ async fn switch_roles(
         switches.push(async move { nodes.engine(after).switch_roles(&replica, &master).await });
     }
     for (failover, switch) in batch.iter().zip(join_all(switches).await) {
-        report
-            .stalls
-            .extend(switch.stall.map(|it| (failover.index, it)));
+        report.stalls.extend(switch.stall.map(|it| (failover.index, it)));
         if let Some(error) = switch.error {
             let error = ShardsError::node(&failover.replica.addr)(error);
             let pushed = PushReport {
@@ -245,15 +216,9 @@ async fn fence_and_switch(
         Ok(vec![])
     });
     let (fenced, began) = (&fenced.await?, Instant::now());
-    let stopped = batch
-        .iter()
-        .zip(before)
-        .map(|(failover, (ours, _))| async move {
-            (
-                pause(*failover).await,
-                failover.fence_and_wait(fenced, ours).await,
-            )
-        });
+    let stopped = batch.iter().zip(before).map(|(failover, (ours, _))| async move {
+        (pause(*failover).await, failover.fence_and_wait(fenced, ours).await)
+    });
     let stopped = join_all(stopped).await;
     let ended = store.update(cluster_ref, |cluster| {
         let mut events = vec![];
@@ -271,17 +236,12 @@ async fn fence_and_switch(
     for ((failover, (_, waited)), at) in batch.iter().zip(stopped).zip(reopened) {
         report.stalls.push((failover.index, at - began));
         if !failover.is_stored_in(after) {
-            report.retry(
-                failover.index,
-                waited.err().unwrap_or_else(|| failover.overtaken()),
-            );
+            report.retry(failover.index, waited.err().unwrap_or_else(|| failover.overtaken()));
         }
     }
     let is_other = |node: &Node| {
         node.outage != Some(Outage::Down)
-            && batch
-                .iter()
-                .all(|it| node.id != it.master.id && node.id != it.replica.id)
+            && batch.iter().all(|it| node.id != it.master.id && node.id != it.replica.id)
     };
     nodes.push_to(cluster_ref, after, false, is_other).await;
     Ok(())
@@ -289,13 +249,7 @@ async fn fence_and_switch(
 
 /// Has the clients of a sharded master wait instead of being sent back and forth, and returns whether it can do that.
 async fn pause(failover: Failover<'_>) -> bool {
-    let Failover {
-        shards,
-        cluster,
-        master,
-        request,
-        ..
-    } = failover;
+    let Failover { shards, cluster, master, request, .. } = failover;
     match shards.nodes.reach(cluster, master) {
         Ok((engine, access)) if cluster.mode.is_sharded() => {
             engine.pause(&access, request.pause_timeout()).await.is_ok()
@@ -306,13 +260,7 @@ async fn pause(failover: Failover<'_>) -> bool {
 
 /// Tells both nodes how their handover has ended. Returns since when clients can write again.
 async fn reopen(failover: Failover<'_>, after: &Cluster, is_paused: bool) -> Instant {
-    let Failover {
-        shards,
-        cluster_ref,
-        master,
-        replica,
-        ..
-    } = failover;
+    let Failover { shards, cluster_ref, master, replica, .. } = failover;
     let nodes = &shards.nodes;
     if after.engine == EngineKind::Redis {
         // Its fence is a pause, in which clients wait until the old master has been told, too.
@@ -323,19 +271,13 @@ async fn reopen(failover: Failover<'_>, after: &Cluster, is_paused: bool) -> Ins
     let mut taken_over = None;
     if failover.is_stored_in(after) {
         // The successor first: the old master sends its clients there.
-        nodes
-            .push_to(cluster_ref, after, false, |it| it.id == replica.id)
-            .await;
+        nodes.push_to(cluster_ref, after, false, |it| it.id == replica.id).await;
         taken_over = Some(Instant::now());
     }
-    nodes
-        .push_to(cluster_ref, after, false, |it| it.id == master.id)
-        .await;
+    nodes.push_to(cluster_ref, after, false, |it| it.id == master.id).await;
     if is_paused && let Ok((engine, access)) = nodes.reach(after, master) {
         // The pause ends by itself, too.
         let _ = engine.resume(&access).await;
     }
-    taken_over
-        .filter(|_| !is_paused)
-        .unwrap_or_else(Instant::now)
+    taken_over.filter(|_| !is_paused).unwrap_or_else(Instant::now)
 }

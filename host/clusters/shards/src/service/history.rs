@@ -13,10 +13,7 @@ impl Shards {
     pub async fn events(&self, namespace: &str, name: &str) -> Result<Vec<Event>, ShardsError> {
         let (cluster_ref, _) = self.find(namespace, name).await?;
         let key = keys::events(&cluster_ref);
-        let events = self
-            .store
-            .load::<Journal<EventKind>>(&key, Consistency::Linearizable)
-            .await?;
+        let events = self.store.load::<Journal<EventKind>>(&key, Consistency::Linearizable).await?;
         Ok(events.map_or_else(Vec::new, |stored| stored.document.entries.into()))
     }
 

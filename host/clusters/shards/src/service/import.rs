@@ -66,10 +66,7 @@ impl Shards {
                 self.store_new(&cluster_ref, &cluster).await?;
                 // The nodes get their tags.
                 let push = self.nodes.push_to_all(&cluster_ref, &cluster, false).await;
-                (
-                    push,
-                    sentinels_warning(&self.nodes.probe_all(&cluster).await),
-                )
+                (push, sentinels_warning(&self.nodes.probe_all(&cluster).await))
             }
         };
         let nodes = cluster.nodes().map(|(_, node)| node).collect();
@@ -77,8 +74,7 @@ impl Shards {
         push.warnings.extend(sentinels);
         push.warnings.extend(left_out);
         push.warnings.extend(notes);
-        push.warnings
-            .extend(self.rehearse_new(&cluster_ref, &cluster).await);
+        push.warnings.extend(self.rehearse_new(&cluster_ref, &cluster).await);
         Ok(push)
     }
 
@@ -90,12 +86,8 @@ impl Shards {
         topology: &Topology,
         from: &NewNodes,
     ) -> Result<Cluster, ShardsError> {
-        let login = |id: &NodeId| {
-            Ok((
-                from.username(),
-                self.nodes.secrets.seal(id, &from.password)?,
-            ))
-        };
+        let login =
+            |id: &NodeId| Ok((from.username(), self.nodes.secrets.seal(id, &from.password)?));
         let shards = shards_of(topology, login)?;
         let mut cluster = Cluster::of(kind, topology.version, shards);
         cluster.note_removed(topology.removed.iter().cloned());
@@ -149,10 +141,7 @@ impl Shards {
             }
             detected => detected.map_err(ShardsError::node(seed))?,
         };
-        let topology = engines
-            .of(kind, ClusterMode::Sharded)
-            .topology(access)
-            .await;
+        let topology = engines.of(kind, ClusterMode::Sharded).topology(access).await;
         match topology.map_err(ShardsError::node(seed))? {
             Some(topology) => Ok((kind, Some(topology))),
             None => Err(ShardsError::invalid(
@@ -166,9 +155,7 @@ impl Shards {
     /// other.
     pub(super) async fn nothing_open(&self, cluster: &Cluster) -> Result<(), ShardsError> {
         let engine = self.nodes.engine(cluster);
-        let masters = cluster
-            .nodes()
-            .filter(|(_, node)| node.role == Role::Master);
+        let masters = cluster.nodes().filter(|(_, node)| node.role == Role::Master);
         let open = masters.map(|(_, node)| async move {
             let access = self.nodes.secrets.access(cluster, node).ok()?;
             let slots = engine.topology(&access).await.ok()??.migrating;
@@ -188,10 +175,7 @@ impl Shards {
 
 /// The nodes that were reached; an error if a master was not.
 fn reached(cluster: &Cluster, seen: &[ProbeResult]) -> Result<PushReport, ShardsError> {
-    let mut push = PushReport {
-        version: cluster.version,
-        ..PushReport::default()
-    };
+    let mut push = PushReport { version: cluster.version, ..PushReport::default() };
     let mut masters = vec![];
     for ((_, node), seen) in cluster.nodes().zip(seen) {
         let Some(reason) = absence(seen) else {

@@ -75,9 +75,7 @@ impl Shards {
             self.check_free(&keys::address(&addr), &addr).await?;
             addrs.push(addr);
         }
-        let found = addrs
-            .iter()
-            .map(|addr| self.check_fit(addr, request, expected));
+        let found = addrs.iter().map(|addr| self.check_fit(addr, request, expected));
         let found = try_join_all(found).await?;
         let Some((kind, _)) = found.first() else {
             return Err(ShardsError::invalid("nodes", "at least one node is needed"));
@@ -95,19 +93,10 @@ impl Shards {
         }
         named_twice(&addrs, &found).await?;
         let nodes = addrs.into_iter().zip(found).map(|(addr, (_, found))| {
-            self.new_node(
-                request,
-                found.id.unwrap_or_else(NodeId::random),
-                addr,
-                found.sequence,
-            )
+            self.new_node(request, found.id.unwrap_or_else(NodeId::random), addr, found.sequence)
         });
         let mut nodes = nodes.collect::<Result<Vec<_>, _>>()?;
-        request.place(
-            nodes
-                .iter_mut()
-                .map(|node| (&node.addr, &mut node.placement)),
-        )?;
+        request.place(nodes.iter_mut().map(|node| (&node.addr, &mut node.placement)))?;
         Ok((kind, nodes))
     }
 
@@ -140,22 +129,13 @@ impl Shards {
         let access = request.access(addr, expected.tls.as_ref());
         let inspected = match expected.kind {
             Some(kind) => {
-                let inspection = self
-                    .nodes
-                    .engines
-                    .of(kind, expected.mode)
-                    .inspect(&access)
-                    .await;
+                let inspection = self.nodes.engines.of(kind, expected.mode).inspect(&access).await;
                 inspection.map(|inspection| (kind, inspection))
             }
             None => self.nodes.engines.detect(&access, expected.mode).await,
         };
         let (kind, inspection) = inspected.map_err(ShardsError::node(addr))?;
-        let Inspection {
-            id,
-            in_cluster,
-            is_empty,
-        } = inspection;
+        let Inspection { id, in_cluster, is_empty } = inspection;
         let engine = self.nodes.engines.of(kind, expected.mode);
         let holds_keys = || {
             ShardsError::Conflict(format!(
@@ -163,10 +143,7 @@ impl Shards {
             ))
         };
         if !expected.mode.is_sharded() {
-            let probe = engine
-                .probe(&access)
-                .await
-                .map_err(ShardsError::node(addr))?;
+            let probe = engine.probe(&access).await.map_err(ShardsError::node(addr))?;
             match &expected.master {
                 Some(master) if follows(&probe, master).await => {}
                 _ if in_cluster => {
@@ -178,13 +155,7 @@ impl Shards {
                 _ => {}
             }
             let id = Some(self.new_id(addr, &probe).await?);
-            return Ok((
-                kind,
-                ExistingNode {
-                    id,
-                    sequence: probe.sequence,
-                },
-            ));
+            return Ok((kind, ExistingNode { id, sequence: probe.sequence }));
         }
         if in_cluster && is_empty && self.was_detached(kind, &access).await {
             let reset = engine.reset(&access).await;
@@ -206,12 +177,7 @@ impl Shards {
     /// Whether a node is alone in its cluster and owns no slots: it was removed from another cluster while it
     /// held keys.
     async fn was_detached(&self, kind: EngineKind, access: &NodeAccess) -> bool {
-        let topology = self
-            .nodes
-            .engines
-            .of(kind, ClusterMode::Sharded)
-            .topology(access)
-            .await;
+        let topology = self.nodes.engines.of(kind, ClusterMode::Sharded).topology(access).await;
         topology.is_ok_and(|topology| {
             topology.is_some_and(|topology| match &topology.members[..] {
                 [alone] => alone.slots.is_empty(),

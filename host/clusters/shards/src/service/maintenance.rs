@@ -35,10 +35,8 @@ impl Shards {
         self.store.check_upgraded()?;
         let (index, node) = stored.document.find_node(node)?;
         if node.role == Role::Master {
-            let request = FailoverRequest {
-                sync_timeout_ms: CATCH_UP_MS,
-                ..FailoverRequest::default()
-            };
+            let request =
+                FailoverRequest { sync_timeout_ms: CATCH_UP_MS, ..FailoverRequest::default() };
             if let Err(error) = self.fail_over(namespace, name, index, &request).await
                 && !force
             {
@@ -78,11 +76,7 @@ impl Shards {
         if timeout > MAX_WAIT {
             return Err(ShardsError::invalid(
                 "timeout_ms",
-                format!(
-                    "{} is more than {}",
-                    timeout.as_millis(),
-                    MAX_WAIT.as_millis()
-                ),
+                format!("{} is more than {}", timeout.as_millis(), MAX_WAIT.as_millis()),
             ));
         }
         let (cluster_ref, stored) = self.find(namespace, name).await?;
@@ -92,8 +86,7 @@ impl Shards {
         }
         if !force {
             let deadline = Instant::now() + timeout;
-            self.wait_until_ready(&cluster_ref, &node.id, deadline)
-                .await?;
+            self.wait_until_ready(&cluster_ref, &node.id, deadline).await?;
             // A restart between two probes leaves no outage. The leader must know the new process before that becomes
             // a master, and shows that it does by removing this one.
             let doubted = self.store.update(&cluster_ref, |cluster| {
@@ -107,12 +100,9 @@ impl Shards {
         }
         let resumed = self.store.update(&cluster_ref, |cluster| {
             let (_, now) = cluster.find_node(node.id.as_str())?;
-            let event = now.is_drained.then(|| {
-                (
-                    EventKind::NodeResumed,
-                    format!("{} is in service again", now.addr),
-                )
-            });
+            let event = now
+                .is_drained
+                .then(|| (EventKind::NodeResumed, format!("{} is in service again", now.addr)));
             cluster.change_node(&node.id, |node| node.set_drained(false));
             Ok(Vec::from_iter(event))
         });
@@ -162,23 +152,15 @@ impl Shards {
         let waits = |reason: String| {
             ShardsError::Unavailable(format!("{} stays drained: {reason}", node.addr))
         };
-        let master = self
-            .nodes
-            .probe(cluster, shard.master().unwrap_or(node))
-            .await;
-        let probe = self
-            .nodes
-            .probe(cluster, node)
-            .await
-            .map_err(|error| waits(format!("it {error}")))?;
+        let master = self.nodes.probe(cluster, shard.master().unwrap_or(node)).await;
+        let probe =
+            self.nodes.probe(cluster, node).await.map_err(|error| waits(format!("it {error}")))?;
         let master = master.map_err(|error| waits(format!("its master {error}")))?;
         if node.role == Role::Slave {
             if !probe.is_linked || !shard.is_followed_by(&probe) || probe.is_cluster_down {
                 return Err(waits("it does not follow its master yet".into()));
             }
-            let lag = goal
-                .get_or_insert(master.sequence)
-                .saturating_sub(probe.sequence);
+            let lag = goal.get_or_insert(master.sequence).saturating_sub(probe.sequence);
             if lag > 0 && probe.sequence < master.sequence {
                 return Err(waits(format!(
                     "it is {lag} {} behind its master",
@@ -190,9 +172,7 @@ impl Shards {
             && (node.role == Role::Master || node.has_synced && !node.needs_resync)
         {
             true => Ok(()),
-            false => Err(waits(
-                "the leader has not seen it with its shard's data yet".into(),
-            )),
+            false => Err(waits("the leader has not seen it with its shard's data yet".into())),
         }
     }
 }

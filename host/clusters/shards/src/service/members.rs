@@ -28,8 +28,7 @@ impl Shards {
         let cluster = self.find(namespace, name).await?.1.document;
         cluster.check_sharded()?;
         let nodes = self.joining_nodes(&cluster, nodes).await?;
-        self.change(namespace, name, |cluster| cluster.add_shard(nodes.clone()))
-            .await
+        self.change(namespace, name, |cluster| cluster.add_shard(nodes.clone())).await
     }
 
     /// Removes a shard that owns no slots. Its nodes forget the cluster. An error stores nothing.
@@ -69,13 +68,9 @@ impl Shards {
         let cluster = self.find(namespace, name).await?.1.document;
         cluster.shard(index)?;
         let mut nodes = self.joining_nodes(&cluster, node).await?;
-        let node = nodes
-            .pop()
-            .ok_or_else(|| ShardsError::invalid("addr", "name the node's address"))?;
-        self.change(namespace, name, |cluster| {
-            cluster.add_node(index, node.clone(), role)
-        })
-        .await
+        let node =
+            nodes.pop().ok_or_else(|| ShardsError::invalid("addr", "name the node's address"))?;
+        self.change(namespace, name, |cluster| cluster.add_node(index, node.clone(), role)).await
     }
 
     /// Checks nodes for a cluster. Without credentials of their own, they have none, or the cluster's.
@@ -91,13 +86,8 @@ impl Shards {
             master: cluster.shard(0)?.master().map(|master| master.addr.clone()),
         };
         let mut checked = self.new_nodes(&nodes, &admission).await;
-        let needs_password = matches!(
-            &checked,
-            Err(ShardsError::Node {
-                error: NodeError::Password(_),
-                ..
-            })
-        );
+        let needs_password =
+            matches!(&checked, Err(ShardsError::Node { error: NodeError::Password(_), .. }));
         if needs_password
             && nodes.password.is_empty()
             && let Some((_, member)) = cluster.nodes().next()
@@ -121,10 +111,7 @@ impl Shards {
         id: &str,
     ) -> Result<PushReport, ShardsError> {
         let id: NodeId = id.parse().map_err(ShardsError::invalid_name("node id"))?;
-        self.change(namespace, name, |cluster| {
-            cluster.remove_node(index, &id).map(drop)
-        })
-        .await
+        self.change(namespace, name, |cluster| cluster.remove_node(index, &id).map(drop)).await
     }
 
     /// Changes the address of a node that has moved.
@@ -145,10 +132,7 @@ impl Shards {
             .nodes()
             .find(|(_, node)| node.id == id)
             .ok_or_else(|| ShardsError::NotFound(format!("node {id}")))?;
-        let moved = Node {
-            addr: addr.clone(),
-            ..node.clone()
-        };
+        let moved = Node { addr: addr.clone(), ..node.clone() };
         let probe = self.nodes.ask(&cluster, &moved).await;
         let probe = probe.map_err(ShardsError::node(&addr))?;
         let is_itself = !cluster.mode.is_sharded() && check_identity(&id, &probe).is_ok();
@@ -160,10 +144,7 @@ impl Shards {
                  remove the old one"
             )));
         }
-        self.change(namespace, name, |cluster| {
-            cluster.readdress(&id, addr.clone())
-        })
-        .await
+        self.change(namespace, name, |cluster| cluster.readdress(&id, addr.clone())).await
     }
 
     /// Adopts the topology that the nodes report: the members, the masters, and the owners of slots. A shard
@@ -185,10 +166,9 @@ impl Shards {
         self.nothing_open(&cluster).await?;
         let topology = self.newest_topology(&cluster).await?;
         let (username, password) = match cluster.nodes().next() {
-            Some((_, node)) => (
-                node.username.clone(),
-                self.nodes.secrets.open(node)?.unwrap_or_default(),
-            ),
+            Some((_, node)) => {
+                (node.username.clone(), self.nodes.secrets.open(node)?.unwrap_or_default())
+            }
             None => Default::default(),
         };
         let known: HashMap<&NodeId, &Node> =
@@ -256,10 +236,7 @@ impl Shards {
         let mut push = self.nodes.push_to_all(&cluster_ref, &after, false).await;
         push.warnings = self.nodes.warnings(&after, gone(&after, &before)).await;
         let gone = gone(&before, &after);
-        let unreached = self
-            .nodes
-            .detach_all(&cluster_ref, &after, gone.clone())
-            .await;
+        let unreached = self.nodes.detach_all(&cluster_ref, &after, gone.clone()).await;
         let detached = gone.iter().filter(|node| {
             let mut unreached = unreached.iter();
             !unreached.any(|unreached| unreached.addr == node.addr)
@@ -291,9 +268,7 @@ impl Shards {
                 self.store.check_upgraded()?;
             }
             // Another request may have added the same node since it was checked.
-            after
-                .check()
-                .map_err(|error| ShardsError::Conflict(error.to_string()))?;
+            after.check().map_err(|error| ShardsError::Conflict(error.to_string()))?;
             let key = keys::cluster(&cluster_ref);
             let mut txn = Txn::new().put_guarded(&key, stored.modified, &after);
             let (had, has) = (keys::owned_keys(&before), keys::owned_keys(&after));
@@ -304,12 +279,9 @@ impl Shards {
                 txn = txn.delete(Space::Shards, key.as_str());
             }
             if !after.mode.is_sharded() {
-                self.remove_stale_tags(&after, gone(&after, &before))
-                    .await?;
+                self.remove_stale_tags(&after, gone(&after, &before)).await?;
             }
-            self.store
-                .commit_with(&cluster_ref, txn, &membership_events(&before, &after))
-                .await?;
+            self.store.commit_with(&cluster_ref, txn, &membership_events(&before, &after)).await?;
             Ok::<_, ShardsError>((cluster_ref, before, after))
         })
         .await
@@ -337,10 +309,7 @@ fn membership_events(before: &Cluster, after: &Cluster) -> Vec<NewEvent> {
                     format!("shard {index} was {verb}, with {}", addrs.join(", ")),
                 )),
                 Some(_) => events.extend(addrs.iter().map(|addr| {
-                    (
-                        of_node,
-                        format!("{addr} was {verb} {preposition} shard {index}"),
-                    )
+                    (of_node, format!("{addr} was {verb} {preposition} shard {index}"))
                 })),
             }
         }

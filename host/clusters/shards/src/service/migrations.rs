@@ -44,16 +44,9 @@ impl Shards {
         ranges: &[SlotRange],
         request: MigrationRequest,
     ) -> Result<Vec<u64>, ShardsError> {
-        let MigrationRequest {
-            target,
-            slot_only,
-            force,
-        } = request;
+        let MigrationRequest { target, slot_only, force } = request;
         if force && !self.store.is_upgraded() {
-            return Err(ShardsError::invalid(
-                "force",
-                "this needs all members to be upgraded",
-            ));
+            return Err(ShardsError::invalid("force", "this needs all members to be upgraded"));
         }
         until_settled(|| async {
             let (cluster_ref, cluster) = self.find(namespace, name).await?;
@@ -124,10 +117,7 @@ match slot_only { true => cluster.document.check_sharded()?, false => cluster.do
         let (cluster_ref, _) = self.find(namespace, name).await?;
         let jobs = self.store.queue(&cluster_ref).await?.1.jobs;
         let now_ms = now_ms();
-        Ok(jobs
-            .into_iter()
-            .map(|job| JobView::of(job, now_ms))
-            .collect())
+        Ok(jobs.into_iter().map(|job| JobView::of(job, now_ms)).collect())
     }
 
     /// Cancels, pauses or resumes a migration.

@@ -43,9 +43,7 @@ impl Shards {
 
     /// Checks that a namespace exists.
     pub async fn check_namespace(&self, name: &str) -> Result<(), ShardsError> {
-        self.namespace(&parse_name(name, "namespace")?)
-            .await
-            .map(drop)
+        self.namespace(&parse_name(name, "namespace")?).await.map(drop)
     }
 
     /// Deletes a namespace that holds no clusters.

@@ -67,9 +67,7 @@ impl Shards {
         let (cluster_ref, stored) = self.find(namespace, name).await?;
         stored.document.check_migrates()?;
         let binding = cluster_ref.to_string();
-        let valid = self
-            .policies
-            .validate(&request.policy, &binding, &request.settings);
+        let valid = self.policies.validate(&request.policy, &binding, &request.settings);
         valid.await.map_err(policy_error)?;
         let inputs = self.inputs(namespace, name).await?;
         let cluster = &inputs.stored.document;
@@ -98,9 +96,7 @@ impl Shards {
         );
         let proposed = proposed.await.map_err(policy_error)?;
         let checks = inputs.checks(cool_down_ms);
-        let plan = Plan::of(&request, cluster.version, proposed, |planned| {
-            checks.refuse(planned)
-        });
+        let plan = Plan::of(&request, cluster.version, proposed, |planned| checks.refuse(planned));
         let plan = self.add_plan(&inputs.cluster_ref, plan).await?;
         if apply && plan.accepted().next().is_some() {
             return self.apply_plan(namespace, name, plan.id).await;
@@ -114,9 +110,7 @@ impl Shards {
         let (_, queue) = self.store.queue(&cluster_ref).await?;
         let (_, plans) = self.stored_plans(&cluster_ref).await?;
         let plans = plans.entries.iter();
-        Ok(plans
-            .map(|plan| PlanView::of(plan, &stored.document, &queue))
-            .collect())
+        Ok(plans.map(|plan| PlanView::of(plan, &stored.document, &queue)).collect())
     }
 
     /// One plan.
@@ -234,18 +228,10 @@ impl Shards {
         automatic: Option<Automatic>,
     ) -> Result<(), ShardsError> {
         if let Some(automatic) = &automatic {
-            self.find(namespace, name)
-                .await?
-                .1
-                .document
-                .check_migrates()?;
-            automatic
-                .check()
-                .map_err(|(at, message)| ShardsError::invalid(at, message))?;
+            self.find(namespace, name).await?.1.document.check_migrates()?;
+            automatic.check().map_err(|(at, message)| ShardsError::invalid(at, message))?;
             let binding = format!("{namespace}/{name}");
-            let valid = self
-                .policies
-                .validate(&automatic.policy, &binding, &automatic.settings);
+            let valid = self.policies.validate(&automatic.policy, &binding, &automatic.settings);
             valid.await.map_err(policy_error)?;
             let adopted = self.policies.adopt(&automatic.policy, &binding);
             adopted.await.map_err(policy_error)?;
@@ -295,20 +281,12 @@ impl Shards {
         } else {
             HashMap::new()
         };
-        LoadSample {
-            first,
-            second,
-            seconds: began.elapsed().as_secs_f64(),
-            at_ms: now_ms(),
-        }
+        LoadSample { first, second, seconds: began.elapsed().as_secs_f64(), at_ms: now_ms() }
     }
 
     async fn loads(&self, cluster: &Cluster) -> HashMap<NodeId, Statistics> {
         let engine = self.nodes.engine(cluster);
-        let masters = cluster
-            .shards
-            .iter()
-            .filter_map(|shard| Some((shard.master()?, shard)));
+        let masters = cluster.shards.iter().filter_map(|shard| Some((shard.master()?, shard)));
         let loads = masters.map(|(master, shard)| async move {
             let access = self.nodes.secrets.access(cluster, master).ok()?;
             let load = engine.statistics(&access, &shard.slots);

@@ -53,18 +53,13 @@ impl SentinelSource {
         name: &str,
         tls: Option<&NodeTls>,
     ) -> Result<WatchedMaster, ShardsError> {
-        let addr = self
-            .addr
-            .parse()
-            .map_err(ShardsError::invalid_name("sentinel.addr"))?;
+        let addr = self.addr.parse().map_err(ShardsError::invalid_name("sentinel.addr"))?;
         let login = NewNodes {
             username: self.username.clone(),
             password: self.password.clone(),
             ..NewNodes::default()
         };
-        watched_by_sentinel(&login.access(&addr, tls), name)
-            .await
-            .map_err(ShardsError::node(&addr))
+        watched_by_sentinel(&login.access(&addr, tls), name).await.map_err(ShardsError::node(&addr))
     }
 }
 
@@ -166,9 +161,8 @@ impl Shards {
                         probe.process.is_some()
                             && (&other.process, &other.id) == (&probe.process, &probe.id)
                     };
-                    let is_followed = found
-                        .iter()
-                        .any(|(_, it)| it.follows.as_ref() == Some(&addr));
+                    let is_followed =
+                        found.iter().any(|(_, it)| it.follows.as_ref() == Some(&addr));
                     match found.iter_mut().find(|(_, other)| is_same(other)) {
                         // One server at two addresses: the other nodes must be able to use the one that stays.
                         Some((known, _)) if is_followed || is_loopback(known).await => {
@@ -192,25 +186,17 @@ impl Shards {
         }
         found.sort_by_key(|(_, probe)| probe.role != Role::Master);
         check_one_master(&found, &unreached).await?;
-        let mut shard = Shard {
-            slots: SlotSet::all(),
-            ..Shard::default()
-        };
+        let mut shard = Shard { slots: SlotSet::all(), ..Shard::default() };
         for (addr, probe) in found {
             self.check_free(&keys::address(&addr), &addr).await?;
             let id = self.new_id(&addr, &probe).await?;
             if probe.role == Role::Master {
                 shard.forks.add(1, probe.sequence);
             }
-            shard
-                .nodes
-                .push(Node::new(self.new_node(from, id, addr, 0)?, probe.role));
+            shard.nodes.push(Node::new(self.new_node(from, id, addr, 0)?, probe.role));
         }
         Ok((
-            Cluster {
-                mode: ClusterMode::ReplicaSet,
-                ..Cluster::of(kind, 1, vec![shard])
-            },
+            Cluster { mode: ClusterMode::ReplicaSet, ..Cluster::of(kind, 1, vec![shard]) },
             unreached,
         ))
     }
@@ -222,9 +208,7 @@ impl Shards {
         probe: &Probe,
     ) -> Result<NodeId, ShardsError> {
         self.has_stale_tag(addr, probe).await?;
-        Ok(tagged_anew(
-            &probe.id.clone().unwrap_or_else(NodeId::random),
-        ))
+        Ok(tagged_anew(&probe.id.clone().unwrap_or_else(NodeId::random)))
     }
 
     /// Whether a server has kept its tag from a deleted replica set; an error if the tag is that of a node.
@@ -233,11 +217,7 @@ impl Shards {
             return Ok(false);
         };
         let key = keys::node(id);
-        match self
-            .store
-            .load::<ClusterRef>(&key, Consistency::Linearizable)
-            .await?
-        {
+        match self.store.load::<ClusterRef>(&key, Consistency::Linearizable).await? {
             Some(owner) => Err(ShardsError::Exists(format!(
                 "{} has the tag of a node of {}; if its configuration file is a copy, remove `proc-title-template` \
                  (Kvrocks: `migrate-pipeline-size`) from it and restart it",
@@ -257,10 +237,7 @@ impl Shards {
         let engine = self.nodes.engine(cluster);
         let tagged = joining.into_iter().map(|node| async move {
             let access = self.nodes.secrets.access(cluster, node)?;
-            let probe = engine
-                .probe(&access)
-                .await
-                .map_err(ShardsError::node(&node.addr))?;
+            let probe = engine.probe(&access).await.map_err(ShardsError::node(&node.addr))?;
             let is_stale = self.has_stale_tag(&node.addr, &probe).await?;
             Ok::<_, ShardsError>(is_stale.then_some(access))
         });
@@ -278,11 +255,8 @@ impl Shards {
         name: &str,
     ) -> Result<(), ShardsError> {
         for (other, cluster) in self.topologies().await? {
-            let theirs = cluster
-                .settings
-                .sentinel_name
-                .as_deref()
-                .unwrap_or(other.cluster.as_str());
+            let theirs =
+                cluster.settings.sentinel_name.as_deref().unwrap_or(other.cluster.as_str());
             if other != *owner && !cluster.mode.is_sharded() && theirs == name {
                 let plain = format!(
                     "clients know another replica set as {name}: choose another `sentinel_name`"
@@ -291,11 +265,7 @@ impl Shards {
                     "clients know {other} as {name}: give one of the two another `sentinel_name`"
                 );
                 let [plain, named] = [plain, named].map(|it| Box::new(ShardsError::Conflict(it)));
-                return Err(ShardsError::OtherCluster {
-                    other,
-                    plain,
-                    named,
-                });
+                return Err(ShardsError::OtherCluster { other, plain, named });
             }
         }
         Ok(())
@@ -307,9 +277,8 @@ async fn check_one_master(
     found: &[(NodeAddr, Probe)],
     unreached: &[String],
 ) -> Result<(), ShardsError> {
-    let Some(((master, _), replicas)) = found
-        .split_first()
-        .filter(|((_, probe), _)| probe.role == Role::Master)
+    let Some(((master, _), replicas)) =
+        found.split_first().filter(|((_, probe), _)| probe.role == Role::Master)
     else {
         let reasons: Vec<_> = unreached.iter().map(|it| format!("; {it}")).collect();
         return Err(ShardsError::Conflict(format!(
@@ -342,9 +311,5 @@ async fn is_loopback(addr: &NodeAddr) -> bool {
 }
 
 async fn sockets(addr: &NodeAddr) -> BTreeSet<SocketAddr> {
-    lookup_host((addr.host(), addr.port()))
-        .await
-        .into_iter()
-        .flatten()
-        .collect()
+    lookup_host((addr.host(), addr.port())).await.into_iter().flatten().collect()
 }

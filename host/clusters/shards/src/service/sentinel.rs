@@ -57,10 +57,7 @@ impl Shards {
         if leader == member.id() {
             return Some(self.nodes.last_answers.instances());
         }
-        let answer = member
-            .ask(leader, TOPIC, vec![], ANSWER_TIMEOUT)
-            .await
-            .ok()?;
+        let answer = member.ask(leader, TOPIC, vec![], ANSWER_TIMEOUT).await.ok()?;
         serde_json::from_slice(&answer).ok()
     }
 

@@ -28,17 +28,10 @@ impl Shards {
         name: &str,
         settings: ClusterSettings,
     ) -> Result<ShardsOptions, ShardsError> {
-        settings
-            .check()
-            .map_err(|(at, message)| ShardsError::invalid(at, message))?;
+        settings.check().map_err(|(at, message)| ShardsError::invalid(at, message))?;
         let effective = self.nodes.options.with(&settings);
         let (cluster_ref, stored) = self.find(namespace, name).await?;
-        let Cluster {
-            engine,
-            mode,
-            settings: former,
-            ..
-        } = stored.document;
+        let Cluster { engine, mode, settings: former, .. } = stored.document;
         if settings.min_replicas_to_write.is_some() && engine == EngineKind::Kvrocks {
             return Err(ShardsError::invalid(
                 "min_replicas_to_write",
@@ -54,10 +47,7 @@ impl Shards {
         }
         if settings.sentinel_name != former.sentinel_name {
             if mode.is_sharded() {
-                return Err(ShardsError::invalid(
-                    "sentinel_name",
-                    "this is only for replica sets",
-                ));
+                return Err(ShardsError::invalid("sentinel_name", "this is only for replica sets"));
             }
             self.check_sentinel_name(
                 &cluster_ref,
@@ -152,11 +142,9 @@ impl Shards {
                 refusing.join(", ")
             )));
         }
-        self.note(namespace, name, |cluster| {
-            self.seal_all(cluster, username, password)
-        })
-        .await
-        .map(drop)
+        self.note(namespace, name, |cluster| self.seal_all(cluster, username, password))
+            .await
+            .map(drop)
     }
 
     fn seal_all(

@@ -32,10 +32,7 @@ pub struct ClusterAtSites<'a> {
 impl<'a> ClusterAtSites<'a> {
     /// For this cluster. Methods that take a [`Cluster`] expect its stored document.
     pub fn new(shards: &'a Shards, cluster_ref: &'a ClusterRef) -> Self {
-        Self {
-            shards,
-            cluster_ref,
-        }
+        Self { shards, cluster_ref }
     }
 
     /// What the controller would do after the loss of a site. Nodes are asked `afresh`, or if no round has probed this topology.
@@ -81,25 +78,12 @@ impl<'a> ClusterAtSites<'a> {
         self.check_upgraded()?;
         let mut step = until_settled(|| self.take_step(relocation, force)).await?;
         if !step.successors.is_empty() {
-            hand_over_all(
-                self.shards,
-                self.cluster_ref,
-                &step.successors,
-                stop,
-                report,
-            )
-            .await?;
+            hand_over_all(self.shards, self.cluster_ref, &step.successors, stop, report).await?;
             step = until_settled(|| self.take_step(relocation, force)).await?;
         }
-        let waiting = step
-            .cluster
-            .nodes()
-            .filter(|(_, it)| step.successors.contains(&it.id));
+        let waiting = step.cluster.nodes().filter(|(_, it)| step.successors.contains(&it.id));
         let waiting = waiting.map(|(index, it)| {
-            (
-                index,
-                ShardsError::Unavailable(format!("{} has not taken over yet", it.addr)),
-            )
+            (index, ShardsError::Unavailable(format!("{} has not taken over yet", it.addr)))
         });
         for (index, error) in step.errors.into_iter().chain(waiting) {
             if report.errors.iter().all(|(known, _)| *known != index) {
@@ -126,11 +110,7 @@ impl<'a> ClusterAtSites<'a> {
                 .filter_map(Shard::master)
                 .any(|it| from.iter().any(|site| it.is_at(site)))
         {
-            let successors = self
-                .answers(&cluster)
-                .await
-                .survey(&cluster)
-                .joining(from, to);
+            let successors = self.answers(&cluster).await.survey(&cluster).joining(from, to);
             hand_over_all(
                 self.shards,
                 self.cluster_ref,
@@ -172,16 +152,12 @@ impl<'a> ClusterAtSites<'a> {
         let Some(master) = shard.master().filter(|_| !shard.is_handing_over()) else {
             return false;
         };
-        self.shards
-            .nodes
-            .probe(cluster, master)
-            .await
-            .is_ok_and(|it| {
-                it.role == Role::Master
-                    && it.write_refusal.is_none()
-                    && !it.is_fenced
-                    && !it.is_cluster_down
-            })
+        self.shards.nodes.probe(cluster, master).await.is_ok_and(|it| {
+            it.role == Role::Master
+                && it.write_refusal.is_none()
+                && !it.is_fenced
+                && !it.is_cluster_down
+        })
     }
 
     /// Checks that the master of a shard takes a write. No data changes.
@@ -215,11 +191,7 @@ impl<'a> ClusterAtSites<'a> {
     }
 
     fn last_answers(self, cluster: &Cluster) -> Option<Arc<NodeAnswers>> {
-        self.shards
-            .nodes
-            .last_answers
-            .get(self.cluster_ref)
-            .filter(|it| it.are_of(cluster))
+        self.shards.nodes.last_answers.get(self.cluster_ref).filter(|it| it.are_of(cluster))
     }
 
     async fn answers(self, cluster: &Cluster) -> Arc<NodeAnswers> {
@@ -237,9 +209,7 @@ impl<'a> ClusterAtSites<'a> {
         let last = nodes.last_answers.get(self.cluster_ref);
         NodeAnswers::new(cluster, seen, settings, |id| {
             let mut known = last.iter().flat_map(|it| &it.readings).chain(&stored);
-            known
-                .find(|(master, _)| master == id)
-                .map(|(_, it)| it.clone())
+            known.find(|(master, _)| master == id).map(|(_, it)| it.clone())
         })
     }
 
@@ -251,12 +221,7 @@ impl<'a> ClusterAtSites<'a> {
     ) -> Vec<ShardOutlook> {
         let moving = self.shards.store.under_way(self.cluster_ref).await;
         let options = self.shards.nodes.options.with(&cluster.settings);
-        loss.forecast(
-            answers.survey(cluster),
-            &answers.readings,
-            &moving,
-            &options,
-        )
+        loss.forecast(answers.survey(cluster), &answers.readings, &moving, &options)
     }
 
     async fn after_relocation(
@@ -297,28 +262,16 @@ impl<'a> ClusterAtSites<'a> {
         let store = &self.shards.store;
         let probed = store.cluster(self.cluster_ref).await?;
         let mut answers = self.ask(&probed.document).await;
-        self.pass_over_cramped(&probed.document, &mut answers, relocation)
-            .await;
+        self.pass_over_cramped(&probed.document, &mut answers, relocation).await;
         // What the rounds have noted meanwhile need not cost another probe.
         let latest = store.here(self.cluster_ref).await?;
-        let stored = latest
-            .filter(|it| answers.are_of(&it.document))
-            .unwrap_or(probed);
+        let stored = latest.filter(|it| answers.are_of(&it.document)).unwrap_or(probed);
         let survey = answers.survey(&stored.document);
         self.end_pauses(survey).await;
-        let outlooks = self
-            .after_relocation(survey.cluster, &answers, relocation)
-            .await;
+        let outlooks = self.after_relocation(survey.cluster, &answers, relocation).await;
         let step = RelocationStep::decide(survey, relocation, &outlooks, force);
         if step.cluster != stored.document {
-            store
-                .amend(
-                    self.cluster_ref,
-                    &stored,
-                    step.cluster.clone(),
-                    &step.events,
-                )
-                .await?;
+            store.amend(self.cluster_ref, &stored, step.cluster.clone(), &step.events).await?;
             self.announce(survey, &step.cluster).await?;
         }
         Ok(step)
@@ -342,12 +295,8 @@ impl<'a> ClusterAtSites<'a> {
             };
             if could_succeed && seen.is_ok() {
                 asked.push(async move {
-                    let mut all = self
-                        .shards
-                        .nodes
-                        .objections(cluster, master, node)
-                        .await
-                        .into_iter();
+                    let mut all =
+                        self.shards.nodes.objections(cluster, master, node).await.into_iter();
                     if let Some(worst) = all.find(|it| it.severity == Severity::NoRoom) {
                         *seen = Err(NodeError::Unsupported(worst.text));
                     }
@@ -363,9 +312,8 @@ impl<'a> ClusterAtSites<'a> {
         for shard in survey.shards() {
             let is_moving = survey.cluster.mode.is_sharded()
                 && shard.nodes().any(|(it, _)| it.evacuation.is_some());
-            let former = shard
-                .answering()
-                .find(|(it, _)| shard.shard.replaced.as_ref() == Some(&it.id));
+            let former =
+                shard.answering().find(|(it, _)| shard.shard.replaced.as_ref() == Some(&it.id));
             if let Some((node, _)) = former.filter(|_| is_moving)
                 && let Ok((engine, access)) = self.shards.nodes.reach(survey.cluster, node)
             {
@@ -383,9 +331,7 @@ impl<'a> ClusterAtSites<'a> {
         let differs =
             |index| after.required_replicas(index) != before.cluster.required_replicas(index);
         if (0..after.shards.len().min(before.cluster.shards.len())).any(differs) {
-            nodes
-                .push_to(self.cluster_ref, after, false, |it| it.role == Role::Master)
-                .await;
+            nodes.push_to(self.cluster_ref, after, false, |it| it.role == Role::Master).await;
         }
         let mut told = vec![];
         for (((_, was), (_, node)), seen) in

@@ -71,10 +71,7 @@ impl Shards {
         Ok(Some(ClusterStatus {
             name: cluster_ref.to_string(),
             view,
-            jobs: jobs
-                .into_iter()
-                .map(|job| JobView::of(job, now_ms))
-                .collect(),
+            jobs: jobs.into_iter().map(|job| JobView::of(job, now_ms)).collect(),
         }))
     }
 }

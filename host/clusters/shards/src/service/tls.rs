@@ -28,10 +28,7 @@ impl Shards {
         }
         let sealed_tls = self.nodes.secrets.seal_tls(settings.as_ref())?;
         if !force {
-            let tried = Cluster {
-                sealed_tls: sealed_tls.clone(),
-                ..cluster.clone()
-            };
+            let tried = Cluster { sealed_tls: sealed_tls.clone(), ..cluster.clone() };
             let (before, after) =
                 tokio::join!(self.nodes.probe_all(&cluster), self.nodes.probe_all(&tried));
             let is_proven = after.iter().any(Result::is_ok);
@@ -60,9 +57,7 @@ impl Shards {
         name: &str,
     ) -> Result<Option<TlsSettings>, ShardsError> {
         let sealed = self.find(namespace, name).await?.1.document.sealed_tls;
-        sealed
-            .map(|sealed| self.nodes.secrets.open_tls(&sealed))
-            .transpose()
+        sealed.map(|sealed| self.nodes.secrets.open_tls(&sealed)).transpose()
     }
 
     /// The certificates that these nodes present.

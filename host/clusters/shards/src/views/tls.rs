@@ -51,12 +51,7 @@ impl CertificateView {
     pub(crate) fn of(usage: CertificateUsage, info: &CertificateInfo) -> Self {
         Self {
             usage,
-            name: info
-                .common_name
-                .as_ref()
-                .or(info.names.first())
-                .cloned()
-                .unwrap_or_default(),
+            name: info.common_name.as_ref().or(info.names.first()).cloned().unwrap_or_default(),
             not_before: info.begins_ms / 1_000,
             not_after: info.expires_ms / 1_000,
         }
@@ -65,14 +60,9 @@ impl CertificateView {
 
 impl TlsView {
     pub(crate) fn of(tls: &NodeTls) -> Self {
-        let authorities = tls
-            .authorities()
-            .iter()
-            .map(|it| CertificateView::of(CertificateUsage::Authority, it));
-        let chain = tls
-            .chain()
-            .iter()
-            .map(|it| CertificateView::of(CertificateUsage::Client, it));
+        let authorities =
+            tls.authorities().iter().map(|it| CertificateView::of(CertificateUsage::Authority, it));
+        let chain = tls.chain().iter().map(|it| CertificateView::of(CertificateUsage::Client, it));
         Self {
             server_name: tls.server_name(),
             has_ca: !tls.authorities().is_empty(),

@@ -40,10 +40,8 @@ async fn follow_advice(stage: &Stage) -> SlotSet {
     let cluster = stage.stored();
     let mut stuck = SlotSet::default();
     for job in stage.history.jobs() {
-        let advised = job
-            .reason
-            .as_ref()
-            .is_some_and(|reason| reason.contains("migrate any other slot"));
+        let advised =
+            job.reason.as_ref().is_some_and(|reason| reason.contains("migrate any other slot"));
         let mut shards = cluster.shards.iter();
         let source = shards.position(|shard| shard.slots.contains(job.slots));
         let other = source.and_then(|source| {
@@ -64,10 +62,7 @@ async fn follow_advice(stage: &Stage) -> SlotSet {
             NAMESPACE,
             CLUSTER,
             &slots,
-            MigrationRequest {
-                target,
-                ..Default::default()
-            },
+            MigrationRequest { target, ..Default::default() },
         );
         // The advice for another migration may have requested the same.
         let _ = asked.await;
@@ -122,9 +117,7 @@ async fn end_jobs(stage: &Stage, resumed: &mut Vec<u64>) -> Result<(), String> {
             let often = resumed.iter().filter(|id| **id == job.id).count() >= RESUMED;
             let action = [JobAction::Resume, JobAction::Cancel][usize::from(often)];
             resumed.push(job.id);
-            let changed = stage
-                .shards
-                .change_migration(NAMESPACE, CLUSTER, job.id, action);
+            let changed = stage.shards.change_migration(NAMESPACE, CLUSTER, job.id, action);
             // The migration may have changed its state just now.
             let _ = changed.await;
         }
@@ -190,11 +183,7 @@ fn members(cluster: &Cluster) -> Vec<TopologyNode> {
             addr: node.addr.clone(),
             role: node.role,
             master: master.map(|master| master.id.clone()),
-            slots: if is_master {
-                shard.slots.clone()
-            } else {
-                SlotSet::default()
-            },
+            slots: if is_master { shard.slots.clone() } else { SlotSet::default() },
         }
     });
     let mut members: Vec<TopologyNode> = nodes.collect();
@@ -207,20 +196,14 @@ fn every_slot_is_served_once(stage: &Stage, cluster: &Cluster) -> Result<(), Str
     for (_, node) in cluster.nodes() {
         for range in stage.twin.serves(&node.addr).ranges() {
             if served.overlaps(*range) {
-                return Err(format!(
-                    "{} serves {range}, and another node too",
-                    node.addr
-                ));
+                return Err(format!("{} serves {range}, and another node too", node.addr));
             }
             served.insert(*range);
         }
     }
     match served == SlotSet::all() {
         true => Ok(()),
-        false => Err(format!(
-            "{} slots are served by nobody",
-            SLOTS - served.count()
-        )),
+        false => Err(format!("{} slots are served by nobody", SLOTS - served.count())),
     }
 }
 

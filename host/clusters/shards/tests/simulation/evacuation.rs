@@ -16,37 +16,23 @@ use crate::writer::write;
 use crate::{seeds, simulate};
 
 const SITES: [&str; 4] = ["east", "EAST", "north", "west"];
-const LEAVE: Relocation<'_> = Relocation::Evacuate {
-    site: "East",
-    to: Some("West"),
-};
+const LEAVE: Relocation<'_> = Relocation::Evacuate { site: "East", to: Some("West") };
 const RETURN: Relocation<'_> = Relocation::Return("east");
 const SECOND: Duration = Duration::from_secs(1);
 
 /// Shards with one node at each of [`SITES`], a leader and a writer. Returns the nodes in that order.
 async fn begin(seed: u64, shards: u64) -> (Arc<Stage>, Vec<NodeAddr>) {
     let stage = Arc::new(Stage::new(seed, ""));
-    let settings = TwinSettings {
-        can_pause: seed & 1 == 0,
-        compares_histories: seed & 2 == 0,
-    };
-    let addrs: Vec<_> = (0..shards * 4)
-        .map(|_| stage.twin.start_with("", settings).addr)
-        .collect();
+    let settings = TwinSettings { can_pause: seed & 1 == 0, compares_histories: seed & 2 == 0 };
+    let addrs: Vec<_> = (0..shards * 4).map(|_| stage.twin.start_with("", settings).addr).collect();
     let mut nodes = stage.new_nodes(&addrs);
     for (addr, site) in addrs.iter().zip(SITES.into_iter().cycle()) {
         stage.twin.set_lag(addr, Duration::from_millis(30));
-        nodes.placement.insert(
-            addr.to_string(),
-            Placement {
-                site: Some(site.into()),
-                priority: None,
-            },
-        );
+        nodes
+            .placement
+            .insert(addr.to_string(), Placement { site: Some(site.into()), priority: None });
     }
-    stage
-        .create_placed(EngineKind::Kvrocks, nodes, SITES.len())
-        .await;
+    stage.create_placed(EngineKind::Kvrocks, nodes, SITES.len()).await;
     stage.history.reasons.lock().asked.extend(0..shards);
     stage.elect(Duration::ZERO);
     tokio::spawn(write(stage.clone(), seed));
@@ -56,11 +42,7 @@ async fn begin(seed: u64, shards: u64) -> (Arc<Stage>, Vec<NodeAddr>) {
 
 async fn attempt(stage: &Stage, relocation: Relocation<'_>, force: bool) -> HandoverReport {
     let (mut report, stop) = (HandoverReport::default(), CancellationToken::new());
-    stage
-        .at_sites()
-        .relocate(relocation, force, &stop, &mut report)
-        .await
-        .unwrap();
+    stage.at_sites().relocate(relocation, force, &stop, &mut report).await.unwrap();
     report
 }
 
@@ -93,11 +75,7 @@ fn a_site_leaves_and_returns_without_a_loss_whenever_its_leader_dies() {
         println!("PORTOLAN_SEED={seed}");
         simulate(async {
             let (mut random, (stage, nodes)) = (StdRng::seed_from_u64(seed), begin(seed, 2).await);
-            stage
-                .shards
-                .drain_node(NAMESPACE, CLUSTER, nodes[1].as_str(), false)
-                .await
-                .unwrap();
+            stage.shards.drain_node(NAMESPACE, CLUSTER, nodes[1].as_str(), false).await.unwrap();
 
             for (relocation, expected) in [(LEAVE, "ddrMddrM"), (RETURN, "MdrrMrrr")] {
                 for _ in 0..2 {
@@ -125,21 +103,12 @@ async fn no_master_is_stopped_for_a_late_replica_and_only_force_takes_another_si
     stage.twin.set_lag(&nodes[3], 2 * SECOND);
     sleep(SECOND).await;
     let report = attempt(&stage, LEAVE, false).await;
-    assert!(
-        matches!(
-            (&report.errors[..], &report.stalls[..]),
-            ([(0, _)], [(1, _)])
-        ),
-        "{report:?}"
-    );
+    assert!(matches!((&report.errors[..], &report.stalls[..]), ([(0, _)], [(1, _)])), "{report:?}");
 
     stage.twin.kill(&nodes[3]);
     sleep(5 * SECOND).await;
     let forecast = stage.at_sites().forecast(&stage.stored(), LEAVE).await;
-    assert_eq!(
-        forecast[0].obstacle.as_ref().unwrap().kind,
-        ObstacleKind::Unfit
-    );
+    assert_eq!(forecast[0].obstacle.as_ref().unwrap().kind, ObstacleKind::Unfit);
     assert_eq!(forecast[0].successor.as_ref().unwrap().node.addr, nodes[2]);
     attempt(&stage, LEAVE, false).await;
     assert_eq!(roles(&stage), "MdrrddrM");
@@ -156,11 +125,7 @@ async fn a_dead_site_is_evacuated_by_failover_and_returns_when_its_nodes_do() {
     assert_eq!(roles(&stage), "ddMr");
 
     // The operator keeps one of them out of service.
-    stage
-        .shards
-        .drain_node(NAMESPACE, CLUSTER, nodes[1].as_str(), false)
-        .await
-        .unwrap();
+    stage.shards.drain_node(NAMESPACE, CLUSTER, nodes[1].as_str(), false).await.unwrap();
     stage.twin.restart(&nodes[0]);
     complete(&stage, RETURN, false).await;
     assert_eq!(roles(&stage), "Mdrr");
@@ -169,15 +134,8 @@ async fn a_dead_site_is_evacuated_by_failover_and_returns_when_its_nodes_do() {
 #[tokio::test(start_paused = true)]
 async fn a_master_joins_its_followers_at_the_first_site_with_a_replica() {
     let (stage, _) = begin(0, 1).await;
-    let (down, to) = (
-        ["East".to_owned()].into(),
-        ["south", "west", "north"].map(String::from),
-    );
-    stage
-        .at_sites()
-        .join(&down, &to, &mut HandoverReport::default())
-        .await
-        .unwrap();
+    let (down, to) = (["East".to_owned()].into(), ["south", "west", "north"].map(String::from));
+    stage.at_sites().join(&down, &to, &mut HandoverReport::default()).await.unwrap();
     assert_eq!(roles(&stage), "rrrM");
     assert_eq!(*stage.trace.failure.lock(), None);
 }

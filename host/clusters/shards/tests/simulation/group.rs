@@ -162,10 +162,7 @@ impl Group for MemoryGroup {
             let (second, third) = tokio::join!(self.misses(&node), third);
             down += usize::from(second) + usize::from(third);
         }
-        DownVotes {
-            down,
-            voters: VOTERS,
-        }
+        DownVotes { down, voters: VOTERS }
     }
 
     fn key(&self) -> Option<ClusterKey> {

@@ -26,12 +26,8 @@ const AFTERMATH: Duration = Duration::from_secs(4);
 /// How many migrations of a cluster may run at the same time.
 const CAP: usize = 1;
 /// Fields that no seed decides, and that decide nothing: times of day, and what is sealed with a random nonce.
-const UNSEEDED: [&str; 4] = [
-    "\"created_at\"",
-    "\"created_at_ms\"",
-    "\"ended_at_ms\"",
-    "\"sealed_password\"",
-];
+const UNSEEDED: [&str; 4] =
+    ["\"created_at\"", "\"created_at_ms\"", "\"ended_at_ms\"", "\"sealed_password\""];
 
 /// The parts of the migration queue that are checked here.
 #[derive(Serialize, Deserialize)]
@@ -162,23 +158,20 @@ impl History {
         let states = queue.jobs.iter().map(|job| (job.id, job.state));
         let running: Vec<_> = states.filter(|(_, state)| state.is_under_way()).collect();
         if running.len() > CAP {
-            self.trace
-                .fail(format!("more migrations than may be at once: {running:?}"));
+            self.trace.fail(format!("more migrations than may be at once: {running:?}"));
         }
         *self.jobs.lock() = queue.jobs;
     }
 
     fn cluster_is(&self, after: Arc<Cluster>, events: &[(EventKind, String)]) {
-        self.trace
-            .check(after.check().map_err(|error| error.to_string()));
+        self.trace.check(after.check().map_err(|error| error.to_string()));
         self.ledger().enrol(&after);
         let Some(before) = self.cluster.lock().replace(after.clone()) else {
             return;
         };
         let (old, new) = (before.version, after.version);
         if new < old {
-            self.trace
-                .fail(format!("version {new} comes after version {old}"));
+            self.trace.fail(format!("version {new} comes after version {old}"));
         }
         if new == old && pushed_fields(&before) != pushed_fields(&after) {
             self.trace.fail(format!("version {new} has two contents"));
@@ -201,9 +194,7 @@ impl History {
                 continue;
             }
             if !self.reasons.lock().allow(shard.id, from) {
-                self.trace.fail(format!(
-                    "{from} was replaced, and neither faulty nor asked for"
-                ));
+                self.trace.fail(format!("{from} was replaced, and neither faulty nor asked for"));
             }
             let handed_over = [", as requested", ", which refuses writes: its disk is full"];
             let is_handover = |text: &str| {

@@ -83,13 +83,7 @@ pub(crate) struct Ledger {
 
 impl Ledger {
     pub(crate) fn new(twin: Arc<Twin>, trace: Arc<Trace>) -> Self {
-        Self {
-            twin,
-            trace,
-            shards: BTreeMap::new(),
-            writes: vec![],
-            reports: vec![],
-        }
+        Self { twin, trace, shards: BTreeMap::new(), writes: vec![], reports: vec![] }
     }
 
     pub(crate) fn enrol(&mut self, cluster: &Cluster) {
@@ -128,10 +122,7 @@ impl Ledger {
     /// The master of a shard has taken over from one that answered, so it must have all of that one's writes.
     pub(crate) fn handed_over(&self, shard: &Shard, from: &NodeAddr) {
         let to = &shard.master().unwrap().addr;
-        let writes = self
-            .writes
-            .iter()
-            .filter(|it| shard.slots.contains(it.slot));
+        let writes = self.writes.iter().filter(|it| shard.slots.contains(it.slot));
         let left = writes.filter(|it| !it.is_at(&self.twin, to) && it.is_at(&self.twin, from));
         let what = format!("{from} has handed over to {to} without");
         self.trace.check(self.none(left.collect(), &what));
@@ -259,10 +250,8 @@ impl Ledger {
                 None => uncounted.push(write),
             }
         }
-        self.trace
-            .check(self.none(unprotected, "a replica could have saved"));
-        self.trace
-            .check(self.none(uncounted, "no event counts the loss of"));
+        self.trace.check(self.none(unprotected, "a replica could have saved"));
+        self.trace.check(self.none(uncounted, "no event counts the loss of"));
         coverage
     }
 
@@ -302,9 +291,6 @@ impl Write {
     /// The master that owns its slot.
     fn master<'a>(&self, cluster: &'a Cluster) -> &'a NodeAddr {
         let mut shards = cluster.shards.iter();
-        master(
-            cluster,
-            shards.position(|it| it.slots.contains(self.slot)).unwrap(),
-        )
+        master(cluster, shards.position(|it| it.slots.contains(self.slot)).unwrap())
     }
 }

@@ -89,12 +89,7 @@ fn seeds(usual: u64) -> std::ops::Range<u64> {
 /// Runs a future on virtual time, and ends all tasks that it has started.
 fn simulate<T>(run: impl Future<Output = T>) -> T {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
-    runtime
-        .enable_time()
-        .start_paused(true)
-        .build()
-        .unwrap()
-        .block_on(run)
+    runtime.enable_time().start_paused(true).build().unwrap().block_on(run)
 }
 
 fn from_environment(name: &str) -> Option<u64> {

@@ -13,13 +13,8 @@ async fn queue_migration(stage: &Stage) -> Vec<NodeAddr> {
     let nodes: Vec<_> = (0..4).map(|_| stage.twin.start("").addr).collect();
     stage.create(EngineKind::Kvrocks, &nodes, 2).await;
     let slots = [SlotRange::new(0, 8_000).unwrap()];
-    let request = MigrationRequest {
-        target: 1,
-        ..Default::default()
-    };
-    let queued = stage
-        .shards
-        .migrate_slots(NAMESPACE, CLUSTER, &slots, request);
+    let request = MigrationRequest { target: 1, ..Default::default() };
+    let queued = stage.shards.migrate_slots(NAMESPACE, CLUSTER, &slots, request);
     queued.await.unwrap();
     addrs(&stage.stored(), 0)
 }
@@ -40,9 +35,7 @@ async fn a_migration_that_starts_while_a_failover_waits_for_its_replica_keeps_it
 
     let events = stage.history.events.lock();
     let kinds = events.iter().map(|(kind, _)| *kind);
-    let since: Vec<_> = kinds
-        .skip_while(|it| *it != EventKind::MigrationStarted)
-        .collect();
+    let since: Vec<_> = kinds.skip_while(|it| *it != EventKind::MigrationStarted).collect();
     assert!(since.contains(&EventKind::MigrationDone), "{events:?}");
     assert!(!since.contains(&EventKind::Failover), "{events:?}");
 }

@@ -47,9 +47,7 @@ fn the_forecast_is_what_happens_when_the_site_is_killed() {
     println!("{coverage:#?}");
     let count = seeds(SEEDS).count() as u64;
     if count >= SEEDS {
-        let reasons = REASONS
-            .into_iter()
-            .take(REASONS.len() - usize::from(count < MANY_SEEDS));
+        let reasons = REASONS.into_iter().take(REASONS.len() - usize::from(count < MANY_SEEDS));
         for what in reasons.chain(["failovers", "lost writes"]) {
             assert!(coverage.get(what) > Some(&0), "no {what}");
         }
@@ -58,10 +56,8 @@ fn the_forecast_is_what_happens_when_the_site_is_killed() {
 
 #[test]
 fn a_forecast_that_overlooks_a_setting_is_found_out() {
-    let defects: [fn(&mut Cluster); 2] = [
-        |it| it.preferred_sites.clear(),
-        |it| it.settings.failover_max_lag = None,
-    ];
+    let defects: [fn(&mut Cluster); 2] =
+        [|it| it.preferred_sites.clear(), |it| it.settings.failover_max_lag = None];
     for defect in defects {
         assert!((0..1_000).any(|seed| simulate(run(seed, defect, &mut Coverage::new())).is_err()));
     }
@@ -80,10 +76,7 @@ async fn run(seed: u64, defect: fn(&mut Cluster), coverage: &mut Coverage) -> Re
     let before = stage.stored();
     let loss = SiteLoss {
         site: LOST,
-        votes: DownVotes {
-            down: voters_left,
-            voters: 3,
-        },
+        votes: DownVotes { down: voters_left, voters: 3 },
         election: Duration::from_secs(2 * u64::from(loses_leader)),
     };
     let mut shown = Cluster::clone(&before);
@@ -92,9 +85,7 @@ async fn run(seed: u64, defect: fn(&mut Cluster), coverage: &mut Coverage) -> Re
     count(&forecast, coverage);
 
     kill(stage, loss, random.random());
-    let times = forecast
-        .iter()
-        .filter_map(|it| Some(it.successor.as_ref()?.detection_ms));
+    let times = forecast.iter().filter_map(|it| Some(it.successor.as_ref()?.detection_ms));
     sleep(Duration::from_millis(times.max().unwrap_or(12_000))).await;
     let in_time = stage.stored();
     sleep(Duration::from_secs(4)).await;
@@ -103,11 +94,9 @@ async fn run(seed: u64, defect: fn(&mut Cluster), coverage: &mut Coverage) -> Re
     for (index, shard) in after.shards.iter().enumerate() {
         let expected: Fate = match forecast.iter().find(|it| it.index == index) {
             None => Some((master(&before, index).clone(), 0)),
-            Some(ShardOutlook {
-                successor: Some(it),
-                obstacle: None,
-                ..
-            }) => Some((it.node.addr.clone(), it.lag)),
+            Some(ShardOutlook { successor: Some(it), obstacle: None, .. }) => {
+                Some((it.node.addr.clone(), it.lag))
+            }
             Some(_) => None,
         };
         let now = master(&after, index);
@@ -133,37 +122,21 @@ fn pick<T: Copy>(random: &mut StdRng, among: &[T]) -> T {
 
 /// Creates a cluster, and lets its leader see all replicas with their masters' data.
 async fn configure(stage: &Stage, random: &mut StdRng) {
-    let (shards, per_shard) = (
-        pick(random, &[1, 1, 2, 2, 4]),
-        pick(random, &[1, 2, 3, 3, 3, 4]),
-    );
-    let addrs: Vec<_> = (0..shards * per_shard)
-        .map(|_| stage.twin.start("").addr)
-        .collect();
+    let (shards, per_shard) = (pick(random, &[1, 1, 2, 2, 4]), pick(random, &[1, 2, 3, 3, 3, 4]));
+    let addrs: Vec<_> = (0..shards * per_shard).map(|_| stage.twin.start("").addr).collect();
     let site = |random: &mut StdRng, share| {
-        random
-            .random_bool(share)
-            .then(|| pick(random, &SITES).to_owned())
+        random.random_bool(share).then(|| pick(random, &SITES).to_owned())
     };
     let mut nodes = stage.new_nodes(&addrs);
     for (at, addr) in addrs.iter().enumerate() {
         let placement = Placement {
-            site: if at == 0 {
-                Some(LOST.into())
-            } else {
-                site(random, 0.9)
-            },
-            priority: pick(
-                random,
-                &[None, None, None, None, Some(0), Some(10), Some(200)],
-            )
-            .filter(|_| at % per_shard > 0),
+            site: if at == 0 { Some(LOST.into()) } else { site(random, 0.9) },
+            priority: pick(random, &[None, None, None, None, Some(0), Some(10), Some(200)])
+                .filter(|_| at % per_shard > 0),
         };
         nodes.placement.insert(addr.to_string(), placement);
     }
-    stage
-        .create_placed(EngineKind::Kvrocks, nodes, per_shard)
-        .await;
+    stage.create_placed(EngineKind::Kvrocks, nodes, per_shard).await;
     let settings = ClusterSettings {
         home_site: site(random, 0.5),
         automatic_failover: Some(random.random_bool(0.92)),
@@ -175,19 +148,11 @@ async fn configure(stage: &Stage, random: &mut StdRng) {
         safe_mode_percent: Some(pick(random, &[0, 20, 60])),
         ..ClusterSettings::default()
     };
-    stage
-        .shards
-        .set_settings(NAMESPACE, CLUSTER, settings)
-        .await
-        .unwrap();
+    stage.shards.set_settings(NAMESPACE, CLUSTER, settings).await.unwrap();
     let followers: Vec<_> = (0..2).filter_map(|_| site(random, 0.4)).collect();
     stage.at_sites().prefer(&followers).await.unwrap();
     for replica in replicas(stage).iter().filter(|_| random.random_bool(0.1)) {
-        stage
-            .shards
-            .drain_node(NAMESPACE, CLUSTER, replica.as_str(), false)
-            .await
-            .unwrap();
+        stage.shards.drain_node(NAMESPACE, CLUSTER, replica.as_str(), false).await.unwrap();
     }
     stage.elect(Duration::ZERO);
     sleep(Duration::from_millis(1_500)).await;
@@ -235,10 +200,7 @@ fn kill(stage: &Stage, loss: SiteLoss<'_>, silently: bool) {
             }
         }
     }
-    stage
-        .history
-        .lacks_voter
-        .store(loss.votes.down < 3, Ordering::Relaxed);
+    stage.history.lacks_voter.store(loss.votes.down < 3, Ordering::Relaxed);
     if loss.votes.down == 1 {
         stage.elect(NEVER);
     } else if !loss.election.is_zero() {

@@ -70,8 +70,7 @@ impl Stage {
     }
 
     pub(crate) async fn create(&self, kind: EngineKind, nodes: &[NodeAddr], per_shard: usize) {
-        self.create_placed(kind, self.new_nodes(nodes), per_shard)
-            .await;
+        self.create_placed(kind, self.new_nodes(nodes), per_shard).await;
     }
 
     pub(crate) async fn create_placed(&self, kind: EngineKind, nodes: NewNodes, per_shard: usize) {
@@ -85,10 +84,7 @@ impl Stage {
             engine: Some(kind),
         };
         self.shards.create_namespace(NAMESPACE).await.unwrap();
-        self.shards
-            .create_cluster(NAMESPACE, request)
-            .await
-            .unwrap();
+        self.shards.create_cluster(NAMESPACE, request).await.unwrap();
     }
 
     /// Ends the leader at once, wherever it is. After an `election`, the next one starts with nothing but the store.

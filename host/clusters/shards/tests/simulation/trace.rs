@@ -12,11 +12,7 @@ pub(crate) struct Trace {
 
 impl Trace {
     pub(crate) fn new() -> Self {
-        Self {
-            start: Instant::now(),
-            lines: Mutex::default(),
-            failure: Mutex::default(),
-        }
+        Self { start: Instant::now(), lines: Mutex::default(), failure: Mutex::default() }
     }
 
     /// Milliseconds from the start of the run to some time.

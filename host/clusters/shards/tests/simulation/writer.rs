@@ -29,10 +29,7 @@ pub(crate) async fn write(stage: Arc<Stage>, seed: u64) {
         if burst > 0 {
             burst -= 1;
             sleep(SHORT_PAUSE).await;
-        } else if timeout(PAUSE, stage.history.changed.notified())
-            .await
-            .is_ok()
-        {
+        } else if timeout(PAUSE, stage.history.changed.notified()).await.is_ok() {
             burst = BURST;
         }
     }

@@ -37,11 +37,7 @@ impl Selection {
                     continue;
                 }
                 // A provider without weights or paused values has a poorer copy of what another one has.
-                let is_richer = set
-                    .data
-                    .values
-                    .iter()
-                    .any(|it| it.weight.is_some() || !it.enabled);
+                let is_richer = set.data.values.iter().any(|it| it.weight.is_some() || !it.enabled);
                 if selection.chosen.contains_key(&key) && !is_richer {
                     continue;
                 }
@@ -99,9 +95,7 @@ impl Selection {
             let before = self.chosen.len();
             for draft in drafts.iter_mut() {
                 let owned = draft.owning(self.chosen.keys());
-                let plan = draft
-                    .plan(self.chosen.values().cloned().collect(), &owned)
-                    .await?;
+                let plan = draft.plan(self.chosen.values().cloned().collect(), &owned).await?;
                 self.heed(draft, &plan);
             }
             if self.chosen.len() == before {
@@ -113,19 +107,14 @@ impl Selection {
 
     fn heed(&mut self, draft: &ZoneDraft, plan: &Plan) {
         let provider = &plan.binding;
-        let refused = plan
-            .refused
-            .iter()
-            .map(|it| (&it.key, format!("at {provider}: {}", it.reason)));
-        let changed = plan
-            .changes()
-            .map(|it| (&it.key, why_changed(provider.as_str(), it)));
+        let refused =
+            plan.refused.iter().map(|it| (&it.key, format!("at {provider}: {}", it.reason)));
+        let changed = plan.changes().map(|it| (&it.key, why_changed(provider.as_str(), it)));
         let mut blamed = BTreeSet::new();
         for (key, reason) in refused.chain(changed) {
             let nested = draft.line_map().nested_key(key, &draft.observed.sets);
-            if let Some(key) = [key.clone(), nested]
-                .into_iter()
-                .find(|it| self.chosen.contains_key(it))
+            if let Some(key) =
+                [key.clone(), nested].into_iter().find(|it| self.chosen.contains_key(it))
             {
                 blamed.insert(key.name.clone());
                 self.leave(key, reason);
@@ -159,10 +148,7 @@ fn steered(draft: &ZoneDraft) -> BTreeMap<RecordKey, String> {
         let Ok(name) = service.domain() else { continue };
         for line in service_lines(service, &sites) {
             for rtype in &service.types {
-                keys.insert(
-                    record_key(&name, rtype.family(), &line),
-                    service.name.to_string(),
-                );
+                keys.insert(record_key(&name, rtype.family(), &line), service.name.to_string());
             }
         }
     }
@@ -185,15 +171,7 @@ fn candidate(
     };
     if let Some((_, service)) = at_name(steered, &key.name).find(|(other, _)| is_in_the_way(other))
     {
-        return Err(format!(
-            "the service {service} has this line; let it adopt the records"
-        ));
+        return Err(format!("the service {service} has this line; let it adopt the records"));
     }
-    candidates::desired(
-        &draft.copy.zone,
-        &draft.observed,
-        set,
-        key.clone(),
-        is_named,
-    )
+    candidates::desired(&draft.copy.zone, &draft.observed, set, key.clone(), is_named)
 }

@@ -32,17 +32,9 @@ impl<'a> Answers<'a> {
             (false, true) => vec![Family::Ipv4],
             (false, false) => vec![Family::Ipv6],
         };
-        let usable = if families[0] == Family::Ipv4 {
-            ipv4
-        } else {
-            ipv6
-        };
-        let mut answers = Self {
-            families,
-            lines: BTreeMap::new(),
-            replaced: Vec::new(),
-            staying: Vec::new(),
-        };
+        let usable = if families[0] == Family::Ipv4 { ipv4 } else { ipv6 };
+        let mut answers =
+            Self { families, lines: BTreeMap::new(), replaced: Vec::new(), staying: Vec::new() };
         for &(key, data) in sets {
             let family = family_of(key);
             if usable.contains(&key.line) && family.is_some_and(|it| answers.families.contains(&it))
@@ -60,9 +52,7 @@ impl<'a> Answers<'a> {
     /// Whether the addresses depend on the line.
     pub(crate) fn differ_by_line(&self) -> bool {
         let mut lines = self.lines.values();
-        lines
-            .next()
-            .is_some_and(|first| lines.any(|it| !it.keys().eq(first.keys())))
+        lines.next().is_some_and(|first| lines.any(|it| !it.keys().eq(first.keys())))
     }
 }
 
@@ -94,7 +84,5 @@ fn served(data: &RecordData) -> Option<Weighted> {
         let is_server = !address.is_unspecified() && !address.is_multicast();
         is_server.then_some((address, value.weight))
     });
-    addresses
-        .collect::<Option<Weighted>>()
-        .filter(|it| !it.is_empty())
+    addresses.collect::<Option<Weighted>>().filter(|it| !it.is_empty())
 }

@@ -98,12 +98,7 @@ impl fmt::Display for Proposals {
                 let lines: Vec<&str> = site.lines.iter().map(LineCode::as_str).collect();
                 format!("{} at {}", lines.join(", "), site.code)
             });
-            writeln!(
-                f,
-                "  {}: {}",
-                proposal.name,
-                Vec::from_iter(sites).join("; ")
-            )?;
+            writeln!(f, "  {}: {}", proposal.name, Vec::from_iter(sites).join("; "))?;
         }
         let (zone, name) = (&first.service.zone, &first.name);
         write!(f, "To see one: portolan dns propose {zone} '{name}'")

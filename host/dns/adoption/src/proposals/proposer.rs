@@ -52,13 +52,8 @@ impl Proposer {
         addresses: SiteAddresses,
         services: impl Iterator<Item = &'a Service>,
     ) -> Self {
-        let mut proposer = Self {
-            pool: SitePool::new(sites, addresses),
-            ..Self::default()
-        };
-        let all_sites = Target::Sites(SitesTarget {
-            sites: SiteChoice::All(All::All),
-        });
+        let mut proposer = Self { pool: SitePool::new(sites, addresses), ..Self::default() };
+        let all_sites = Target::Sites(SitesTarget { sites: SiteChoice::All(All::All) });
         for service in services {
             proposer.services.insert(service.name.to_string());
             proposer.steered.extend(service.domain());
@@ -121,9 +116,7 @@ impl Proposer {
         let mut lines = Vec::from_iter(&answers.lines);
         lines.sort_by_key(|(_, addresses)| addresses.len());
         for (&line, addresses) in lines {
-            let chosen = self
-                .pool
-                .cover(addresses.clone(), &answers.families, &choices.sites)?;
+            let chosen = self.pool.cover(addresses.clone(), &answers.families, &choices.sites)?;
             for (index, weight) in chosen {
                 let duty = duties.entry(index).or_default();
                 duty.lines.push(line.clone());
@@ -146,12 +139,8 @@ impl Proposer {
             let sentence = format!("no new site with the code {unknown} is proposed");
             return Err(InvalidField::new(format!("sites.{unknown}"), sentence));
         }
-        let codes = duties
-            .keys()
-            .map(|index| self.pool.sites[*index].code.clone());
-        service.target = Target::Sites(SitesTarget {
-            sites: SiteChoice::Some(codes.collect()),
-        });
+        let codes = duties.keys().map(|index| self.pool.sites[*index].code.clone());
+        service.target = Target::Sites(SitesTarget { sites: SiteChoice::Some(codes.collect()) });
         let mut sites = Vec::new();
         for (index, duty) in duties {
             // A site that offered lines would also get those of the services that run at all sites.
@@ -167,11 +156,7 @@ impl Proposer {
             name: name.clone(),
             check: service.check.as_ref().map(ToString::to_string),
             notes: self.notes(&service, &sites, &answers),
-            replaces: answers
-                .replaced
-                .iter()
-                .map(|(key, _)| (*key).clone())
-                .collect(),
+            replaces: answers.replaced.iter().map(|(key, _)| (*key).clone()).collect(),
             service,
             sites,
             owners,
@@ -197,10 +182,8 @@ impl Proposer {
                 ServiceName::parse(&unused(&stem[..stem.len().min(NAME_STEM)], &is_taken))
             }
         };
-        let usual_check = (!choices.no_default_check).then(|| Check {
-            kind: CheckKind::Tcp { port: USUAL_PORT },
-            pace: Pace::default(),
-        });
+        let usual_check = (!choices.no_default_check)
+            .then(|| Check { kind: CheckKind::Tcp { port: USUAL_PORT }, pace: Pace::default() });
         let all_data = || answers.replaced.iter().map(|(_, data)| *data);
         let shortest = all_data().map(|data| data.ttl).min().unwrap_or_default();
         let types = answers.families.iter().map(|family| match family {
@@ -212,9 +195,7 @@ impl Proposer {
             zone: zone.clone(),
             record: name.to_string(),
             types: types.collect(),
-            ttl: choices
-                .ttl
-                .unwrap_or(Ttl::new(shortest.into()).unwrap_or(Ttl::MAX)),
+            ttl: choices.ttl.unwrap_or(Ttl::new(shortest.into()).unwrap_or(Ttl::MAX)),
             check: choices.check.clone().or(usual_check),
             target: Target::default(),
             lines: Some(answers.lines.keys().map(|line| (*line).clone()).collect()),
@@ -250,10 +231,7 @@ impl Proposer {
             .keys()
             .all(|&line| site.priority(line).is_some() == duty.lines.contains(line));
         // A site's weight is divided among its addresses of a family.
-        let counts = answers
-            .families
-            .iter()
-            .map(|it| self.pool.addresses(index, &[*it]).len());
+        let counts = answers.families.iter().map(|it| self.pool.addresses(index, &[*it]).len());
         let count = u32::try_from(counts.max().unwrap_or(1)).unwrap_or(1);
         let weight = duty.weight.map(|weight| weight.saturating_mul(count));
         // A site with lines and without a `fallback` was told to keep to its own lines.
@@ -302,20 +280,13 @@ impl Proposer {
                 "other services run at all sites; the new sites get none of their lines, but their checks",
             ),
         ];
-        notes.extend(
-            others
-                .into_iter()
-                .filter(|it| it.0)
-                .map(|it| it.1.to_owned()),
-        );
+        notes.extend(others.into_iter().filter(|it| it.0).map(|it| it.1.to_owned()));
         notes
     }
 }
 
 fn site_lines(duty: &Duty) -> Vec<SiteLine> {
-    let lines = duty.lines.iter().map(|line| SiteLine {
-        line: line.clone(),
-        priority: STANDARD_PRIORITY,
-    });
+    let lines =
+        duty.lines.iter().map(|line| SiteLine { line: line.clone(), priority: STANDARD_PRIORITY });
     lines.collect()
 }

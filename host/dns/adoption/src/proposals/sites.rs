@@ -21,19 +21,13 @@ pub(crate) struct SitePool {
 impl SitePool {
     pub(crate) fn new(sites: Vec<Site>, known: SiteAddresses) -> Self {
         let existing = sites.len();
-        Self {
-            sites,
-            existing,
-            known,
-        }
+        Self { sites, existing, known }
     }
 
     /// The addresses of a site in these families.
     pub(crate) fn addresses(&self, index: usize, families: &[Family]) -> Vec<IpAddr> {
         let code = &self.sites[index].code;
-        let known = families
-            .iter()
-            .filter_map(|family| self.known.get(&(code.clone(), *family)));
+        let known = families.iter().filter_map(|family| self.known.get(&(code.clone(), *family)));
         known.flatten().copied().collect()
     }
 

@@ -17,8 +17,7 @@ type Sets = BTreeMap<RecordKey, RecordData>;
 
 fn sets(all: &[(&str, &[&str])]) -> Sets {
     let all = all.iter();
-    all.map(|(at, contents)| (key(at), data(60, contents)))
-        .collect()
+    all.map(|(at, contents)| (key(at), data(60, contents))).collect()
 }
 
 fn addresses(sites: &[Site]) -> SiteAddresses {
@@ -64,22 +63,10 @@ fn with_new(existing: &[Site], proposal: &ServiceProposal) -> Vec<Site> {
 fn records(service: &Service, owners: Owners, sites: &[Site]) -> Sets {
     let mut caps = Caps::default();
     (caps.features.lines, caps.features.weights) = (true, true);
-    let served = Served {
-        service: service.clone(),
-        owners,
-        nodes: None,
-    };
-    let composed = compose(
-        Vec::new(),
-        &[served],
-        &addresses(sites),
-        &BTreeMap::new(),
-        &caps,
-    );
+    let served = Served { service: service.clone(), owners, nodes: None };
+    let composed = compose(Vec::new(), &[served], &addresses(sites), &BTreeMap::new(), &caps);
     let desired = composed.desired.into_iter();
-    desired
-        .map(|it| (it.key.clone(), it.to_set().data))
-        .collect()
+    desired.map(|it| (it.key.clone(), it.to_set().data)).collect()
 }
 
 fn answered(service: &Service, sites: &[Site], down: &str) -> Sets {
@@ -88,11 +75,7 @@ fn answered(service: &Service, sites: &[Site], down: &str) -> Sets {
 }
 
 fn codes(proposal: &ServiceProposal) -> Vec<&str> {
-    proposal
-        .sites
-        .iter()
-        .map(|site| site.code.as_str())
-        .collect()
+    proposal.sites.iter().map(|site| site.code.as_str()).collect()
 }
 
 #[test]
@@ -137,51 +120,28 @@ fn existing_sites_are_used_and_services_at_all_sites_stay_as_they_are() {
     let existing: [Site; 1] = [from_value(site).unwrap()];
     let open: [Service; 1] =
         [from_value(json!({"name": "shop", "zone": "example.com", "record": "shop"})).unwrap()];
-    let www = sets(&[
-        ("www A", &["192.0.2.1", "192.0.2.2"]),
-        ("www A CT", &["192.0.2.3"]),
-    ]);
+    let www = sets(&[("www A", &["192.0.2.1", "192.0.2.2"]), ("www A CT", &["192.0.2.3"])]);
     let proposal = propose(&existing, &open, &www, json!({})).unwrap();
     assert_eq!(codes(&proposal), ["bj", "ip-192-0-2-3"]);
     let sites = with_new(&existing, &proposal);
     assert_eq!(answered(&proposal.service, &sites, ""), www);
-    assert_eq!(
-        answered(&proposal.service, &sites, "bj")[&key("www A")],
-        www[&key("www A CT")]
-    );
+    assert_eq!(answered(&proposal.service, &sites, "bj")[&key("www A")], www[&key("www A CT")]);
     for down in ["", "bj"] {
-        assert_eq!(
-            answered(&open[0], &sites, down),
-            answered(&open[0], &existing, down)
-        );
+        assert_eq!(answered(&open[0], &sites, down), answered(&open[0], &existing, down));
     }
 }
 
 #[test]
 fn weights_are_kept_and_what_a_service_cannot_stand_for_stays() {
-    let mut www = sets(&[
-        ("www A", &["192.0.2.1", "192.0.2.2"]),
-        ("www A CT", &["192.0.2.3"]),
-    ]);
-    for (value, weight) in www
-        .get_mut(&key("www A"))
-        .unwrap()
-        .values
-        .iter_mut()
-        .zip([7, 3])
-    {
+    let mut www = sets(&[("www A", &["192.0.2.1", "192.0.2.2"]), ("www A CT", &["192.0.2.3"])]);
+    for (value, weight) in www.get_mut(&key("www A")).unwrap().values.iter_mut().zip([7, 3]) {
         value.weight = Some(weight);
     }
-    let mut all = sets(&[
-        ("www AAAA", &["2001:db8::1"]),
-        ("www CNAME OverSea", &["cdn.example.net"]),
-    ]);
+    let mut all =
+        sets(&[("www AAAA", &["2001:db8::1"]), ("www CNAME OverSea", &["cdn.example.net"])]);
     all.extend(www.clone());
     let proposal = propose(&[], &[], &all, json!({})).unwrap();
-    assert_eq!(
-        answered(&proposal.service, &with_new(&[], &proposal), ""),
-        www
-    );
+    assert_eq!(answered(&proposal.service, &with_new(&[], &proposal), ""), www);
     assert_eq!(proposal.notes.len(), 2, "{:?}", proposal.notes);
 }
 
@@ -190,14 +150,8 @@ fn what_is_wrong_is_refused_with_its_field() {
     let www = sets(&[("www A", &["192.0.2.1"]), ("www A CT", &["192.0.2.2"])]);
     for (choices, start) in [
         (json!({"sites": {"nowhere": "sh"}}), "sites.nowhere: "),
-        (
-            json!({"sites": {"ip-192-0-2-1": "sh", "ip-192-0-2-2": "SH"}}),
-            "sites.ip-192-0-2-1: ",
-        ),
-        (
-            json!({"check": {"type": "icmp", "interval_ms": 1}}),
-            "check.interval_ms: ",
-        ),
+        (json!({"sites": {"ip-192-0-2-1": "sh", "ip-192-0-2-2": "SH"}}), "sites.ip-192-0-2-1: "),
+        (json!({"check": {"type": "icmp", "interval_ms": 1}}), "check.interval_ms: "),
     ] {
         let error = propose(&[], &[], &www, choices).unwrap_err();
         assert!(error.starts_with(start), "{error}");

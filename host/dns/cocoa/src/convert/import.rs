@@ -69,10 +69,7 @@ pub fn import(mut deployment: ClusterInfo, only: &[ZoneName], adopt: bool) -> Co
     let mut nodes = nodes(&deployment);
     let of_nodes = nodes.iter_mut().map(|node| &mut node.cocoa_managed_service);
     let is_excluded = |zone| !only.is_empty() && !only.contains(&zone);
-    for services in of_nodes
-        .chain([&mut deployment.cocoa_managed_service])
-        .flatten()
-    {
+    for services in of_nodes.chain([&mut deployment.cocoa_managed_service]).flatten() {
         services.retain(|it| !ZoneName::parse(&it.domain).is_ok_and(is_excluded));
     }
     deployment.other_cocoa_syncer = Some(nodes.clone());
@@ -81,9 +78,7 @@ pub fn import(mut deployment: ClusterInfo, only: &[ZoneName], adopt: bool) -> Co
     let mut conversion = Conversion::default();
     for service in invalid {
         let (name, reason) = (&service.given.service_name, service.reason);
-        conversion
-            .notes
-            .push(format!("the service {name}: {reason}"));
+        conversion.notes.push(format!("the service {name}: {reason}"));
     }
     for platform in deployment.cloud_platform_info.iter().flatten() {
         conversion.provider(platform, &services);
@@ -121,9 +116,7 @@ impl Conversion {
                 format!("the account at {name} is left out: no plugin supports that platform");
             return self.notes.push(note);
         };
-        let own = services
-            .iter()
-            .filter(|it| it.given.platform_provider == *name);
+        let own = services.iter().filter(|it| it.given.platform_provider == *name);
         let zones = BTreeSet::from_iter(own.map(|service| &service.zone));
         if zones.is_empty() {
             return;
@@ -165,8 +158,7 @@ impl Conversion {
             site["fallback"] = Value::Null;
         }
         if lines.is_empty() {
-            self.notes
-                .push(format!("the site {code} serves no line of its own"));
+            self.notes.push(format!("the site {code} serves no line of its own"));
         }
         self.resources.push(ImportedResource {
             kind: ResourceKind::Site,
@@ -189,10 +181,7 @@ impl Conversion {
         }
         // A service that no node lists runs everywhere.
         let runs_at = |index| listed.nodes.is_empty() || listed.nodes.contains(&index);
-        let at = nodes
-            .iter()
-            .enumerate()
-            .filter(|(index, _)| runs_at(*index));
+        let at = nodes.iter().enumerate().filter(|(index, _)| runs_at(*index));
         let at = Vec::from_iter(at.map(|(_, node)| node));
         let sites = match at.len() == nodes.len() {
             true => json!("all"),

@@ -39,11 +39,7 @@ impl<'a> Listing<'a> {
         let mut listing = Self::default();
         let all = info.cocoa_managed_service.as_deref().unwrap_or_default();
         for (index, given) in all.iter().enumerate() {
-            let added = listing.add(
-                at(format_args!("cocoaManagedService[{index}]")),
-                given,
-                None,
-            );
+            let added = listing.add(at(format_args!("cocoaManagedService[{index}]")), given, None);
             listing.invalid.extend(added.err());
         }
         for (node, info) in info.other_cocoa_syncer.iter().flatten().enumerate() {
@@ -51,9 +47,7 @@ impl<'a> Listing<'a> {
                 let path = format!("otherCocoaSyncer[{node}].cocoaManagedService[{index}]");
                 let added = listing.add(at(path), given, Some(node));
                 // An error in a service that is also in the list of all services is reported only once.
-                listing
-                    .invalid
-                    .extend(added.err().filter(|_| !all.contains(given)));
+                listing.invalid.extend(added.err().filter(|_| !all.contains(given)));
             }
         }
         listing
@@ -65,20 +59,14 @@ impl<'a> Listing<'a> {
         given: &'a ManagedService,
         node: Option<usize>,
     ) -> Result<(), InvalidService<'a>> {
-        let wrong = |field: &str, reason| InvalidService {
-            at: format!("{at}.{field}"),
-            given,
-            reason,
-        };
+        let wrong =
+            |field: &str, reason| InvalidService { at: format!("{at}.{field}"), given, reason };
         let name =
             ServiceName::parse(&given.service_name).map_err(|it| wrong("serviceName", it.0))?;
         let zone = ZoneName::parse(&given.domain).map_err(|it| wrong("domain", it.0))?;
         let domain =
             DomainName::in_zone(&given.record, &zone).map_err(|it| wrong("record", it.0))?;
-        let known = self
-            .services
-            .iter_mut()
-            .find(|it| it.name == name || it.domain == domain);
+        let known = self.services.iter_mut().find(|it| it.name == name || it.domain == domain);
         match known {
             Some(known) if known.name == name && known.domain == domain => {
                 known.nodes.extend(node);

@@ -56,15 +56,8 @@ fn convert_node(
     }
     let same_member = |other: &&Site| other.member.is_some() && other.member == site.member;
     // An operator may have given one member several sites.
-    let is_stored = snapshot
-        .all_sites()
-        .any(|it| it.code == site.code && it.member == site.member);
-    if let Some(other) = desired
-        .sites
-        .iter()
-        .find(same_member)
-        .filter(|_| !is_stored)
-    {
+    let is_stored = snapshot.all_sites().any(|it| it.code == site.code && it.member == site.member);
+    if let Some(other) = desired.sites.iter().find(same_member).filter(|_| !is_stored) {
         let sentence = format!("is also the address of the node {}", other.code);
         return Err(converter.wrong("nodeAddress")(sentence));
     }
@@ -74,9 +67,7 @@ fn convert_node(
     }
     let (code, key) = (site.code.clone(), key(&site.code));
     if node.cocoa_secret.given().is_some() {
-        desired
-            .secrets
-            .insert(key.clone(), node.cocoa_secret.clone());
+        desired.secrets.insert(key.clone(), node.cocoa_secret.clone());
     }
     desired.data.nodes.insert(key, data);
     desired.sites.push(site);
@@ -156,10 +147,9 @@ impl NodeConverter<'_> {
             created_by_push: before.is_none(),
             ..NodeData::default()
         });
-        for (data, given) in [
-            (&mut data.address, &node.node_address),
-            (&mut data.work_mode, &node.work_mode),
-        ] {
+        for (data, given) in
+            [(&mut data.address, &node.node_address), (&mut data.work_mode, &node.work_mode)]
+        {
             if !given.is_empty() {
                 data.clone_from(given);
             }
@@ -213,11 +203,7 @@ fn set_lines(site: &mut Site, isps: &Isps, fresh: bool) {
     if !fresh && shown == *isps {
         return;
     }
-    let others = site
-        .lines
-        .iter()
-        .filter(|own| !is_known(&own.line))
-        .cloned();
+    let others = site.lines.iter().filter(|own| !is_known(&own.line)).cloned();
     let others: Vec<SiteLine> = others.collect();
     let lines = isps.lines.iter().map(|line| SiteLine {
         line: line.clone(),
@@ -232,14 +218,8 @@ fn set_lines(site: &mut Site, isps: &Isps, fresh: bool) {
 }
 
 fn detected() -> Addresses {
-    let sources = BySources {
-        urls: None,
-        via: None,
-        allow_private: false,
-    };
-    Addresses::Detected(Detected {
-        detect: vec![Detection::Sources(sources)],
-    })
+    let sources = BySources { urls: None, via: None, allow_private: false };
+    Addresses::Detected(Detected { detect: vec![Detection::Sources(sources)] })
 }
 
 /// The `host:port` of a URL in the format of the contract: `https://node.example.com:44443`.

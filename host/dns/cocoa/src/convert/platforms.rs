@@ -57,9 +57,7 @@ fn read(
             }
             change.credentials.insert(credential, Hidden::clone(value));
         } else if !exists && value.is_masked() {
-            return Err(wrong(
-                "is masked, but no key is stored here; send the key itself",
-            ));
+            return Err(wrong("is masked, but no key is stored here; send the key itself"));
         } else if !exists {
             return Err(wrong("is empty"));
         }

@@ -53,13 +53,8 @@ pub(super) fn convert(
             let mut services = desired.services.iter();
             services.any(|it| it.name == *name) || mentioned.contains(name.as_str())
         };
-        let removed: BTreeSet<ServiceName> = desired
-            .data
-            .services
-            .iter()
-            .filter(|name| !stays(name))
-            .cloned()
-            .collect();
+        let removed: BTreeSet<ServiceName> =
+            desired.data.services.iter().filter(|name| !stays(name)).cloned().collect();
         desired.data.services.retain(|name| !removed.contains(name));
         desired.removed_services = removed;
     }
@@ -160,7 +155,5 @@ fn set_sites(
             && service.runs_at(code)
     });
     let codes: BTreeSet<SiteCode> = sites.iter().chain(stay).cloned().collect();
-    service.target = Target::Sites(SitesTarget {
-        sites: SiteChoice::Some(codes),
-    });
+    service.target = Target::Sites(SitesTarget { sites: SiteChoice::Some(codes) });
 }

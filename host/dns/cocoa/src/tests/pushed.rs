@@ -12,21 +12,14 @@ use crate::wire::Timestamp;
 #[tokio::test]
 async fn what_was_pushed_is_told_again() {
     let rig = rig().await;
-    rig.push(pushed(nodes(), json!([service()]), keys()))
-        .await
-        .unwrap();
+    rig.push(pushed(nodes(), json!([service()]), keys())).await.unwrap();
 
     let answer = rig.answer().await;
     for pushed in nodes().as_array().unwrap() {
         let answer = node_of(&answer, pushed["nodeCode"].as_str().unwrap());
-        for field in [
-            "nodeName",
-            "nodeAddress",
-            "workMode",
-            "ISPs",
-            "networkType",
-            "cocoaManagedService",
-        ] {
+        for field in
+            ["nodeName", "nodeAddress", "workMode", "ISPs", "networkType", "cocoaManagedService"]
+        {
             assert_eq!(answer[field], pushed[field], "{field} of {answer}");
         }
         assert_eq!(answer["cocoaSecret"], "***");
@@ -37,18 +30,13 @@ async fn what_was_pushed_is_told_again() {
         json!([{"platformProvider": "Ali", "accessKey": "***", "accessSecret": "***"}])
     );
     let text = answer.to_string();
-    assert!(
-        !text.contains("the-secret") && !text.contains("secret-of"),
-        "{text}"
-    );
+    assert!(!text.contains("the-secret") && !text.contains("secret-of"), "{text}");
 }
 
 #[tokio::test]
 async fn an_answer_has_exactly_the_fields_of_the_contract() {
     let rig = rig().await;
-    rig.push(pushed(nodes(), json!([service()]), keys()))
-        .await
-        .unwrap();
+    rig.push(pushed(nodes(), json!([service()]), keys())).await.unwrap();
     let answer = rig.answer().await;
     let fields = |value: &Value| {
         let fields = value.as_object().unwrap().keys().cloned();
@@ -56,16 +44,10 @@ async fn an_answer_has_exactly_the_fields_of_the_contract() {
         fields.sort();
         fields
     };
-    assert_eq!(
-        fields(&answer),
-        fields(&pushed(json!([]), json!([]), json!([])))
-    );
+    assert_eq!(fields(&answer), fields(&pushed(json!([]), json!([]), json!([]))));
     let example = node("x", json!([]), "");
     assert_eq!(fields(&answer["otherCocoaSyncer"][0]), fields(&example));
-    assert_eq!(
-        fields(&answer["cocoaManagedService"][0]),
-        fields(&service())
-    );
+    assert_eq!(fields(&answer["cocoaManagedService"][0]), fields(&service()));
     assert_eq!(fields(&answer["cloudPlatformInfo"][0]), fields(&keys()[0]));
     assert_eq!(answer["apiPort"], 8420);
     assert_eq!(answer["workMode"], "leader");
@@ -75,49 +57,27 @@ async fn an_answer_has_exactly_the_fields_of_the_contract() {
 #[tokio::test]
 async fn a_node_with_an_address_serves_its_lines_and_others_keep_theirs_to_themselves() {
     let rig = rig().await;
-    rig.push(pushed(nodes(), json!([service()]), keys()))
-        .await
-        .unwrap();
+    rig.push(pushed(nodes(), json!([service()]), keys())).await.unwrap();
 
     let shanghai = rig.site("SH").await;
     assert_eq!(shanghai["lines"], json!([{"line": "CT", "priority": 100}]));
     assert_eq!(shanghai["addresses"], json!({"ipv6": ["2400:3200::1"]}));
     let hong_kong = rig.site("HK").await;
-    assert_eq!(
-        hong_kong["lines"],
-        json!([]),
-        "nobody here knows its address"
-    );
+    assert_eq!(hong_kong["lines"], json!([]), "nobody here knows its address");
     assert_eq!(hong_kong["fallback"], Value::Null);
     let service =
         serde_json::to_value(rig.steering.catalogue.services.get("测试").await.unwrap()).unwrap();
     assert_eq!(service["target"], json!({"sites": ["BJ", "HK", "SH"]}));
-    assert_eq!(
-        (&service["adopt"], &service["ttl"]),
-        (&json!(true), &json!(600))
-    );
+    assert_eq!((&service["adopt"], &service["ttl"]), (&json!(true), &json!(600)));
 
     // Once it has an address, the next push gives it its lines.
     let addresses = json!({"addresses": {"ipv4": ["8.8.8.8"], "ipv6": ["2400:3200::2"]}});
-    rig.steering
-        .catalogue
-        .sites
-        .patch("HK", addresses, None)
-        .await
-        .unwrap();
-    rig.push(pushed(nodes(), Value::Null, Value::Null))
-        .await
-        .unwrap();
+    rig.steering.catalogue.sites.patch("HK", addresses, None).await.unwrap();
+    rig.push(pushed(nodes(), Value::Null, Value::Null)).await.unwrap();
     let hong_kong = rig.site("HK").await;
-    assert_eq!(
-        hong_kong["lines"][1],
-        json!({"line": "OverSea", "priority": 100})
-    );
+    assert_eq!(hong_kong["lines"][1], json!({"line": "OverSea", "priority": 100}));
     assert_eq!(hong_kong["fallback"], 100);
-    assert_eq!(
-        node_of(&rig.answer().await, "HK")["ISPs"],
-        json!(["default", "OverSea"])
-    );
+    assert_eq!(node_of(&rig.answer().await, "HK")["ISPs"], json!(["default", "OverSea"]));
 }
 
 #[tokio::test]
@@ -126,27 +86,16 @@ async fn a_node_that_is_reached_where_a_member_is_stands_there_and_looks_for_its
     let mut own = node("GZ", json!(["None"]), "IPV6");
     own["nodeAddress"] = json!("http://127.0.0.1:8420");
     own["cocoaManagedService"] = Value::Null;
-    rig.push(pushed(json!([own]), Value::Null, Value::Null))
-        .await
-        .unwrap();
+    rig.push(pushed(json!([own]), Value::Null, Value::Null)).await.unwrap();
 
     let site = rig.site("GZ").await;
     assert_eq!(site["member"], rig.member.id());
-    assert_eq!(
-        site["addresses"],
-        json!({"ipv6": {"detect": [{"method": "sources"}]}})
-    );
-    assert_eq!(
-        (&site["lines"], &site["fallback"]),
-        (&json!([]), &Value::Null)
-    );
+    assert_eq!(site["addresses"], json!({"ipv6": {"detect": [{"method": "sources"}]}}));
+    assert_eq!((&site["lines"], &site["fallback"]), (&json!([]), &Value::Null));
     let answer = rig.answer().await;
     assert_eq!(answer["nodeCode"], "GZ");
     let own = node_of(&answer, "GZ");
-    assert_eq!(
-        (&own["ISPs"], &own["networkType"]),
-        (&json!(["None"]), &json!("IPV6"))
-    );
+    assert_eq!((&own["ISPs"], &own["networkType"]), (&json!(["None"]), &json!("IPV6")));
     assert_eq!(own["workMode"], "leader");
     let watch_dog: Timestamp = serde_json::from_value(own["watchDog"].clone()).unwrap();
     let pushed: Timestamp = serde_json::from_value(json!("2023-09-18T22:54:22+08:00")).unwrap();
@@ -160,28 +109,14 @@ async fn what_is_only_known_here_survives_a_push() {
         "lines": [{"line": "CT", "priority": 7}, "10=33"], "fallback": null,
         "addresses": {"ipv6": ["2400:3200::1"]}, "weight": 3,
     });
-    rig.steering
-        .catalogue
-        .sites
-        .put("SH", site, None)
-        .await
-        .unwrap();
-    rig.push(pushed(nodes(), json!([service()]), keys()))
-        .await
-        .unwrap();
+    rig.steering.catalogue.sites.put("SH", site, None).await.unwrap();
+    rig.push(pushed(nodes(), json!([service()]), keys())).await.unwrap();
     let patch = json!({"ttl": 30, "spread": true});
-    rig.steering
-        .catalogue
-        .services
-        .patch("测试", patch, None)
-        .await
-        .unwrap();
+    rig.steering.catalogue.services.patch("测试", patch, None).await.unwrap();
 
     let mut more = nodes();
     more[1]["ISPs"] = json!(["CU", "CT"]);
-    rig.push(pushed(more, json!([service()]), keys()))
-        .await
-        .unwrap();
+    rig.push(pushed(more, json!([service()]), keys())).await.unwrap();
 
     let site = rig.site("SH").await;
     assert_eq!(
@@ -191,16 +126,10 @@ async fn what_is_only_known_here_survives_a_push() {
             {"line": "10=33", "priority": 100},
         ])
     );
-    assert_eq!(
-        (&site["fallback"], &site["weight"]),
-        (&Value::Null, &json!(3))
-    );
+    assert_eq!((&site["fallback"], &site["weight"]), (&Value::Null, &json!(3)));
     let service =
         serde_json::to_value(rig.steering.catalogue.services.get("测试").await.unwrap()).unwrap();
-    assert_eq!(
-        (&service["ttl"], &service["spread"]),
-        (&json!(30), &json!(true))
-    );
+    assert_eq!((&service["ttl"], &service["spread"]), (&json!(30), &json!(true)));
 }
 
 #[tokio::test]
@@ -217,13 +146,9 @@ async fn the_same_push_again_changes_nothing() {
     // An answer can be sent back with its masked secrets.
     let masked = rig.answer().await;
     let lists = |name: &str| masked[name].clone();
-    rig.push(pushed(
-        Value::Null,
-        lists("cocoaManagedService"),
-        lists("cloudPlatformInfo"),
-    ))
-    .await
-    .unwrap();
+    rig.push(pushed(Value::Null, lists("cocoaManagedService"), lists("cloudPlatformInfo")))
+        .await
+        .unwrap();
     let after = revision(&rig).await.unwrap();
     let data = |snapshot: &DeploymentSnapshot| snapshot.data.as_ref().unwrap().modified;
     assert_eq!(data(&after), data(&before));
@@ -238,28 +163,16 @@ async fn the_same_push_again_changes_nothing() {
 #[tokio::test]
 async fn a_push_removes_what_a_push_made_and_nothing_else() {
     let rig = rig().await;
-    rig.push(pushed(nodes(), json!([service()]), keys()))
-        .await
-        .unwrap();
+    rig.push(pushed(nodes(), json!([service()]), keys())).await.unwrap();
 
     // A null list says nothing.
-    rig.push(pushed(Value::Null, Value::Null, Value::Null))
-        .await
-        .unwrap();
-    assert_eq!(
-        rig.answer().await["otherCocoaSyncer"]
-            .as_array()
-            .unwrap()
-            .len(),
-        3
-    );
+    rig.push(pushed(Value::Null, Value::Null, Value::Null)).await.unwrap();
+    assert_eq!(rig.answer().await["otherCocoaSyncer"].as_array().unwrap().len(), 3);
 
     // The deployment now has one node and no service.
     let mut last = node("BJ", json!(["None"]), "IPV4");
     last["cocoaManagedService"] = Value::Null;
-    rig.push(pushed(json!([last]), json!([]), Value::Null))
-        .await
-        .unwrap();
+    rig.push(pushed(json!([last]), json!([]), Value::Null)).await.unwrap();
     let answer = rig.answer().await;
     let codes = answer["otherCocoaSyncer"].as_array().unwrap().iter();
     let codes: Vec<&Value> = codes.map(|node| &node["nodeCode"]).collect();
@@ -275,20 +188,7 @@ async fn a_service_that_no_node_runs_is_kept_and_not_served() {
     for node in idle.as_array_mut().unwrap() {
         node["cocoaManagedService"] = Value::Null;
     }
-    rig.push(pushed(idle, json!([service()]), keys()))
-        .await
-        .unwrap();
-    assert_eq!(
-        rig.answer().await["cocoaManagedService"],
-        json!([service()])
-    );
-    assert!(
-        rig.steering
-            .catalogue
-            .services
-            .list()
-            .await
-            .unwrap()
-            .is_empty()
-    );
+    rig.push(pushed(idle, json!([service()]), keys())).await.unwrap();
+    assert_eq!(rig.answer().await["cocoaManagedService"], json!([service()]));
+    assert!(rig.steering.catalogue.services.list().await.unwrap().is_empty());
 }

@@ -20,61 +20,17 @@ async fn what_is_wrong_is_named_and_the_rest_is_taken_over() {
     };
     let platform = |platform: Value| pushed(nodes(), json!([service()]), json!([platform]));
     let cases = [
-        (
-            change("ISPs", json!(["CT", "telecom"])),
-            "otherCocoaSyncer[0].ISPs[1]",
-            "telecom",
-        ),
-        (
-            change("ISPs", json!(["None", "CT"])),
-            "otherCocoaSyncer[0].ISPs[0]",
-            "has others",
-        ),
-        (
-            change("networkType", json!("ipv4")),
-            "otherCocoaSyncer[0].networkType",
-            "IPV4, IPV6",
-        ),
-        (
-            change("nodeCode", json!("a b")),
-            "otherCocoaSyncer[0].nodeCode",
-            "cannot be a site's",
-        ),
-        (
-            change("nodeCode", json!("sh")),
-            "otherCocoaSyncer[0].nodeCode",
-            "more than their case",
-        ),
-        (
-            change("nodeCode", json!("BJ")),
-            "otherCocoaSyncer[2].nodeCode",
-            "two nodes",
-        ),
-        (
-            change("workMode", json!("master")),
-            "otherCocoaSyncer[0].workMode",
-            "follower",
-        ),
-        (
-            with_service("serviceName", "a/b"),
-            "cocoaManagedService[1].serviceName",
-            "cannot name",
-        ),
-        (
-            with_service("serviceName", "测试"),
-            "cocoaManagedService[1].serviceName",
-            "one record",
-        ),
-        (
-            with_service("record", "www"),
-            "cocoaManagedService[1].record",
-            "the service 测试",
-        ),
-        (
-            with_service("domain", ""),
-            "cocoaManagedService[1].domain",
-            "empty",
-        ),
+        (change("ISPs", json!(["CT", "telecom"])), "otherCocoaSyncer[0].ISPs[1]", "telecom"),
+        (change("ISPs", json!(["None", "CT"])), "otherCocoaSyncer[0].ISPs[0]", "has others"),
+        (change("networkType", json!("ipv4")), "otherCocoaSyncer[0].networkType", "IPV4, IPV6"),
+        (change("nodeCode", json!("a b")), "otherCocoaSyncer[0].nodeCode", "cannot be a site's"),
+        (change("nodeCode", json!("sh")), "otherCocoaSyncer[0].nodeCode", "more than their case"),
+        (change("nodeCode", json!("BJ")), "otherCocoaSyncer[2].nodeCode", "two nodes"),
+        (change("workMode", json!("master")), "otherCocoaSyncer[0].workMode", "follower"),
+        (with_service("serviceName", "a/b"), "cocoaManagedService[1].serviceName", "cannot name"),
+        (with_service("serviceName", "测试"), "cocoaManagedService[1].serviceName", "one record"),
+        (with_service("record", "www"), "cocoaManagedService[1].record", "the service 测试"),
+        (with_service("domain", ""), "cocoaManagedService[1].domain", "empty"),
         (
             platform(json!({"platformProvider": "Tencent", "accessKey": "a", "accessSecret": "b"})),
             "cloudPlatformInfo[0].platformProvider",
@@ -87,10 +43,7 @@ async fn what_is_wrong_is_named_and_the_rest_is_taken_over() {
         let [left_out] = &left_out[..] else {
             panic!("{field}: {left_out:?}");
         };
-        assert!(
-            left_out.contains(&format!("cocoaBasic.{field}")),
-            "{left_out}"
-        );
+        assert!(left_out.contains(&format!("cocoaBasic.{field}")), "{left_out}");
         assert!(left_out.contains(words), "{left_out}");
         let answer = rig.answer().await;
         assert_eq!(node_of(&answer, "SH")["ISPs"], json!(["CT"]), "{field}");
@@ -122,8 +75,5 @@ async fn a_zone_that_another_provider_serves_is_not_taken_from_it() {
     let left_out = rig.push(push).await.unwrap().join("\n");
     let expected = "cocoaBasic.cocoaManagedService[0].platformProvider";
     assert!(left_out.contains(expected), "{left_out}");
-    assert!(
-        left_out.contains("served by the provider main"),
-        "{left_out}"
-    );
+    assert!(left_out.contains("served by the provider main"), "{left_out}");
 }

@@ -57,10 +57,9 @@ fn check_tls(tls: &TlsCheck) -> Result<(), InvalidField> {
         check_server_name(name).map_err(|why| InvalidField::new("server_name", why))?;
     }
     match tls.min_days {
-        Some(days) if days > MAX_DAYS => Err(InvalidField::new(
-            "min_days",
-            format!("is {days}; write 0 to {MAX_DAYS} days"),
-        )),
+        Some(days) if days > MAX_DAYS => {
+            Err(InvalidField::new("min_days", format!("is {days}; write 0 to {MAX_DAYS} days")))
+        }
         _ => Ok(()),
     }
 }
@@ -68,10 +67,7 @@ fn check_tls(tls: &TlsCheck) -> Result<(), InvalidField> {
 fn check_server_name(name: &str) -> Result<(), String> {
     match ServerName::try_from(name) {
         Ok(_) => Ok(()),
-        Err(_) => Err(format!(
-            "`{}` is neither a host name nor an address",
-            name.escape_debug()
-        )),
+        Err(_) => Err(format!("`{}` is neither a host name nor an address", name.escape_debug())),
     }
 }
 
@@ -83,10 +79,7 @@ fn check_http(http: &HttpCheck) -> Result<(), InvalidField> {
     }
     match http.status.len() {
         0 => {
-            return Err(InvalidField::new(
-                "status",
-                "is empty, so no answer would be good",
-            ));
+            return Err(InvalidField::new("status", "is empty, so no answer would be good"));
         }
         1..=MAX_RANGES => {}
         many => {
@@ -192,11 +185,7 @@ mod tests {
         let spelled = read(spelled_out.clone()).pace;
         assert_eq!(spelled.down_timeout_ms, Some(timeout));
         assert_eq!(
-            Pace {
-                down_interval_ms: None,
-                down_timeout_ms: None,
-                ..spelled
-            },
+            Pace { down_interval_ms: None, down_timeout_ms: None, ..spelled },
             Pace::default()
         );
         let https = read(json!({"type": "https"}));
@@ -211,10 +200,8 @@ mod tests {
 
     #[test]
     fn an_answer_can_be_sent_back() {
-        let mut all: Vec<Value> = Check::EXAMPLES
-            .iter()
-            .map(|example| serde_json::from_str(example).unwrap())
-            .collect();
+        let mut all: Vec<Value> =
+            Check::EXAMPLES.iter().map(|example| serde_json::from_str(example).unwrap()).collect();
         all.push(json!({"type": "http", "status": [204, "301-308"], "down_timeout_ms": 100}));
         for given in all {
             let check = read(given);
@@ -226,10 +213,8 @@ mod tests {
     #[test]
     fn a_target_that_is_down_may_have_a_pace_of_its_own() {
         use crate::check::TargetState::{Down, Unknown, Up};
-        let pace = read(
-            json!({"type": "icmp", "interval_ms": 2000, "timeout_ms": 300,
-                               "down_interval_ms": 9000, "down_timeout_ms": 4000}),
-        )
+        let pace = read(json!({"type": "icmp", "interval_ms": 2000, "timeout_ms": 300,
+                               "down_interval_ms": 9000, "down_timeout_ms": 4000}))
         .pace;
         for state in [Up, Unknown] {
             assert_eq!(pace.interval_ms(state), 2000);
@@ -260,21 +245,13 @@ mod tests {
                 "",
                 "`server_name` means nothing in a check of type http",
             ),
-            (
-                json!({"type": "http", "method": "POST"}),
-                "method",
-                "unknown variant `POST`",
-            ),
+            (json!({"type": "http", "method": "POST"}), "method", "unknown variant `POST`"),
             (
                 json!({"type": "http", "status": ["200", "2xx"]}),
                 "status[1]",
                 "`2xx` is not a status",
             ),
-            (
-                json!({"type": "http", "status": ["299-200"]}),
-                "status[0]",
-                "the smaller one first",
-            ),
+            (json!({"type": "http", "status": ["299-200"]}), "status[0]", "the smaller one first"),
             (json!({"type": "http", "status": [42]}), "status[0]", "100"),
         ];
         for (given, path, words) in cases {
@@ -306,27 +283,17 @@ mod tests {
             (http("status", json!(vec!["200"; 33])), "status", "33"),
             (http("body", json!("")), "body", "leave it out"),
             (http("body", json!(long)), "body", "1024"),
-            (
-                json!({"type": "http", "method": "HEAD", "body": "ok"}),
-                "body",
-                "HEAD",
-            ),
+            (json!({"type": "http", "method": "HEAD", "body": "ok"}), "body", "HEAD"),
             (http("server_name", json!("a b")), "server_name", "neither"),
             (http("min_days", json!(366)), "min_days", "365"),
             (json!({"type": "tls", "port": 0}), "port", "1 to 65535"),
             (json!({"type": "tcp", "port": 0}), "port", "1 to 65535"),
             (json!({"type": "tls", "min_days": 1000}), "min_days", "365"),
-            (
-                json!({"type": "command", "command": "rm -rf /"}),
-                "command",
-                "cannot name a command",
-            ),
+            (json!({"type": "command", "command": "rm -rf /"}), "command", "cannot name a command"),
         ];
         for (given, path, words) in cases {
-            let InvalidField {
-                at: field,
-                message: sentence,
-            } = read(given.clone()).validate().unwrap_err();
+            let InvalidField { at: field, message: sentence } =
+                read(given.clone()).validate().unwrap_err();
             assert_eq!(field, path, "{given}: {sentence}");
             assert!(sentence.contains(words), "{given}: {sentence}");
         }
@@ -352,10 +319,7 @@ mod tests {
             assert_eq!(with(field, least), Ok(()), "{field}");
             assert_eq!(with(field, most), Ok(()), "{field}");
             for beyond in [least.checked_sub(1), Some(most + 1)].into_iter().flatten() {
-                let InvalidField {
-                    at,
-                    message: sentence,
-                } = with(field, beyond).unwrap_err();
+                let InvalidField { at, message: sentence } = with(field, beyond).unwrap_err();
                 assert_eq!(at, field);
                 assert!(sentence.contains(&format!("write {least} to {most}")));
             }
@@ -368,12 +332,7 @@ mod tests {
             let check = read(json!({"type": "http", "host": host}));
             assert_eq!(check.validate(), Ok(()), "{host}");
         }
-        for name in [
-            "shop.example.com",
-            "_a.example.com",
-            "192.0.2.1",
-            "2001:db8::1",
-        ] {
+        for name in ["shop.example.com", "_a.example.com", "192.0.2.1", "2001:db8::1"] {
             let check = read(json!({"type": "tls", "server_name": name}));
             assert_eq!(check.validate(), Ok(()), "{name}");
         }

@@ -168,9 +168,7 @@ mod tests {
             tally.record(now, ProbeOutcome::from(&result), &pace);
             line.record(&result, at(now), tally.state(), elsewhere);
             votes.extend(line.vote().filter(|_| which == 0));
-            random = random
-                .wrapping_mul(6_364_136_223_846_793_005)
-                .wrapping_add(1);
+            random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             next[which] = (tally.due_ms(&pace, random >> 32), None);
         }
     }

@@ -100,11 +100,8 @@ impl LineVerdict {
                 let newest = || last.into_iter().chain(voters).max_by_key(|it| it.since_ms);
                 let standing = before.and_then(Self::in_force).or_else(newest);
                 let standing = standing.map_or_else(|| Verdict::presumed_up(at_ms), Clone::clone);
-                let decision = Votes {
-                    up: is_up.into(),
-                    down: (!is_up).into(),
-                    ..Votes::default()
-                };
+                let decision =
+                    Votes { up: is_up.into(), down: (!is_up).into(), ..Votes::default() };
                 let verdict = standing.judge(at_ms, &decision).unwrap_or(standing);
                 (LineBasis::Observers, Some(verdict))
             }
@@ -119,11 +116,7 @@ impl LineVerdict {
         };
         let latency_ms = median_ms(votes.latencies_ms.clone());
         let is_empty = basis == LineBasis::Voters && verdict.is_none() && latency_ms.is_none();
-        (!is_empty && !votes.votes.is_empty()).then_some(Self {
-            basis,
-            verdict,
-            latency_ms,
-        })
+        (!is_empty && !votes.votes.is_empty()).then_some(Self { basis, verdict, latency_ms })
     }
 
     /// Whether this may stay for a while although the observers no longer decide: a lost answer, a restart or a new
@@ -153,10 +146,7 @@ mod tests {
     use crate::Pace;
 
     fn of(votes: &[LineVote]) -> LineVotes {
-        LineVotes {
-            votes: votes.iter().copied().map(Some).collect(),
-            latencies_ms: vec![30],
-        }
+        LineVotes { votes: votes.iter().copied().map(Some).collect(), latencies_ms: vec![30] }
     }
 
     fn fallen(at_ms: u64) -> Verdict {
@@ -173,12 +163,7 @@ mod tests {
             (&[Down, Up, Up], 1, LineBasis::Observers, Some(true)),
             (&[Down, Up], 1, LineBasis::Disputed, None),
             (&[Isolated], 1, LineBasis::Isolated, None),
-            (
-                &[Isolated, Isolated, Up],
-                1,
-                LineBasis::Observers,
-                Some(true),
-            ),
+            (&[Isolated, Isolated, Up], 1, LineBasis::Observers, Some(true)),
             (&[Isolated, Down], 1, LineBasis::Observers, Some(false)),
             (&[Suspect], 1, LineBasis::Voters, None),
         ];
@@ -188,10 +173,7 @@ mod tests {
             assert_eq!(found, (basis, is_up), "{votes:?} of {needed}");
             let again = LineVerdict::judge(Some(&judged), &of(votes), needed, None, 9);
             assert_eq!(again, Some(judged.clone()), "the same votes write nothing");
-            assert_eq!(
-                LineVerdict::judge(Some(&judged), &of(&[]), needed, None, 9),
-                None
-            );
+            assert_eq!(LineVerdict::judge(Some(&judged), &of(&[]), needed, None, 9), None);
         }
     }
 

@@ -80,18 +80,8 @@ impl Pace {
             ("timeout_ms", Some(self.timeout_ms), timeouts.clone(), ms),
             ("down_interval_ms", self.down_interval_ms, intervals, ms),
             ("down_timeout_ms", self.down_timeout_ms, timeouts, ms),
-            (
-                "down_after",
-                Some(self.down_after.into()),
-                counts.clone(),
-                "failures in a row",
-            ),
-            (
-                "up_after",
-                Some(self.up_after.into()),
-                counts,
-                "successes in a row",
-            ),
+            ("down_after", Some(self.down_after.into()), counts.clone(), "failures in a row"),
+            ("up_after", Some(self.up_after.into()), counts, "successes in a row"),
             ("stable_ms", Some(self.stable_ms), 0..=HOUR_MS, ms),
         ];
         for (field, given, allowed, unit) in bounds {

@@ -65,10 +65,8 @@ impl Prober {
     /// Reads the trusted certificates.
     pub fn new(options: ProbeOptions) -> Result<Self, ProbeSetupError> {
         for (name, line) in &options.commands {
-            check_command(name, line).map_err(|reason| ProbeSetupError {
-                option: format!("commands.{name}"),
-                reason,
-            })?;
+            check_command(name, line)
+                .map_err(|reason| ProbeSetupError { option: format!("commands.{name}"), reason })?;
         }
         Ok(Self(Arc::new(Shared {
             commands: options.commands,
@@ -98,13 +96,10 @@ impl Prober {
         let _permit = self.0.permits.acquire().await;
         let begun = Instant::now();
         match tokio::time::timeout(timeout, self.ask(address, &check.kind)).await {
-            Ok(answer) => answer.map(|()| Probed {
-                took: begun.elapsed(),
-            }),
-            Err(_) => Err(ProbeFailure::Down(format!(
-                "no answer within {} ms",
-                timeout.as_millis()
-            ))),
+            Ok(answer) => answer.map(|()| Probed { took: begun.elapsed() }),
+            Err(_) => {
+                Err(ProbeFailure::Down(format!("no answer within {} ms", timeout.as_millis())))
+            }
         }
     }
 

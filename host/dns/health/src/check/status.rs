@@ -16,10 +16,7 @@ pub struct StatusRange {
 
 /// The forms in which an operator may write it.
 #[derive(Deserialize, JsonSchema)]
-#[serde(
-    untagged,
-    expecting = "not a status; write \"200-299\", \"301\" or 301"
-)]
+#[serde(untagged, expecting = "not a status; write \"200-299\", \"301\" or 301")]
 #[schemars(inline)]
 enum Written {
     Number(u16),
@@ -28,10 +25,7 @@ enum Written {
 
 impl StatusRange {
     /// 200 to 299: the request was received, understood and accepted (RFC 9110 §15.3).
-    pub const SUCCESS: Self = Self {
-        first: 200,
-        last: 299,
-    };
+    pub const SUCCESS: Self = Self { first: 200, last: 299 };
 
     /// Whether `status` is in the range.
     pub fn contains(&self, status: u16) -> bool {

@@ -118,10 +118,7 @@ impl Tally {
     /// The longest time from the death of a target that was up until it is seen down: it dies right after a probe, and
     /// all further ones time out. Milliseconds.
     pub fn detection_ms(pace: &Pace) -> u64 {
-        let (pause, failures) = (
-            pace.interval_ms * 11 / 10,
-            u64::from(pace.down_after.max(1)),
-        );
+        let (pause, failures) = (pace.interval_ms * 11 / 10, u64::from(pace.down_after.max(1)));
         pause + failures * pace.timeout_ms + (failures - 1) * (pause / 5 * 2)
     }
 
@@ -162,11 +159,7 @@ mod tests {
     use super::*;
 
     fn pace(down_after: u32, up_after: u32) -> Pace {
-        Pace {
-            down_after,
-            up_after,
-            ..Pace::default()
-        }
+        Pace { down_after, up_after, ..Pace::default() }
     }
 
     /// The state after each result, with one result per second.
@@ -210,10 +203,7 @@ mod tests {
         let p = pace(2, 2);
         let found = states(&[Success, Failure, Inability, Failure], &p);
         assert_eq!(found, [Up, Up, Up, Down]);
-        let found = states(
-            &[Success, Failure, Inability, Inability, Failure, Failure],
-            &p,
-        );
+        let found = states(&[Success, Failure, Inability, Inability, Failure, Failure], &p);
         assert_eq!(found, [Up, Up, Up, Unknown, Unknown, Down]);
     }
 
@@ -232,12 +222,9 @@ mod tests {
         let p = pace(2, 2);
         let mut tally = Tally::new(5);
         assert_eq!(tally.since_ms(), 5);
-        for (at, finding, since) in [
-            (10, Success, 10),
-            (20, Success, 10),
-            (30, Failure, 10),
-            (40, Failure, 40),
-        ] {
+        for (at, finding, since) in
+            [(10, Success, 10), (20, Success, 10), (30, Failure, 10), (40, Failure, 40)]
+        {
             tally.record(at, finding, &p);
             assert_eq!(tally.since_ms(), since, "at {at}");
         }

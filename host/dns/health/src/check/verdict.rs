@@ -92,11 +92,7 @@ impl fmt::Display for Votes {
             false => (up, down),
         };
         write!(f, "{most} of {all} voters see it {seen}")?;
-        let others = [
-            fewer,
-            (self.unable, "unable to look"),
-            (self.silent, "silent"),
-        ];
+        let others = [fewer, (self.unable, "unable to look"), (self.silent, "silent")];
         for (count, what) in others.iter().filter(|(count, _)| *count > 0) {
             write!(f, ", {count} {what}")?;
         }
@@ -122,26 +118,18 @@ impl Verdict {
     /// The verdict on a target that was never judged: up, because a target that nobody has seen fail stays in
     /// use.
     pub fn presumed_up(at_ms: u64) -> Self {
-        Self {
-            up: true,
-            since_ms: at_ms,
-            flaps: Vec::new(),
-        }
+        Self { up: true, since_ms: at_ms, flaps: Vec::new() }
     }
 
     /// The new verdict at `at_ms`. None if this one remains valid.
     pub fn judge(&self, at_ms: u64, votes: &Votes) -> Option<Self> {
         match self.up {
-            true if votes.take_down() => Some(Self {
-                up: false,
-                since_ms: at_ms,
-                flaps: self.flaps_with(at_ms),
-            }),
-            false if votes.bring_up() => Some(Self {
-                up: true,
-                since_ms: at_ms,
-                flaps: self.flaps.clone(),
-            }),
+            true if votes.take_down() => {
+                Some(Self { up: false, since_ms: at_ms, flaps: self.flaps_with(at_ms) })
+            }
+            false if votes.bring_up() => {
+                Some(Self { up: true, since_ms: at_ms, flaps: self.flaps.clone() })
+            }
             _ => None,
         }
     }
@@ -183,10 +171,7 @@ mod tests {
     const MINUTE_MS: u64 = 60_000;
 
     fn verdict(up: bool) -> Verdict {
-        Verdict {
-            up,
-            ..Verdict::presumed_up(0)
-        }
+        Verdict { up, ..Verdict::presumed_up(0) }
     }
 
     /// Whether the target is up afterwards.
@@ -262,14 +247,9 @@ mod tests {
 
     #[test]
     fn the_least_wait_reaches_the_hour_and_no_wait_stays_none() {
-        let fallen = |times: usize| Verdict {
-            flaps: vec![NOW; times],
-            ..Verdict::presumed_up(NOW)
-        };
-        let pace = |stable_ms: u64| Pace {
-            stable_ms,
-            ..Pace::default()
-        };
+        let fallen =
+            |times: usize| Verdict { flaps: vec![NOW; times], ..Verdict::presumed_up(NOW) };
+        let pace = |stable_ms: u64| Pace { stable_ms, ..Pace::default() };
         let most = fallen(MAX_FLAPS).returns_at_ms(&pace(1));
         assert_eq!(most, Some(NOW + HOUR_MS));
         let stored = fallen(1_000).returns_at_ms(&pace(1));
@@ -279,10 +259,7 @@ mod tests {
 
     #[test]
     fn a_leader_whose_clock_was_far_ahead_leaves_no_mark_for_ever() {
-        let ahead = Verdict {
-            flaps: vec![NOW + 24 * HOUR_MS],
-            ..Verdict::presumed_up(0)
-        };
+        let ahead = Verdict { flaps: vec![NOW + 24 * HOUR_MS], ..Verdict::presumed_up(0) };
         let down = ahead.judge(NOW, &Votes::count([Some(Down)])).unwrap();
         assert_eq!(down.flaps, [NOW]);
     }
@@ -290,10 +267,7 @@ mod tests {
     #[test]
     fn votes_are_told_in_words() {
         let cases: [(&[Option<TargetState>], &str); 3] = [
-            (
-                &[Some(Down), Some(Down), None],
-                "2 of 3 voters see it down, 1 silent",
-            ),
+            (&[Some(Down), Some(Down), None], "2 of 3 voters see it down, 1 silent"),
             (
                 &[Some(Up), Some(Up), Some(Down), Some(Unknown)],
                 "2 of 4 voters see it up, 1 down, 1 unable to look",
@@ -313,12 +287,7 @@ mod tests {
     }
 
     fn state() -> impl Strategy<Value = Option<TargetState>> {
-        prop_oneof![
-            Just(Some(Up)),
-            Just(Some(Down)),
-            Just(Some(Unknown)),
-            Just(None)
-        ]
+        prop_oneof![Just(Some(Up)), Just(Some(Down)), Just(Some(Unknown)), Just(None)]
     }
 
     proptest! {

@@ -84,9 +84,9 @@ impl TryFrom<CheckSpec> for Check {
                 let tls = spec.take_tls();
                 CheckKind::Http(spec.take_http(Some(tls)))
             }
-            Kind::Tcp => CheckKind::Tcp {
-                port: spec.port.take().ok_or("a tcp check needs a `port`")?,
-            },
+            Kind::Tcp => {
+                CheckKind::Tcp { port: spec.port.take().ok_or("a tcp check needs a `port`")? }
+            }
             Kind::Tls => CheckKind::Tls {
                 port: spec.port.take().unwrap_or(HTTPS_PORT),
                 tls: spec.take_tls(),
@@ -127,10 +127,7 @@ impl CheckSpec {
             path: self.path.take().unwrap_or_else(|| "/".to_owned()),
             host: self.host.take().map(in_ascii),
             method: self.method.take().unwrap_or(Method::Get),
-            status: self
-                .status
-                .take()
-                .unwrap_or_else(|| vec![StatusRange::SUCCESS]),
+            status: self.status.take().unwrap_or_else(|| vec![StatusRange::SUCCESS]),
             body: self.body.take(),
             tls,
         }
@@ -157,10 +154,7 @@ impl CheckSpec {
             ("status", self.status.is_some()),
             ("body", self.body.is_some()),
             ("server_name", self.server_name.is_some()),
-            (
-                "danger_accept_any_certificate",
-                self.danger_accept_any_certificate.is_some(),
-            ),
+            ("danger_accept_any_certificate", self.danger_accept_any_certificate.is_some()),
             ("min_days", self.min_days.is_some()),
             ("command", self.command.is_some()),
         ];

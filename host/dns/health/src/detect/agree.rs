@@ -24,11 +24,7 @@ where
         }
     }
     let answers = said.iter().filter(|said| said.answer.is_ok()).count();
-    Err(if answers < QUORUM {
-        Failure::TooFew(said)
-    } else {
-        Failure::Disagreement(said)
-    })
+    Err(if answers < QUORUM { Failure::TooFew(said) } else { Failure::Disagreement(said) })
 }
 
 /// The address that at least two sources name, and more than any other. Two against two is no result: one
@@ -60,10 +56,7 @@ mod tests {
                 '.' => Err("no answer".to_owned()),
                 letter => Ok(IpAddr::from([8, 8, 8, *letter as u8])),
             };
-            std::future::ready(SourceAnswer {
-                source: letter.to_string(),
-                answer,
-            })
+            std::future::ready(SourceAnswer { source: letter.to_string(), answer })
         })
         .await;
         let result = match result {

@@ -62,10 +62,7 @@ async fn run(asking: &Asking<'_>, name: &str) -> Result<String, String> {
         .map_err(|error| format!("{program} cannot be started: {error}"))?;
     match tokio::time::timeout(timeout, finish(child)).await {
         Ok(output) => output,
-        Err(_) => Err(format!(
-            "it did not end within {} ms and was killed",
-            timeout.as_millis()
-        )),
+        Err(_) => Err(format!("it did not end within {} ms and was killed", timeout.as_millis())),
     }
 }
 
@@ -93,10 +90,7 @@ async fn text(stream: Option<impl AsyncRead + Unpin>) -> String {
     let mut bytes = Vec::new();
     if let Some(stream) = stream {
         // What was read before an error is used like a complete output.
-        let _ = stream
-            .take(MAX_OUTPUT as u64 + 1)
-            .read_to_end(&mut bytes)
-            .await;
+        let _ = stream.take(MAX_OUTPUT as u64 + 1).read_to_end(&mut bytes).await;
     }
     String::from_utf8_lossy(&bytes).into_owned()
 }
@@ -104,9 +98,8 @@ async fn text(stream: Option<impl AsyncRead + Unpin>) -> String {
 fn read(output: &str, family: Family, allow_private: bool) -> Result<Vec<IpAddr>, String> {
     let mut found = Vec::new();
     for word in output.split_whitespace() {
-        let address: IpAddr = word
-            .parse()
-            .map_err(|_| format!("it printed `{word}`, which is not an address"))?;
+        let address: IpAddr =
+            word.parse().map_err(|_| format!("it printed `{word}`, which is not an address"))?;
         if Family::of(address) == family {
             found.push(admissible(address, allow_private)?);
         }

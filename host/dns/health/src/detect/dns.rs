@@ -23,10 +23,7 @@ pub(super) async fn detect(asking: &Asking<'_>, by: &ByDns) -> Result<IpAddr, Fa
             Ok(answer) => answer,
             Err(_) => Err(format!("no answer within {} ms", patience.as_millis())),
         };
-        SourceAnswer {
-            source: reflector.to_string(),
-            answer,
-        }
+        SourceAnswer { source: reflector.to_string(), answer }
     })
     .await
 }
@@ -64,9 +61,9 @@ fn only_answer(response: &Message, family: Family) -> Result<IpAddr, String> {
         .filter_map(|record| match &record.data {
             RData::A(address) => Some(IpAddr::V4(address.0)),
             RData::AAAA(address) => Some(IpAddr::V6(address.0)),
-            RData::TXT(text) => std::str::from_utf8(&text.txt_data.concat())
-                .ok()
-                .and_then(|text| text.parse().ok()),
+            RData::TXT(text) => {
+                std::str::from_utf8(&text.txt_data.concat()).ok().and_then(|text| text.parse().ok())
+            }
             _ => None,
         })
         .filter(|address| Family::of(*address) == family)

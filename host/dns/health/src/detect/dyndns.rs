@@ -84,10 +84,7 @@ impl DyndnsUpdate {
         if addresses.is_empty() {
             addresses.extend(caller.map(|it| it.to_canonical()));
         }
-        Ok(Self {
-            hostnames,
-            addresses,
-        })
+        Ok(Self { hostnames, addresses })
     }
 
     /// The new addresses of a site, sorted, by the families that it takes from its router. Those of another family
@@ -109,9 +106,7 @@ impl DyndnsUpdate {
             let own = admitted.entry(family).or_default();
             own.push(admissible(*address, by.allow_private).map_err(wrong)?);
             if own.len() > MAX_ADDRESSES {
-                return Err(wrong(format!(
-                    "has more than {MAX_ADDRESSES} {family} addresses"
-                )));
+                return Err(wrong(format!("has more than {MAX_ADDRESSES} {family} addresses")));
             }
         }
         if admitted.is_empty() {
@@ -135,9 +130,7 @@ mod tests {
 
     use super::*;
 
-    const PUBLIC: ByPush = ByPush {
-        allow_private: false,
-    };
+    const PUBLIC: ByPush = ByPush { allow_private: false };
 
     /// What a site with these families takes from a caller at 9.9.9.9.
     fn taken(query: &str, families: &[Family]) -> String {
@@ -153,32 +146,20 @@ mod tests {
     #[test]
     fn addresses_are_read_as_routers_send_them() {
         for (query, expected) in [
-            (
-                "system=dyndns&myip=8.8.8.8&wildcard=ON&offline=NO",
-                "[8.8.8.8]",
-            ),
+            ("system=dyndns&myip=8.8.8.8&wildcard=ON&offline=NO", "[8.8.8.8]"),
             ("myip=8.8.8.8,2400::1", "[8.8.8.8, 2400::1]"),
             ("myip=8.8.8.8%2C+8.8.4.4&myip=8.8.8.8", "[8.8.4.4, 8.8.8.8]"),
             ("myip=&myipv6=2400%3A%3A1", "[2400::1]"),
             ("myip=&myipv6=", "[9.9.9.9]"),
-            (
-                "myip=8.8.8.8,fe80::1",
-                "myip: fe80::1 is no address of a host",
-            ),
-            (
-                "myip=100.64.0.1",
-                "myip: 100.64.0.1 is not a global address",
-            ),
+            ("myip=8.8.8.8,fe80::1", "myip: fe80::1 is no address of a host"),
+            ("myip=100.64.0.1", "myip: 100.64.0.1 is not a global address"),
             ("myip=<ipaddr>", "myip: has a value that is not an address"),
             ("myipv6=8.8.8.8", "myipv6: 8.8.8.8 is not an ipv6 address"),
             ("offline=YES", "offline: is not supported; drain the site"),
         ] {
             assert_eq!(taken(query, &Family::ALL), expected, "{query}");
         }
-        assert_eq!(
-            taken("myip=100.64.0.1,2400::1", &[Family::Ipv6]),
-            "[2400::1]"
-        );
+        assert_eq!(taken("myip=100.64.0.1,2400::1", &[Family::Ipv6]), "[2400::1]");
         assert!(taken("", &[Family::Ipv6]).contains("has no address of a family"));
     }
 
@@ -187,10 +168,7 @@ mod tests {
         let many = |count: u8| String::from_iter((0..count).map(|it| format!("8.8.8.{it},")));
         for (query, refusal) in [
             (format!("myip={}", many(16)), None),
-            (
-                format!("myip={}", many(17)),
-                Some("more than 16 ipv4 addresses"),
-            ),
+            (format!("myip={}", many(17)), Some("more than 16 ipv4 addresses")),
             (format!("hostname={}", many(20)), None),
             (format!("hostname={}", many(21)), Some("more than 20 names")),
             ("x".repeat(MAX_QUERY + 1), Some("longer than 8192 bytes")),
@@ -226,12 +204,7 @@ mod tests {
                 continue;
             };
             assert!(!update.hostnames.is_empty(), "{query}");
-            for address in update
-                .admitted(&pushed)
-                .unwrap_or_default()
-                .values()
-                .flatten()
-            {
+            for address in update.admitted(&pushed).unwrap_or_default().values().flatten() {
                 let mut words = query.split([',', '=', '&']).flat_map(|it| it.split("%2C"));
                 let is_named = words.any(|word| word.parse::<IpAddr>() == Ok(*address));
                 assert!(is_named && portolan_dns::is_global(*address), "{query}");

@@ -20,12 +20,8 @@ const MAX_NAME: usize = 15;
 const IF_INET6: &str = "/proc/net/if_inet6";
 
 /// The flags `IFA_F_*` (linux/if_addr.h) that make an address unfit for a record, and what they mean.
-const UNFIT: [(u8, &str); 4] = [
-    (0x01, "temporary"),
-    (0x20, "deprecated"),
-    (0x40, "tentative"),
-    (0x08, "a duplicate"),
-];
+const UNFIT: [(u8, &str); 4] =
+    [(0x01, "temporary"), (0x20, "deprecated"), (0x40, "tentative"), (0x08, "a duplicate")];
 
 /// An address of an interface.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -150,9 +146,7 @@ fn network(address: &IpAddr) -> Option<u128> {
 
 /// The first `length` bits of `prefix`, followed by the remaining bits of `suffix`.
 fn joined(prefix: Ipv6Addr, suffix: Ipv6Addr, length: u8) -> Ipv6Addr {
-    let network = u128::MAX
-        .checked_shl(128_u32.saturating_sub(u32::from(length)))
-        .unwrap_or(0);
+    let network = u128::MAX.checked_shl(128_u32.saturating_sub(u32::from(length))).unwrap_or(0);
     Ipv6Addr::from_bits(prefix.to_bits() & network | suffix.to_bits() & !network)
 }
 
@@ -171,10 +165,7 @@ mod tests {
     }
 
     fn held(addresses: &[&str]) -> Vec<InterfaceAddress> {
-        let held = |text: &&str| InterfaceAddress {
-            address: text.parse().unwrap(),
-            unfit: None,
-        };
+        let held = |text: &&str| InterfaceAddress { address: text.parse().unwrap(), unfit: None };
         addresses.iter().map(held).collect()
     }
 
@@ -196,11 +187,7 @@ mod tests {
     #[test]
     fn after_a_redial_the_newest_prefix_wins() {
         for (new, old) in [("2400:9", "2400:1"), ("2400:1", "2400:9")] {
-            let listed = [
-                format!("{new}::b"),
-                format!("{old}::a"),
-                format!("{old}::b"),
-            ];
+            let listed = [format!("{new}::b"), format!("{old}::a"), format!("{old}::b")];
             let listed = listed.each_ref().map(String::as_str);
             assert_eq!(chosen(&by(0, None), &listed).unwrap(), listed[0]);
             assert_eq!(chosen(&by(0, Some("::b")), &listed).unwrap(), listed[0]);
@@ -210,18 +197,9 @@ mod tests {
     #[test]
     fn a_suffix_goes_onto_the_prefix() {
         let suffix = by(0, Some("::1234"));
-        assert_eq!(
-            chosen(&suffix, &["2400:3200:1:2:aaaa::1"]).unwrap(),
-            "2400:3200:1:2::1234"
-        );
-        let short = ByInterface {
-            prefix_length: Some(56),
-            ..by(0, Some("::ab:0:0:0:1234"))
-        };
-        assert_eq!(
-            chosen(&short, &["2400:3200:1:22ff::1"]).unwrap(),
-            "2400:3200:1:22ab::1234"
-        );
+        assert_eq!(chosen(&suffix, &["2400:3200:1:2:aaaa::1"]).unwrap(), "2400:3200:1:2::1234");
+        let short = ByInterface { prefix_length: Some(56), ..by(0, Some("::ab:0:0:0:1234")) };
+        assert_eq!(chosen(&short, &["2400:3200:1:22ff::1"]).unwrap(), "2400:3200:1:22ab::1234");
     }
 
     #[test]
@@ -253,10 +231,7 @@ mod tests {
             error,
             "it has no usable address: 2400:1::1 is temporary, 10.0.0.1 is not a global address"
         );
-        assert_eq!(
-            choose(&by(0, None), &[]).unwrap_err(),
-            "it has no address of the family"
-        );
+        assert_eq!(choose(&by(0, None), &[]).unwrap_err(), "it has no address of the family");
     }
 
     #[test]

@@ -98,31 +98,16 @@ fn take_in(
     confirmations: u32,
     now_ms: u64,
 ) -> KnownAddresses {
-    let calm = KnownAddresses {
-        checked_ms: now_ms,
-        trouble: None,
-        candidate: None,
-        ..old
-    };
+    let calm = KnownAddresses { checked_ms: now_ms, trouble: None, candidate: None, ..old };
     if found == calm.addresses || found.is_empty() {
         return calm;
     }
     let before = old.candidate.filter(|it| it.addresses == found);
     let seen = before.map_or(0, |it| it.seen).saturating_add(1);
     if calm.addresses.is_empty() || seen >= confirmations {
-        return KnownAddresses {
-            addresses: found,
-            since_ms: now_ms,
-            ..calm
-        };
+        return KnownAddresses { addresses: found, since_ms: now_ms, ..calm };
     }
-    KnownAddresses {
-        candidate: Some(Candidate {
-            addresses: found,
-            seen,
-        }),
-        ..calm
-    }
+    KnownAddresses { candidate: Some(Candidate { addresses: found, seen }), ..calm }
 }
 
 #[cfg(test)]
@@ -138,10 +123,7 @@ mod tests {
         let mut story = Vec::new();
         for (time, found) in (1..).zip(found) {
             let found = found.map(|last| vec![IpAddr::from([8, 8, 8, last])]);
-            let found = found.ok_or(DetectError {
-                family: Family::Ipv4,
-                tried: Vec::new(),
-            });
+            let found = found.ok_or(DetectError { family: Family::Ipv4, tried: Vec::new() });
             let after = settle(known.take(), found, confirmations, time);
             story.push(after.clone());
             known = Some(after);
@@ -154,10 +136,7 @@ mod tests {
             IpAddr::V4(address) => address.octets()[3],
             IpAddr::V6(_) => unreachable!(),
         };
-        story
-            .iter()
-            .map(|known| known.addresses.first().map(last))
-            .collect()
+        story.iter().map(|known| known.addresses.first().map(last)).collect()
     }
 
     #[test]
@@ -175,10 +154,7 @@ mod tests {
     #[test]
     fn the_first_address_is_taken_at_once_and_a_new_one_when_it_stays() {
         let story = story(2, &[None, Some(1), Some(2), Some(2), Some(3)]);
-        assert_eq!(
-            addresses(&story),
-            [None, Some(1), Some(1), Some(2), Some(2)]
-        );
+        assert_eq!(addresses(&story), [None, Some(1), Some(1), Some(2), Some(2)]);
         assert_eq!(story[3].since_ms, 4);
         assert!(story[2].is_changing() && !story[3].is_changing());
     }

@@ -38,11 +38,7 @@ impl Lookups {
         lookup: impl Future<Output = std::io::Result<Vec<IpAddr>>>,
     ) -> Result<Vec<IpAddr>, String> {
         let last = self.0.lock().get(host).cloned();
-        let patience = if last.is_some() {
-            patience / SHORT_WAIT
-        } else {
-            patience
-        };
+        let patience = if last.is_some() { patience / SHORT_WAIT } else { patience };
         let why = match timeout(patience, lookup).await {
             Ok(Ok(found)) => {
                 let mut known = self.0.lock();

@@ -163,10 +163,7 @@ pub fn validate_methods(family: Family, methods: &[Detection]) -> Result<(), Inv
     let uplink = methods.iter().find_map(Detection::via);
     for (index, method) in methods.iter().enumerate() {
         if matches!(method, Detection::Push(_)) && methods.len() > 1 {
-            return wrong(
-                &format!("[{index}].method"),
-                "is `push`, which must be the only method",
-            );
+            return wrong(&format!("[{index}].method"), "is `push`, which must be the only method");
         }
         if let Some(uplink) = uplink
             && (method.goes_out() || method.via().is_some())
@@ -177,9 +174,7 @@ pub fn validate_methods(family: Family, methods: &[Detection]) -> Result<(), Inv
             );
             return wrong(&format!("[{index}].via"), &message);
         }
-        method
-            .validate(family)
-            .map_err(|error| error.within(&format!("[{index}].")))?;
+        method.validate(family).map_err(|error| error.within(&format!("[{index}].")))?;
     }
     Ok(())
 }
@@ -214,10 +209,7 @@ impl Detection {
         if let Some(Uplink::Source(source)) = self.via()
             && (Family::of(*source) != family || admissible(*source, true).is_err())
         {
-            return wrong(
-                "via",
-                &format!("{source} cannot be the source of {family} connections"),
-            );
+            return wrong("via", &format!("{source} cannot be the source of {family} connections"));
         }
         match self {
             Self::Push(_) => Ok(()),
@@ -296,11 +288,7 @@ impl BySources {
                 "https://myip.ipip.net",
                 "https://ip.3322.net",
             ],
-            Family::Ipv6 => &[
-                "https://api64.ipify.org",
-                "https://6.ipw.cn",
-                "https://v6.ident.me",
-            ],
+            Family::Ipv6 => &["https://api64.ipify.org", "https://6.ipw.cn", "https://v6.ident.me"],
         };
         let well_known = || well_known.iter().map(|url| (*url).to_owned()).collect();
         self.urls.clone().unwrap_or_else(well_known)
@@ -386,10 +374,7 @@ impl Reflector {
 impl ByCommand {
     fn validate(&self) -> Result<(), InvalidField> {
         if self.command.is_empty() {
-            return wrong(
-                "command",
-                "is empty; name one that the daemon's configuration enables",
-            );
+            return wrong("command", "is empty; name one that the daemon's configuration enables");
         }
         Ok(())
     }
@@ -404,8 +389,7 @@ impl fmt::Display for Detection {
             Self::Command(by) => write!(f, "command {}", by.command),
             Self::Push(_) => f.write_str("push"),
         }?;
-        self.via()
-            .map_or(Ok(()), |uplink| write!(f, " via {uplink}"))
+        self.via().map_or(Ok(()), |uplink| write!(f, " via {uplink}"))
     }
 }
 

@@ -13,9 +13,9 @@ pub(super) fn only_address(page: &str, family: Family) -> Result<IpAddr, String>
     match (found.next(), found.next()) {
         (Some(address), None) => Ok(*address),
         (None, _) => Err(format!("the answer holds no {family} address")),
-        (Some(first), Some(second)) => Err(format!(
-            "the answer holds several addresses, among them {first} and {second}"
-        )),
+        (Some(first), Some(second)) => {
+            Err(format!("the answer holds several addresses, among them {first} and {second}"))
+        }
     }
 }
 
@@ -64,29 +64,13 @@ mod tests {
         let cases = [
             ("8.8.8.8", Family::Ipv4, "8.8.8.8"),
             ("8.8.8.8\n", Family::Ipv4, "8.8.8.8"),
-            (
-                "当前 IP：8.8.4.4  来自于：中国 上海",
-                Family::Ipv4,
-                "8.8.4.4",
-            ),
+            ("当前 IP：8.8.4.4  来自于：中国 上海", Family::Ipv4, "8.8.4.4"),
             (r#"{"ip":"8.8.8.8"}"#, Family::Ipv4, "8.8.8.8"),
-            (
-                "<html><body>Current IP Address: 8.8.8.8.</body></html>",
-                Family::Ipv4,
-                "8.8.8.8",
-            ),
+            ("<html><body>Current IP Address: 8.8.8.8.</body></html>", Family::Ipv4, "8.8.8.8"),
             ("8.8.8.8 and again 8.8.8.8", Family::Ipv4, "8.8.8.8"),
             ("2400:3200::1\n", Family::Ipv6, "2400:3200::1"),
-            (
-                r#"{"ip":"2400:3200:0:0:0:0:0:1"}"#,
-                Family::Ipv6,
-                "2400:3200::1",
-            ),
-            (
-                "your address: 2400:3200::1, since 12:30:45",
-                Family::Ipv6,
-                "2400:3200::1",
-            ),
+            (r#"{"ip":"2400:3200:0:0:0:0:0:1"}"#, Family::Ipv6, "2400:3200::1"),
+            ("your address: 2400:3200::1, since 12:30:45", Family::Ipv6, "2400:3200::1"),
         ];
         for (page, family, address) in cases {
             let found = only_address(page, family);

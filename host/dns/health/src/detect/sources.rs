@@ -27,10 +27,7 @@ async fn client(asking: &Asking<'_>, url: &Url) -> Result<Client, String> {
         let found: Vec<SocketAddr> = found.map(|address| (address, 0).into()).collect();
         client = client.resolve_to_addrs(name, &found);
     }
-    let client = asking
-        .egress
-        .bind(client)
-        .map_err(|error| error.to_string())?;
+    let client = asking.egress.bind(client).map_err(|error| error.to_string())?;
     client.build().map_err(|error| error.to_string())
 }
 
@@ -55,11 +52,7 @@ async fn ask(asking: &Asking<'_>, url: &str) -> Result<IpAddr, String> {
 
 async fn body(mut response: Response, timeout: Duration) -> Result<String, String> {
     let mut body = Vec::new();
-    while let Some(part) = response
-        .chunk()
-        .await
-        .map_err(|error| why(error, timeout))?
-    {
+    while let Some(part) = response.chunk().await.map_err(|error| why(error, timeout))? {
         body.extend_from_slice(&part);
         if body.len() > MAX_BODY {
             return Err(format!("the answer is longer than {MAX_BODY} bytes"));
@@ -72,10 +65,7 @@ async fn body(mut response: Response, timeout: Duration) -> Result<String, Strin
 pub(super) async fn detect(asking: &Asking<'_>, by: &BySources) -> Result<IpAddr, Failure> {
     let urls = by.urls_for(asking.family);
     agree(&urls, |url| async move {
-        SourceAnswer {
-            source: url.clone(),
-            answer: ask(asking, url).await,
-        }
+        SourceAnswer { source: url.clone(), answer: ask(asking, url).await }
     })
     .await
 }

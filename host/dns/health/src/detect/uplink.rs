@@ -67,10 +67,9 @@ impl Uplink {
         let mut all =
             getifaddrs().map_err(|error| format!("the interfaces cannot be listed: {error}"))?;
         match self {
-            Self::Interface(name) if all.any(|it| it.interface_name == *name) => Ok(Egress {
-                interface: Some(name.clone()),
-                source: None,
-            }),
+            Self::Interface(name) if all.any(|it| it.interface_name == *name) => {
+                Ok(Egress { interface: Some(name.clone()), source: None })
+            }
             Self::Interface(_) => {
                 Err("there is no such interface; `ip address` lists them".to_owned())
             }
@@ -80,10 +79,7 @@ impl Uplink {
                 let device = holder.interface_name.split(':').next();
                 let device =
                     device.filter(|_| !holder.flags.contains(InterfaceFlags::IFF_LOOPBACK));
-                Ok(Egress {
-                    interface: device.map(str::to_owned),
-                    source: Some(*source),
-                })
+                Ok(Egress { interface: device.map(str::to_owned), source: Some(*source) })
             }
         }
     }
@@ -99,15 +95,8 @@ pub struct UplinkTally {
 impl UplinkTally {
     /// Counts a detection. Takes and returns since when the uplink is down, if it is.
     pub fn record(&mut self, is_silent: bool, down_ms: Option<u64>, now_ms: u64) -> Option<u64> {
-        let before = if is_silent == self.is_silent {
-            self.in_a_row
-        } else {
-            0
-        };
-        *self = Self {
-            is_silent,
-            in_a_row: before.saturating_add(1),
-        };
+        let before = if is_silent == self.is_silent { self.in_a_row } else { 0 };
+        *self = Self { is_silent, in_a_row: before.saturating_add(1) };
         match is_silent {
             true if self.in_a_row >= DOWN_AFTER => down_ms.or(Some(now_ms)),
             false if self.in_a_row >= UPLINK_UP_AFTER => None,
@@ -147,14 +136,7 @@ mod tests {
         let read = |text: &str| Uplink::try_from(text.to_owned());
         assert_eq!(read("eth0.7"), Ok(Uplink::Interface("eth0.7".into())));
         assert_eq!(read("192.0.2.1"), Ok(Uplink::Source([192, 0, 2, 1].into())));
-        for wrong in [
-            "",
-            "192.0.2.300",
-            "192.0.2.1/24",
-            "eth0:1",
-            "fe80::1%eth0",
-            "a b",
-        ] {
+        for wrong in ["", "192.0.2.300", "192.0.2.1/24", "eth0:1", "fe80::1%eth0", "a b"] {
             assert!(read(wrong).is_err(), "{wrong}");
         }
     }

@@ -57,11 +57,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
     /// The owner from now on. None if the line has no record.
     pub(super) fn make(&self) -> Option<Owner> {
         let restored = self.restore();
-        Choice {
-            restored: restored.as_ref(),
-            ..*self
-        }
-        .decide()
+        Choice { restored: restored.as_ref(), ..*self }.decide()
     }
 
     fn decide(&self) -> Option<Owner> {
@@ -97,10 +93,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
         let mut owner = match self.standing() {
             Some(standing) if chosen.is_empty() => standing.clone(),
             Some(standing) if chosen == standing.sites && standing.policy_weights().is_none() => {
-                Owner {
-                    steered: None,
-                    ..standing.clone()
-                }
+                Owner { steered: None, ..standing.clone() }
             }
             None if chosen.is_empty() => return None,
             _ => Owner {
@@ -115,23 +108,19 @@ impl<'a, S: HealthView> Choice<'a, S> {
     }
 
     fn standing(&self) -> Option<&'a Owner> {
-        self.restored
-            .or_else(|| self.before.of(self.line, self.family))
+        self.restored.or_else(|| self.before.of(self.line, self.family))
     }
 
     fn owns(&self, code: &SiteCode) -> bool {
-        self.standing()
-            .is_some_and(|owner| owner.sites.contains(code))
+        self.standing().is_some_and(|owner| owner.sites.contains(code))
     }
 
     fn health(&self, site: &Site) -> Health {
-        self.view
-            .health_on(self.line, self.service, site, self.family)
+        self.view.health_on(self.line, self.service, site, self.family)
     }
 
     fn addresses(&self, site: &Site) -> Vec<(IpAddr, Health)> {
-        self.view
-            .addresses_on(self.line, self.service, site, self.family)
+        self.view.addresses_on(self.line, self.service, site, self.family)
     }
 
     /// The sites that could serve the line if they were up.
@@ -150,11 +139,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
                 Fitness::Healthy if held.contains(&site.code) => Fitness::Held,
                 fitness => fitness,
             };
-            Some(Candidate {
-                fitness,
-                rank,
-                site,
-            })
+            Some(Candidate { fitness, rank, site })
         };
         let mut candidates: Vec<Candidate<'a>> = self.able().filter_map(candidate).collect();
         candidates.retain(|it| it.fitness != Fitness::LastResort || self.needs_last_resort());
@@ -238,14 +223,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
     /// dead, but not over one that leads to the last resort.
     fn needs_last_resort(&self) -> bool {
         let mut families = self.families.iter();
-        !families.any(|&family| {
-            Self {
-                family,
-                restored: None,
-                ..*self
-            }
-            .has_regular_site()
-        })
+        !families.any(|&family| Self { family, restored: None, ..*self }.has_regular_site())
     }
 
     fn has_regular_site(&self) -> bool {
@@ -281,10 +259,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
                 (_, Health::Returning { .. }) => !self.owns(&site.code),
                 _ => false,
             };
-            is_out
-                || self
-                    .standing()
-                    .is_some_and(|it| it.held.contains(&site.code))
+            is_out || self.standing().is_some_and(|it| it.held.contains(&site.code))
         };
         let held = self.able().map(|(_, site)| site).filter(is_held);
         held.map(|site| site.code.clone()).collect()
@@ -306,9 +281,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
     /// The site that gets the line for its latency, if that is not the first candidate.
     fn faster(&self, candidates: &[Candidate<'a>]) -> Option<&'a Site> {
         let fastest = self.service.fastest?;
-        let healthy = candidates
-            .iter()
-            .filter(|it| it.fitness == Fitness::Healthy);
+        let healthy = candidates.iter().filter(|it| it.fitness == Fitness::Healthy);
         let healthy: Vec<&Site> = healthy.map(|it| it.site).collect();
         let latencies_ms: Vec<_> = healthy.iter().map(|it| self.latency_ms(it)).collect();
         let owner = healthy.iter().position(|site| self.owns(&site.code));
@@ -334,16 +307,10 @@ impl<'a, S: HealthView> Choice<'a, S> {
         for site in sites.filter(|it| owner.sites.contains(&it.code)) {
             let each = self.addresses(site);
             let all: Vec<IpAddr> = each.iter().map(|(address, _)| *address).collect();
-            let before = self
-                .standing()
-                .filter(|_| self.owns(&site.code))
-                .map(|before| {
-                    let held = before.holds(&all);
-                    all.iter()
-                        .copied()
-                        .filter(|it| !held.contains(it))
-                        .collect()
-                });
+            let before = self.standing().filter(|_| self.owns(&site.code)).map(|before| {
+                let held = before.holds(&all);
+                all.iter().copied().filter(|it| !held.contains(it)).collect()
+            });
             out.extend(left_out(site, &each, before.as_ref()));
             if self.service.check_at(&site.code).is_some() || site.check.is_some() {
                 admitted.extend(all.into_iter().filter(|it| !out.contains(it)));
@@ -410,8 +377,6 @@ impl<'a, S: HealthView> Choice<'a, S> {
             self.latency_ms(site)
         };
         let (new_ms, old_ms, line) = (latency_ms(joins)?, latency_ms(left)?, self.line);
-        Some(format!(
-            "{line} reaches {joins} in {new_ms} ms, and {left} in {old_ms} ms"
-        ))
+        Some(format!("{line} reaches {joins} in {new_ms} ms, and {left} in {old_ms} ms"))
     }
 }

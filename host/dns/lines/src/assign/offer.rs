@@ -58,8 +58,7 @@ impl Offer {
                 None => self.candidates.push(site),
             }
         }
-        self.candidates
-            .sort_by_key(|it| (it.tier, it.priority, it.code.clone()));
+        self.candidates.sort_by_key(|it| (it.tier, it.priority, it.code.clone()));
         self
     }
 
@@ -71,10 +70,7 @@ impl Offer {
             _ => *chosen == self.built_in,
         };
         let resolve = |(family, built_in): (&Family, &Shares)| {
-            let able = self
-                .candidates
-                .iter()
-                .filter(|it| it.families.contains(family));
+            let able = self.candidates.iter().filter(|it| it.families.contains(family));
             let mut weights = chosen.clone();
             weights.retain(|code, _| !is_built_in && able.clone().any(|it| it.code == *code));
             let sites = match weights.is_empty() {
@@ -82,14 +78,7 @@ impl Offer {
                 false => weights.keys().cloned().collect(),
             };
             let reason = reason.to_owned();
-            (
-                *family,
-                Proposed {
-                    sites,
-                    weights,
-                    reason,
-                },
-            )
+            (*family, Proposed { sites, weights, reason })
         };
         self.by_family.iter().map(resolve).collect()
     }

@@ -64,13 +64,7 @@ fn decide(
     given: &[(&'static str, Health)],
     before: &Owners,
 ) -> Owners {
-    assign(
-        service,
-        sites,
-        &FixedHealth(given.iter().copied().collect()),
-        before,
-        7,
-    )
+    assign(service, sites, &FixedHealth(given.iter().copied().collect()), before, 7)
 }
 
 #[test]
@@ -142,10 +136,7 @@ fn what_is_not_known_moves_nothing() {
     let new = decide(&service, &sites, &unknown, &Owners::default());
     assert_eq!(owner(&new, "CT"), Vec::<String>::new());
     let other = [("sh", Health::Down), ("hk", Health::Unknown)];
-    assert_eq!(
-        owner(&decide(&service, &sites, &other, &first), "CT"),
-        ["bj"]
-    );
+    assert_eq!(owner(&decide(&service, &sites, &other, &first), "CT"), ["bj"]);
 }
 
 #[test]
@@ -165,10 +156,7 @@ fn a_drained_site_gives_away_what_others_can_serve() {
     assert_eq!(owner(&drained, "CT"), ["hk"]);
     assert_eq!(moves(&first, &drained)[0].why, "sh is draining");
     let alone = [("hk", Health::Down), ("bj", Health::Down)];
-    assert_eq!(
-        owner(&decide(&service, &sites, &alone, &first), "CT"),
-        ["sh"]
-    );
+    assert_eq!(owner(&decide(&service, &sites, &alone, &first), "CT"), ["sh"]);
 }
 
 #[test]
@@ -176,10 +164,7 @@ fn the_operator_has_the_last_word() {
     let (service, mut sites) = (service(json!({})), sites());
     let first = decide(&service, &sites, &[], &Owners::default());
     sites[2].intent = Intent::ForcedUp;
-    assert_eq!(
-        decide(&service, &sites, &[("sh", Health::Down)], &first),
-        first
-    );
+    assert_eq!(decide(&service, &sites, &[("sh", Health::Down)], &first), first);
     sites[2].intent = Intent::ForcedDown;
     assert_eq!(owner(&decide(&service, &sites, &[], &first), "CT"), ["hk"]);
 }
@@ -187,9 +172,7 @@ fn the_operator_has_the_last_word() {
 #[test]
 fn a_line_is_spread_over_the_sites_that_serve_it() {
     let mut sites = sites();
-    sites[0]
-        .lines
-        .push(serde_json::from_value(json!("CT")).unwrap());
+    sites[0].lines.push(serde_json::from_value(json!("CT")).unwrap());
     let service = service(json!({"spread": true}));
     let first = decide(&service, &sites, &[], &Owners::default());
     assert_eq!(owner(&first, "CT"), ["sh", "bj"], "by priority");
@@ -208,11 +191,7 @@ fn a_site_without_addresses_or_readiness_takes_nothing() {
     sites[0].fallback = None;
     let dead = decide(&service, &sites, &[("sh", Health::Down)], &first);
     assert_eq!(owner(&dead, "CT"), ["sh"], "nobody else can");
-    assert_eq!(
-        owner(&dead, "default"),
-        ["hk"],
-        "sh is down, and bj does not"
-    );
+    assert_eq!(owner(&dead, "default"), ["hk"], "sh is down, and bj does not");
 }
 
 #[test]
@@ -237,11 +216,7 @@ fn a_family_that_no_site_has_any_more_loses_its_records() {
     assert!(first.of(&default, Family::Ipv6).is_some());
     let then = decide(&service, &sites[1..], &[], &first);
     assert_eq!(then.of(&default, Family::Ipv6), None);
-    assert_eq!(
-        decide(&service, &[], &[], &then),
-        then,
-        "the last ones stay"
-    );
+    assert_eq!(decide(&service, &[], &[], &then), then, "the last ones stay");
 }
 
 fn any_health() -> impl Strategy<Value = Health> {

@@ -61,10 +61,7 @@ impl Given {
             owners: from_value(json!({"lines": self.owners})).unwrap(),
             nodes: None,
         }];
-        let written = |set: &RecordSet| Owned {
-            last: Some(set.data.clone()),
-            ..Owned::default()
-        };
+        let written = |set: &RecordSet| Owned { last: Some(set.data.clone()), ..Owned::default() };
         let owned = self.owned.iter().map(|it| (it.key.clone(), written(it)));
         let owned: Ownership = owned.collect();
         let sets = self.owned.into_iter().chain(self.unmanaged);
@@ -118,26 +115,11 @@ fn the_line_has_addresses_where_a_cname_would_do_harm() {
         (|it| it.service["record"] = json!("@"), "zone's own name"),
         (|it| it.caps.features.cname_per_line = false, "other lines"),
         (|it| it.resolves = false, "last known"),
-        (
-            |it| it.records = vec![desired("www MX", &["1 a.test"])],
-            "hide www.example.com MX",
-        ),
-        (
-            |it| it.unmanaged = vec![set("www TXT", &["\"a\""])],
-            "hide www.example.com TXT",
-        ),
-        (
-            |it| it.unmanaged = vec![set("www A CT", &["192.0.2.7"])],
-            "not the service's",
-        ),
-        (
-            |it| it.owners["CT"]["ipv6"] = owner(&["sh"]),
-            "another site",
-        ),
-        (
-            |it| it.owners["CT"]["ipv4"] = owner(&["cdn", "sh"]),
-            "another site",
-        ),
+        (|it| it.records = vec![desired("www MX", &["1 a.test"])], "hide www.example.com MX"),
+        (|it| it.unmanaged = vec![set("www TXT", &["\"a\""])], "hide www.example.com TXT"),
+        (|it| it.unmanaged = vec![set("www A CT", &["192.0.2.7"])], "not the service's"),
+        (|it| it.owners["CT"]["ipv6"] = owner(&["sh"]), "another site"),
+        (|it| it.owners["CT"]["ipv4"] = owner(&["cdn", "sh"]), "another site"),
         (
             |it| {
                 it.service = json!({"name": "s", "zone": "cdn.test", "record": "*"});
@@ -176,10 +158,7 @@ fn any_provider_has_a_cname_at_a_name_with_one_line() {
     let mut given = Given::new();
     given.caps.features.cname_per_line = false;
     given.owners = json!({"default": {"ipv4": owner(&["cdn"])}});
-    assert_eq!(
-        given.decide().1,
-        ["www.example.com CNAME 60s edge.cdn.test"]
-    );
+    assert_eq!(given.decide().1, ["www.example.com CNAME 60s edge.cdn.test"]);
 }
 
 #[test]
@@ -187,10 +166,8 @@ fn a_view_follows_the_cname_of_default_unless_it_has_a_fixed_record() {
     let mut given = Given::new();
     given.owners = json!({"default": {"ipv4": owner(&["cdn"])}});
     given.views = from_value(json!(["CMCC", "CT", "CU"])).unwrap();
-    given.records = vec![
-        desired("www CNAME CU", &["other.test"]),
-        desired("www A CMCC", &["192.0.2.7"]),
-    ];
+    given.records =
+        vec![desired("www CNAME CU", &["other.test"]), desired("www A CMCC", &["192.0.2.7"])];
     let expected = [
         "www.example.com A line CMCC 300s 192.0.2.7",
         CNAME_ON_CT,

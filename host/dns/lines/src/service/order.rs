@@ -18,11 +18,7 @@ pub struct SiteOverride {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lines: Option<Vec<SiteLine>>,
     /// The priority with which the site takes over other lines. `null` if it never does.
-    #[serde(
-        default,
-        deserialize_with = "given",
-        skip_serializing_if = "Option::is_none"
-    )]
+    #[serde(default, deserialize_with = "given", skip_serializing_if = "Option::is_none")]
     #[allow(clippy::option_option, reason = "left out differs from null")]
     pub fallback: Option<Option<u32>>,
     /// The site's weight where several sites serve a line at the same time.
@@ -85,9 +81,7 @@ impl Service {
     /// The sites that it names by their codes, each with the field that does.
     pub fn named_sites(&self) -> impl Iterator<Item = (&'static str, &SiteCode)> {
         let listed = match &self.target {
-            Target::Sites(SitesTarget {
-                sites: SiteChoice::Some(codes),
-            }) => Some(codes),
+            Target::Sites(SitesTarget { sites: SiteChoice::Some(codes) }) => Some(codes),
             _ => None,
         };
         let listed = listed.into_iter().flatten().map(|it| ("target.sites", it));
@@ -156,11 +150,7 @@ impl Service {
             let takes_over = own.unwrap_or(site.fallback).map(|it| (Tier::TakesOver, it));
             nearest(line, self.lines_at(site)).or(takes_over)?
         };
-        Some(Rank {
-            tier,
-            priority,
-            code,
-        })
+        Some(Rank { tier, priority, code })
     }
 }
 

@@ -27,21 +27,9 @@ const CONFLICTS: [(&str, &str, &str); 13] = [
     ("overrides", "primary", PRIMARY_SERVES),
     ("spread", "primary", PRIMARY_SERVES),
     ("fastest", "primary", PRIMARY_SERVES),
-    (
-        "fastest",
-        "spread",
-        "one picks a site, and the other answers with all",
-    ),
-    (
-        "fastest",
-        "fail_back",
-        "latency moves lines at any time, slowed only by `hold_ms`",
-    ),
-    (
-        "policy",
-        "fastest",
-        "the policy gets the latencies, and decides",
-    ),
+    ("fastest", "spread", "one picks a site, and the other answers with all"),
+    ("fastest", "fail_back", "latency moves lines at any time, slowed only by `hold_ms`"),
+    ("policy", "fastest", "the policy gets the latencies, and decides"),
 ];
 
 impl Service {

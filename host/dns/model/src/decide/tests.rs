@@ -39,20 +39,14 @@ impl Given {
                     disable: true,
                     ..Default::default()
                 },
-                record_types: types
-                    .iter()
-                    .map(|it| RecordType::parse(it).unwrap())
-                    .collect(),
+                record_types: types.iter().map(|it| RecordType::parse(it).unwrap()).collect(),
                 max_values: 3,
                 ..Caps::default()
             },
             desired,
             errors: BTreeMap::new(),
             observed: Observation {
-                sets: observed
-                    .into_iter()
-                    .map(|set| (set.key.clone(), set))
-                    .collect(),
+                sets: observed.into_iter().map(|set| (set.key.clone(), set)).collect(),
                 foreign: 0,
                 ..Observation::default()
             },
@@ -65,29 +59,15 @@ impl Given {
 
     /// We wrote this set, and no change is under way.
     fn ours(mut self, set: RecordSet) -> Self {
-        let owned = Owned {
-            last: Some(set.data),
-            ..Owned::default()
-        };
+        let owned = Owned { last: Some(set.data), ..Owned::default() };
         self.owned.insert(set.key, owned);
         self
     }
 
     /// We were about to create this set.
     fn intended(mut self, set: RecordSet) -> Self {
-        let pending = set
-            .data
-            .values
-            .into_iter()
-            .map(|value| value.content)
-            .collect();
-        self.owned.insert(
-            set.key,
-            Owned {
-                pending,
-                ..Owned::default()
-            },
-        );
+        let pending = set.data.values.into_iter().map(|value| value.content).collect();
+        self.owned.insert(set.key, Owned { pending, ..Owned::default() });
         self
     }
 
@@ -143,17 +123,10 @@ fn changes(plan: &Plan) -> Vec<String> {
 
 #[test]
 fn a_refusal_on_one_line_does_not_keep_another_from_getting_a_cname() {
-    let (ours, theirs) = (
-        set("www A", &["192.0.2.1"]),
-        set("www A CT", &["192.0.2.7"]),
-    );
-    let wanted = vec![
-        desired("www A CT", &["192.0.2.2"]),
-        desired("www CNAME", &["edge.cdn.test"]),
-    ];
-    let plan = Given::new(wanted, vec![ours.clone(), theirs])
-        .ours(ours)
-        .decide();
+    let (ours, theirs) = (set("www A", &["192.0.2.1"]), set("www A CT", &["192.0.2.7"]));
+    let wanted =
+        vec![desired("www A CT", &["192.0.2.2"]), desired("www CNAME", &["edge.cdn.test"])];
+    let plan = Given::new(wanted, vec![ours.clone(), theirs]).ours(ours).decide();
     let kinds: Vec<ActionKind> = plan.changes().map(|action| action.kind).collect();
     assert_eq!(kinds, [ActionKind::Delete, ActionKind::Create]);
     assert_eq!(plan.refused.len(), 1);
@@ -177,18 +150,12 @@ fn an_exchange_with_a_cname_warns_of_its_gap_and_deletes_nothing_early() {
 #[test]
 fn what_is_missing_is_created_and_what_differs_updated_in_place() {
     let given = Given::new(
-        vec![
-            desired("new A", &["192.0.2.1"]),
-            desired("old A", &["192.0.2.2"]),
-        ],
+        vec![desired("new A", &["192.0.2.1"]), desired("old A", &["192.0.2.2"])],
         vec![set("old A", &["192.0.2.1"])],
     )
     .ours(set("old A", &["192.0.2.1"]));
     let plan = given.decide();
-    assert_eq!(
-        changes(&plan),
-        ["create new.example.com A", "update old.example.com A"]
-    );
+    assert_eq!(changes(&plan), ["create new.example.com A", "update old.example.com A"]);
     assert!(plan.changes().all(|action| !action.drift));
     assert!(plan.refused.is_empty());
 }
@@ -196,17 +163,11 @@ fn what_is_missing_is_created_and_what_differs_updated_in_place() {
 #[test]
 fn what_is_not_ours_is_refused_even_when_it_is_the_same() {
     for content in ["192.0.2.1", "192.0.2.9"] {
-        let given = Given::new(
-            vec![desired("www A", &["192.0.2.1"])],
-            vec![set("www A", &[content])],
-        );
+        let given =
+            Given::new(vec![desired("www A", &["192.0.2.1"])], vec![set("www A", &[content])]);
         let plan = given.decide();
         assert_eq!(plan.changes().count(), 0);
-        assert!(
-            plan.refused[0].reason.contains("set adopt"),
-            "{:?}",
-            plan.refused
-        );
+        assert!(plan.refused[0].reason.contains("set adopt"), "{:?}", plan.refused);
     }
 }
 
@@ -228,26 +189,17 @@ fn another_ttl_than_the_wanted_one_is_a_warning() {
     let plan = given.decide();
     assert_eq!(plan.changes().count(), 1);
     let warned = &plan.warnings[0].reason;
-    assert_eq!(
-        warned,
-        "a TTL of 300 s is wanted, and the provider makes it 600 s"
-    );
+    assert_eq!(warned, "a TTL of 300 s is wanted, and the provider makes it 600 s");
 }
 
 #[test]
 fn adopting_takes_over_what_stands() {
-    let adopted = Desired {
-        adopt: true,
-        ..desired("www A", &["192.0.2.1"])
-    };
+    let adopted = Desired { adopt: true, ..desired("www A", &["192.0.2.1"]) };
     let mut same = Given::new(vec![adopted.clone()], vec![set("www A", &["192.0.2.1"])]);
     let plan = same.decide();
     assert_eq!(plan.changes().count(), 0);
     same.carry_out(&plan);
-    assert_eq!(
-        same.owned[&key("www A")].last,
-        Some(data(300, &["192.0.2.1"]))
-    );
+    assert_eq!(same.owned[&key("www A")].last, Some(data(300, &["192.0.2.1"])));
 
     let other = Given::new(vec![adopted], vec![set("www A", &["192.0.2.9"])]);
     assert_eq!(changes(&other.decide()), ["update www.example.com A"]);
@@ -259,19 +211,13 @@ fn what_others_keep_beside_a_set_goes_along() {
     existing.comment = Some("ask ops".into());
     existing.extras = "proxied".into();
     existing.handle = "id-7".into();
-    let given = Given::new(
-        vec![desired("www A", &["192.0.2.1"])],
-        vec![existing.clone()],
-    )
-    .ours(set("www A", &["192.0.2.9"]));
+    let given = Given::new(vec![desired("www A", &["192.0.2.1"])], vec![existing.clone()])
+        .ours(set("www A", &["192.0.2.9"]));
     let plan = given.decide();
     let action = plan.changes().next().unwrap();
     let after = action.after.as_ref().unwrap();
     assert_eq!(action.before.as_ref(), Some(&existing));
-    assert_eq!(
-        (&after.comment, &after.extras),
-        (&existing.comment, &existing.extras)
-    );
+    assert_eq!((&after.comment, &after.extras), (&existing.comment, &existing.extras));
 }
 
 #[test]
@@ -304,35 +250,14 @@ fn drift_is_told_from_a_new_wish_and_from_a_change_cut_off() {
         ("192.0.2.1", Some("192.0.2.9"), "192.0.2.1", None, true),
         ("192.0.2.1", None, "192.0.2.1", None, true),
         ("192.0.2.2", Some("192.0.2.1"), "192.0.2.1", None, false),
-        (
-            "192.0.2.2",
-            Some("192.0.2.1"),
-            "192.0.2.1",
-            Some("192.0.2.2"),
-            false,
-        ),
-        (
-            "192.0.2.2",
-            Some("192.0.2.9"),
-            "192.0.2.1",
-            Some("192.0.2.2"),
-            true,
-        ),
-        (
-            "192.0.2.3",
-            Some("192.0.2.2"),
-            "192.0.2.1",
-            Some("192.0.2.2"),
-            false,
-        ),
+        ("192.0.2.2", Some("192.0.2.1"), "192.0.2.1", Some("192.0.2.2"), false),
+        ("192.0.2.2", Some("192.0.2.9"), "192.0.2.1", Some("192.0.2.2"), true),
+        ("192.0.2.3", Some("192.0.2.2"), "192.0.2.1", Some("192.0.2.2"), false),
     ];
     for (wish, existing, last, pending, drift) in cases {
         let observed = existing.map(|content| set("www A", &[content]));
-        let mut given = Given::new(
-            vec![desired("www A", &[wish])],
-            observed.into_iter().collect(),
-        )
-        .ours(set("www A", &[last]));
+        let mut given = Given::new(vec![desired("www A", &[wish])], observed.into_iter().collect())
+            .ours(set("www A", &[last]));
         let owned = given.owned.get_mut(&key("www A")).unwrap();
         owned.pending.extend(pending.map(str::to_owned));
         let plan = given.decide();
@@ -366,19 +291,12 @@ fn a_create_that_was_cut_off_is_recognised_by_what_it_holds() {
 #[test]
 fn another_account_makes_ownership_doubtful() {
     let mut given = Given::new(
-        vec![
-            desired("a A", &["192.0.2.1"]),
-            desired("b A", &["192.0.2.1"]),
-        ],
+        vec![desired("a A", &["192.0.2.1"]), desired("b A", &["192.0.2.1"])],
         vec![set("a A", &["192.0.2.1"]), set("b A", &["192.0.2.9"])],
     )
     .ours(set("a A", &["192.0.2.1"]))
     .ours(set("b A", &["192.0.2.1"]));
-    given.owned = given
-        .owned
-        .into_iter()
-        .map(|(key, owned)| (key, owned.in_doubt()))
-        .collect();
+    given.owned = given.owned.into_iter().map(|(key, owned)| (key, owned.in_doubt())).collect();
     let plan = given.decide();
     assert_eq!(plan.changes().count(), 0);
     assert!(plan.confirmed.contains_key(&key("a A")));
@@ -402,10 +320,7 @@ fn what_a_provider_cannot_hold_is_refused_alone() {
             desired("good A", &["192.0.2.1"]),
             desired("type MX", &["10 a.example.net"]),
             desired("line A CT", &["192.0.2.1"]),
-            desired(
-                "many A",
-                &["192.0.2.1", "192.0.2.2", "192.0.2.3", "192.0.2.4"],
-            ),
+            desired("many A", &["192.0.2.1", "192.0.2.2", "192.0.2.3", "192.0.2.4"]),
             desired("bad A", &["192.0.2.1"]),
             weighted,
             disabled,
@@ -413,9 +328,7 @@ fn what_a_provider_cannot_hold_is_refused_alone() {
         vec![],
     );
     given.caps.features = Features::default();
-    given
-        .errors
-        .insert(key("bad A"), ProviderError::Invalid("no such thing".into()));
+    given.errors.insert(key("bad A"), ProviderError::Invalid("no such thing".into()));
     let plan = given.decide();
     assert_eq!(changes(&plan), ["create good.example.com A"]);
     let reasons = [
@@ -427,11 +340,7 @@ fn what_a_provider_cannot_hold_is_refused_alone() {
         ("off A", "cannot disable"),
     ];
     for (at, words) in reasons {
-        let refusal = plan
-            .refused
-            .iter()
-            .find(|refusal| refusal.key == key(at))
-            .unwrap();
+        let refusal = plan.refused.iter().find(|refusal| refusal.key == key(at)).unwrap();
         assert!(refusal.reason.contains(words), "{at}: {}", refusal.reason);
     }
 }
@@ -447,11 +356,7 @@ fn a_cname_replaces_ours_but_not_what_is_foreign() {
     );
     let plan = Given::new(wish, vec![set("www A", &["192.0.2.1"])]).decide();
     assert_eq!(plan.changes().count(), 0);
-    assert!(
-        plan.refused[0].reason.contains("unmanaged"),
-        "{:?}",
-        plan.refused
-    );
+    assert!(plan.refused[0].reason.contains("unmanaged"), "{:?}", plan.refused);
 }
 
 #[test]
@@ -462,10 +367,7 @@ fn nothing_is_deleted_where_its_replacement_cannot_be_written() {
     )
     .ours(set("www A", &["192.0.2.1"]))
     .ours(set("ftp A", &["192.0.2.1"]));
-    given.errors.insert(
-        key("www CNAME"),
-        ProviderError::Unsupported("no CNAME".into()),
-    );
+    given.errors.insert(key("www CNAME"), ProviderError::Unsupported("no CNAME".into()));
     let plan = given.decide();
     assert_eq!(changes(&plan), ["delete ftp.example.com A"]);
     assert_eq!(plan.refused.len(), 2);
@@ -474,10 +376,7 @@ fn nothing_is_deleted_where_its_replacement_cannot_be_written() {
 #[test]
 fn what_is_new_comes_before_what_goes_and_the_default_line_first_and_last() {
     let mut given = Given::new(
-        vec![
-            desired("z A CT", &["192.0.2.1"]),
-            desired("z A", &["192.0.2.1"]),
-        ],
+        vec![desired("z A CT", &["192.0.2.1"]), desired("z A", &["192.0.2.1"])],
         vec![set("a A", &["192.0.2.1"]), set("a A CT", &["192.0.2.1"])],
     )
     .ours(set("a A", &["192.0.2.1"]))
@@ -510,11 +409,9 @@ fn a_line_without_its_default_is_refused_where_the_provider_needs_one() {
 
 #[test]
 fn a_zone_that_does_not_show_our_last_write_yet_is_left_to_settle() {
-    let mut given = Given::new(
-        vec![desired("www A", &["192.0.2.2"])],
-        vec![set("www A", &["192.0.2.1"])],
-    )
-    .ours(set("www A", &["192.0.2.2"]));
+    let mut given =
+        Given::new(vec![desired("www A", &["192.0.2.2"])], vec![set("www A", &["192.0.2.1"])])
+            .ours(set("www A", &["192.0.2.2"]));
     given.caps.settle = Duration::from_secs(5);
     given.owned.get_mut(&key("www A")).unwrap().at_ms = given.now_ms - 4_999;
     let plan = given.decide();
@@ -602,10 +499,7 @@ prop_compose! {
 }
 
 fn recognised(given: &Given, set: &RecordSet) -> bool {
-    given
-        .owned
-        .get(&set.key)
-        .is_some_and(|owned| owned.recognises(&set.data))
+    given.owned.get(&set.key).is_some_and(|owned| owned.recognises(&set.data))
 }
 
 /// About a second of work for both properties together.

@@ -57,9 +57,7 @@ pub(super) async fn list(
             budget.spend(size(&record)).map_err(broken)?;
             // Most keys have one record, and a vector that grows by itself begins with room for four.
             let records = listed.records.entry(record.key.clone());
-            records
-                .or_insert_with(|| Vec::with_capacity(1))
-                .push(record);
+            records.or_insert_with(|| Vec::with_capacity(1)).push(record);
         }
         match page.next {
             None => {
@@ -97,9 +95,6 @@ pub(super) fn set_of(records: &[Record]) -> Option<RecordSet> {
         (&a.content, !a.enabled, a.weight).cmp(&(&b.content, !b.enabled, b.weight))
     });
     values.dedup_by(|a, b| a.content == b.content);
-    let data = RecordData {
-        ttl: shortest.ttl,
-        values,
-    };
+    let data = RecordData { ttl: shortest.ttl, values };
     Some(RecordSet::desired(shortest.key.clone(), data))
 }

@@ -24,9 +24,7 @@ pub(super) fn steps(
     // Of two records with the same content, the one that is served stays.
     spare.sort_by_key(|record| !record.value.enabled);
     for value in &desired.values {
-        let place = spare
-            .iter()
-            .position(|it| it.value.content == value.content);
+        let place = spare.iter().position(|it| it.value.content == value.content);
         match place.map(|place| spare.remove(place)) {
             Some(kept) if kept.ttl == desired.ttl && kept.value == *value => {}
             Some(kept) => steps.push(RecordRequest::Update(written(&kept.id, value))),

@@ -52,10 +52,9 @@ impl State {
             RecordRequest::Add(_) if clashes => {
                 return Err(ProviderError::Conflict("taken".into()));
             }
-            RecordRequest::Add(_) => self.records.push(Record {
-                id: format!("new-{}", self.writes),
-                ..new
-            }),
+            RecordRequest::Add(_) => {
+                self.records.push(Record { id: format!("new-{}", self.writes), ..new })
+            }
             RecordRequest::Update(_) => self.records[at.unwrap()] = new,
             RecordRequest::Delete(_) => drop(self.records.remove(at.unwrap())),
         }
@@ -95,13 +94,7 @@ impl RecordService for Service {
         let state = self.0.lock();
         let from = cursor.map_or(0, |cursor| cursor.parse().unwrap());
         Ok(state.page.clone().unwrap_or_else(|| Page {
-            records: state
-                .records
-                .iter()
-                .skip(from)
-                .take(PAGE)
-                .cloned()
-                .collect(),
+            records: state.records.iter().skip(from).take(PAGE).cloned().collect(),
             foreign: 0,
             total: None,
             next: (from + PAGE < state.records.len()).then(|| (from + PAGE).to_string()),
@@ -161,10 +154,7 @@ async fn weights_have_one_spelling_and_are_refused_beyond_their_range() {
         for (value, weight) in desired.data.values.iter_mut().zip(weights) {
             value.weight = weight;
         }
-        let values = normal(&description, &desired)
-            .map_err(|it| it.to_string())?
-            .data
-            .values;
+        let values = normal(&description, &desired).map_err(|it| it.to_string())?.data.values;
         Ok::<_, String>(Vec::from_iter(values.iter().map(|it| it.weight)))
     };
     let two = ["192.0.2.1", "192.0.2.2"];
@@ -183,18 +173,14 @@ async fn the_suite_leaves_a_live_zone_as_it_was() {
         ("suite-room A", 1, "reads the zone"),
         ("@ TXT", 1, "reads the zone"),
     ] {
-        let records = vec![Record {
-            key: key(existing),
-            ..record(1, 600, 1)
-        }];
+        let records = vec![Record { key: key(existing), ..record(1, 600, 1) }];
         let provider = RecordSets::new(Service(Mutex::new(State {
             records: records.clone(),
             fault: Some((fails_at, ProviderError::Quota("full".into()))),
             ..State::default()
         })));
-        let broken = suite::run_live(&provider, &zone(), suite::Place::Zone, &|| false)
-            .await
-            .unwrap_err();
+        let broken =
+            suite::run_live(&provider, &zone(), suite::Place::Zone, &|| false).await.unwrap_err();
         assert_eq!(broken.step, step, "{broken}");
         assert_eq!(provider.service.0.lock().records, records);
     }
@@ -202,16 +188,8 @@ async fn the_suite_leaves_a_live_zone_as_it_was() {
 
 #[tokio::test]
 async fn a_zone_in_use_is_as_before_wherever_the_suite_is_stopped() {
-    let names = [
-        "@ TXT",
-        "suite-room A",
-        "portolan-test A",
-        "www.portolan-test A",
-    ];
-    let of = |(id, name)| Record {
-        key: key(name),
-        ..record(1_000 + id, 600, 1)
-    };
+    let names = ["@ TXT", "suite-room A", "portolan-test A", "www.portolan-test A"];
+    let of = |(id, name)| Record { key: key(name), ..record(1_000 + id, 600, 1) };
     let records = Vec::from_iter(names.into_iter().enumerate().map(of));
     for writes in (0..).step_by(7) {
         let left_behind = of((9, "suite-a.portolan-test A"));
@@ -289,10 +267,7 @@ async fn ttls_are_kept_within_the_bounds_of_the_service() {
 #[tokio::test]
 async fn a_change_that_stops_half_way_says_so_and_throttling_stops_the_rest() {
     let transient = ProviderError::Transient("down".into());
-    let throttled = ProviderError::Throttled {
-        message: "slower".into(),
-        retry_after: None,
-    };
+    let throttled = ProviderError::Throttled { message: "slower".into(), retry_after: None };
     let changes = ["a A", "b A"].map(|name| Change {
         key: key(name),
         before: None,
@@ -314,22 +289,15 @@ async fn a_change_that_stops_half_way_says_so_and_throttling_stops_the_rest() {
 
 #[tokio::test]
 async fn a_list_that_shifts_or_has_no_end_is_not_believed() {
-    let huge = Record {
-        value: RecordValue::plain("x".repeat(257 << 20)),
-        ..record(1, 600, 1)
-    };
+    let huge = Record { value: RecordValue::plain("x".repeat(257 << 20)), ..record(1, 600, 1) };
     for (records, reason) in [
         (vec![record(1, 600, 1)], "has an id twice"),
         (vec![], "returns to a page"),
         (vec![huge], "more than 256 MiB"),
     ] {
         let provider = RecordSets::new(Service::default());
-        provider.service.0.lock().page = Some(Page {
-            records,
-            foreign: 0,
-            total: None,
-            next: Some("0".into()),
-        });
+        provider.service.0.lock().page =
+            Some(Page { records, foreign: 0, total: None, next: Some("0".into()) });
         let error = provider.read(&zone(), None, None).await.unwrap_err();
         assert!(error.to_string().contains(reason), "{error}");
     }
@@ -338,21 +306,11 @@ async fn a_list_that_shifts_or_has_no_end_is_not_believed() {
 #[tokio::test]
 async fn a_record_that_is_not_found_is_stale_only_if_it_is_gone() {
     let read = [record(1, 600, 1)];
-    let change = Change {
-        key: key("www A"),
-        before: set_of(&read),
-        after: None,
-    };
+    let change = Change { key: key("www A"), before: set_of(&read), after: None };
     let missing = ProviderError::NotFound("no such thing".into());
-    for (records, expected) in [
-        (vec![], Ok(Outcome::Stale)),
-        (read.to_vec(), Err(missing.clone())),
-    ] {
-        let state = State {
-            records,
-            fault: Some((1, missing.clone())),
-            ..State::default()
-        };
+    for (records, expected) in [(vec![], Ok(Outcome::Stale)), (read.to_vec(), Err(missing.clone()))]
+    {
+        let state = State { records, fault: Some((1, missing.clone())), ..State::default() };
         let provider = RecordSets::new(Service(Mutex::new(state)));
         assert_eq!(provider.make(&zone(), &change, &read).await, expected);
     }

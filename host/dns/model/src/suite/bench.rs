@@ -1,9 +1,6 @@
 //! The suite's tools, for tests that check more of a provider.
 
-#![allow(
-    clippy::panic,
-    reason = "a broken contract ends the test that uses this"
-)]
+#![allow(clippy::panic, reason = "a broken contract ends the test that uses this")]
 
 use super::{Broken, Suite};
 use crate::{DnsProvider, Observation, Outcome, ProviderError, RecordKey, RecordSet, ZoneName};

@@ -17,40 +17,26 @@ const OF_TYPES: &[(&str, &str)] = &[
     ("HINFO", "\"PC\" \"Linux 6\""),
     ("HTTPS", "1 . alpn=h2,h3 port=8443 ipv4hint=192.0.2.1"),
     ("KX", "10 kx.example.net"),
-    (
-        "LOC",
-        "42 21 54.000 N 71 6 18.500 W -24.00m 30.00m 10000.00m 10.00m",
-    ),
+    ("LOC", "42 21 54.000 N 71 6 18.500 W -24.00m 30.00m 10000.00m 10.00m"),
     ("MX", "10 mail.example.net"),
-    (
-        "NAPTR",
-        r#"100 10 "u" "E2U+sip" "!^(.*)$!sip:\\1@example.net!" ."#,
-    ),
+    ("NAPTR", r#"100 10 "u" "E2U+sip" "!^(.*)$!sip:\\1@example.net!" ."#),
     ("NS", "ns1.example.net"),
     ("OPENPGPKEY", "Zm9vYmFy"),
     ("PTR", "host.example.net"),
     ("RP", "admin.example.net text.example.net"),
-    (
-        "SMIMEA",
-        "3 1 1 ababababababababababababababababababababababababababababababab01",
-    ),
+    ("SMIMEA", "3 1 1 ababababababababababababababababababababababababababababababab01"),
     ("SPF", "\"v=spf1 -all\""),
     ("SRV", "1 2 443 host.example.net"),
     ("SSHFP", "4 1 abababababababababababababababababababab"),
     ("SVCB", "0 svc.example.net"),
     ("SVCB", "2 svc.example.net alpn=dot port=853"),
-    (
-        "TLSA",
-        "3 1 1 ababababababababababababababababababababababababababababababab01",
-    ),
+    ("TLSA", "3 1 1 ababababababababababababababababababababababababababababababab01"),
     ("TYPE65400", r"\# 3 0a00ff"),
     ("URI", "10 1 \"https://www.example.net/path\""),
 ];
 /// A DS record, with which the parent zone vouches for a delegation.
-const DS: (&str, &str) = (
-    "DS",
-    "60485 8 2 ababababababababababababababababababababababababababababababab01",
-);
+const DS: (&str, &str) =
+    ("DS", "60485 8 2 ababababababababababababababababababababababababababababababab01");
 /// A zone that no account has.
 const NO_ZONE: &str = "not-of-this-account.test";
 
@@ -83,9 +69,7 @@ impl Suite<'_> {
         }
         let read = self.create(STEP, &set).await?;
         let found = &read.data.values[0].content;
-        ensure(STEP, found == content, || {
-            format!("the {rtype} `{content}` reads as `{found}`")
-        })?;
+        ensure(STEP, found == content, || format!("the {rtype} `{content}` reads as `{found}`"))?;
         self.clear(STEP, &set.key).await
     }
 
@@ -147,11 +131,9 @@ impl Suite<'_> {
         let address = self.create(STEP, &address).await?;
         let desired = self.normal(STEP, &alias).await?;
         let clash = self.change(STEP, None, Some(&desired)).await?;
-        ensure(
-            STEP,
-            matches!(clash, Err(ProviderError::Conflict(_))),
-            || format!("a CNAME beside an address is {clash:?}, not a conflict"),
-        )?;
+        ensure(STEP, matches!(clash, Err(ProviderError::Conflict(_))), || {
+            format!("a CNAME beside an address is {clash:?}, not a conflict")
+        })?;
         let address = self.stands(STEP, &address).await?;
 
         // One replaces the other, and back again.
@@ -164,12 +146,9 @@ impl Suite<'_> {
     }
 
     async fn swap(&self, step: &'static str, old: &RecordSet, new: &RecordSet) -> Checked {
-        self.all_applied(step, &[change(Some(old), None), change(None, Some(new))])
-            .await?;
+        self.all_applied(step, &[change(Some(old), None), change(None, Some(new))]).await?;
         let left = self.read(step, &old.key).await?;
-        ensure(step, left.is_none(), || {
-            format!("{left:?} is still there beside {}", new.key)
-        })
+        ensure(step, left.is_none(), || format!("{left:?} is still there beside {}", new.key))
     }
 
     pub(super) async fn says_what_is_not_there(&self) -> Checked {

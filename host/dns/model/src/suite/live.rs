@@ -38,22 +38,14 @@ pub async fn run_live(
     is_stopped: &(dyn Fn() -> bool + Sync),
 ) -> Result<Report, Broken> {
     const STEP: &str = "reads the zone";
-    let unstoppable = Suite {
-        settles: Duration::MAX,
-        place,
-        ..Suite::of(provider, zone).await?
-    };
+    let unstoppable = Suite { settles: Duration::MAX, place, ..Suite::of(provider, zone).await? };
     if place == Place::Subtree {
         unstoppable.cleans_up().await?;
     } else if let Some(key) = unstoppable.own_keys(STEP).await?.first() {
         let reason = format!("the suite would change {key}; delete it, or use another zone");
         return Err(broken(STEP, reason));
     }
-    let suite = Suite {
-        caps: unstoppable.caps.clone(),
-        is_stopped,
-        ..unstoppable
-    };
+    let suite = Suite { caps: unstoppable.caps.clone(), is_stopped, ..unstoppable };
     let mut checked = check_all(&suite).await;
     if let Err(violation) = &mut checked
         && let Err(Broken { message, .. }) = unstoppable.cleans_up().await
@@ -69,10 +61,7 @@ impl Suite<'_> {
         let name = name.as_str();
         let is_in_place =
             self.place == Place::Zone || name.ends_with(&format!(".{SUBTREE}.{}", self.zone));
-        is_in_place
-            && name
-                .trim_start_matches(['*', '.', '_'])
-                .starts_with("suite-")
+        is_in_place && name.trim_start_matches(['*', '.', '_']).starts_with("suite-")
     }
 
     /// The existing record sets where the suite writes, those of the line `default` last.

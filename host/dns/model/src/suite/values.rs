@@ -38,10 +38,7 @@ impl Suite<'_> {
         })?;
         let is_kept = (first.data.ttl, second.data.ttl) == (TTLS[0], TTLS[1]);
         ensure(STEP, is_kept, || {
-            format!(
-                "{TTLS:?} were wanted, the zone has {} and {}",
-                first.data.ttl, second.data.ttl
-            )
+            format!("{TTLS:?} were wanted, the zone has {} and {}", first.data.ttl, second.data.ttl)
         })?;
         // It is kept, or changed to the TTL that the provider reports.
         set.data.ttl = 0;
@@ -75,15 +72,8 @@ impl Suite<'_> {
             return self.refuses(STEP, &set).await;
         }
         let normal = self.try_normal(STEP, std::slice::from_ref(&set)).await?;
-        if normal
-            .iter()
-            .flatten()
-            .any(|it| it.data.values.iter().any(|it| it.weight.is_none()))
-        {
-            return Err(broken(
-                STEP,
-                format!("{} loses its weights in {normal:?}", set.key),
-            ));
+        if normal.iter().flatten().any(|it| it.data.values.iter().any(|it| it.weight.is_none())) {
+            return Err(broken(STEP, format!("{} loses its weights in {normal:?}", set.key)));
         }
         self.create(STEP, &set).await?;
         set.data.values[0].weight = Some(5);

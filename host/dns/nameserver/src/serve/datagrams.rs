@@ -28,14 +28,12 @@ impl Asked {
     /// The routes choose the interface of the response.
     fn of(message: ControlMessageOwned) -> Option<Self> {
         match message {
-            ControlMessageOwned::Ipv4PacketInfo(info) => Some(Self::V4(in_pktinfo {
-                ipi_ifindex: 0,
-                ..info
-            })),
-            ControlMessageOwned::Ipv6PacketInfo(info) => Some(Self::V6(in6_pktinfo {
-                ipi6_ifindex: 0,
-                ..info
-            })),
+            ControlMessageOwned::Ipv4PacketInfo(info) => {
+                Some(Self::V4(in_pktinfo { ipi_ifindex: 0, ..info }))
+            }
+            ControlMessageOwned::Ipv6PacketInfo(info) => {
+                Some(Self::V6(in6_pktinfo { ipi6_ifindex: 0, ..info }))
+            }
             _ => None,
         }
     }
@@ -43,14 +41,8 @@ impl Asked {
     /// What makes it the sender of a datagram, and room for exactly that.
     fn as_sender(&self) -> (ControlMessage<'_>, Vec<u8>) {
         match self {
-            Self::V4(info) => (
-                ControlMessage::Ipv4PacketInfo(info),
-                cmsg_space!(in_pktinfo),
-            ),
-            Self::V6(info) => (
-                ControlMessage::Ipv6PacketInfo(info),
-                cmsg_space!(in6_pktinfo),
-            ),
+            Self::V4(info) => (ControlMessage::Ipv4PacketInfo(info), cmsg_space!(in_pktinfo)),
+            Self::V6(info) => (ControlMessage::Ipv6PacketInfo(info), cmsg_space!(in6_pktinfo)),
         }
     }
 }
@@ -80,13 +72,8 @@ impl Datagrams {
             let mut headers = MultiHeaders::preallocate(AT_ONCE, Some(cmsg_space!(in6_pktinfo)));
             let buffers = self.queries.chunks_mut(LONGEST_QUERY);
             let mut buffers: Vec<_> = buffers.map(|it| [IoSliceMut::new(it)]).collect();
-            let all = recvmmsg(
-                socket.as_raw_fd(),
-                &mut headers,
-                &mut buffers,
-                MsgFlags::empty(),
-                None,
-            )?;
+            let all =
+                recvmmsg(socket.as_raw_fd(), &mut headers, &mut buffers, MsgFlags::empty(), None)?;
             self.received.extend(all.map(|it| {
                 let asked = it.cmsgs().ok().and_then(|mut all| all.find_map(Asked::of));
                 (it.bytes, it.address, asked)
@@ -99,11 +86,9 @@ impl Datagrams {
     /// Each query, its sender, and the place for its response.
     pub(super) fn each(&mut self) -> impl Iterator<Item = (&[u8], IpAddr, &mut Vec<u8>)> {
         let queries = self.received.iter().zip(self.queries.chunks(LONGEST_QUERY));
-        queries
-            .zip(&mut self.responses)
-            .filter_map(|(((length, sender, _), query), response)| {
-                Some((query.get(..*length)?, address(sender.as_ref()?)?, response))
-            })
+        queries.zip(&mut self.responses).filter_map(|(((length, sender, _), query), response)| {
+            Some((query.get(..*length)?, address(sender.as_ref()?)?, response))
+        })
     }
 
     /// Sends the responses that are not empty. One that cannot be sent does not hold the others back.
@@ -132,13 +117,10 @@ impl Datagrams {
                     )?
                     .count())
                 };
-                done += socket
-                    .async_io(Interest::WRITABLE, send)
-                    .await
-                    .unwrap_or_else(|error| {
-                        tracing::debug!(%error, "a dns answer could not be sent");
-                        1
-                    });
+                done += socket.async_io(Interest::WRITABLE, send).await.unwrap_or_else(|error| {
+                    tracing::debug!(%error, "a dns answer could not be sent");
+                    1
+                });
             }
         }
     }
@@ -162,10 +144,7 @@ mod tests {
             let mut clients = Vec::new();
             for number in 0..50 {
                 let client = UdpSocket::bind(host).await.unwrap();
-                client
-                    .send_to(&[number], server.local_addr().unwrap())
-                    .await
-                    .unwrap();
+                client.send_to(&[number], server.local_addr().unwrap()).await.unwrap();
                 clients.push((number, client));
             }
             let (mut datagrams, mut seen) = (Datagrams::new(), 0);

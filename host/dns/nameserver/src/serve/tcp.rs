@@ -86,9 +86,7 @@ pub(crate) async fn serve(
 }
 
 async fn accept(listeners: &[TcpListener]) -> io::Result<(TcpStream, SocketAddr)> {
-    select_all(listeners.iter().map(|it| Box::pin(it.accept())))
-        .await
-        .0
+    select_all(listeners.iter().map(|it| Box::pin(it.accept()))).await.0
 }
 
 async fn connection(

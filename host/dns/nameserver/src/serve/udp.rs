@@ -50,20 +50,10 @@ async fn work(shared: Arc<Shared>, socket: Arc<UdpSocket>) {
             tokio::time::sleep(PAUSE).await;
             continue;
         }
-        let (catalog, lines, keys) = (
-            Arc::clone(&shared.catalogs.borrow()),
-            shared.lines.current(),
-            shared.keys.current(),
-        );
+        let (catalog, lines, keys) =
+            (Arc::clone(&shared.catalogs.borrow()), shared.lines.current(), shared.keys.current());
         for (packet, source, out) in datagrams.each() {
-            reply(
-                &shared,
-                &mut responses,
-                (&catalog, &lines, &keys),
-                packet,
-                source,
-                out,
-            );
+            reply(&shared, &mut responses, (&catalog, &lines, &keys), packet, source, out);
         }
         datagrams.send(&socket).await;
         // Under a flood, Raft must get its turn.

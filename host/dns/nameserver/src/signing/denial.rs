@@ -30,9 +30,7 @@ pub(crate) fn add_proofs(
         answer.differs_by_line |= node.as_ref().is_some_and(Node::differs_by_line);
         match node.as_ref().and_then(|node| node.get(question.line, DS)) {
             Some(ds) => answer.authorities.extend(ds.all(&cut)),
-            None => answer
-                .authorities
-                .push(proof(&cut, Denied::Delegation, &[NS])),
+            None => answer.authorities.push(proof(&cut, Denied::Delegation, &[NS])),
         }
     } else if matches!(answer.kind, Kind::NoData | Kind::NoName) {
         let name = match answer.answers.last().map(|it| &it.data) {

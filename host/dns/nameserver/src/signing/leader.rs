@@ -42,9 +42,7 @@ impl ZoneSigning {
     }
 
     async fn lead(&self, worker: Worker) {
-        let mut changes = self
-            .member
-            .watch(Space::Steering, ZoneKeys::KEYS, Revision::LATEST);
+        let mut changes = self.member.watch(Space::Steering, ZoneKeys::KEYS, Revision::LATEST);
         let mut looks = Looks::new();
         loop {
             let outcome = self.round(&mut looks).await;
@@ -78,9 +76,7 @@ impl ZoneSigning {
         // Only after the keys were read: a member that responds then has them.
         let members = self.ask_members().await;
         for some in due.chunks(AT_ONCE) {
-            let steps = some
-                .iter()
-                .map(|(zone, keys)| self.step(zone, keys, &members));
+            let steps = some.iter().map(|(zone, keys)| self.step(zone, keys, &members));
             for ((zone, _), stepped) in some.iter().zip(join_all(steps).await) {
                 match stepped {
                     Ok(look) => drop(looks.insert(zone.clone(), look)),
@@ -147,19 +143,11 @@ impl ZoneSigning {
 
     /// Of all records on all lines. Denials have no longer one than the SOA.
     async fn longest_ttl(&self, zone: &ZoneName) -> Result<u32, DocumentError> {
-        let own = self
-            .documents
-            .load::<ZoneDocument>(&zone_key(zone), Stale)
-            .await?;
-        let sets = self
-            .member
-            .scan(Space::Steering, Scan::prefix(sets_of(zone)), Stale)
-            .await?;
+        let own = self.documents.load::<ZoneDocument>(&zone_key(zone), Stale).await?;
+        let sets = self.member.scan(Space::Steering, Scan::prefix(sets_of(zone)), Stale).await?;
         let of_soa = own.map_or(0, |own| own.document.authority.ttl);
-        sets.items
-            .iter()
-            .try_fold(of_soa, |longest, (key, record)| {
-                Ok(longest.max(decode::<SetDocument>(key, &record.value)?.ttl))
-            })
+        sets.items.iter().try_fold(of_soa, |longest, (key, record)| {
+            Ok(longest.max(decode::<SetDocument>(key, &record.value)?.ttl))
+        })
     }
 }

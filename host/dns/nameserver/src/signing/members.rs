@@ -89,9 +89,7 @@ impl ZoneSigning {
         if !self.answers_queries {
             return Some(MemberReport::default());
         }
-        let zones = signed_zones(&self.member, Consistency::Linearizable)
-            .await
-            .ok()?;
+        let zones = signed_zones(&self.member, Consistency::Linearizable).await.ok()?;
         let cluster = self.member.cluster_key()?;
         let locked = zones
             .into_iter()

@@ -52,10 +52,7 @@ impl ZoneSigning {
     /// All signed zones.
     pub async fn list(&self) -> Result<Vec<SigningView>, DnssecError> {
         let zones = signed_zones(&self.member, Linearizable).await?;
-        Ok(zones
-            .iter()
-            .map(|(zone, keys)| keys.document.view(zone))
-            .collect())
+        Ok(zones.iter().map(|(zone, keys)| keys.document.view(zone)).collect())
     }
 
     /// One zone, if it is signed.
@@ -82,9 +79,7 @@ impl ZoneSigning {
         until_settled(|| async {
             let zone_key = zone_key(zone);
             let served = self.documents.load::<ZoneDocument>(&zone_key, Linearizable);
-            let served = served
-                .await?
-                .ok_or_else(|| DnssecError::NotServed(zone.clone()))?;
+            let served = served.await?.ok_or_else(|| DnssecError::NotServed(zone.clone()))?;
             let (mut keys, read) = match self.load(zone).await? {
                 Some(stored) => (stored.document, stored.modified),
                 None => (ZoneKeys::new(self.draw(zone)?), Revision::ZERO),
@@ -102,9 +97,7 @@ impl ZoneSigning {
     /// Begins to replace the zone's key.
     pub async fn roll(&self, zone: &ZoneName) -> Result<SigningView, DnssecError> {
         let others = format!("{}DNSKEY/", sets_at(zone, &DomainName::apex(zone)));
-        let others = self
-            .member
-            .scan(Space::Steering, Scan::prefix(others), Linearizable);
+        let others = self.member.scan(Space::Steering, Scan::prefix(others), Linearizable);
         if !others.await.map_err(DocumentError::from)?.items.is_empty() {
             return Err(DnssecError::Conflict(format!(
                 "{zone} has another signer, which would not publish the new key in time; remove the DNSKEY records of \
@@ -145,16 +138,13 @@ impl ZoneSigning {
             let stored = self.load(zone).await?;
             let mut stored = stored.ok_or_else(|| DnssecError::NotSigned(zone.clone()))?;
             change(&mut stored.document)?;
-            self.save(Txn::new(), zone, stored.modified, &stored.document)
-                .await
+            self.save(Txn::new(), zone, stored.modified, &stored.document).await
         })
         .await
     }
 
     async fn load(&self, zone: &ZoneName) -> Result<Option<Stored<ZoneKeys>>, DocumentError> {
-        self.documents
-            .load(&ZoneKeys::key(zone), Linearizable)
-            .await
+        self.documents.load(&ZoneKeys::key(zone), Linearizable).await
     }
 
     async fn save(
@@ -180,17 +170,12 @@ impl ZoneSigning {
         if servers.len() > MOST_PARENT_SERVERS {
             return Err(DnssecError::Invalid {
                 at: "parent_servers".to_owned(),
-                message: format!(
-                    "has {} entries, more than {MOST_PARENT_SERVERS}",
-                    servers.len()
-                ),
+                message: format!("has {} entries, more than {MOST_PARENT_SERVERS}", servers.len()),
             });
         }
         servers.iter().enumerate().try_for_each(|(index, server)| {
             let at = format!("parent_servers[{index}]");
-            self.parents
-                .check(server)
-                .map_err(|message| DnssecError::Invalid { at, message })
+            self.parents.check(server).map_err(|message| DnssecError::Invalid { at, message })
         })
     }
 }

@@ -78,9 +78,7 @@ impl Unsigned {
         message.authorities = self.signed(&message.authorities, |it| it != RecordType::NS)?;
         // One signature is enough for a question for all of them (RFC 8482 §7). It is that of the name's NSEC.
         if message.queries.first()?.query_type == RecordType::RRSIG {
-            message
-                .answers
-                .retain(|it| it.record_type() != RecordType::NSEC);
+            message.answers.retain(|it| it.record_type() != RecordType::NSEC);
         }
         Some(())
     }

@@ -50,11 +50,7 @@ fn catalog() -> Catalog {
 #[test]
 fn a_record_on_the_chinese_name_of_a_line_answers_that_line() {
     let mut catalog = Catalog::default();
-    add_zone(
-        &mut catalog,
-        "example.com",
-        &["www A 192.0.2.1", "www A@联通 192.0.2.2"],
-    );
+    add_zone(&mut catalog, "example.com", &["www A 192.0.2.1", "www A@联通 192.0.2.2"]);
     for (line, address) in [("CU", "192.0.2.2"), ("CT", "192.0.2.1")] {
         let answer = ask(&catalog, "www.example.com.", RecordType::A, line, 0);
         assert_eq!(answer.answers[0].data.to_string(), address);
@@ -64,12 +60,7 @@ fn a_record_on_the_chinese_name_of_a_line_answers_that_line() {
 fn ask(catalog: &Catalog, name: &str, rtype: RecordType, line: &str, dice: u64) -> Answer {
     let name = Name::from_ascii(name).unwrap();
     let line = LineCode::parse(line).unwrap();
-    let question = Question {
-        name: &name,
-        rtype,
-        line: &line,
-        dice,
-    };
+    let question = Question { name: &name, rtype, line: &line, dice };
     answer(catalog, &question)
 }
 
@@ -85,10 +76,7 @@ fn check(catalog: &Catalog, question: &str, rcode: ResponseCode, answers: &[&str
     assert_eq!(shown(&got.answers), answers, "{question}");
     let authorities: &[&str] = if soa { &[SOA] } else { &[] };
     assert_eq!(shown(&got.authorities), authorities, "{question}");
-    assert!(
-        got.authoritative && got.additionals.is_empty(),
-        "{question}"
-    );
+    assert!(got.authoritative && got.additionals.is_empty(), "{question}");
 }
 
 #[test]
@@ -104,18 +92,9 @@ fn what_stands_there_is_answered() {
         // In the client's spelling.
         ("WwW.eXample.com. A", &["WwW.eXample.com. 300 A 192.0.2.80"]),
         // A wildcard matches names at any depth, and itself.
-        (
-            "q.wild.example.com. A",
-            &["q.wild.example.com. 300 A 192.0.2.7"],
-        ),
-        (
-            "q.r.wild.example.com. A",
-            &["q.r.wild.example.com. 300 A 192.0.2.7"],
-        ),
-        (
-            "*.wild.example.com. A",
-            &["*.wild.example.com. 300 A 192.0.2.7"],
-        ),
+        ("q.wild.example.com. A", &["q.wild.example.com. 300 A 192.0.2.7"]),
+        ("q.r.wild.example.com. A", &["q.r.wild.example.com. 300 A 192.0.2.7"]),
+        ("*.wild.example.com. A", &["*.wild.example.com. 300 A 192.0.2.7"]),
         // CNAMEs are followed within the zone, but not in a loop.
         (
             "chain.example.com. A",
@@ -125,33 +104,15 @@ fn what_stands_there_is_answered() {
                 "www.example.com. 300 A 192.0.2.80",
             ],
         ),
-        (
-            "chain.example.com. CNAME",
-            &["chain.example.com. 300 CNAME alias.example.com."],
-        ),
-        (
-            "out.example.com. A",
-            &["out.example.com. 300 CNAME www.example.net."],
-        ),
-        (
-            "half.example.com. A",
-            &["half.example.com. 300 A 192.0.2.2"],
-        ),
+        ("chain.example.com. CNAME", &["chain.example.com. 300 CNAME alias.example.com."]),
+        ("out.example.com. A", &["out.example.com. 300 CNAME www.example.net."]),
+        ("half.example.com. A", &["half.example.com. 300 A 192.0.2.2"]),
         // For ANY, one record set is enough.
         ("example.com. ANY", &[&soa]),
-        (
-            "www.example.com. ANY",
-            &["www.example.com. 300 A 192.0.2.80"],
-        ),
-        (
-            "alias.example.com. ANY",
-            &["alias.example.com. 300 CNAME www.example.com."],
-        ),
+        ("www.example.com. ANY", &["www.example.com. 300 A 192.0.2.80"]),
+        ("alias.example.com. ANY", &["alias.example.com. 300 CNAME www.example.com."]),
         // The delegated zone answers for itself.
-        (
-            "www.child.example.com. A",
-            &["www.child.example.com. 300 A 192.0.2.120"],
-        ),
+        ("www.child.example.com. A", &["www.child.example.com. 300 A 192.0.2.120"]),
     ];
     for (question, answers) in cases {
         check(&catalog, question, ResponseCode::NoError, answers, false);
@@ -195,63 +156,30 @@ fn what_is_not_there_is_denied_with_the_soa() {
 fn a_line_answers_before_the_line_default() {
     let catalog = catalog();
     let cases: [(&str, &[&str], bool); 12] = [
-        (
-            "www.example.com. A@CT",
-            &["www.example.com. 300 A 192.0.2.81"],
-            false,
-        ),
-        (
-            "www.example.com. A@CU",
-            &["www.example.com. 300 A 192.0.2.80"],
-            false,
-        ),
-        (
-            "www.example.com. TXT@CT",
-            &["www.example.com. 300 TXT all"],
-            false,
-        ),
+        ("www.example.com. A@CT", &["www.example.com. 300 A 192.0.2.81"], false),
+        ("www.example.com. A@CU", &["www.example.com. 300 A 192.0.2.80"], false),
+        ("www.example.com. TXT@CT", &["www.example.com. 300 TXT all"], false),
         (
             "alias.example.com. A@CT",
-            &[
-                "alias.example.com. 300 CNAME www.example.com.",
-                "www.example.com. 300 A 192.0.2.81",
-            ],
+            &["alias.example.com. 300 CNAME www.example.com.", "www.example.com. 300 A 192.0.2.81"],
             false,
         ),
-        (
-            "ct.example.com. A@CT",
-            &["ct.example.com. 300 A 192.0.2.82"],
-            false,
-        ),
+        ("ct.example.com. A@CT", &["ct.example.com. 300 A 192.0.2.82"], false),
         // The name exists, but has no records for these clients.
         ("ct.example.com. A", &[], true),
         ("ct.example.com. A@CU", &[], true),
         // No client sees a CNAME beside other records.
-        (
-            "mixed.example.com. A",
-            &["mixed.example.com. 300 A 192.0.2.10"],
-            false,
-        ),
+        ("mixed.example.com. A", &["mixed.example.com. 300 A 192.0.2.10"], false),
         (
             "mixed.example.com. A@CT",
-            &[
-                "mixed.example.com. 300 CNAME www.example.com.",
-                "www.example.com. 300 A 192.0.2.81",
-            ],
+            &["mixed.example.com. 300 CNAME www.example.com.", "www.example.com. 300 A 192.0.2.81"],
             false,
         ),
-        (
-            "mixed2.example.com. A@CT",
-            &["mixed2.example.com. 300 A 192.0.2.11"],
-            false,
-        ),
+        ("mixed2.example.com. A@CT", &["mixed2.example.com. 300 A 192.0.2.11"], false),
         ("mixed2.example.com. TXT@CT", &[], true),
         (
             "mixed2.example.com. TXT@CU",
-            &[
-                "mixed2.example.com. 300 CNAME www.example.com.",
-                "www.example.com. 300 TXT all",
-            ],
+            &["mixed2.example.com. 300 CNAME www.example.com.", "www.example.com. 300 TXT all"],
             false,
         ),
     ];
@@ -268,18 +196,8 @@ fn a_line_answers_before_the_line_default() {
 fn a_zone_below_is_referred_to_with_the_addresses_that_are_known() {
     let catalog = catalog();
     for name in ["sub", "www.sub", "hidden.sub", "ns.sub"] {
-        let got = ask(
-            &catalog,
-            &format!("{name}.example.com."),
-            RecordType::A,
-            "default",
-            0,
-        );
-        assert_eq!(
-            (got.rcode, got.kind),
-            (ResponseCode::NoError, Kind::Referral),
-            "{name}"
-        );
+        let got = ask(&catalog, &format!("{name}.example.com."), RecordType::A, "default", 0);
+        assert_eq!((got.rcode, got.kind), (ResponseCode::NoError, Kind::Referral), "{name}");
         assert!(!got.authoritative && got.answers.is_empty());
         assert_eq!(
             shown(&got.authorities),
@@ -290,27 +208,12 @@ fn a_zone_below_is_referred_to_with_the_addresses_that_are_known() {
         );
         assert_eq!(
             shown(&got.additionals),
-            [
-                "ns.sub.example.com. 300 A 192.0.2.53",
-                "ns.sub.example.com. 300 AAAA 2001:db8::53"
-            ]
+            ["ns.sub.example.com. 300 A 192.0.2.53", "ns.sub.example.com. 300 AAAA 2001:db8::53"]
         );
     }
     // The DS record, which says whether the child zone is signed, belongs to the parent.
-    check(
-        &catalog,
-        "sub.example.com. DS",
-        ResponseCode::NoError,
-        &[],
-        true,
-    );
-    check(
-        &catalog,
-        "child.example.com. DS",
-        ResponseCode::NXDomain,
-        &[],
-        true,
-    );
+    check(&catalog, "sub.example.com. DS", ResponseCode::NoError, &[], true);
+    check(&catalog, "child.example.com. DS", ResponseCode::NXDomain, &[], true);
     let alias = ask(&catalog, "below.example.com.", RecordType::A, "default", 0);
     assert!(alias.authoritative, "the alias itself is ours");
     assert_eq!((alias.answers.len(), alias.authorities.len()), (1, 2));
@@ -331,23 +234,11 @@ fn what_is_not_ours_is_refused_and_loops_end() {
 #[test]
 fn a_cname_into_another_zone_is_the_end_even_if_it_is_served_here() {
     let catalog = catalog();
-    let got = ask(
-        &catalog,
-        "tochild.example.com.",
-        RecordType::A,
-        "default",
-        0,
-    );
+    let got = ask(&catalog, "tochild.example.com.", RecordType::A, "default", 0);
     let expected = ["tochild.example.com. 300 CNAME www.child.example.com."];
     assert_eq!(shown(&got.answers), expected);
     assert!(got.authorities.is_empty(), "{got:?}");
-    check(
-        &catalog,
-        "alias.example.com. NSEC",
-        ResponseCode::NoError,
-        &[],
-        true,
-    );
+    check(&catalog, "alias.example.com. NSEC", ResponseCode::NoError, &[], true);
 }
 
 #[test]

@@ -46,16 +46,9 @@ pub(crate) fn set(zone: &ZoneName, text: &str) -> RecordSet {
             Some((weight, content)) => (weight.parse().ok(), content),
             None => (None, word),
         };
-        RecordValue {
-            content: canonical(&rtype, content).unwrap(),
-            weight,
-            enabled,
-        }
+        RecordValue { content: canonical(&rtype, content).unwrap(), weight, enabled }
     };
-    let data = RecordData {
-        ttl: 300,
-        values: words.into_iter().map(value).collect(),
-    };
+    let data = RecordData { ttl: 300, values: words.into_iter().map(value).collect() };
     let key = RecordKey {
         name: DomainName::in_zone(name, zone).unwrap(),
         rtype: rtype.clone(),
@@ -66,11 +59,7 @@ pub(crate) fn set(zone: &ZoneName, text: &str) -> RecordSet {
 }
 
 fn record(value: Bytes) -> Record {
-    Record {
-        value,
-        created: Revision(1),
-        modified: Revision(1),
-    }
+    Record { value, created: Revision(1), modified: Revision(1) }
 }
 
 /// Adds a zone with these record sets, serial 7 and a negative TTL of one minute.
@@ -117,11 +106,7 @@ impl Rig {
         let data = TempDir::new().unwrap();
         let member = testing::start(data.path()).await;
         let twins = Arc::new(Twins(Twin::new(&zone())));
-        Self {
-            providers: LocalProviders::new(member.clone(), twins),
-            member,
-            data,
-        }
+        Self { providers: LocalProviders::new(member.clone(), twins), member, data }
     }
 
     pub(crate) fn connect(
@@ -148,11 +133,7 @@ impl Rig {
     pub(crate) async fn create(&self, sets: &[&str]) -> PerItem<Outcome> {
         let create = |text: &&str| {
             let set = set(&zone(), text);
-            Change {
-                key: set.key.clone(),
-                before: None,
-                after: Some(set),
-            }
+            Change { key: set.key.clone(), before: None, after: Some(set) }
         };
         let changes: Vec<Change> = sets.iter().map(create).collect();
         self.local().apply(&zone(), &changes).await.unwrap()

@@ -38,18 +38,13 @@ fn query(name: &str, rtype: RecordType) -> Message {
 /// Half of them are damaged.
 fn some_packet(random: &mut StdRng) -> Vec<u8> {
     use RecordType::{A, AAAA, ANY, AXFR, DS, HTTPS, MX};
-    let names = [
-        "", "www.", "WwW.", "alias.", "some.", "no.", "X.any.", "sub.", "a.sub.", "not",
-    ];
-    let rtype = *[A, A, A, AAAA, ANY, AXFR, DS, HTTPS, MX]
-        .choose(random)
-        .unwrap();
+    let names = ["", "www.", "WwW.", "alias.", "some.", "no.", "X.any.", "sub.", "a.sub.", "not"];
+    let rtype = *[A, A, A, AAAA, ANY, AXFR, DS, HTTPS, MX].choose(random).unwrap();
     let mut message = query(names.choose(random).unwrap(), rtype);
     message.metadata.recursion_desired = random.random();
     if random.random_bool(0.7) {
         let mut edns = Edns::new();
-        edns.set_dnssec_ok(random.random())
-            .set_max_payload(random.random_range(512..900));
+        edns.set_dnssec_ok(random.random()).set_max_payload(random.random_range(512..900));
         let subnets = [
             "10.1.2.0/24",
             "10.1.2.3/32",
@@ -93,12 +88,7 @@ fn both_ways_give_the_same_response() {
         &format!("some A{some}"),
     ]);
     let lines = Lines::parse("CT 10.0.0.0/8\nCT 2001:db8::/32").unwrap();
-    let sources = AnswerSources {
-        catalog: &catalog,
-        lines: &lines,
-        keys: &keys,
-        dice: 0,
-    };
+    let sources = AnswerSources { catalog: &catalog, lines: &lines, keys: &keys, dice: 0 };
     let (mut responses, mut out) = (Responses::default(), Vec::new());
     let (mut random, mut compared) = (StdRng::seed_from_u64(1), 0);
     for _ in 0..30_000 {
@@ -108,31 +98,17 @@ fn both_ways_give_the_same_response() {
         let mut counted = None;
         let admit = |kind, subject: &LowerName| counted.replace((kind, subject.clone())).is_none();
         let known = (&catalog, &lines, &keys);
-        if responses
-            .respond(known, &packet, source, LONGEST, admit, &mut out)
-            .is_none()
-        {
+        if responses.respond(known, &packet, source, LONGEST, admit, &mut out).is_none() {
             continue;
         }
-        let Response::Reply(anew) = respond(
-            &sources,
-            &packet,
-            source,
-            Transport::Udp { longest: LONGEST },
-        ) else {
+        let Response::Reply(anew) =
+            respond(&sources, &packet, source, Transport::Udp { longest: LONGEST })
+        else {
             panic!("{packet:?} gets no such response");
         };
         let [mut short, long] = [&out, &anew.encode()].map(|it| Message::from_vec(it).unwrap());
-        if let Some(turn) = short
-            .answers
-            .iter()
-            .position(|it| Some(it) == long.answers.first())
-        {
-            let count = long
-                .answers
-                .iter()
-                .filter(|it| it.data.ip_addr().is_some())
-                .count();
+        if let Some(turn) = short.answers.iter().position(|it| Some(it) == long.answers.first()) {
+            let count = long.answers.iter().filter(|it| it.data.ip_addr().is_some()).count();
             short.answers[..count].rotate_left(turn);
         }
         assert_eq!(short, long, "{packet:?}");
@@ -163,12 +139,7 @@ fn each_address_comes_first_in_its_turn() {
         cases.into_iter().flat_map(|it| [(it, false), (it, true)])
     {
         let mut query = query(name, rtype);
-        query.set_edns(
-            Edns::new()
-                .set_dnssec_ok(is_signed)
-                .set_max_payload(8_000)
-                .clone(),
-        );
+        query.set_edns(Edns::new().set_dnssec_ok(is_signed).set_max_payload(8_000).clone());
         let packet = query.to_vec().unwrap();
         let ask = |_| {
             responses
@@ -187,10 +158,7 @@ fn each_address_comes_first_in_its_turn() {
             all.next()
         };
         let firsts: BTreeSet<_> = (0..12).map(ask).collect();
-        assert!(
-            firsts.len() >= addresses.min(3),
-            "{name} {rtype}: {firsts:?}"
-        );
+        assert!(firsts.len() >= addresses.min(3), "{name} {rtype}: {firsts:?}");
     }
 }
 
@@ -203,14 +171,7 @@ fn a_change_shows_at_once_and_weights_select_for_each_query() {
         let known = (&catalog, &Lines::default(), &keys);
         let ask = |_| {
             responses
-                .respond(
-                    known,
-                    &packet,
-                    IpAddr::from([0; 4]),
-                    LONGEST,
-                    |_, _| true,
-                    &mut out,
-                )
+                .respond(known, &packet, IpAddr::from([0; 4]), LONGEST, |_, _| true, &mut out)
                 .unwrap();
             shown(&Message::from_vec(&out).unwrap().answers)
         };

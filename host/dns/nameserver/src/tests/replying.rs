@@ -19,13 +19,7 @@ fn catalog() -> Catalog {
     let many = format!("many A {}", many.join(" "));
     let some: Vec<String> = (0..40).map(|host| format!("198.51.100.{host}")).collect();
     let some = format!("some A {}", some.join(" "));
-    let sets = [
-        "www A 192.0.2.80",
-        "www A@CT 192.0.2.81",
-        "plain A 192.0.2.82",
-        &many,
-        &some,
-    ];
+    let sets = ["www A 192.0.2.80", "www A@CT 192.0.2.81", "plain A 192.0.2.82", &many, &some];
     add_zone(&mut catalog, "example.com", &sets);
     catalog
 }
@@ -33,12 +27,8 @@ fn catalog() -> Catalog {
 /// The response to a packet from `source`.
 fn send(packet: &[u8], source: &str, transport: Transport) -> Response {
     let lines = Lines::parse("CT 10.0.0.0/8\nCT 127.0.0.2/32\nCT 2001:db8::/32").unwrap();
-    let sources = AnswerSources {
-        catalog: &catalog(),
-        lines: &lines,
-        keys: &ServerKeys::default(),
-        dice: 0,
-    };
+    let sources =
+        AnswerSources { catalog: &catalog(), lines: &lines, keys: &ServerKeys::default(), dice: 0 };
     respond(&sources, packet, source.parse().unwrap(), transport)
 }
 
@@ -93,13 +83,8 @@ fn the_client_subnet_decides_and_otherwise_the_source() {
         EdnsOption::Subnet(subnet) => Some(*subnet),
         _ => None,
     };
-    let address = |message: &Message| {
-        shown(&message.answers)[0]
-            .rsplit(' ')
-            .next()
-            .unwrap()
-            .to_owned()
-    };
+    let address =
+        |message: &Message| shown(&message.answers)[0].rsplit(' ').next().unwrap().to_owned();
     let plain = query("www.example.com.", RecordType::A);
     for (source, expected) in [
         ("10.1.2.3", "192.0.2.81"),
@@ -117,13 +102,7 @@ fn the_client_subnet_decides_and_otherwise_the_source() {
         ("www.example.com.", "2001:db8::", 48, "192.0.2.81", 32),
         ("plain.example.com.", "10.1.2.0", 24, "192.0.2.82", 0),
         // An IPv4 address in IPv6 notation keeps its family.
-        (
-            "www.example.com.",
-            "::ffff:10.1.2.0",
-            120,
-            "192.0.2.81",
-            104,
-        ),
+        ("www.example.com.", "::ffff:10.1.2.0", 120, "192.0.2.81", 104),
         // The resolver withholds the client's address, so the source address counts.
         ("www.example.com.", "0.0.0.0", 0, "192.0.2.81", 0),
     ];
@@ -140,30 +119,18 @@ fn the_client_subnet_decides_and_otherwise_the_source() {
     }
     // Malformed: bits beyond the prefix, and a scope in a query.
     for (network, prefix, scope) in [("10.1.0.0", 12, 0), ("10.0.0.0", 8, 8)] {
-        let got = ask(
-            &with_subnet("www.example.com.", network, prefix, scope),
-            "::1",
-            UDP,
-        );
-        assert_eq!(
-            got.metadata.response_code,
-            ResponseCode::FormErr,
-            "{network}"
-        );
+        let got = ask(&with_subnet("www.example.com.", network, prefix, scope), "::1", UDP);
+        assert_eq!(got.metadata.response_code, ResponseCode::FormErr, "{network}");
     }
 }
 
 #[test]
 fn a_client_subnet_of_no_family_is_no_client_subnet() {
-    let mut packet = with_subnet("www.example.com.", "0.0.0.0", 0, 0)
-        .to_vec()
-        .unwrap();
+    let mut packet = with_subnet("www.example.com.", "0.0.0.0", 0, 0).to_vec().unwrap();
     let option = [0, 8, 0, 4, 0, 1, 0, 0];
     let at = packet.windows(8).position(|bytes| bytes == option).unwrap();
     packet[at + 5] = 0;
-    let Response::Reply(reply) = send(&packet, "10.1.2.3", UDP) else {
-        panic!("no reply")
-    };
+    let Response::Reply(reply) = send(&packet, "10.1.2.3", UDP) else { panic!("no reply") };
     let got = Message::from_vec(&reply.encode()).unwrap();
     assert_eq!(got.metadata.response_code, ResponseCode::NoError);
     assert_eq!(shown(&got.answers), ["www.example.com. 300 A 192.0.2.81"]);
@@ -247,51 +214,15 @@ fn what_is_no_query_is_refused_or_ignored() {
         ("empty", Vec::new(), None),
         ("short", good[..11].to_vec(), None),
         ("a response", edited(&|it| it[2] |= 0x80), None),
-        (
-            "status",
-            edited(&|it| it[2] |= 2 << 3),
-            Some(ResponseCode::NotImp),
-        ),
-        (
-            "notify",
-            edited(&|it| it[2] |= 4 << 3),
-            Some(ResponseCode::NotImp),
-        ),
-        (
-            "update",
-            edited(&|it| it[2] |= 5 << 3),
-            Some(ResponseCode::NotImp),
-        ),
-        (
-            "no question",
-            edited(&|it| it[5] = 0),
-            Some(ResponseCode::FormErr),
-        ),
-        (
-            "two questions",
-            edited(&|it| it[5] = 2),
-            Some(ResponseCode::FormErr),
-        ),
-        (
-            "many questions",
-            edited(&|it| it[4] = 255),
-            Some(ResponseCode::FormErr),
-        ),
-        (
-            "an answer",
-            edited(&|it| it[7] = 1),
-            Some(ResponseCode::FormErr),
-        ),
-        (
-            "cut",
-            edited(&|it| it.truncate(20)),
-            Some(ResponseCode::FormErr),
-        ),
-        (
-            "chaos",
-            chaos.to_vec().unwrap(),
-            Some(ResponseCode::Refused),
-        ),
+        ("status", edited(&|it| it[2] |= 2 << 3), Some(ResponseCode::NotImp)),
+        ("notify", edited(&|it| it[2] |= 4 << 3), Some(ResponseCode::NotImp)),
+        ("update", edited(&|it| it[2] |= 5 << 3), Some(ResponseCode::NotImp)),
+        ("no question", edited(&|it| it[5] = 0), Some(ResponseCode::FormErr)),
+        ("two questions", edited(&|it| it[5] = 2), Some(ResponseCode::FormErr)),
+        ("many questions", edited(&|it| it[4] = 255), Some(ResponseCode::FormErr)),
+        ("an answer", edited(&|it| it[7] = 1), Some(ResponseCode::FormErr)),
+        ("cut", edited(&|it| it.truncate(20)), Some(ResponseCode::FormErr)),
+        ("chaos", chaos.to_vec().unwrap(), Some(ResponseCode::Refused)),
         (
             "not ours",
             query("example.net.", RecordType::A).to_vec().unwrap(),

@@ -32,10 +32,7 @@ struct Served {
 fn options() -> Options {
     Options {
         listen: Some(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into()),
-        rate: RateOptions {
-            answers_per_second: 0,
-            ..RateOptions::default()
-        },
+        rate: RateOptions { answers_per_second: 0, ..RateOptions::default() },
         ..Options::default()
     }
 }
@@ -46,13 +43,7 @@ async fn serve(rig: Rig, options: Options) -> Served {
     let server = started.unwrap().unwrap();
     let (address, stop) = (server.address(), CancellationToken::new());
     let running = tokio::spawn(server.run(stop.clone()));
-    Served {
-        rig,
-        address,
-        registry,
-        stop,
-        running,
-    }
+    Served { rig, address, registry, stop, running }
 }
 
 fn query(name: &str, rtype: RecordType) -> Vec<u8> {
@@ -124,26 +115,16 @@ async fn changes_are_served_as_they_come_and_after_a_restart() {
     let refused = served.udp(&query("www.example.com.", RecordType::A)).await;
     assert_eq!(refused.metadata.response_code, ResponseCode::Refused);
     served.rig.create(&["www A 192.0.2.1"]).await;
-    served
-        .comes_to_answer("www.example.com.", &["www.example.com. 300 A 192.0.2.1"])
-        .await;
+    served.comes_to_answer("www.example.com.", &["www.example.com. 300 A 192.0.2.1"]).await;
     let soa = served.udp(&query("example.com.", RecordType::SOA)).await;
-    let RData::SOA(soa) = &soa.answers[0].data else {
-        panic!("{soa}")
-    };
+    let RData::SOA(soa) = &soa.answers[0].data else { panic!("{soa}") };
     assert_eq!(served.metric("portolan_nameserver_zones"), 1.0);
-    assert_eq!(
-        served.metric("portolan_nameserver_zone_serial"),
-        f64::from(soa.serial)
-    );
+    assert_eq!(served.metric("portolan_nameserver_zone_serial"), f64::from(soa.serial));
     assert!(served.metric("portolan_nameserver_queries_total") >= 3.0);
 
     let rig = served.stop().await;
     let served = serve(rig, options()).await;
-    assert_eq!(
-        served.a("www.example.com.").await,
-        ["www.example.com. 300 A 192.0.2.1"]
-    );
+    assert_eq!(served.a("www.example.com.").await, ["www.example.com. 300 A 192.0.2.1"]);
     delete_zone(&served.rig.member, &zone()).await.unwrap();
     served.comes_to_answer("www.example.com.", &[]).await;
 }
@@ -159,10 +140,7 @@ async fn who_falls_behind_the_history_reads_again() {
     rig.create(&["www A 192.0.2.1"]).await;
     let catalogs = Catalogs::default();
     let mut seen = catalogs.subscribe();
-    let (meter, stop) = (
-        Meter::new(&Registry::new()).unwrap(),
-        CancellationToken::new(),
-    );
+    let (meter, stop) = (Meter::new(&Registry::new()).unwrap(), CancellationToken::new());
     let following = follow::follow(&rig.member, &catalogs, &meter, Revision(1), &stop);
     let shown = seen.wait_for(|catalog| catalog.served().count() == 1);
     tokio::select! {
@@ -173,15 +151,10 @@ async fn who_falls_behind_the_history_reads_again() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_connection_carries_several_queries_and_an_idle_one_is_closed() {
-    let options = Options {
-        tcp_idle_ms: 1_000,
-        ..options()
-    };
+    let options = Options { tcp_idle_ms: 1_000, ..options() };
     let served = serve(Rig::start().await, options).await;
     served.rig.create(&["www A 192.0.2.1"]).await;
-    served
-        .comes_to_answer("www.example.com.", &["www.example.com. 300 A 192.0.2.1"])
-        .await;
+    served.comes_to_answer("www.example.com.", &["www.example.com. 300 A 192.0.2.1"]).await;
     let mut stream = TcpStream::connect(served.address).await.unwrap();
     for name in ["www.example.com.", "no.example.com.", "www.example.com."] {
         let got = exchange(&mut stream, &query(name, RecordType::A)).await;
@@ -193,16 +166,10 @@ async fn one_connection_carries_several_queries_and_an_idle_one_is_closed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn idle_connections_shut_no_client_out() {
-    let options = Options {
-        tcp_connections: 4,
-        tcp_idle_ms: 600_000,
-        ..options()
-    };
+    let options = Options { tcp_connections: 4, tcp_idle_ms: 600_000, ..options() };
     let served = serve(Rig::start().await, options).await;
     served.rig.create(&["www A 192.0.2.1"]).await;
-    served
-        .comes_to_answer("www.example.com.", &["www.example.com. 300 A 192.0.2.1"])
-        .await;
+    served.comes_to_answer("www.example.com.", &["www.example.com. 300 A 192.0.2.1"]).await;
     let question = query("www.example.com.", RecordType::A);
     let neighbour = tokio::net::TcpSocket::new_v4().unwrap();
     neighbour.bind("127.0.0.2:0".parse().unwrap()).unwrap();
@@ -231,10 +198,7 @@ async fn a_flood_is_answered_in_part() {
         ..options()
     };
     let served = serve(Rig::start().await, options).await;
-    served
-        .rig
-        .create(&["www A 192.0.2.1", "*.wild A 192.0.2.2", "sub NS ns.sub"])
-        .await;
+    served.rig.create(&["www A 192.0.2.1", "*.wild A 192.0.2.2", "sub NS ns.sub"]).await;
     let mut truncated = 0;
     // The same name, and random names.
     for within in [None, Some("wild"), Some("sub"), Some("nothing")] {
@@ -249,10 +213,7 @@ async fn a_flood_is_answered_in_part() {
         }
         assert!(truncated > before, "nothing was held back: {within:?}");
     }
-    assert_eq!(
-        served.metric("portolan_nameserver_rate_limited_total"),
-        f64::from(truncated)
-    );
+    assert_eq!(served.metric("portolan_nameserver_rate_limited_total"), f64::from(truncated));
     let mut stream = TcpStream::connect(served.address).await.unwrap();
     let got = exchange(&mut stream, &query("www.example.com.", RecordType::A)).await;
     assert!(!got.metadata.truncation, "over tcp it is not");
@@ -261,15 +222,8 @@ async fn a_flood_is_answered_in_part() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_zone_is_transferred_to_whom_it_may_be() {
     let rig = Rig::start().await;
-    rig.create(&[
-        "www A 192.0.2.1",
-        "www A@CT 192.0.2.2",
-        "w A 1*192.0.2.3 2*192.0.2.4",
-    ])
-    .await;
-    let many: Vec<String> = (0..2_000)
-        .map(|host| format!("host-{host} A 192.0.2.9"))
-        .collect();
+    rig.create(&["www A 192.0.2.1", "www A@CT 192.0.2.2", "w A 1*192.0.2.3 2*192.0.2.4"]).await;
+    let many: Vec<String> = (0..2_000).map(|host| format!("host-{host} A 192.0.2.9")).collect();
     let many: Vec<&str> = many.iter().map(String::as_str).collect();
     rig.create(&many).await;
     let served = serve(rig, options()).await;
@@ -280,10 +234,7 @@ async fn a_zone_is_transferred_to_whom_it_may_be() {
     assert!(refused.answers.is_empty());
     let rig = served.stop().await;
 
-    let allowed = Options {
-        transfer: vec!["127.0.0.0/8".parse().unwrap()],
-        ..options()
-    };
+    let allowed = Options { transfer: vec!["127.0.0.0/8".parse().unwrap()], ..options() };
     let served = serve(rig, allowed).await;
     let mut stream = TcpStream::connect(served.address).await.unwrap();
     let mut records = exchange(&mut stream, &axfr).await.answers;
@@ -296,11 +247,7 @@ async fn a_zone_is_transferred_to_whom_it_may_be() {
     // Two SOAs, an NS, www, two values of w, and the hosts; nothing of the line CT.
     assert_eq!(records.len(), 2 + 1 + 1 + 2 + 2_000);
     assert_eq!(records.first(), records.last());
-    assert!(
-        !shown(&records)
-            .iter()
-            .any(|record| record.ends_with("192.0.2.2"))
-    );
+    assert!(!shown(&records).iter().any(|record| record.ends_with("192.0.2.2")));
 
     // A client that already has the serial gets only the SOA. Over UDP the response tells it to use
     // TCP.
@@ -319,10 +266,7 @@ async fn a_zone_is_transferred_to_whom_it_may_be() {
 #[tokio::test(flavor = "multi_thread")]
 async fn secondaries_are_told_of_each_serial_until_they_answer() {
     let secondary = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-    let options = Options {
-        notify: vec![secondary.local_addr().unwrap()],
-        ..options()
-    };
+    let options = Options { notify: vec![secondary.local_addr().unwrap()], ..options() };
     let served = serve(Rig::start().await, options).await;
     let mut buffer = [0; 512];
     let mut receive = async || {
@@ -335,9 +279,7 @@ async fn secondaries_are_told_of_each_serial_until_they_answer() {
                 break (message, from);
             }
         };
-        let RData::SOA(soa) = &message.answers[0].data else {
-            panic!("{message}")
-        };
+        let RData::SOA(soa) = &message.answers[0].data else { panic!("{message}") };
         (soa.serial, message.clone(), from)
     };
     let acknowledge = async |message: Message, from| {
@@ -352,9 +294,7 @@ async fn secondaries_are_told_of_each_serial_until_they_answer() {
     acknowledge(message, from).await;
     served.rig.create(&["w2 A 192.0.2.1"]).await;
     let soa = served.udp(&query("example.com.", RecordType::SOA)).await;
-    let RData::SOA(soa) = &soa.answers[0].data else {
-        panic!("{soa}")
-    };
+    let RData::SOA(soa) = &soa.answers[0].data else { panic!("{soa}") };
     let current = soa.serial;
     while serial < current {
         let (told, message, from) = receive().await;
@@ -371,15 +311,9 @@ async fn lines_are_read_again_when_they_change() {
     rig.create(&["www A 192.0.2.1", "www A@CT 192.0.2.2"]).await;
     let path = rig.data.path().join("lines.txt");
     std::fs::write(&path, "CT 10.0.0.0/8").unwrap();
-    let options = Options {
-        lines: Some(path.clone()),
-        ..options()
-    };
+    let options = Options { lines: Some(path.clone()), ..options() };
     let served = serve(rig, options).await;
-    let (default, ct) = (
-        "www.example.com. 300 A 192.0.2.1",
-        "www.example.com. 300 A 192.0.2.2",
-    );
+    let (default, ct) = ("www.example.com. 300 A 192.0.2.1", "www.example.com. 300 A 192.0.2.2");
     assert_eq!(served.a("www.example.com.").await, [default]);
     std::fs::write(&path, "CT 127.0.0.0/8 # here").unwrap();
     served.comes_to_answer("www.example.com.", &[ct]).await;
@@ -392,28 +326,13 @@ async fn what_keeps_it_from_starting_is_named() {
     let rig = Rig::start().await;
     let start =
         async |options| Nameserver::start(rig.member.clone(), options, &Registry::new()).await;
-    assert!(
-        start(Options::default()).await.unwrap().is_none(),
-        "off by default"
-    );
+    assert!(start(Options::default()).await.unwrap().is_none(), "off by default");
     let taken = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let address = taken.local_addr().unwrap();
-    let listen = Options {
-        listen: Some(address.into()),
-        ..options()
-    };
+    let listen = Options { listen: Some(address.into()), ..options() };
     let error = start(listen).await.err().unwrap();
     assert!(matches!(&error, StartError::Listen { .. }));
     assert!(error.to_string().contains(&address.to_string()), "{error}");
-    let error = start(Options {
-        udp_bytes: 100,
-        ..options()
-    })
-    .await
-    .err()
-    .unwrap();
-    assert_eq!(
-        error.to_string(),
-        "[dns] udp_bytes is 100; write 512 to 4096"
-    );
+    let error = start(Options { udp_bytes: 100, ..options() }).await.err().unwrap();
+    assert_eq!(error.to_string(), "[dns] udp_bytes is 100; write 512 to 4096");
 }

@@ -57,14 +57,7 @@ impl Server {
         let (known, mut out) = ((&self.catalog, &Lines::default(), &self.keys), Vec::new());
         let (packet, source) = (query.to_vec().unwrap(), IpAddr::from(CLIENT));
         self.responses
-            .respond(
-                known,
-                &packet,
-                source,
-                1232,
-                |_, _| is_within_rate,
-                &mut out,
-            )
+            .respond(known, &packet, source, 1232, |_, _| is_within_rate, &mut out)
             .unwrap();
         Message::from_vec(&out).ok()
     }
@@ -77,10 +70,7 @@ impl Server {
 fn query(name: &str, rtype: RecordType) -> Message {
     let mut message = Message::new(1, MessageType::Query, OpCode::Query);
     let name = Name::from_ascii(format!("{name}example.com.")).unwrap();
-    let edns = Edns::new()
-        .set_dnssec_ok(true)
-        .set_max_payload(1232)
-        .clone();
+    let edns = Edns::new().set_dnssec_ok(true).set_max_payload(1232).clone();
     message.add_query(Query::query(name, rtype)).set_edns(edns);
     message
 }
@@ -101,10 +91,7 @@ fn outline(records: &[Record]) -> String {
             let bitmap = &data[end + 6..];
             let all =
                 (0..bitmap.len() * 8).filter(|bit| bitmap[bit / 8] & (0x80 >> (bit % 8)) != 0);
-            format!(
-                "NSEC{:?}",
-                Vec::from_iter(all.filter(|it| ![46, 47].contains(it)))
-            )
+            format!("NSEC{:?}", Vec::from_iter(all.filter(|it| ![46, 47].contains(it))))
         }
         other => other.to_string(),
     };
@@ -136,27 +123,17 @@ fn each_kind_of_answer_has_its_signatures_and_its_proof() {
     ];
     for (name, rtype, answers, authorities) in cases {
         let response = server.ask(name, rtype);
-        assert_eq!(
-            response.metadata.response_code,
-            ResponseCode::NoError,
-            "{name} {rtype}"
-        );
+        assert_eq!(response.metadata.response_code, ResponseCode::NoError, "{name} {rtype}");
         let found = [outline(&response.answers), outline(&response.authorities)];
         assert_eq!(found, [answers, authorities], "{name} {rtype}");
     }
-    assert_eq!(
-        server.ask("www.", NXNAME).metadata.response_code,
-        ResponseCode::FormErr
-    );
+    assert_eq!(server.ask("www.", NXNAME).metadata.response_code, ResponseCode::FormErr);
 }
 
 #[test]
 fn a_missing_name_is_nxdomain_for_clients_that_do_not_validate_or_know_compact_answers() {
     let mut server = Server::new();
-    for (flags, authorities) in [
-        (0, "SOA"),
-        (0x8000 | COMPACT_OK, "SOA RRSIG NSEC[128] RRSIG"),
-    ] {
+    for (flags, authorities) in [(0, "SOA"), (0x8000 | COMPACT_OK, "SOA RRSIG NSEC[128] RRSIG")] {
         let mut query = query("gone.", A);
         *query.edns.as_mut().unwrap().flags_mut() = flags.into();
         let response = server.send(&query, true).unwrap();
@@ -169,9 +146,8 @@ fn a_missing_name_is_nxdomain_for_clients_that_do_not_validate_or_know_compact_a
 #[test]
 fn a_signature_is_made_once_and_renewed_days_before_it_ends() {
     let mut server = Server::new();
-    let picked: BTreeSet<_> = (0..100)
-        .map(|_| server.ask("weighted.", A).answers[0].data.ip_addr())
-        .collect();
+    let picked: BTreeSet<_> =
+        (0..100).map(|_| server.ask("weighted.", A).answers[0].data.ip_addr()).collect();
     assert_eq!((picked.len(), server.keys.signatures.count()), (2, 2));
     for _ in 0..100 {
         server.keys.now += 3_000;
@@ -187,28 +163,18 @@ fn a_signature_is_made_once_and_renewed_days_before_it_ends() {
 fn nothing_is_signed_beyond_the_rate_unless_a_cookie_proves_the_client() {
     let mut server = Server::new();
     for (name, rtype) in [("gone.", A), ("www.", MX), ("x.any.", A)] {
-        assert!(
-            server
-                .send(&with_cookie(query(name, rtype), &[7; 24]), false)
-                .is_none()
-        );
+        assert!(server.send(&with_cookie(query(name, rtype), &[7; 24]), false).is_none());
     }
     assert_eq!(server.keys.signatures.count(), 0);
 
-    let first = server
-        .send(&with_cookie(query("www.", A), &[7; 8]), true)
-        .unwrap();
+    let first = server.send(&with_cookie(query("www.", A), &[7; 8]), true).unwrap();
     let Some(EdnsOption::Unknown(_, cookie)) =
         first.edns.as_ref().unwrap().option(EdnsCode::Cookie)
     else {
         panic!("{first}");
     };
     for name in ["www.", "gone."] {
-        assert!(
-            server
-                .send(&with_cookie(query(name, A), cookie), false)
-                .is_some()
-        );
+        assert!(server.send(&with_cookie(query(name, A), cookie), false).is_some());
     }
 }
 
@@ -231,9 +197,7 @@ fn a_cookie_can_be_asked_for_alone_and_a_malformed_one_is_an_error() {
         (&query("www.", A), 15, ResponseCode::FormErr),
         (&query("www.", A), 41, ResponseCode::FormErr),
     ] {
-        let packet = with_cookie(query.clone(), &vec![7; length])
-            .to_vec()
-            .unwrap();
+        let packet = with_cookie(query.clone(), &vec![7; length]).to_vec().unwrap();
         let Response::Reply(reply) = respond(&sources, &packet, CLIENT.into(), Transport::Tcp)
         else {
             panic!("{length}");
@@ -246,10 +210,7 @@ fn a_cookie_can_be_asked_for_alone_and_a_malformed_one_is_an_error() {
 fn a_member_that_cannot_open_the_key_sends_validators_to_another_until_it_can() {
     let mut server = Server::new();
     let right = server.keys.cluster.replace(ClusterKey::random());
-    assert_eq!(
-        server.ask("www.", A).metadata.response_code,
-        ResponseCode::ServFail
-    );
+    assert_eq!(server.ask("www.", A).metadata.response_code, ResponseCode::ServFail);
     server.keys.cluster = right;
     assert_eq!(outline(&server.ask("www.", A).answers), "A RRSIG");
 }

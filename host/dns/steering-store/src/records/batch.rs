@@ -95,11 +95,7 @@ impl EditSpec {
             }
             _ => return Err(InvalidField::new("", "needs either `put` or `delete`")),
         };
-        Ok(SetEdit {
-            key,
-            expected,
-            after,
-        })
+        Ok(SetEdit { key, expected, after })
     }
 }
 
@@ -108,10 +104,6 @@ impl EditCounts {
     pub fn of(changes: &[SetChange]) -> Self {
         let created = changes.iter().filter(|it| it.before.is_none()).count();
         let deleted = changes.iter().filter(|it| it.after.is_none()).count();
-        Self {
-            created,
-            updated: changes.len() - created - deleted,
-            deleted,
-        }
+        Self { created, updated: changes.len() - created - deleted, deleted }
     }
 }

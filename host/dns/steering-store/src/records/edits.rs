@@ -115,13 +115,8 @@ pub fn check_name_sets(sets: &[Desired]) -> Result<(), Refusal> {
 /// Why these sets cannot be at one name together, and the field that is at fault.
 fn fault(sets: &[Desired]) -> Option<(&'static str, Refusal)> {
     let keys = || sets.iter().map(|set| &set.key);
-    let refusal = |key: &RecordKey, reason| Refusal {
-        key: key.clone(),
-        reason,
-    };
-    let document = DesiredSets {
-        records: sets.to_vec(),
-    };
+    let refusal = |key: &RecordKey, reason| Refusal { key: key.clone(), reason };
+    let document = DesiredSets { records: sets.to_vec() };
     let bytes = encode(&document).len();
     if bytes > MAX_NAME_BYTES {
         let key = keys().next()?;
@@ -133,8 +128,9 @@ fn fault(sets: &[Desired]) -> Option<(&'static str, Refusal)> {
     }
     keys().filter(|key| key.rtype.is("CNAME")).find_map(|cname| {
         let other = keys().find(|other| cannot_coexist(cname, other))?;
-        let reason =
-            format!("a CNAME allows no other records at its name, so {cname} and {other} exclude each other");
+        let reason = format!(
+            "a CNAME allows no other records at its name, so {cname} and {other} exclude each other"
+        );
         Some(("type", refusal(cname, reason)))
     })
 }

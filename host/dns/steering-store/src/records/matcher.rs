@@ -59,10 +59,7 @@ impl Matcher {
 /// Whether a search finds the stored set of a name.
 #[cfg(feature = "fuzzing")]
 pub fn finds(zone: &ZoneName, typed: &str, name: &str, set: &[u8]) -> bool {
-    let filter = SetFilter {
-        find: Some(typed.to_owned()),
-        ..SetFilter::default()
-    };
+    let filter = SetFilter { find: Some(typed.to_owned()), ..SetFilter::default() };
     let matcher = Matcher::new(zone, &filter);
     matcher.finds_set(set, matcher.finds_name(name))
 }
@@ -83,9 +80,7 @@ impl Search {
         for text in [typed, text.as_str()] {
             spellings.extend([in_json(text), in_json(&with_escapes(text))]);
         }
-        spellings
-            .iter_mut()
-            .for_each(|it| it.make_ascii_lowercase());
+        spellings.iter_mut().for_each(|it| it.make_ascii_lowercase());
         spellings.sort();
         spellings.dedup();
         Self {
@@ -139,9 +134,7 @@ impl Search {
 /// Decodes the labels of a stored name. It was validated when it was stored, and doing so again takes much longer.
 fn in_own_script(name: &str) -> String {
     let decode = |label: &str| {
-        let decoded = label
-            .strip_prefix("xn--")
-            .and_then(idna::punycode::decode_to_string);
+        let decoded = label.strip_prefix("xn--").and_then(idna::punycode::decode_to_string);
         decoded.unwrap_or_else(|| label.to_owned())
     };
     Vec::from_iter(name.split('.').map(decode)).join(".")

@@ -7,9 +7,7 @@ use crate::records::view::RecordSetView;
 /// Says what the clients of `key` get without it. `beside` are the sets at its name. `views` are the lines that are
 /// zones of their own, and so do not fall back.
 pub fn instead_of(key: &RecordKey, beside: &[RecordSetView], views: &[LineCode]) -> String {
-    let RecordKey {
-        name, rtype, line, ..
-    } = key;
+    let RecordKey { name, rtype, line, .. } = key;
     let name = unicode_name(name.as_str()).unwrap_or_else(|| name.to_string());
     let stands_in = |set: &&RecordSetView| {
         // The clients of a CNAME ask for addresses.
@@ -27,11 +25,7 @@ pub fn instead_of(key: &RecordKey, beside: &[RecordSetView], views: &[LineCode])
         Some(set) if set.line == *line => {
             format!("clients get the other {rtype} record sets of {name} on the line {line}")
         }
-        Some(RecordSetView {
-            rtype: other,
-            line: around,
-            ..
-        }) => format!(
+        Some(RecordSetView { rtype: other, line: around, .. }) => format!(
             "clients on the line {line} get the {other} record set of {name} on the line {around}"
         ),
         None if beside.iter().any(|set| stands_in(&set)) => format!(

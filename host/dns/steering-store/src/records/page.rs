@@ -115,11 +115,7 @@ pub fn read_page(
     let each = |kind: &str, visit: &mut Visit<'_>| {
         let prefix = keys::names_in(kind, zone);
         let only = name.as_ref().map(|name| keys::at_name(kind, zone, name));
-        let documents = state.range(
-            Space::Steering,
-            &prefix,
-            only.as_deref().unwrap_or_default(),
-        );
+        let documents = state.range(Space::Steering, &prefix, only.as_deref().unwrap_or_default());
         let mut documents =
             documents.take_while(|(key, _)| only.as_deref().is_none_or(|only| **key == *only));
         documents.try_for_each(|(key, record)| visit(&key[prefix.len()..], &record.value))
@@ -194,10 +190,7 @@ fn steered_at(
         }
     }
     let (records, services) = sets.into_values().unzip();
-    Ok(SteeredName {
-        text: encode(&DesiredSets { records }).into(),
-        services,
-    })
+    Ok(SteeredName { text: encode(&DesiredSets { records }).into(), services })
 }
 
 /// Counts the sets that fit a filter, and keeps those of one page. It gets the names in the order of their keys.
@@ -266,10 +259,7 @@ impl Pager {
                 && self.matcher.finds_set(set, is_named)
         });
         let found = found.map(|(index, _)| index);
-        let is_earlier = self
-            .after
-            .as_ref()
-            .is_some_and(|(at, _)| part < at.as_str());
+        let is_earlier = self.after.as_ref().is_some_and(|(at, _)| part < at.as_str());
         if is_earlier || self.page.next.is_some() {
             self.page.total += found.count();
             return Ok(());
@@ -284,11 +274,7 @@ impl Pager {
             let Some(set) = document.records.get(index) else {
                 break;
             };
-            if self
-                .after
-                .as_ref()
-                .is_some_and(|(at, key)| at == part && set.key <= *key)
-            {
+            if self.after.as_ref().is_some_and(|(at, key)| at == part && set.key <= *key) {
                 continue;
             }
             if let Some(last) = &self.last
@@ -299,10 +285,9 @@ impl Pager {
                 break;
             }
             self.last = Some(set.key.clone());
-            self.page.sets.push(RecordSetView {
-                service: service(index).cloned(),
-                ..set.clone().into()
-            });
+            self.page
+                .sets
+                .push(RecordSetView { service: service(index).cloned(), ..set.clone().into() });
         }
         self.bytes += text.len();
         Ok(())

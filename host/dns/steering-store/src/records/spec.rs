@@ -29,11 +29,7 @@ pub struct RecordsSpec {
 
 impl From<Vec<RecordSpec>> for RecordsSpec {
     fn from(records: Vec<RecordSpec>) -> Self {
-        Self {
-            zone: None,
-            _provider: None,
-            records,
-        }
+        Self { zone: None, _provider: None, records }
     }
 }
 
@@ -114,9 +110,7 @@ impl RecordSpec {
         }
         let name =
             DomainName::in_zone(&self.name, zone).map_err(|why| InvalidField::new("name", why))?;
-        self.line
-            .check_spelling()
-            .map_err(|why| InvalidField::new("line", why))?;
+        self.line.check_spelling().map_err(|why| InvalidField::new("line", why))?;
         let (is_cname, is_apex) = (self.rtype.is("CNAME"), name.is_apex(zone));
         if is_cname && is_apex {
             return Err(InvalidField::new(
@@ -133,19 +127,8 @@ impl RecordSpec {
             return fail("are several, but a CNAME has one, unless each has a weight");
         }
         values.sort();
-        let key = RecordKey {
-            name,
-            rtype: self.rtype,
-            line: self.line,
-            set_id: self.set_id,
-        };
-        Ok(Desired {
-            key,
-            ttl: self.ttl,
-            values,
-            adopt: self.adopt,
-            why: None,
-        })
+        let key = RecordKey { name, rtype: self.rtype, line: self.line, set_id: self.set_id };
+        Ok(Desired { key, ttl: self.ttl, values, adopt: self.adopt, why: None })
     }
 }
 
@@ -192,9 +175,7 @@ pub(crate) fn content(zone: &ZoneName, rtype: &RecordType, text: &str) -> Result
 }
 
 /// The types whose values end with a host name.
-const OF_HOSTS: [&str; 9] = [
-    "AFSDB", "ALIAS", "CNAME", "DNAME", "KX", "MX", "NS", "PTR", "SRV",
-];
+const OF_HOSTS: [&str; 9] = ["AFSDB", "ALIAS", "CNAME", "DNAME", "KX", "MX", "NS", "PTR", "SRV"];
 
 /// The host name at the end of a value, if it has no dot.
 fn relative_host<'a>(rtype: &RecordType, content: &'a str) -> Option<&'a str> {

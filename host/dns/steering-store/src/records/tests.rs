@@ -22,11 +22,7 @@ fn checked(records: Value) -> Vec<Desired> {
 
 fn put<D: NameDocument>(state: &mut State, name: &str, document: &D) {
     let name = key(&format!("{name} A")).name;
-    let record = Record {
-        value: encode(document),
-        created: Revision(1),
-        modified: Revision(1),
-    };
+    let record = Record { value: encode(document), created: Revision(1), modified: Revision(1) };
     let key = keys::at_name(D::PREFIX, &zone(), &name);
     state.set(Space::Steering, key.into(), Some(record));
 }
@@ -35,19 +31,13 @@ fn stored(sets: &[Desired]) -> State {
     let mut state = State::default();
     for at_name in sets.chunk_by(|one, other| one.key.name == other.key.name) {
         let records = at_name.to_vec();
-        put(
-            &mut state,
-            at_name[0].key.name.as_str(),
-            &DesiredSets { records },
-        );
+        put(&mut state, at_name[0].key.name.as_str(), &DesiredSets { records });
     }
     state
 }
 
 fn page(state: &State, filter: &SetFilter) -> Result<RecordSetPage, SteeringError> {
-    read_page(state, &ZoneCopy::first(&zone()), filter, &|_, rtype| {
-        rtype.is("A")
-    })
+    read_page(state, &ZoneCopy::first(&zone()), filter, &|_, rtype| rtype.is("A"))
 }
 
 /// What all pages of a filter have, with one set on each.
@@ -59,12 +49,7 @@ fn listed(state: &State, filter: Value) -> Vec<String> {
         let page = page(state, &filter).unwrap();
         all.extend(page.sets.iter().map(|set| {
             let name = set.unicode_name.as_ref().unwrap_or(&set.name);
-            format!(
-                "{} {} {}",
-                name.replace(".example.com", ""),
-                set.rtype,
-                set.line
-            )
+            format!("{} {} {}", name.replace(".example.com", ""), set.rtype, set.line)
         }));
         filter.after = page.next;
         if filter.after.is_none() {
@@ -100,11 +85,7 @@ fn a_search_finds_names_and_values_as_people_write_them() {
     }
     assert_eq!(listed(&state, json!({"name": "www"})), [alias]);
     assert_eq!(listed(&state, json!({"name": "ww"})), [""; 0]);
-    for (field, wrong) in [
-        ("limit", json!(1_001)),
-        ("after", json!("x")),
-        ("line", json!("ct")),
-    ] {
+    for (field, wrong) in [("limit", json!(1_001)), ("after", json!("x")), ("line", json!("ct"))] {
         let error = page(&state, &from_value(json!({field: wrong})).unwrap()).unwrap_err();
         assert_eq!(error.at(), Some(field));
     }
@@ -112,19 +93,14 @@ fn a_search_finds_names_and_values_as_people_write_them() {
 
 #[test]
 fn the_sets_of_a_service_are_listed_among_the_fixed_ones() {
-    let mut state = stored(&[
-        desired("a A", &["192.0.2.1"]),
-        desired("m A CU", &["192.0.2.2"]),
-    ]);
+    let mut state = stored(&[desired("a A", &["192.0.2.1"]), desired("m A CU", &["192.0.2.2"])]);
     let origin: BindingIdentity =
         from_value(json!({"binding": "own", "since": 1, "plugin": "local"})).unwrap();
     for name in ["m", "z"] {
         let services: ServicesAt = from_value(json!({"services": ["shop"]})).unwrap();
         put(&mut state, name, &services);
-        let owned = Owned {
-            last: Some(desired("a A", &["192.0.2.3"]).to_set().data),
-            ..Owned::default()
-        };
+        let owned =
+            Owned { last: Some(desired("a A", &["192.0.2.3"]).to_set().data), ..Owned::default() };
         let keys = ["A CU", "A", "TXT"].map(|rest| key(&format!("{name} {rest}")));
         let document = OwnedSets::new(&origin, keys.iter().map(|key| (key, &owned)));
         put(&mut state, name, &document.unwrap());
@@ -132,10 +108,7 @@ fn the_sets_of_a_service_are_listed_among_the_fixed_ones() {
     let steered = ["m A default", "z A CU", "z A default"];
     assert_eq!(listed(&state, json!({"source": "service"})), steered);
     assert_eq!(listed(&state, json!({"find": "2.3"})), steered);
-    assert_eq!(
-        listed(&state, json!({"source": "fixed"})),
-        ["a A default", "m A CU"]
-    );
+    assert_eq!(listed(&state, json!({"source": "fixed"})), ["a A default", "m A CU"]);
     assert_eq!(listed(&state, json!({})).len(), 5);
 }
 
@@ -170,23 +143,17 @@ fn a_filter_finds_in_the_stored_text_what_it_finds_in_the_sets() {
             }
             sets.push(set);
         }
-        let find = *["\"", "\\", "y", "type", "key\":"]
-            .choose(&mut random)
-            .unwrap();
+        let find = *["\"", "\\", "y", "type", "key\":"].choose(&mut random).unwrap();
         let filter = SetFilter {
             find: random.random_bool(0.5).then(|| find.to_owned()),
-            rtype: random
-                .random_bool(0.5)
-                .then(|| RecordType::parse("A").unwrap()),
+            rtype: random.random_bool(0.5).then(|| RecordType::parse("A").unwrap()),
             line: random.random_bool(0.3).then(LineCode::default_line),
             paused: random.random_bool(0.5).then(|| random.random()),
             ..SetFilter::default()
         };
         let fits = |set: &&Desired| {
             let has = |text: &String| {
-                set.values
-                    .iter()
-                    .any(|it| it.content.to_lowercase().contains(text))
+                set.values.iter().any(|it| it.content.to_lowercase().contains(text))
             };
             let is_paused = set.values.iter().any(|value| !value.enabled);
             filter.find.iter().all(has)
@@ -197,17 +164,8 @@ fn a_filter_finds_in_the_stored_text_what_it_finds_in_the_sets() {
         let found = page(&stored(&sets), &filter).unwrap().sets;
         let expected: Vec<&Desired> = sets.iter().filter(fits).collect();
         assert_eq!(found.len(), expected.len(), "seed {seed}");
-        assert!(
-            expected
-                .iter()
-                .all(|set| found.iter().any(|it| it.is(&set.key))),
-            "seed {seed}"
-        );
-        assert_eq!(
-            listed(&stored(&sets), json!(filter)).len(),
-            found.len(),
-            "seed {seed}"
-        );
+        assert!(expected.iter().all(|set| found.iter().any(|it| it.is(&set.key))), "seed {seed}");
+        assert_eq!(listed(&stored(&sets), json!(filter)).len(), found.len(), "seed {seed}");
     }
 }
 
@@ -222,42 +180,25 @@ fn a_patch_changes_only_what_it_names() {
             &key("www AAAA"),
             current,
         )?;
-        Ok::<_, SteeringError>(
-            after
-                .map(|set| set.to_set().data.to_string())
-                .unwrap_or_default(),
-        )
+        Ok::<_, SteeringError>(after.map(|set| set.to_set().data.to_string()).unwrap_or_default())
     };
     for (patch, expected) in [
-        (
-            json!({"ttl": 5}),
-            "5s 2001:db8::1 (weight 5) (disabled) 2001:db8::2",
-        ),
+        (json!({"ttl": 5}), "5s 2001:db8::1 (weight 5) (disabled) 2001:db8::2"),
         (
             json!({"add": ["2001:DB8::1"], "initial_ttl": 9}),
             "60s 2001:db8::1 (weight 5) 2001:db8::2",
         ),
-        (
-            json!({"remove": ["2001:db8:0::1"], "add": ["::3"]}),
-            "60s 2001:db8::2 ::3",
-        ),
+        (json!({"remove": ["2001:db8:0::1"], "add": ["::3"]}), "60s 2001:db8::2 ::3"),
         (json!({"values": ["::3"]}), "60s ::3"),
         (json!({"remove": ["2001:db8::1", "2001:db8::2"]}), ""),
     ] {
         assert_eq!(apply(patch, Some(&current)).unwrap(), expected);
     }
-    assert_eq!(
-        apply(json!({"add": ["::3"], "initial_ttl": 9}), None).unwrap(),
-        "9s ::3"
-    );
-    for (patch, current) in [
-        (json!({"ttl": 5}), None),
-        (json!({"remove": ["::3"]}), Some(&current)),
-    ] {
-        assert_eq!(
-            apply(patch, current).unwrap_err().kind(),
-            ErrorKind::NotFound
-        );
+    assert_eq!(apply(json!({"add": ["::3"], "initial_ttl": 9}), None).unwrap(), "9s ::3");
+    for (patch, current) in
+        [(json!({"ttl": 5}), None), (json!({"remove": ["::3"]}), Some(&current))]
+    {
+        assert_eq!(apply(patch, current).unwrap_err().kind(), ErrorKind::NotFound);
     }
     let wrong = apply(json!({"add": ["::3", "1.2.3.4"]}), Some(&current)).unwrap_err();
     assert_eq!(wrong.at(), Some("add[1]"));
@@ -271,18 +212,9 @@ fn an_answer_can_be_put_back_at_its_own_path_only() {
         body[field] = value;
         SetOperation::Put(from_value(body).unwrap()).apply(&zone(), &key(at), None)
     };
-    assert_eq!(
-        put("www A CT", "name", json!("WWW")).unwrap(),
-        Some(set.clone())
-    );
-    assert_eq!(
-        put("www A", "ttl", json!(1)).unwrap_err().at(),
-        Some("line")
-    );
-    assert_eq!(
-        put("www A CT", "paused", json!(true)).unwrap_err().at(),
-        Some("paused")
-    );
+    assert_eq!(put("www A CT", "name", json!("WWW")).unwrap(), Some(set.clone()));
+    assert_eq!(put("www A", "ttl", json!(1)).unwrap_err().at(), Some("line"));
+    assert_eq!(put("www A CT", "paused", json!(true)).unwrap_err().at(), Some("paused"));
 }
 
 #[test]

@@ -41,11 +41,9 @@ impl From<String> for ValueSpec {
 impl Serialize for ValueSpec {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match &self.0 {
-            RecordValue {
-                content,
-                weight: None,
-                enabled: true,
-            } => serializer.serialize_str(content),
+            RecordValue { content, weight: None, enabled: true } => {
+                serializer.serialize_str(content)
+            }
             value => value.serialize(serializer),
         }
     }

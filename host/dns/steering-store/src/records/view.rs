@@ -50,12 +50,7 @@ pub struct RecordSetView {
 impl RecordSetView {
     /// A set that a request has deleted.
     pub fn deleted(set: Desired) -> Self {
-        Self {
-            values: Vec::new(),
-            paused: false,
-            etag: set_tag(None).to_string(),
-            ..set.into()
-        }
+        Self { values: Vec::new(), paused: false, etag: set_tag(None).to_string(), ..set.into() }
     }
 
     /// Whether it is the set with this key.

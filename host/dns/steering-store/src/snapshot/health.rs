@@ -34,12 +34,7 @@ type SiteOnLine = (SiteCode, Option<LineCode>);
 impl<'a> SnapshotHealth<'a> {
     /// The health at `now_ms`.
     pub fn new(snapshot: &'a SteeringSnapshot, addresses: &'a SiteAddresses, now_ms: u64) -> Self {
-        Self {
-            snapshot,
-            addresses,
-            now_ms,
-            sites: Mutex::default(),
-        }
+        Self { snapshot, addresses, now_ms, sites: Mutex::default() }
     }
 
     /// The health of a site as a whole.
@@ -56,14 +51,11 @@ impl<'a> SnapshotHealth<'a> {
     pub fn site_health_on(&self, line: Option<&LineCode>, site: &Site) -> Arc<SiteHealth> {
         let line = line.filter(|_| !self.snapshot.line_verdicts.is_empty());
         let mut sites = self.sites.lock();
-        let health = sites
-            .entry((site.code.clone(), line.cloned()))
-            .or_insert_with(|| {
-                let health_of =
-                    |target: &Target| self.target(line, target, &target.id(), site, None);
-                let dead = self.snapshot.dead_uplinks(site).map(|(family, _)| family);
-                Arc::new(SiteHealth::of(site, self.addresses, health_of).without(site, dead))
-            });
+        let health = sites.entry((site.code.clone(), line.cloned())).or_insert_with(|| {
+            let health_of = |target: &Target| self.target(line, target, &target.id(), site, None);
+            let dead = self.snapshot.dead_uplinks(site).map(|(family, _)| family);
+            Arc::new(SiteHealth::of(site, self.addresses, health_of).without(site, dead))
+        });
         Arc::clone(health)
     }
 
@@ -86,8 +78,7 @@ impl<'a> SnapshotHealth<'a> {
     ) -> Vec<(IpAddr, Health)> {
         let health_of =
             |target: &Target| self.target(line, target, &target.id(), site, Some(service));
-        self.site_health_on(line, site)
-            .for_service(service, site, family, health_of)
+        self.site_health_on(line, site).for_service(service, site, family, health_of)
     }
 
     /// Like [`Self::each_address_on`]. An only address is never left out, so it need not be judged again.
@@ -111,11 +102,7 @@ impl<'a> SnapshotHealth<'a> {
         let targets = targets::of_site(site, self.addresses).into_iter();
         let verdicts = targets.filter_map(|target| self.snapshot.verdict(&target.id()));
         let times = verdicts.filter(|it| it.up == is_up).map(|it| it.since_ms);
-        if is_up {
-            times.min()
-        } else {
-            times.chain(dead_ms).max()
-        }
+        if is_up { times.min() } else { times.chain(dead_ms).max() }
     }
 
     pub(super) fn target(
@@ -158,10 +145,7 @@ impl HealthView for SnapshotHealth<'_> {
     }
 
     fn health_on(&self, line: &LineCode, service: &Service, site: &Site, family: Family) -> Health {
-        SiteHealth::of_family(
-            site,
-            &self.each_address_on(Some(line), service, site, family),
-        )
+        SiteHealth::of_family(site, &self.each_address_on(Some(line), service, site, family))
     }
 
     fn addresses_on(
@@ -175,10 +159,7 @@ impl HealthView for SnapshotHealth<'_> {
     }
 
     fn masters(&self, cluster: &FollowedCluster) -> Option<&MasterSites> {
-        self.snapshot
-            .masters
-            .get(&cluster.to_string())
-            .map(|it| &it.document)
+        self.snapshot.masters.get(&cluster.to_string()).map(|it| &it.document)
     }
 
     fn evacuated(&self) -> Option<&EvacuatedSite> {

@@ -23,11 +23,7 @@ impl SnapshotHealth<'_> {
         before: &Owners,
         advice: &Advice,
     ) -> Owners {
-        let view = ServiceHealth {
-            all: self,
-            ids: RefCell::default(),
-            known: RefCell::default(),
-        };
+        let view = ServiceHealth { all: self, ids: RefCell::default(), known: RefCell::default() };
         assign_with(service, sites, &view, before, advice, self.now_ms)
     }
 }
@@ -53,15 +49,11 @@ impl ServiceHealth<'_> {
         let line = line.filter(|_| !self.all.snapshot.line_verdicts.is_empty());
         let health_of = |target: &Target| {
             let mut ids = self.ids.borrow_mut();
-            let at = ids
-                .iter()
-                .position(|it| it.0 == *target)
-                .unwrap_or_else(|| {
-                    ids.push((target.clone(), target.id()));
-                    ids.len() - 1
-                });
-            self.all
-                .target(line, target, &ids[at].1, site, Some(service))
+            let at = ids.iter().position(|it| it.0 == *target).unwrap_or_else(|| {
+                ids.push((target.clone(), target.id()));
+                ids.len() - 1
+            });
+            self.all.target(line, target, &ids[at].1, site, Some(service))
         };
         let key = (family, site.code.clone(), line.cloned());
         *self.known.borrow_mut().entry(key).or_insert_with(|| {

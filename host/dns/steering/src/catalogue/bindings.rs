@@ -152,9 +152,7 @@ impl Bindings {
     /// All bindings, by name.
     pub async fn list(&self) -> Result<Vec<BindingView>, SteeringError> {
         let stored = self.store.load_bindings(Linearizable).await?;
-        let views = stored
-            .into_iter()
-            .map(|(name, it)| BindingView::new(name, it));
+        let views = stored.into_iter().map(|(name, it)| BindingView::new(name, it));
         Ok(views.collect())
     }
 
@@ -194,8 +192,7 @@ impl Bindings {
         // Each attempt parses the body again, because secrets are not cloned.
         until_settled(|| async {
             let current = self.load_expected(&name, revision).await?;
-            self.replace(&name, current, input::parse(body.clone())?, force)
-                .await
+            self.replace(&name, current, input::parse(body.clone())?, force).await
         })
         .await
     }
@@ -215,8 +212,7 @@ impl Bindings {
             let stored = current.clone().ok_or_else(|| no_binding(&name))?;
             let view = BindingView::new(name.clone(), stored);
             let document = view.patched(&patch)?;
-            self.replace(&name, current, input::parse(document)?, force)
-                .await
+            self.replace(&name, current, input::parse(document)?, force).await
         })
         .await
     }
@@ -331,17 +327,11 @@ impl Bindings {
         }
         // After the claims, whose guards fail if another binding joins one of the zones meanwhile.
         self.check_beside(name, &binding, is_local).await?;
-        self.connections
-            .providers
-            .adopt(&binding.plugin, name)
-            .await?;
+        self.connections.providers.adopt(&binding.plugin, name).await?;
         let revision = self.store.commit(txn).await?;
         tracing::info!(binding = %name, plugin = %binding.plugin, "provider binding set");
-        let stored = Stored {
-            document: binding,
-            created: created.unwrap_or(revision),
-            modified: revision,
-        };
+        let stored =
+            Stored { document: binding, created: created.unwrap_or(revision), modified: revision };
         Ok(BindingView::new(name.clone(), stored))
     }
 
@@ -383,11 +373,7 @@ impl Bindings {
             ProviderError::Invalid(message) | ProviderError::Unsupported(message) => {
                 SteeringError::invalid("settings", message)
             }
-            error => SteeringError::Provider {
-                binding: name.clone(),
-                call: "validate",
-                error,
-            },
+            error => SteeringError::Provider { binding: name.clone(), call: "validate", error },
         })?;
         Ok(provider)
     }

@@ -36,10 +36,7 @@ pub(crate) fn check_name<T: PartialEq + Display>(
     path: &T,
 ) -> Result<(), SteeringError> {
     match given.is_some_and(|given| given != path) {
-        true => Err(SteeringError::invalid(
-            field,
-            format!("the path says {path}"),
-        )),
+        true => Err(SteeringError::invalid(field, format!("the path says {path}"))),
         false => Ok(()),
     }
 }
@@ -90,11 +87,7 @@ mod tests {
         // The examples of RFC 7396, appendix A: target, patch, result.
         let cases = [
             (json!({"a": "b"}), json!({"a": "c"}), json!({"a": "c"})),
-            (
-                json!({"a": "b"}),
-                json!({"b": "c"}),
-                json!({"a": "b", "b": "c"}),
-            ),
+            (json!({"a": "b"}), json!({"b": "c"}), json!({"a": "b", "b": "c"})),
             (json!({"a": "b"}), json!({"a": null}), json!({})),
             (json!({"a": ["b"]}), json!({"a": "c"}), json!({"a": "c"})),
             (
@@ -103,16 +96,8 @@ mod tests {
                 json!({"a": {"b": "d"}}),
             ),
             (json!({"a": "foo"}), json!("bar"), json!("bar")),
-            (
-                json!([1, 2]),
-                json!({"a": "b", "c": null}),
-                json!({"a": "b"}),
-            ),
-            (
-                json!({}),
-                json!({"a": {"bb": {"ccc": null}}}),
-                json!({"a": {"bb": {}}}),
-            ),
+            (json!([1, 2]), json!({"a": "b", "c": null}), json!({"a": "b"})),
+            (json!({}), json!({"a": {"bb": {"ccc": null}}}), json!({"a": {"bb": {}}})),
         ];
         for (mut target, patch, result) in cases {
             merge(&mut target, &patch);

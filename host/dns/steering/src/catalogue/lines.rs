@@ -32,9 +32,7 @@ pub(super) async fn check_lines(
     }
     match own.into_iter().find(|line| !listed.contains(line)) {
         Some(unknown) if !zones.is_empty() => {
-            let meant = unknown
-                .probably_meant()
-                .map(|it| format!(" (did you mean `{it}`?)"));
+            let meant = unknown.probably_meant().map(|it| format!(" (did you mean `{it}`?)"));
             Err(SteeringError::invalid(
                 at,
                 format!(

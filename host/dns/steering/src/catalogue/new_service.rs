@@ -18,18 +18,12 @@ impl Services {
         for field in service.choice_fields() {
             check_level(&self.store.member, field, true)?;
         }
-        let txn = txn.put_if(
-            Space::Steering,
-            &keys::service(&service.name),
-            Revision::ZERO,
-            service,
-        );
+        let txn =
+            txn.put_if(Space::Steering, &keys::service(&service.name), Revision::ZERO, service);
         // The index comes first: its guard fails if another service arrives after the check below.
         let txn = self.index(txn, service, true).await?;
         let scope = Scope::Names(service.domain().into_iter().collect());
-        let others = self
-            .store
-            .at_names::<ServicesAt>(&service.zone, &scope, Stale);
+        let others = self.store.at_names::<ServicesAt>(&service.zone, &scope, Stale);
         for other in others.await?.into_documents().flat_map(|it| it.services) {
             let stored = self.store.load_service(&other, Stale).await?;
             if stored.is_some_and(|it| shares_records(service, &it.document)) {

@@ -20,21 +20,14 @@ impl Records {
     pub async fn release(&self, zone: &ZoneName, scope: &Scope) -> Result<(), SteeringError> {
         let recorder = Recorder::new(&self.store);
         until_settled(|| async {
-            let desired = self
-                .store
-                .at_names::<DesiredSets>(zone, scope, Linearizable);
+            let desired = self.store.at_names::<DesiredSets>(zone, scope, Linearizable);
             let desired = desired.await?.into_documents().flat_map(|it| it.records);
             let keys: Vec<RecordKey> = desired.map(|it| it.key).collect();
             if !keys.is_empty() {
                 let beside = giving_up(&self.store, &self.connections, zone, &keys).await?;
-                let delete = |key| SetEdit {
-                    key,
-                    expected: None,
-                    after: None,
-                };
+                let delete = |key| SetEdit { key, expected: None, after: None };
                 let edits: Vec<SetEdit> = keys.into_iter().map(delete).collect();
-                self.edit_with(zone, &edits, EditOptions::default(), &beside, &recorder)
-                    .await?;
+                self.edit_with(zone, &edits, EditOptions::default(), &beside, &recorder).await?;
             }
             Ok(())
         })
@@ -82,11 +75,7 @@ pub(super) async fn giving_up(
                 }
                 OwnedSets::new(&document.origin, owned.iter())
             });
-            let write = NameWrite {
-                name: (*name).clone(),
-                read: stored.revision(name),
-                after,
-            };
+            let write = NameWrite { name: (*name).clone(), read: stored.revision(name), after };
             let txn = txns.remove(*name).unwrap_or_default();
             txns.insert(write.name.clone(), per_name::write(txn, &copy, &write));
         }

@@ -76,9 +76,7 @@ impl Records {
     pub async fn get(&self, zone: &str) -> Result<RecordsView, SteeringError> {
         let zone = zone_name(zone)?;
         let (revision, binding) = self.head(&zone).await?;
-        let desired = self
-            .store
-            .at_names::<DesiredSets>(&zone, &Scope::Zone, Stale);
+        let desired = self.store.at_names::<DesiredSets>(&zone, &Scope::Zone, Stale);
         let desired = desired.await?.into_documents();
         let desired = desired.flat_map(|it| it.records).collect();
         Ok(view(zone, binding, desired, revision))
@@ -153,8 +151,7 @@ impl Records {
             ));
         }
         let lines = records.iter().map(|set| &set.key.line).collect();
-        self.check_lines(&zone, "records", lines, &Scope::Zone)
-            .await?;
+        self.check_lines(&zone, "records", lines, &Scope::Zone).await?;
         let recorder = Recorder::replacement(&self.store);
         let edited = until_settled(|| async {
             let read = self.read(&zone, &Scope::Zone).await?;
@@ -184,11 +181,7 @@ impl Records {
 
 /// The edits that leave only these sets: one for each, in their order, and then the deletions. `records` are sorted.
 fn replacing(before: &NameDocuments<DesiredSets>, records: &[Desired]) -> Vec<SetEdit> {
-    let edit = |set: &Desired, after| SetEdit {
-        key: set.key.clone(),
-        expected: None,
-        after,
-    };
+    let edit = |set: &Desired, after| SetEdit { key: set.key.clone(), expected: None, after };
     let stored = before.iter().flat_map(|(_, document)| &document.records);
     let gone = stored.filter(|old| records.binary_search_by(|it| it.key.cmp(&old.key)).is_err());
     let written = records.iter().map(|set| edit(set, Some(set.clone())));

@@ -35,10 +35,7 @@ impl Catalogue {
         let plan = ChangeLog::open(store, zone).await?.plan(target)?;
         let deltas = Vec::from_iter(&plan.deltas);
         let recorder = Recorder::new(store);
-        let obstacle = match self
-            .write_deltas(&plan.zone, &deltas, &recorder, true)
-            .await
-        {
+        let obstacle = match self.write_deltas(&plan.zone, &deltas, &recorder, true).await {
             Ok(()) => None,
             Err(SteeringError::Conflict(why)) => Some(why),
             Err(error) => return Err(error),
@@ -53,9 +50,7 @@ impl Catalogue {
         spec: &RevertSpec,
     ) -> Result<Vec<(Option<Service>, Service)>, SteeringError> {
         let target = RevertTarget::parse(spec.entry, spec.as_of.as_deref(), None)?;
-        let plan = ChangeLog::open(&self.records.store, zone)
-            .await?
-            .plan(target)?;
+        let plan = ChangeLog::open(&self.records.store, zone).await?.plan(target)?;
         plan.check(spec)?;
         let sides = |delta: &Delta| {
             let after = service_in(&delta.after)?.clone();
@@ -77,15 +72,10 @@ impl Catalogue {
         let recorder = Recorder::revert(store, &plan);
         until_settled(|| async {
             let deltas = plan.remaining(&store.member.state(Linearizable).await?)?;
-            self.write_deltas(&plan.zone, &deltas, &recorder, false)
-                .await
+            self.write_deltas(&plan.zone, &deltas, &recorder, false).await
         })
         .await?;
-        Ok(RevertOutcome {
-            id: recorder.entry(),
-            counts: plan.counts(),
-            zone: plan.zone,
-        })
+        Ok(RevertOutcome { id: recorder.entry(), counts: plan.counts(), zone: plan.zone })
     }
 
     /// One attempt. If the earlier state is not valid beside what exists now, that is a conflict.
@@ -100,15 +90,10 @@ impl Catalogue {
             return Ok(());
         }
         let edits: Vec<SetEdit> = deltas.iter().copied().filter_map(edit_of).collect();
-        let options = EditOptions {
-            dry_run,
-            ..EditOptions::default()
-        };
+        let options = EditOptions { dry_run, ..EditOptions::default() };
         let attempt = async {
             let beside = self.beside_edits(zone, deltas).await?;
-            let edited = self
-                .records
-                .edit_with(zone, &edits, options, &beside, recorder);
+            let edited = self.records.edit_with(zone, &edits, options, &beside, recorder);
             edited.await.map(drop)
         };
         attempt.await.map_err(|error| match error {
@@ -177,9 +162,7 @@ impl Catalogue {
             let stored = store.load_service(other, Stale).await?;
             services.extend(stored.map(|it| (other.clone(), it.document)));
         }
-        let replaces_sets = deltas
-            .iter()
-            .any(|it| !it.is_of_service() && it.after.is_none());
+        let replaces_sets = deltas.iter().any(|it| !it.is_of_service() && it.after.is_none());
         for &delta in deltas {
             let DeltaSubject::Service(subject) = &delta.subject else {
                 continue;
@@ -189,9 +172,7 @@ impl Catalogue {
             if delta.names().last() != Some(name) {
                 continue;
             }
-            txn = self
-                .write_service(txn, subject, delta, replaces_sets)
-                .await?;
+            txn = self.write_service(txn, subject, delta, replaces_sets).await?;
             services.extend(service_in(&delta.after).map(|it| (subject.clone(), it.clone())));
             if let Some(before) = before.filter(|_| delta.action() == ChangeAction::Release) {
                 let owned = self.owned_beside(zone, &scope, &sets).await?.into_iter();
@@ -233,11 +214,7 @@ impl Catalogue {
             txn = self.services.check_records(txn, service).await?;
         }
         // Where the name has no records to keep, the service waits for verdicts like a new one.
-        if let Some(owners) = delta
-            .owners
-            .as_ref()
-            .filter(|_| replaces_sets || delta.unmanaged)
-        {
+        if let Some(owners) = delta.owners.as_ref().filter(|_| replaces_sets || delta.unmanaged) {
             txn = txn.put(Space::Steering, keys::owners(name), encode(owners));
         }
         Ok(txn.put_if(Space::Steering, &key, read, service))

@@ -84,8 +84,7 @@ impl Services {
     pub async fn get(&self, name: &str) -> Result<ServiceView, SteeringError> {
         let name = service_name(name)?;
         let stored = self.store.load_service(&name, Linearizable).await?;
-        self.view(stored.ok_or_else(|| SteeringError::no_service(&name))?)
-            .await
+        self.view(stored.ok_or_else(|| SteeringError::no_service(&name))?).await
     }
 
     /// Creates or replaces a service. `revision` is the one that it must have ([`Revision::ZERO`]: it must
@@ -116,9 +115,7 @@ impl Services {
         input::check_patch(&patch)?;
         until_settled(|| async {
             let current = self.load_expected(&name, revision).await?;
-            let stored = current
-                .clone()
-                .ok_or_else(|| SteeringError::no_service(&name))?;
+            let stored = current.clone().ok_or_else(|| SteeringError::no_service(&name))?;
             let document = input::patched(&stored.document, &patch)?;
             self.replace(current, parse(&name, document)?).await
         })
@@ -191,14 +188,8 @@ impl Services {
         let scope = Scope::Names([name.clone()].into());
         let current = self.store.at_names::<OwnedSets>(copy, &scope, Linearizable);
         let current = current.await?;
-        let fixed = self
-            .store
-            .at_names::<DesiredSets>(&service.zone, &scope, Stale);
-        let fixed: Vec<Desired> = fixed
-            .await?
-            .into_documents()
-            .flat_map(|it| it.records)
-            .collect();
+        let fixed = self.store.at_names::<DesiredSets>(&service.zone, &scope, Stale);
+        let fixed: Vec<Desired> = fixed.await?.into_documents().flat_map(|it| it.records).collect();
         let is_its = |key: &RecordKey| {
             may_write(service, &key.rtype) && fixed.iter().all(|it| it.key != *key)
         };
@@ -249,12 +240,7 @@ impl Services {
         let modified = self.store.commit(record(&self.store, txn)).await?;
         tracing::info!(service = %service.name, zone = %service.zone, "service set");
         let created = current.map_or(modified, |stored| stored.created);
-        self.view(Stored {
-            document: service,
-            created,
-            modified,
-        })
-        .await
+        self.view(Stored { document: service, created, modified }).await
     }
 
     /// The checks of a service that are not about what else is at its name.
@@ -266,16 +252,8 @@ impl Services {
         self.check_sites(service, before).await?;
         check_hosts_of(&self.store, service).await?;
         check_level(&self.store.member, "update_only", service.update_only)?;
-        check_level(
-            &self.store.member,
-            "max_recovery_ms",
-            service.max_recovery_ms.is_some(),
-        )?;
-        check_level(
-            &self.store.member,
-            "max_data_loss",
-            service.max_data_loss.is_some(),
-        )?;
+        check_level(&self.store.member, "max_recovery_ms", service.max_recovery_ms.is_some())?;
+        check_level(&self.store.member, "max_data_loss", service.max_data_loss.is_some())?;
         for field in service.choice_fields() {
             check_level(&self.store.member, field, true)?;
         }
@@ -326,9 +304,7 @@ impl Services {
         let at_name = Scope::Names([domain.clone()].into());
         let desired = self.store.at_names::<DesiredSets>(zone, &at_name, Stale);
         let desired = desired.await?;
-        let records = desired
-            .at(&domain)
-            .map_or(&[][..], |document| &document.records);
+        let records = desired.at(&domain).map_or(&[][..], |document| &document.records);
         if let Some(index) = record_of(&self.store, service, records).await? {
             return Err(SteeringError::Conflict(format!(
                 "{} is in the list of records of the zone; remove it there first: {LEAVE_THE_LINE}",
@@ -382,9 +358,7 @@ impl Services {
         };
         let zone = &service.zone;
         let scope = Scope::Names([name.clone()].into());
-        let current = self
-            .store
-            .at_names::<ServicesAt>(zone, &scope, Linearizable);
+        let current = self.store.at_names::<ServicesAt>(zone, &scope, Linearizable);
         let current = current.await?;
         let mut after = current.at(&name).cloned().unwrap_or_default();
         if is_there {
@@ -409,11 +383,7 @@ impl Services {
 
 /// The lines that a service names itself, by the field that does.
 fn named_lines(service: &Service) -> [(&'static str, BTreeSet<&LineCode>); 2] {
-    let overridden = service
-        .overrides
-        .values()
-        .flat_map(|it| &it.lines)
-        .flatten();
+    let overridden = service.overrides.values().flat_map(|it| &it.lines).flatten();
     [
         ("lines", service.lines.iter().flatten().collect()),
         ("overrides", overridden.map(|own| &own.line).collect()),

@@ -196,10 +196,7 @@ impl Sites {
                 .guard(Space::Steering, keys::EVACUATION, evacuation)
                 .delete(Space::Steering, keys::detected_addresses(&code));
             let text = format!("the site {code} was deleted");
-            self.store
-                .events()
-                .commit(txn, &[(EventKind::Site, text)])
-                .await?;
+            self.store.events().commit(txn, &[(EventKind::Site, text)]).await?;
             Ok(())
         })
         .await
@@ -207,10 +204,7 @@ impl Sites {
 
     /// Refuses a site that is evacuated. Returns the revision of the document that says so.
     async fn check_in_service(&self, code: &SiteCode) -> Result<Revision, SteeringError> {
-        let stored = self
-            .store
-            .load::<EvacuatedSite>(keys::EVACUATION, Stale)
-            .await?;
+        let stored = self.store.load::<EvacuatedSite>(keys::EVACUATION, Stale).await?;
         match stored.as_ref().map(|it| &it.document) {
             Some(last) if last.site == *code && !last.has_returned => {
                 Err(SteeringError::Conflict(format!(
@@ -248,10 +242,7 @@ impl Sites {
         until_settled(|| async {
             let stored = self.load(&code).await?;
             let stored = stored.ok_or_else(|| no_site(&code))?;
-            let site = Site {
-                intent: order.intent(),
-                ..stored.document.clone()
-            };
+            let site = Site { intent: order.intent(), ..stored.document.clone() };
             if site == stored.document {
                 return Ok(self.view(stored));
             }
@@ -292,16 +283,8 @@ impl Sites {
             )));
         }
         self.check_member(&site).await?;
-        check_level(
-            &self.store.member,
-            "min_healthy",
-            site.min_healthy.is_some(),
-        )?;
-        check_level(
-            &self.store.member,
-            "other_members",
-            !site.other_members.is_empty(),
-        )?;
+        check_level(&self.store.member, "min_healthy", site.min_healthy.is_some())?;
+        check_level(&self.store.member, "other_members", !site.other_members.is_empty())?;
         check_level(&self.store.member, "own_names", !site.own_names.is_empty())?;
         let before = current.as_ref().map(|it| &it.document);
         let old_host = before.and_then(|it| it.host.as_ref());
@@ -311,8 +294,7 @@ impl Sites {
         }
         let lines = site.lines.iter().map(|own| &own.line);
         let is_new = |line: &&LineCode| before.is_none_or(|it| it.priority(line).is_none());
-        self.check_site_lines(lines.filter(is_new).collect())
-            .await?;
+        self.check_site_lines(lines.filter(is_new).collect()).await?;
         let key = keys::site(&site.code);
         let mut txn = put_if(key, revision_of(&current), &site);
         if old_host.is_some() && site.host.is_none() {

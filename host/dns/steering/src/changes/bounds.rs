@@ -186,10 +186,7 @@ mod tests {
     #[test]
     fn old_large_entries_lose_their_changes_before_any_entry_goes() {
         let (small, large) = (("ann www", 1), ("ann @", 2 * LARGE_BYTES));
-        assert_eq!(
-            fates(vec![zone(0, &[small, large, large, large])], 10),
-            ["KEEK"]
-        );
+        assert_eq!(fates(vec![zone(0, &[small, large, large, large])], 10), ["KEEK"]);
         let zones = [0, 10, 20].map(|first_ms| zone(first_ms, &[small, large]));
         assert_eq!(fates(zones.into(), 30), ["KE", "KK", "KK"]);
     }
@@ -197,9 +194,6 @@ mod tests {
     #[test]
     fn small_entries_do_not_push_out_the_newest_large_one() {
         let (small, large) = (("ann www", LARGE_BYTES - 1), ("ann @", 2 * LARGE_BYTES));
-        assert_eq!(
-            fates(vec![zone(0, &[small, small, small, large])], 10),
-            ["DDKK"]
-        );
+        assert_eq!(fates(vec![zone(0, &[small, small, small, large])], 10), ["DDKK"]);
     }
 }

@@ -35,10 +35,7 @@ pub struct DeltaSet {
 
 impl DeltaSet {
     pub(crate) fn data(&self) -> RecordData {
-        RecordData {
-            ttl: self.ttl.seconds(),
-            values: self.values.clone(),
-        }
+        RecordData { ttl: self.ttl.seconds(), values: self.values.clone() }
     }
 }
 
@@ -54,11 +51,7 @@ pub enum DeltaState {
 
 impl DeltaState {
     pub(crate) fn of_set(set: &Desired) -> Self {
-        Self::Set(DeltaSet {
-            ttl: set.ttl,
-            values: set.values.clone(),
-            adopt: set.adopt,
-        })
+        Self::Set(DeltaSet { ttl: set.ttl, values: set.values.clone(), adopt: set.adopt })
     }
 
     /// The record set with this key, if it is the state of one.
@@ -129,13 +122,7 @@ impl Delta {
         before: Option<DeltaState>,
         after: Option<DeltaState>,
     ) -> Self {
-        Self {
-            subject,
-            before,
-            after,
-            unmanaged: false,
-            owners: None,
-        }
+        Self { subject, before, after, unmanaged: false, owners: None }
     }
 
     /// What it does.

@@ -58,9 +58,7 @@ impl ChangeLog {
         let limit = checked_limit(filter.limit)?;
         let name = filter.name.as_deref().filter(|it| !it.is_empty());
         let name = name.map(|it| DomainName::in_zone(it, &self.zone));
-        let name = name
-            .transpose()
-            .map_err(|why| SteeringError::invalid("name", why))?;
+        let name = name.transpose().map_err(|why| SteeringError::invalid("name", why))?;
         let author = filter.author.as_deref().filter(|it| !it.is_empty());
         let before = filter.before.map_or(Revision::LATEST, Revision);
         let (mut entries, mut next) = (Vec::<ChangeSummary>::new(), None);
@@ -78,12 +76,7 @@ impl ChangeLog {
             }
             entries.push(loaded.summary(changes));
         }
-        Ok(ChangeList {
-            zone: self.zone.clone(),
-            entries,
-            next,
-            earliest_ms: self.earliest_ms()?,
-        })
+        Ok(ChangeList { zone: self.zone.clone(), entries, next, earliest_ms: self.earliest_ms()? })
     }
 
     /// An entry, and a page of its changes.
@@ -98,11 +91,7 @@ impl ChangeLog {
             }
             skip = skip.saturating_sub(range.count);
         }
-        Ok(ChangeDiff {
-            zone: self.zone.clone(),
-            entry: loaded.summary(Vec::new()),
-            changes,
-        })
+        Ok(ChangeDiff { zone: self.zone.clone(), entry: loaded.summary(Vec::new()), changes })
     }
 
     /// What a revert has to change now. Fails unless all that it goes back over is kept.
@@ -170,11 +159,7 @@ impl ChangeLog {
             let record = self.state.get(Space::Steering, &key)?;
             Some((key, record))
         });
-        Ok(Loaded {
-            id: record.created.0,
-            parts: parts.collect(),
-            entry,
-        })
+        Ok(Loaded { id: record.created.0, parts: parts.collect(), entry })
     }
 }
 
@@ -244,12 +229,7 @@ pub(crate) struct DesiredState<'a> {
 
 impl<'a> DesiredState<'a> {
     pub(crate) fn new(state: &'a State, zone: &'a ZoneName) -> Self {
-        Self {
-            state,
-            zone,
-            name: None,
-            sets: BTreeMap::new(),
-        }
+        Self { state, zone, name: None, sets: BTreeMap::new() }
     }
 
     pub(crate) fn of(

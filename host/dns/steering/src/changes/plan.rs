@@ -169,12 +169,7 @@ impl RevertPlan {
             }
             deltas.push(delta);
         }
-        Ok(Self {
-            zone: zone.clone(),
-            target,
-            deltas,
-            conflicts,
-        })
+        Ok(Self { zone: zone.clone(), target, deltas, conflicts })
     }
 
     /// How much it changes.
@@ -199,10 +194,7 @@ impl RevertPlan {
         let page = page.skip(query.offset.unwrap_or(0));
         let changes = page
             .take(checked_limit(query.limit)?)
-            .map(|(delta, conflict)| DeltaView {
-                conflict,
-                ..delta.into()
-            });
+            .map(|(delta, conflict)| DeltaView { conflict, ..delta.into() });
         Ok(RevertPreview {
             zone: self.zone.clone(),
             entry: self.target.entry(),

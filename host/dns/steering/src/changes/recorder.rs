@@ -70,10 +70,7 @@ impl Recorder {
 
     /// For a new list of all record sets.
     pub fn replacement(store: &SteeringStore) -> Self {
-        Self {
-            kind: ChangeKind::Replacement,
-            ..Self::new(store)
-        }
+        Self { kind: ChangeKind::Replacement, ..Self::new(store) }
     }
 
     /// For the writes that carry out a plan.
@@ -160,11 +157,7 @@ impl Recorder {
             complete: false,
             parts: Vec::new(),
         };
-        OpenEntry {
-            key: new_key(zone, at_ms),
-            entry,
-            bytes: Some(0),
-        }
+        OpenEntry { key: new_key(zone, at_ms), entry, bytes: Some(0) }
     }
 
     fn kind_of(&self, entry: &StoredChange, has_service: bool) -> ChangeKind {

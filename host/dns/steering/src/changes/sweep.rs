@@ -146,11 +146,7 @@ async fn carry_out(
         }
         // A large change may still be adding parts, which would be left without their entry.
         let modified = state.get(Space::Steering, &held.key).map(|it| it.modified);
-        txn = txn.guard(
-            Space::Steering,
-            held.key.clone(),
-            modified.unwrap_or_default(),
-        );
+        txn = txn.guard(Space::Steering, held.key.clone(), modified.unwrap_or_default());
         if txn.ops.len() >= STEP_KEYS {
             store.commit(std::mem::take(&mut txn)).await?;
         }

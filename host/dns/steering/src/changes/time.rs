@@ -110,9 +110,7 @@ fn date_and_time(text: &str, today: NaiveDate) -> Option<NaiveDateTime> {
 /// Separates the time zone at the end of a text, if it has one.
 fn split_clock(text: &str) -> (&str, Option<Clock>) {
     let word = text.rfind(' ');
-    let sign = text
-        .rfind(['+', '-'])
-        .filter(|at| text[..*at].contains(':'));
+    let sign = text.rfind(['+', '-']).filter(|at| text[..*at].contains(':'));
     let letter = text.strip_suffix(['Z', 'z']).map(str::len);
     let mut places = [word, sign, letter].into_iter().flatten();
     let found = places.find_map(|at| Some((at, Clock::parse(text[at..].trim())?)));
@@ -157,14 +155,8 @@ impl Clock {
     /// None if its clocks have shown this time twice, or never.
     fn ms_of(self, local: NaiveDateTime) -> Option<i64> {
         Some(match self {
-            Self::Offset(offset) => offset
-                .from_local_datetime(&local)
-                .single()?
-                .timestamp_millis(),
-            Self::Named(zone) => zone
-                .from_local_datetime(&local)
-                .single()?
-                .timestamp_millis(),
+            Self::Offset(offset) => offset.from_local_datetime(&local).single()?.timestamp_millis(),
+            Self::Named(zone) => zone.from_local_datetime(&local).single()?.timestamp_millis(),
         })
     }
 }
@@ -205,11 +197,7 @@ mod tests {
             "@1772379000",
             "1772379000000",
         ] {
-            assert_eq!(
-                read(text, "Asia/Shanghai"),
-                "2026-03-01T15:30:00.000Z",
-                "{text}"
-            );
+            assert_eq!(read(text, "Asia/Shanghai"), "2026-03-01T15:30:00.000Z", "{text}");
         }
         assert_eq!(read("0:30", "Asia/Shanghai"), "2026-03-01T16:30:00.000Z");
         assert_eq!(read("2026-03-01", ""), "2026-03-01T00:00:00.000Z");

@@ -114,8 +114,7 @@ fn set_deltas(sides: [Option<DesiredSets>; 2]) -> Vec<Delta> {
 /// The record sets at a name, by their keys.
 pub(crate) fn states_of(document: Option<DesiredSets>) -> BTreeMap<RecordKey, DeltaState> {
     let sets = document.iter().flat_map(|it| &it.records);
-    sets.map(|set| (set.key.clone(), DeltaState::of_set(set)))
-        .collect()
+    sets.map(|set| (set.key.clone(), DeltaState::of_set(set))).collect()
 }
 
 /// A service that moves to another zone is deleted in one history, and created in the other.

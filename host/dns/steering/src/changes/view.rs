@@ -176,10 +176,7 @@ fn text(state: &DeltaState, other: Option<&DeltaState>) -> String {
     }
     let (own, other) = (document(state), other.map_or(Value::Null, document));
     let objects = [&own, &other].into_iter().filter_map(Value::as_object);
-    let fields: BTreeSet<&str> = objects
-        .flat_map(|it| it.keys())
-        .map(String::as_str)
-        .collect();
+    let fields: BTreeSet<&str> = objects.flat_map(|it| it.keys()).map(String::as_str).collect();
     let differing = fields
         .into_iter()
         .filter(|field| !["name", "zone"].contains(field) && own[*field] != other[*field]);

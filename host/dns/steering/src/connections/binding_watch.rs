@@ -20,11 +20,7 @@ pub struct BindingWatch {
 impl BindingWatch {
     /// Watches the binding `name`, which was read at `revision`.
     pub fn new(member: &Member, name: &BindingName, revision: Revision) -> Self {
-        Self {
-            member: member.clone(),
-            key: keys::binding(name),
-            revision,
-        }
+        Self { member: member.clone(), key: keys::binding(name), revision }
     }
 
     /// The result of `work`; none if it was dropped, because the binding has another revision or is gone.

@@ -44,11 +44,7 @@ pub struct ProviderCalls {
 impl ProviderCalls {
     /// The error of a failed call, with the binding and the name of the call.
     pub fn failed(&self, call: &'static str, error: ProviderError) -> SteeringError {
-        SteeringError::Provider {
-            binding: self.binding.clone(),
-            call,
-            error,
-        }
+        SteeringError::Provider { binding: self.binding.clone(), call, error }
     }
 
     /// Reads a zone, or some of its names.
@@ -113,10 +109,7 @@ impl ProviderCalls {
             return admitted.ok_or_else(|| ProviderError::Transient(ticket.give_way()));
         }
         let leader = leaders_quota::wait(&self.watch.member, &self.binding, &pacer.quotas);
-        let admitted = timeout(
-            PLAN_WAITS,
-            pacer.admit_after(Priority::Plan, requests, leader),
-        );
+        let admitted = timeout(PLAN_WAITS, pacer.admit_after(Priority::Plan, requests, leader));
         admitted.await.map_err(|_| ProviderError::Throttled {
             message: "what is left of the provider's quota is kept for failovers; try again later"
                 .to_owned(),
@@ -183,8 +176,7 @@ impl ProviderCalls {
             self.queue.heed(error);
         }
         let outcome = answer.as_ref().err().map_or("ok", ProviderError::kind);
-        self.meter
-            .called(&self.binding, call, outcome, began.elapsed());
+        self.meter.called(&self.binding, call, outcome, began.elapsed());
         answer
     }
 }
@@ -222,8 +214,7 @@ impl DnsProvider for ProviderCalls {
         name: Option<&DomainName>,
         cursor: Option<&str>,
     ) -> Result<RecordPage, ProviderError> {
-        self.paced("read", self.provider.read(zone, name, cursor))
-            .await
+        self.paced("read", self.provider.read(zone, name, cursor)).await
     }
 
     async fn normalize(
@@ -235,8 +226,7 @@ impl DnsProvider for ProviderCalls {
         let ticket = Ticket::current();
         let account = self.queue.pacer.quotas.account(ticket.priority, 0);
         let normalized = self.provider.normalize(zone, desired);
-        self.in_turn("normalize", &ticket, account, normalized)
-            .await
+        self.in_turn("normalize", &ticket, account, normalized).await
     }
 
     async fn apply(

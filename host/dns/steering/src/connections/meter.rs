@@ -32,11 +32,7 @@ impl CallMeter {
     }
 
     pub(crate) fn called(&self, binding: &BindingName, call: &str, outcome: &str, took: Duration) {
-        self.calls
-            .with_label_values(&[binding.as_str(), call, outcome])
-            .inc();
-        self.call_seconds
-            .with_label_values(&[binding.as_str(), call])
-            .observe(took.as_secs_f64());
+        self.calls.with_label_values(&[binding.as_str(), call, outcome]).inc();
+        self.call_seconds.with_label_values(&[binding.as_str(), call]).observe(took.as_secs_f64());
     }
 }

@@ -102,10 +102,7 @@ fn connect_with(
         .filter(|ask| ask.token.is_none())
         .map(|ask| ask.name.as_str())
         .collect();
-    if let Some(unknown) = credentials
-        .keys()
-        .find(|given| !declared.contains(&given.as_str()))
-    {
+    if let Some(unknown) = credentials.keys().find(|given| !declared.contains(&given.as_str())) {
         let known = match declared.as_slice() {
             [] => "it uses none".to_owned(),
             names => format!("it uses {}", names.join(", ")),
@@ -176,21 +173,14 @@ fn refuse(at: String, message: String) -> ConnectError {
 fn missing(plugins: &Plugins, name: &str) -> ConnectError {
     let known = plugins.list();
     let status = known.iter().find(|status| status.name == name);
-    if let Some(PluginStatus {
-        state: PluginState::Compiling,
-        compiling_ms,
-        ..
-    }) = status
-    {
+    if let Some(PluginStatus { state: PluginState::Compiling, compiling_ms, .. }) = status {
         return ConnectError::Compiling {
             plugin: name.to_owned(),
             seconds: compiling_ms.unwrap_or_default() / 1_000,
         };
     }
     if plugins.is_awaited(name) {
-        return ConnectError::Awaited {
-            plugin: name.to_owned(),
-        };
+        return ConnectError::Awaited { plugin: name.to_owned() };
     }
     let reason = match status {
         Some(status) => format!(
@@ -237,15 +227,9 @@ impl DnsProvider for PluginProvider {
         let page = self.plugin.zones(cursor).await.map_err(reading)?;
         let zones = page.zones.into_iter().map(|zone| {
             let name = ZoneName::parse(&zone.name).map_err(nonsense)?;
-            Ok(Zone {
-                name,
-                min_ttl: zone.min_ttl,
-            })
+            Ok(Zone { name, min_ttl: zone.min_ttl })
         });
-        Ok(ZonePage {
-            zones: zones.collect::<Result<_, _>>()?,
-            next: page.next,
-        })
+        Ok(ZonePage { zones: zones.collect::<Result<_, _>>()?, next: page.next })
     }
 
     async fn lines(&self, zone: &ZoneName) -> Result<Vec<Line>, ProviderError> {
@@ -254,10 +238,7 @@ impl DnsProvider for PluginProvider {
             .into_iter()
             .map(|line| {
                 let code = LineCode::parse(&line.code).map_err(nonsense)?;
-                Ok(Line {
-                    code,
-                    label: line.label,
-                })
+                Ok(Line { code, label: line.label })
             })
             .collect::<Result<_, ProviderError>>()?;
         self.line_map.add_lines(&mut lines);
@@ -275,17 +256,9 @@ impl DnsProvider for PluginProvider {
         let page = page.map_err(reading)?;
         let read = page.sets.len();
         // We never write a key that does not parse, so such a record set belongs to somebody else.
-        let sets: Vec<RecordSet> = page
-            .sets
-            .into_iter()
-            .filter_map(|set| from_plugin(set).ok())
-            .collect();
-        Ok(RecordPage {
-            foreign: read - sets.len(),
-            sets,
-            total: page.total,
-            next: page.next,
-        })
+        let sets: Vec<RecordSet> =
+            page.sets.into_iter().filter_map(|set| from_plugin(set).ok()).collect();
+        Ok(RecordPage { foreign: read - sets.len(), sets, total: page.total, next: page.next })
     }
 
     async fn normalize(
@@ -355,13 +328,9 @@ fn provider_error(error: sandbox::ProviderError) -> ProviderError {
         Theirs::Conflict(text) => ProviderError::Conflict(text),
         Theirs::Invalid(text) => ProviderError::Invalid(text),
         Theirs::Quota(text) => ProviderError::Quota(text),
-        Theirs::Throttled {
-            message,
-            retry_after,
-        } => ProviderError::Throttled {
-            message,
-            retry_after,
-        },
+        Theirs::Throttled { message, retry_after } => {
+            ProviderError::Throttled { message, retry_after }
+        }
         Theirs::Transient(text) => ProviderError::Transient(text),
         Theirs::Unsupported(text) => ProviderError::Unsupported(text),
         Theirs::UnknownOutcome(text) => ProviderError::UnknownOutcome(text),
@@ -404,10 +373,7 @@ fn from_plugin(set: sandbox::RecordSet) -> Result<RecordSet, InvalidValue> {
     });
     Ok(RecordSet {
         key,
-        data: RecordData {
-            ttl: set.ttl,
-            values: values.collect(),
-        },
+        data: RecordData { ttl: set.ttl, values: values.collect() },
         comment: set.comment,
         handle: set.handle,
         extras: set.extras,

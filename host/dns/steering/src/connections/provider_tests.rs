@@ -72,10 +72,7 @@ impl Run {
     }
 
     fn view(&self) -> ProviderTest {
-        ProviderTest {
-            calls: self.calls.load(Relaxed),
-            ..self.view.lock().0.clone()
-        }
+        ProviderTest { calls: self.calls.load(Relaxed), ..self.view.lock().0.clone() }
     }
 }
 

@@ -36,10 +36,7 @@ const FAILOVER_SLOTS: usize = 4;
 /// step.
 pub fn backoff(options: &SteeringOptions, failures: u32) -> Duration {
     let doublings = failures.saturating_sub(1).min(20);
-    let full = options
-        .backoff_min_ms
-        .saturating_mul(1 << doublings)
-        .min(options.backoff_max_ms);
+    let full = options.backoff_min_ms.saturating_mul(1 << doublings).min(options.backoff_max_ms);
     Duration::from_millis(rand::rng().random_range(full / 2..=full))
 }
 
@@ -108,14 +105,8 @@ impl BindingQueue {
         priority: Priority,
     ) -> Result<SemaphorePermit<'_>, Postponed> {
         // The semaphore is never closed, so this never happens. A pause of no length would do no harm.
-        let closed = |_| Postponed {
-            until: Instant::now(),
-            reason: "stopping".to_owned(),
-        };
-        let slot = self.slots[priority as usize]
-            .acquire()
-            .await
-            .map_err(closed)?;
+        let closed = |_| Postponed { until: Instant::now(), reason: "stopping".to_owned() };
+        let slot = self.slots[priority as usize].acquire().await.map_err(closed)?;
         let mut state = self.state.lock();
         if state.revision != revision {
             state.revision = revision;
@@ -194,18 +185,11 @@ impl BindingQueue {
 
     /// Remembers how long the provider asks not to be called.
     pub fn heed(&self, error: &ProviderError) {
-        if let ProviderError::Throttled {
-            message,
-            retry_after: Some(wait),
-        } = error
-        {
+        if let ProviderError::Throttled { message, retry_after: Some(wait) } = error {
             let mut state = self.state.lock();
             let until = Instant::now() + LONGEST_WAIT.min(*wait);
             if state.asked.as_ref().is_none_or(|asked| asked.until < until) {
-                state.asked = Some(Postponed {
-                    until,
-                    reason: message.clone(),
-                });
+                state.asked = Some(Postponed { until, reason: message.clone() });
             }
         }
     }
@@ -217,14 +201,8 @@ impl BindingQueue {
         let mut state = self.state.lock();
         state.failures += 1;
         let own = Instant::now() + backoff(options, state.failures);
-        let until = state
-            .asked
-            .as_ref()
-            .map_or(own, |asked| asked.until.max(own));
-        state.paused = Some(Postponed {
-            until,
-            reason: error.to_string(),
-        });
+        let until = state.asked.as_ref().map_or(own, |asked| asked.until.max(own));
+        state.paused = Some(Postponed { until, reason: error.to_string() });
     }
 
     /// Ends the pause, because the provider answers.
@@ -256,11 +234,7 @@ mod tests {
     use super::*;
 
     fn options() -> SteeringOptions {
-        SteeringOptions {
-            backoff_min_ms: 100,
-            backoff_max_ms: 1_000,
-            ..Default::default()
-        }
+        SteeringOptions { backoff_min_ms: 100, backoff_max_ms: 1_000, ..Default::default() }
     }
 
     #[test]
@@ -276,13 +250,7 @@ mod tests {
         let queue = BindingQueue::new(&options());
         assert!(queue.enter(Revision(1), Priority::Change).await.is_ok());
         let retry_after = Some(Duration::from_secs(30));
-        queue.pause(
-            &options(),
-            &ProviderError::Throttled {
-                message: "slow".into(),
-                retry_after,
-            },
-        );
+        queue.pause(&options(), &ProviderError::Throttled { message: "slow".into(), retry_after });
         tokio::time::advance(Duration::from_secs(29)).await;
         assert!(queue.enter(Revision(1), Priority::Change).await.is_err());
         assert!(queue.enter(Revision(1), Priority::Failover).await.is_ok());

@@ -32,12 +32,7 @@ pub(super) struct Resolution {
 
 impl Resolution {
     pub(super) fn new(host: DomainName) -> Self {
-        Self {
-            host,
-            last: BTreeMap::new(),
-            has_failed: false,
-            pause: RETRY,
-        }
+        Self { host, last: BTreeMap::new(), has_failed: false, pause: RETRY }
     }
 
     /// The time until the next lookup.
@@ -87,9 +82,7 @@ impl Resolution {
             found.extend(leaving);
             if !found.is_empty() {
                 let old = before.known.get(&family).cloned();
-                after
-                    .known
-                    .insert(family, settle(old, Ok(found), 1, now_ms));
+                after.known.insert(family, settle(old, Ok(found), 1, now_ms));
             }
         }
         after.host = Some(self.host.clone());

@@ -49,23 +49,14 @@ impl Current {
     /// Reads the sources. It merges their networks again only if those or their priorities have changed.
     pub(crate) fn next(&self, state: &State) -> Self {
         let (sources, unreadable) = Self::sources_in(state);
-        let basis = Vec::from_iter(
-            sources
-                .iter()
-                .filter_map(|(name, Stored { document, .. })| {
-                    Some((name.clone(), document.priority, document.data.clone()?))
-                }),
-        );
+        let basis = Vec::from_iter(sources.iter().filter_map(|(name, Stored { document, .. })| {
+            Some((name.clone(), document.priority, document.data.clone()?))
+        }));
         let merged = match basis == self.merged.basis {
             true => Arc::clone(&self.merged),
             false => Arc::new(Merged::new(basis, state)),
         };
-        Self {
-            revision: state.revision(),
-            sources,
-            unreadable,
-            merged,
-        }
+        Self { revision: state.revision(), sources, unreadable, merged }
     }
 
     /// The sources that can be read, and the others.
@@ -76,14 +67,7 @@ impl Current {
             match decode::<Source>(&key, &record.value) {
                 Ok(document) => {
                     let (created, modified) = (record.created, record.modified);
-                    sources.insert(
-                        name,
-                        Stored {
-                            document,
-                            created,
-                            modified,
-                        },
-                    );
+                    sources.insert(name, Stored { document, created, modified });
                 }
                 Err(error) => unreadable.push((name, error.to_string())),
             }
@@ -97,15 +81,11 @@ impl Current {
     }
 
     pub(crate) fn troubles(&self) -> Vec<Trouble> {
-        let lost = self
-            .unreadable
-            .iter()
-            .chain(&self.merged.damaged)
-            .map(|(name, reason)| {
-                let message =
-                    format!("the networks of the line source {name} are not in force: {reason}");
-                Trouble::new(TroubleKind::LineData, name, message)
-            });
+        let lost = self.unreadable.iter().chain(&self.merged.damaged).map(|(name, reason)| {
+            let message =
+                format!("the networks of the line source {name} are not in force: {reason}");
+            Trouble::new(TroubleKind::LineData, name, message)
+        });
         let sources = self.sources.iter();
         let waiting = sources.filter_map(|(name, stored)| stored.document.trouble(name));
         lost.chain(waiting).collect()
@@ -129,51 +109,33 @@ impl Merged {
                 Err(reason) => damaged.push((name.clone(), reason)),
             }
         }
-        let (table, overruled) = merge(&Vec::from_iter(
-            in_force.values().map(SourceInForce::ranked),
-        ));
+        let (table, overruled) =
+            merge(&Vec::from_iter(in_force.values().map(SourceInForce::ranked)));
         for (source, overruled) in in_force.values_mut().zip(overruled) {
             source.overruled = overruled;
         }
-        tracing::info!(
-            sources = in_force.len(),
-            ranges = table.range_count(),
-            "line data loaded"
-        );
-        Self {
-            basis,
-            in_force,
-            damaged,
-            table: Arc::new(table),
-        }
+        tracing::info!(sources = in_force.len(), ranges = table.range_count(), "line data loaded");
+        Self { basis, in_force, damaged, table: Arc::new(table) }
     }
 
     pub(crate) fn matches(&self, address: IpAddr) -> Vec<LineMatch> {
         let sources = self.in_force.iter();
-        LineMatch::all(
-            sources.map(|(name, it)| (name.as_str(), it.ranked())),
-            address,
-        )
+        LineMatch::all(sources.map(|(name, it)| (name.as_str(), it.ranked())), address)
     }
 }
 
 impl SourceInForce {
     fn ranked(&self) -> RankedNetworks<'_> {
-        RankedNetworks {
-            priority: self.priority,
-            networks: &self.networks,
-        }
+        RankedNetworks { priority: self.priority, networks: &self.networks }
     }
 }
 
 fn load(version: &Version, state: &State) -> Result<PackedNetworks, String> {
-    let chunks = version
-        .keys()
-        .filter_map(|key| Some(state.get(SPACE, &key)?.value));
+    let chunks = version.keys().filter_map(|key| Some(state.get(SPACE, &key)?.value));
     let bytes = Vec::from_iter(chunks).concat();
     if digest(&bytes) != version.digest {
         return Err(
-            "they are damaged in the store; delete the source, and import it again".to_owned(),
+            "they are damaged in the store; delete the source, and import it again".to_owned()
         );
     }
     PackedNetworks::parse(bytes).map_err(|error| error.to_string())

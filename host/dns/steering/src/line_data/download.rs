@@ -29,11 +29,7 @@ pub struct DownloadOptions {
 
 impl Default for DownloadOptions {
     fn default() -> Self {
-        Self {
-            timeout_ms: 300_000,
-            extra_ca_file: None,
-            private_networks: None,
-        }
+        Self { timeout_ms: 300_000, extra_ca_file: None, private_networks: None }
     }
 }
 
@@ -48,10 +44,7 @@ impl Downloader {
     /// Checks the options, and reads the certificates.
     pub fn new(options: DownloadOptions) -> Result<Self, SetupError> {
         if options.timeout_ms == 0 {
-            return Err(SetupError::option(
-                "downloads.timeout_ms",
-                "is 0; write 1 or more",
-            ));
+            return Err(SetupError::option("downloads.timeout_ms", "is 0; write 1 or more"));
         }
         Ok(Self {
             outbound: Outbound::new(options.extra_ca_file.as_deref())?,
@@ -68,15 +61,8 @@ impl Downloader {
         options: ReadOptions,
     ) -> Result<PackedNetworks, String> {
         let file = async { self.body(self.get(url, allow_private).await?).await };
-        let overdue = |_| {
-            format!(
-                "not done within {:?} (`downloads.timeout_ms`)",
-                self.timeout
-            )
-        };
-        let file = tokio::time::timeout(self.timeout, file)
-            .await
-            .map_err(overdue)??;
+        let overdue = |_| format!("not done within {:?} (`downloads.timeout_ms`)", self.timeout);
+        let file = tokio::time::timeout(self.timeout, file).await.map_err(overdue)??;
         let read = crate::line_data::reader::read(options, file).await;
         let read = read.map_err(|_| "the file cannot be read".to_owned())?;
         read.map_err(|error| match error.row() {
@@ -89,11 +75,8 @@ impl Downloader {
 
     /// Follows redirects, by which most publishers hand out their files. Each target is checked like the first.
     async fn get(&self, mut url: Url, allow_private: bool) -> Result<Response, String> {
-        let reach = Reach {
-            family: None,
-            private: allow_private,
-            networks: self.private_networks.clone(),
-        };
+        let reach =
+            Reach { family: None, private: allow_private, networks: self.private_networks.clone() };
         let client = self.outbound.client(reach.clone(), self.timeout);
         let client = client.map_err(|error| error.to_string())?;
         for _ in 0..=MAX_REDIRECTS {
@@ -104,10 +87,7 @@ impl Downloader {
             if status == reqwest::StatusCode::OK {
                 return Ok(response);
             }
-            let target = response
-                .headers()
-                .get(LOCATION)
-                .filter(|_| status.is_redirection());
+            let target = response.headers().get(LOCATION).filter(|_| status.is_redirection());
             let Some(target) = target.and_then(|it| url.join(it.to_str().ok()?).ok()) else {
                 return Err(format!("the server answers {status}"));
             };
@@ -121,11 +101,7 @@ impl Downloader {
 
     async fn body(&self, mut response: Response) -> Result<Vec<u8>, String> {
         let mut file = Vec::new();
-        while let Some(chunk) = response
-            .chunk()
-            .await
-            .map_err(|error| why(error, self.timeout))?
-        {
+        while let Some(chunk) = response.chunk().await.map_err(|error| why(error, self.timeout))? {
             if file.len() + chunk.len() > MAX_FILE_BYTES {
                 return Err(format!("it is larger than {} MiB", MAX_FILE_BYTES >> 20));
             }

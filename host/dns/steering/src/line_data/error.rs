@@ -30,10 +30,7 @@ pub enum LineDataError {
 
 impl LineDataError {
     pub(crate) fn invalid(at: impl ToString, message: impl ToString) -> Self {
-        Self::Invalid {
-            at: at.to_string(),
-            message: message.to_string(),
-        }
+        Self::Invalid { at: at.to_string(), message: message.to_string() }
     }
 }
 

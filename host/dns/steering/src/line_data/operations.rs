@@ -151,9 +151,7 @@ impl LineData {
     ) -> Result<LineSourceView, LineDataError> {
         check_name(name)?;
         let options = read_options(import.line.as_ref(), import.invert)?;
-        let networks = crate::line_data::reader::read(options, file)
-            .await
-            .map_err(abnormal)?;
+        let networks = crate::line_data::reader::read(options, file).await.map_err(abnormal)?;
         let networks = networks.map_err(|error| LineDataError::invalid("body", error))?;
         let version = Version::of(&networks, now_ms());
         if version.count() == 0 {
@@ -171,11 +169,7 @@ impl LineData {
             Ok(Some(source))
         };
         change(&self.member, name, Some((&version, &networks)), decide).await?;
-        tracing::info!(
-            source = name,
-            networks = version.count(),
-            "line data imported"
-        );
+        tracing::info!(source = name, networks = version.count(), "line data imported");
         self.get(name).await
     }
 
@@ -192,15 +186,13 @@ impl LineData {
     pub async fn accept(&self, name: &str) -> Result<LineSourceView, LineDataError> {
         let accept =
             |source: &mut Source| source.held.take().map(|it| source.switch_to(it)).is_some();
-        self.edit(name, accept, "has no download that is held")
-            .await
+        self.edit(name, accept, "has no download that is held").await
     }
 
     /// Drops a held download. The next one is judged like any other.
     pub async fn discard(&self, name: &str) -> Result<LineSourceView, LineDataError> {
         let discard = |source: &mut Source| source.held.take().is_some();
-        self.edit(name, discard, "has no download that is held")
-            .await
+        self.edit(name, discard, "has no download that is held").await
     }
 
     /// Deletes a source with its networks.
@@ -228,9 +220,7 @@ impl LineData {
             let mut source = old.ok_or_else(|| LineDataError::NotFound(name.to_owned()))?;
             match edit(&mut source) {
                 true => Ok(Some(source)),
-                false => Err(LineDataError::Conflict(format!(
-                    "the line source {name} {lack}"
-                ))),
+                false => Err(LineDataError::Conflict(format!("the line source {name} {lack}"))),
             }
         };
         change(&self.member, name, None, decide).await?;
@@ -279,10 +269,7 @@ impl LineData {
         let sealed = match old.filter(is_same) {
             Some(old) => old.sealed.clone(),
             None if url.path() == "/set" && url.query().is_none() => {
-                return Err(LineDataError::invalid(
-                    "url",
-                    "is masked; give the whole URL",
-                ));
+                return Err(LineDataError::invalid("url", "is masked; give the whole URL"));
             }
             None => BASE64.encode(self.key()?.seal(&context(name), url.as_str().as_bytes())),
         };

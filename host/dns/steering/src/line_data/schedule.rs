@@ -39,9 +39,7 @@ impl LineData {
         let current = self.current();
         for (name, stored) in &current.sources {
             let source = &stored.document;
-            let is_due = source
-                .next_download_ms()
-                .is_some_and(|due_ms| due_ms <= now_ms());
+            let is_due = source.next_download_ms().is_some_and(|due_ms| due_ms <= now_ms());
             if let Some(subscription) = source.subscription.as_ref().filter(|_| is_due) {
                 self.download(downloader, name, subscription).await?;
                 self.refresh(Consistency::Linearizable).await?;
@@ -57,25 +55,15 @@ impl LineData {
         name: &str,
         subscription: &Subscription,
     ) -> Result<(), LineDataError> {
-        let options = ReadOptions {
-            line: subscription.line.clone(),
-            invert: subscription.invert,
-        };
+        let options = ReadOptions { line: subscription.line.clone(), invert: subscription.invert };
         let networks = match self.unseal(name, subscription) {
-            Ok(url) => {
-                downloader
-                    .networks(url, subscription.allow_private, options)
-                    .await
-            }
+            Ok(url) => downloader.networks(url, subscription.allow_private, options).await,
             Err(error) => Err(error.to_string()),
         };
         let reason = match networks {
             Ok(networks) => {
                 let version = Version::of(&networks, now_ms());
-                match self
-                    .record(name, subscription, Ok((&version, &networks)))
-                    .await
-                {
+                match self.record(name, subscription, Ok((&version, &networks))).await {
                     Ok(()) => return Ok(()),
                     Err(error) => format!("its networks cannot be stored: {error}"),
                 }
@@ -94,9 +82,7 @@ impl LineData {
     ) -> Result<(), LineDataError> {
         let decide = |mut source: Option<Source>, _: Revision| {
             // An operator may have deleted the source meanwhile, or given it another URL.
-            let same = source
-                .as_mut()
-                .filter(|it| it.subscription.as_ref() == Some(subscription));
+            let same = source.as_mut().filter(|it| it.subscription.as_ref() == Some(subscription));
             if let Some(source) = same {
                 let result = result.map(|(version, _)| version.clone());
                 source.downloaded(result.map_err(str::to_owned), now_ms());
@@ -132,17 +118,12 @@ pub(crate) async fn sweep(
     }
     let versions = sources.values().flat_map(|it| it.document.versions());
     let named = BTreeSet::from_iter(versions.flat_map(Version::keys));
-    let all = state
-        .range(SPACE, CHUNKS, "")
-        .map(|(key, _)| key.to_string());
-    let (abandoned, new): (BTreeSet<_>, _) = all
-        .filter(|key| !named.contains(key))
-        .partition(|key| suspects.contains(key));
+    let all = state.range(SPACE, CHUNKS, "").map(|(key, _)| key.to_string());
+    let (abandoned, new): (BTreeSet<_>, _) =
+        all.filter(|key| !named.contains(key)).partition(|key| suspects.contains(key));
     *suspects = new;
     if !abandoned.is_empty() {
-        let txn = abandoned
-            .into_iter()
-            .fold(Txn::new(), |txn, key| txn.delete(SPACE, key));
+        let txn = abandoned.into_iter().fold(Txn::new(), |txn, key| txn.delete(SPACE, key));
         member.txn(txn).await?;
     }
     Ok(())

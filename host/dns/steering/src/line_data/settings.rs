@@ -16,10 +16,8 @@ impl LineData {
         let mut all = Vec::new();
         for (name, stored) in documents.list::<Source>(SOURCES, Linearizable).await? {
             let source = stored?.document;
-            let mut spec = LineSourceSpec {
-                priority: source.priority,
-                ..LineSourceSpec::default()
-            };
+            let mut spec =
+                LineSourceSpec { priority: source.priority, ..LineSourceSpec::default() };
             if let Some(it) = source.subscription {
                 let url = self.unseal(&name, &it);
                 spec.url = Some(url.map_or_else(|_| "set".to_owned(), String::from));
@@ -36,14 +34,7 @@ impl LineSourceSpec {
     /// The fields of a request that gives these settings, without defaults.
     pub fn fields(self) -> Map<String, Value> {
         // Without `..`, so that a new field cannot be forgotten here.
-        let Self {
-            priority,
-            url,
-            interval_ms,
-            allow_private,
-            line,
-            invert,
-        } = self;
+        let Self { priority, url, interval_ms, allow_private, line, invert } = self;
         let fields = [
             ("priority", json!(priority)),
             ("url", json!(url)),
@@ -52,9 +43,7 @@ impl LineSourceSpec {
             ("line", json!(line)),
             ("invert", json!(invert)),
         ];
-        let given = fields
-            .into_iter()
-            .filter(|(_, it)| !it.is_null() && *it != false);
+        let given = fields.into_iter().filter(|(_, it)| !it.is_null() && *it != false);
         given.map(|(key, it)| (key.to_owned(), it)).collect()
     }
 }

@@ -157,19 +157,13 @@ impl Source {
         }
         let lost = (0..2).find(|&it| new.networks[it] == 0 && old.networks[it] > 0)?;
         let (family, before) = (["IPv4", "IPv6"][lost], old.networks[lost]);
-        Some(format!(
-            "the number of {family} networks falls from {before} to 0"
-        ))
+        Some(format!("the number of {family} networks falls from {before} to 0"))
     }
 
     /// Puts networks in force. If they are so already, the stored chunks stay.
     pub(crate) fn switch_to(&mut self, new: Version) {
         self.held = None;
-        if self
-            .data
-            .as_ref()
-            .is_none_or(|old| old.digest != new.digest)
-        {
+        if self.data.as_ref().is_none_or(|old| old.digest != new.digest) {
             self.data = Some(new);
         }
     }
@@ -181,10 +175,7 @@ impl Source {
             reason: reason.clone(),
             since_ms: before.map_or(now_ms, |before| before.since_ms),
         });
-        self.attempt = Some(Attempt {
-            at_ms: now_ms,
-            failure,
-        });
+        self.attempt = Some(Attempt { at_ms: now_ms, failure });
         self.is_due = false;
         let Ok(new) = result else { return };
         let is_same =
@@ -202,10 +193,8 @@ impl Source {
         let Some(attempt) = self.attempt.as_ref().filter(|_| !self.is_due) else {
             return Some(0);
         };
-        let failing_ms = attempt
-            .failure
-            .as_ref()
-            .map(|it| attempt.at_ms.saturating_sub(it.since_ms));
+        let failing_ms =
+            attempt.failure.as_ref().map(|it| attempt.at_ms.saturating_sub(it.since_ms));
         let pause_ms = failing_ms.map_or(interval_ms, |it| it.max(RETRY_MS).min(interval_ms));
         Some(attempt.at_ms + pause_ms)
     }
@@ -223,10 +212,7 @@ impl Source {
         let (text, since_ms) = match (self.failure(), &self.held) {
             (Some(Failure { reason, since_ms }), _) => {
                 let origin = &self.subscription.as_ref()?.origin;
-                (
-                    format!("cannot be downloaded from {origin}: {reason}; {meanwhile}"),
-                    *since_ms,
-                )
+                (format!("cannot be downloaded from {origin}: {reason}; {meanwhile}"), *since_ms)
             }
             (None, Some(held)) => {
                 let text = format!(

@@ -63,23 +63,16 @@ impl LineSourceSpec {
             ("line", spec.line.is_some()),
             ("invert", spec.invert),
         ];
-        if let Some((field, _)) = of_downloads
-            .iter()
-            .find(|(_, is_set)| *is_set && spec.url.is_none())
+        if let Some((field, _)) =
+            of_downloads.iter().find(|(_, is_set)| *is_set && spec.url.is_none())
         {
             return Err(LineDataError::invalid(
                 field,
                 "is for downloads; give a `url`, or leave it out",
             ));
         }
-        if spec
-            .interval_ms
-            .is_some_and(|it| !(MINUTE_MS..=90 * DAY_MS).contains(&it))
-        {
-            return Err(LineDataError::invalid(
-                "interval_ms",
-                "must be from a minute to 90 days",
-            ));
+        if spec.interval_ms.is_some_and(|it| !(MINUTE_MS..=90 * DAY_MS).contains(&it)) {
+            return Err(LineDataError::invalid("interval_ms", "must be from a minute to 90 days"));
         }
         spec.line = read_options(spec.line.as_ref(), spec.invert)?.line;
         Ok(spec)
@@ -91,27 +84,20 @@ pub(crate) fn read_options(
     line: Option<&LineCode>,
     invert: bool,
 ) -> Result<ReadOptions, LineDataError> {
-    let line = line
-        .map(|line| LineCode::meant_by(line.as_str()))
-        .transpose();
+    let line = line.map(|line| LineCode::meant_by(line.as_str())).transpose();
     let line = line.map_err(|error| LineDataError::invalid("line", error))?;
     let options = ReadOptions { line, invert };
-    options
-        .check()
-        .map_err(|error| LineDataError::invalid("invert", error))?;
+    options.check().map_err(|error| LineDataError::invalid("invert", error))?;
     Ok(options)
 }
 
 /// Errors never quote the URL.
 pub(crate) fn parse_url(text: &str) -> Result<Url, LineDataError> {
-    let url = Some(text.trim())
-        .filter(|it| it.len() <= MAX_URL)
-        .and_then(|it| Url::parse(it).ok());
-    url.filter(|url| ["http", "https"].contains(&url.scheme()))
-        .ok_or_else(|| {
-            let expected = format!("must be an http or https URL of at most {MAX_URL} bytes");
-            LineDataError::invalid("url", expected)
-        })
+    let url = Some(text.trim()).filter(|it| it.len() <= MAX_URL).and_then(|it| Url::parse(it).ok());
+    url.filter(|url| ["http", "https"].contains(&url.scheme())).ok_or_else(|| {
+        let expected = format!("must be an http or https URL of at most {MAX_URL} bytes");
+        LineDataError::invalid("url", expected)
+    })
 }
 
 /// What answers have in place of a URL: its path and query may hold a licence key.

@@ -27,9 +27,7 @@ pub(crate) async fn change(
     let key = format!("{SOURCES}{name}");
     let chunks = tokio::sync::OnceCell::new();
     until_settled(|| async {
-        let stored = documents
-            .load::<Source>(&key, Consistency::Linearizable)
-            .await?;
+        let stored = documents.load::<Source>(&key, Consistency::Linearizable).await?;
         let revision = stored.as_ref().map_or(Revision::ZERO, |it| it.modified);
         let old = stored.map(|it| it.document);
         let new = decide(old.clone(), revision)?;
@@ -46,29 +44,17 @@ pub(crate) async fn change(
                 check_limits(&documents, name, old.as_ref(), new).await?;
                 Txn::new().put_if(SPACE, &key, revision, new)
             }
-            None => Txn::new()
-                .guard(SPACE, key.as_str(), revision)
-                .delete(SPACE, key.as_str()),
+            None => Txn::new().guard(SPACE, key.as_str(), revision).delete(SPACE, key.as_str()),
         };
-        let is_kept = |version: &Version| {
-            new.iter()
-                .flat_map(Source::versions)
-                .any(|it| it == version)
-        };
+        let is_kept =
+            |version: &Version| new.iter().flat_map(Source::versions).any(|it| it == version);
         if let Some(upload) = upload.filter(|(version, _)| is_kept(version)) {
             // An import that is very slow must not name chunks that the leader has taken for abandoned.
-            for (key, revision) in chunks
-                .get_or_try_init(|| write_chunks(member, upload))
-                .await?
-            {
+            for (key, revision) in chunks.get_or_try_init(|| write_chunks(member, upload)).await? {
                 txn = txn.guard(SPACE, key.as_str(), *revision);
             }
         }
-        for dropped in old
-            .iter()
-            .flat_map(Source::versions)
-            .filter(|it| !is_kept(it))
-        {
+        for dropped in old.iter().flat_map(Source::versions).filter(|it| !is_kept(it)) {
             txn = dropped.keys().fold(txn, |txn, key| txn.delete(SPACE, key));
         }
         documents.commit(txn).await?;
@@ -84,9 +70,7 @@ async fn check_limits(
     old: Option<&Source>,
     new: &Source,
 ) -> Result<(), LineDataError> {
-    let mut others = documents
-        .list::<Source>(SOURCES, Consistency::Stale)
-        .await?;
+    let mut others = documents.list::<Source>(SOURCES, Consistency::Stale).await?;
     others.retain(|(other, _)| other != name);
     if old.is_none() && others.len() >= MAX_SOURCES {
         return Err(LineDataError::Conflict(format!(
@@ -119,9 +103,7 @@ async fn write_chunks(
     let mut written = Vec::new();
     let keys = Vec::from_iter(version.keys());
     for (key, chunk) in keys.into_iter().zip(networks.bytes().chunks(CHUNK_BYTES)) {
-        let committed = member
-            .txn(Txn::new().put(SPACE, key.as_str(), chunk.to_vec()))
-            .await?;
+        let committed = member.txn(Txn::new().put(SPACE, key.as_str(), chunk.to_vec())).await?;
         written.push((key, committed.revision));
     }
     Ok(written)

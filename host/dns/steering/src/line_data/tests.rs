@@ -46,11 +46,7 @@ fn a_download_is_held_if_it_has_lost_a_third_or_a_family() {
     ] {
         let mut source = source();
         let digest = "new".to_owned();
-        let new = Version {
-            digest,
-            networks,
-            ..source.held.clone().unwrap()
-        };
+        let new = Version { digest, networks, ..source.held.clone().unwrap() };
         source.downloaded(Ok(new.clone()), 10);
         assert_eq!(source.data.as_ref() == Some(&new), doubt.is_none());
         match (doubt, source.trouble("a")) {
@@ -93,16 +89,9 @@ async fn the_store_keeps_only_chunks_in_use_and_none_in_its_reserve() {
     let data = LineData::new(member.clone());
     let import = async |name: &str, line: &str| {
         let rows = (0..18_000).map(|it| format!("{line} 198.18.{}.{}\n", it / 128, it % 128 * 2));
-        data.import(name, String::from_iter(rows).into(), &LineImport::default())
-            .await
+        data.import(name, String::from_iter(rows).into(), &LineImport::default()).await
     };
-    let line = || {
-        data.table()
-            .borrow()
-            .locate([198, 18, 140, 0].into())
-            .0
-            .map(ToString::to_string)
-    };
+    let line = || data.table().borrow().locate([198, 18, 140, 0].into()).0.map(ToString::to_string);
     for code in ["CT", "CU"] {
         import("a", code).await.unwrap();
         assert_eq!((line().as_deref(), chunks(&member).await), (Some(code), 2));

@@ -74,10 +74,7 @@ impl AddressTracker {
         let snapshot = self.store.snapshot();
         let sites = snapshot.sites.values().map(|it| &it.document);
         let id = self.store.member.id();
-        sites
-            .filter(|site| site.member == Some(id))
-            .cloned()
-            .collect()
+        sites.filter(|site| site.member == Some(id)).cloned().collect()
     }
 
     /// Tracks each site at its own pace, so that a dead uplink delays no other. It never returns.
@@ -112,9 +109,7 @@ impl AddressTracker {
         let before = before.unwrap_or_default();
         let mut after = DetectedAddresses::default();
         for family in pushed_families(site).into_keys() {
-            after
-                .known
-                .extend(before.known.get(&family).map(|it| (family, it.clone())));
+            after.known.extend(before.known.get(&family).map(|it| (family, it.clone())));
         }
         for (family, found) in findings {
             let is_silent = found.as_ref().is_err_and(|error| error.is_silence());
@@ -165,10 +160,9 @@ fn change_events(
         let was = old.map(|old| old.addresses.as_slice()).unwrap_or_default();
         if was != known.addresses {
             let text = match was {
-                [] => format!(
-                    "the site {code} has the {family} address {}",
-                    joined(&known.addresses)
-                ),
+                [] => {
+                    format!("the site {code} has the {family} address {}", joined(&known.addresses))
+                }
                 was => format!(
                     "the site {code} has the {family} address {} and no longer {}",
                     joined(&known.addresses),

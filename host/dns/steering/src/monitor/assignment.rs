@@ -77,9 +77,7 @@ pub(crate) fn changed_owners(
             writes.moved_to.extend_from_slice(&decision.moved_to);
             let revision = stored.map_or(Revision::ZERO, |stored| stored.modified);
             let key = keys::owners(&service.name);
-            writes
-                .documents
-                .push((key, revision, decision.text.clone()));
+            writes.documents.push((key, revision, decision.text.clone()));
         }
     }
     writes.events = line_events(news);
@@ -93,31 +91,22 @@ pub(crate) fn next_decision_ms(
     targets: &BTreeMap<TargetId, (Target, Vec<String>)>,
     now_ms: u64,
 ) -> u64 {
-    let returns = targets
-        .iter()
-        .filter_map(|(id, (target, _))| match snapshot.verdict(id) {
-            Some(verdict) => verdict.returns_at_ms(&target.pace()),
-            None => {
-                let latest_ms = snapshot.last_arrival_ms + target.first_verdict_ms();
-                Some(latest_ms.min(now_ms + WAITING_MS))
-            }
-        });
+    let returns = targets.iter().filter_map(|(id, (target, _))| match snapshot.verdict(id) {
+        Some(verdict) => verdict.returns_at_ms(&target.pace()),
+        None => {
+            let latest_ms = snapshot.last_arrival_ms + target.first_verdict_ms();
+            Some(latest_ms.min(now_ms + WAITING_MS))
+        }
+    });
     let services = snapshot.services.values().map(|it| &it.document);
-    let hold_ms = |it: &Service| {
-        it.fastest
-            .map(|it| it.hold_ms)
-            .or(it.policy.as_ref().map(|it| it.hold_ms))
-    };
+    let hold_ms =
+        |it: &Service| it.fastest.map(|it| it.hold_ms).or(it.policy.as_ref().map(|it| it.hold_ms));
     let choices = services.filter_map(|service| match (service.fail_back, hold_ms(service)) {
         (_, Some(hold_ms)) => Some(now_ms + hold_ms.clamp(WAITING_MS, LATENCY_MS)),
         (FailBack::Window { .. }, _) => Some((now_ms + 1).next_multiple_of(MINUTE_MS)),
         _ => None,
     });
-    returns
-        .chain(choices)
-        .filter(|at_ms| *at_ms > now_ms)
-        .min()
-        .unwrap_or(u64::MAX)
+    returns.chain(choices).filter(|at_ms| *at_ms > now_ms).min().unwrap_or(u64::MAX)
 }
 
 /// If up to this many services move in the same way, each gets an event. More get one event together.
@@ -138,9 +127,7 @@ fn line_events(news: Vec<(&Service, String)>) -> Vec<(EventKind, String)> {
             }
             _ => services.into_iter().map(str::to_owned).collect(),
         };
-        let texts = subjects
-            .into_iter()
-            .map(|subject| format!("{subject}: {sentence}"));
+        let texts = subjects.into_iter().map(|subject| format!("{subject}: {sentence}"));
         texts.collect::<Vec<_>>()
     });
     texts.map(|text| (EventKind::Line, text)).collect()
@@ -167,14 +154,8 @@ mod tests {
             let events: Vec<_> = line_events(moved);
             events.into_iter().map(|(_, text)| text).collect()
         };
-        assert_eq!(
-            texts(few),
-            [format!("s000: {sentence}"), format!("s001: {sentence}")]
-        );
+        assert_eq!(texts(few), [format!("s000: {sentence}"), format!("s001: {sentence}")]);
         let all: Vec<_> = services.iter().map(moved).collect();
-        assert_eq!(
-            texts(all),
-            [format!("100 services, s000 to s099: {sentence}")]
-        );
+        assert_eq!(texts(all), [format!("100 services, s000 to s099: {sentence}")]);
     }
 }

@@ -65,9 +65,7 @@ impl HealthMonitor {
         members.poll(self).await;
         let mut views = Vec::new();
         for (id, (target, purposes)) in self.store.snapshot().purposes() {
-            let votes = members
-                .checking()
-                .map(|(member, view)| vote(member, view, &id));
+            let votes = members.checking().map(|(member, view)| vote(member, view, &id));
             views.push(CheckView {
                 target: target.to_string(),
                 purposes,

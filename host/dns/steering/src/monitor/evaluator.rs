@@ -83,8 +83,7 @@ impl Evaluator<'_> {
                 let _ = timeout(pause - least, self.monitor.target_changed.notified()).await;
             }
         };
-        term.run_until_cancelled(join(evaluating, record_lines(self)))
-            .await;
+        term.run_until_cancelled(join(evaluating, record_lines(self))).await;
         self.meter.clear();
         *self.monitor.reports.lock() = None;
     }
@@ -113,9 +112,7 @@ impl Evaluator<'_> {
                 let (observers, targets) = (reports.observers(), &cache.targets);
                 let needed = self.monitor.options.min_observers.get();
                 let verdicts =
-                    cache
-                        .lines
-                        .changes(&snapshot, targets, &observers, needed, now_ms());
+                    cache.lines.changes(&snapshot, targets, &observers, needed, now_ms());
                 snapshot = self.write_verdicts(verdicts, snapshot, cache).await?;
             }
             cache.judges_lines = judges_lines;
@@ -130,12 +127,10 @@ impl Evaluator<'_> {
         }
         let addresses = snapshot.addresses();
         let health_view = SnapshotHealth::new(&snapshot, &addresses, now_ms());
-        self.write(changed_owners(&health_view, &advices, leaves_out))
-            .await?;
+        self.write(changed_owners(&health_view, &advices, leaves_out)).await?;
         (cache.leaves_out, cache.advices) = (leaves_out, advices);
-        cache.again_ms = next_decision_ms(&snapshot, &cache.targets, health_view.now_ms).min(
-            next_return_ms(&snapshot, &cache.targets, health_view.now_ms),
-        );
+        cache.again_ms = next_decision_ms(&snapshot, &cache.targets, health_view.now_ms)
+            .min(next_return_ms(&snapshot, &cache.targets, health_view.now_ms));
         cache.snapshot = (*snapshot).clone();
         self.measure(&health_view);
         Ok(())
@@ -182,15 +177,13 @@ impl Evaluator<'_> {
         let mut last = None;
         let mut events = std::mem::take(&mut writes.events);
         for batch in writes.documents.chunks(BATCH) {
-            let txn = batch
-                .iter()
-                .fold(Txn::new(), |txn, (key, revision, value)| {
-                    let txn = txn.guard(Space::Steering, key.as_str(), *revision);
-                    match value {
-                        Some(value) => txn.put(Space::Steering, key.as_str(), value.clone()),
-                        None => txn.delete(Space::Steering, key.as_str()),
-                    }
-                });
+            let txn = batch.iter().fold(Txn::new(), |txn, (key, revision, value)| {
+                let txn = txn.guard(Space::Steering, key.as_str(), *revision);
+                match value {
+                    Some(value) => txn.put(Space::Steering, key.as_str(), value.clone()),
+                    None => txn.delete(Space::Steering, key.as_str()),
+                }
+            });
             last = Some(self.monitor.store.events().commit(txn, &events).await?);
             events.clear();
         }

@@ -77,9 +77,7 @@ impl HealthMonitor {
         peers::answer(member, &monitor, OBSERVATIONS, |it, question| {
             it.observations.report(question)
         });
-        peers::answer(member, &monitor, TURNED, |it, _| {
-            it.target_changed.notify_one()
-        });
+        peers::answer(member, &monitor, TURNED, |it, _| it.target_changed.notify_one());
         peers::answer(member, &monitor, OWN_LINE, |it, _| it.options.line.clone());
         member.on_ask(HERE, |_| async { b"here".to_vec() });
         monitor
@@ -158,11 +156,7 @@ impl HealthMonitor {
         for (id, (target, mut purposes)) in targets {
             let failures = match &target {
                 Target::Server { address, check } => {
-                    let site = (
-                        purposes.swap_remove(0),
-                        address.is_ipv4(),
-                        Check::clone(check),
-                    );
+                    let site = (purposes.swap_remove(0), address.is_ipv4(), Check::clone(check));
                     let known = before.get(&site).cloned().unwrap_or_default();
                     watches.failures.entry(site).or_insert(known).clone()
                 }
@@ -202,10 +196,8 @@ impl HealthMonitor {
             let result = self.probe(&target, watch.begin(vantage)).await;
             of_site.record(ProbeOutcome::from(&result));
             if !end.is_cancelled() {
-                self.observations.set(
-                    &id,
-                    watch.record(&result, vantage, now_ms(), Instant::now()),
-                );
+                self.observations
+                    .set(&id, watch.record(&result, vantage, now_ms(), Instant::now()));
             }
         }
     }
@@ -220,9 +212,7 @@ impl HealthMonitor {
             Target::Member(id) if *id == member.id() => {}
             Target::Member(id) => {
                 let asked = member.ask(*id, HERE, Vec::new(), target.pace().timeout(state));
-                asked
-                    .await
-                    .map_err(|error| ProbeFailure::Down(error.to_string()))?;
+                asked.await.map_err(|error| ProbeFailure::Down(error.to_string()))?;
             }
         }
         let took = began.elapsed();

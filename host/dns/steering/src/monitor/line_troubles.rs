@@ -40,9 +40,7 @@ pub(crate) fn line_troubles(health_view: &SnapshotHealth<'_>) -> Vec<Trouble> {
             if found.iter().any(|(_, it)| it.basis == LineBasis::Isolated) {
                 unreached.push(&site.code);
             }
-            let down = found
-                .iter()
-                .filter_map(|(target, it)| Some((*target, down_since_ms(it)?)));
+            let down = found.iter().filter_map(|(target, it)| Some((*target, down_since_ms(it)?)));
             let (targets, times): (Vec<_>, Vec<u64>) = down.unzip();
             let Some(since_ms) = times.into_iter().min() else {
                 continue;
@@ -90,19 +88,12 @@ fn stranded(
 ) -> String {
     let snapshot = health_view.snapshot;
     // A service that has the line itself moves it, or has the trouble `service-unserved`.
-    let without_line = served
-        .into_iter()
-        .flatten()
-        .filter(|(_, got)| **got != line);
+    let without_line = served.into_iter().flatten().filter(|(_, got)| **got != line);
     let failing = without_line.map(|(name, _)| *name).filter(|name| {
         let service = snapshot.services.get(*name).map(|it| &it.document);
         let checks = [None, service].map(|it| checks_at(site, it, health_view.addresses));
         let mut found = checks.iter().flatten();
-        found.any(|it| {
-            on(snapshot, &it.id(), line)
-                .and_then(down_since_ms)
-                .is_some()
-        })
+        found.any(|it| on(snapshot, &it.id(), line).and_then(down_since_ms).is_some())
     });
     match failing.collect::<Vec<_>>().as_slice() {
         [] => format!(

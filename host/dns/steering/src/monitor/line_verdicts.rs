@@ -66,14 +66,7 @@ impl LineJudge {
         self.lingering.retain(|(id, _), _| targets.contains_key(id));
         let nothing = LineVerdicts::default();
         for (id, (target, purposes)) in targets {
-            let case = Case {
-                id,
-                target,
-                purposes,
-                voters: snapshot.verdict(id),
-                needed,
-                now_ms,
-            };
+            let case = Case { id, target, purposes, voters: snapshot.verdict(id), needed, now_ms };
             let stored = snapshot.line_verdicts.get(&id.0);
             let before = stored.map_or(&nothing, |it| &it.document);
             let after = self.judge(&case, before, observers, &mut writes);
@@ -158,17 +151,13 @@ pub(crate) fn next_return_ms(
     targets: &BTreeMap<TargetId, (Target, Vec<String>)>,
     now_ms: u64,
 ) -> u64 {
-    let observed = targets
-        .iter()
-        .filter_map(|(id, it)| Some((snapshot.observed(id)?, it.0.pace())));
+    let observed =
+        targets.iter().filter_map(|(id, it)| Some((snapshot.observed(id)?, it.0.pace())));
     let returns = observed.flat_map(|(observed, pace)| {
         let verdicts = observed.lines.values().filter_map(LineVerdict::in_force);
         verdicts.filter_map(move |verdict| verdict.returns_at_ms(&pace))
     });
-    returns
-        .filter(|at_ms| *at_ms > now_ms)
-        .min()
-        .unwrap_or(u64::MAX)
+    returns.filter(|at_ms| *at_ms > now_ms).min().unwrap_or(u64::MAX)
 }
 
 enum Change {
@@ -227,11 +216,9 @@ impl Case<'_> {
             ((_, true) | (LineBasis::Isolated, _), (LineBasis::Observers, _)) => {
                 (EventKind::Up, "up again", "")
             }
-            ((_, true), _) => (
-                EventKind::Up,
-                "counts as up again",
-                "; too few agree, so the voters decide",
-            ),
+            ((_, true), _) => {
+                (EventKind::Up, "counts as up again", "; too few agree, so the voters decide")
+            }
             _ => return None,
         };
         let seen = observers.iter().filter_map(|all| all.get(self.id));

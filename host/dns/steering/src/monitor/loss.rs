@@ -60,10 +60,8 @@ impl LossVerdicts {
         let time = |check: &Check| Tally::detection_ms(&check.pace);
         let decisive = checks().filter(|it| !self.outvoted.contains(it)).map(time);
         // Otherwise observers decide, who need one more series of failures to rule out their own uplink.
-        let fastest = decisive
-            .chain(self.silence_ms)
-            .min()
-            .or_else(|| checks().map(|it| 2 * time(it)).max());
+        let fastest =
+            decisive.chain(self.silence_ms).min().or_else(|| checks().map(|it| 2 * time(it)).max());
         fastest.unwrap_or(0) + self.voting_ms
     }
 }
@@ -74,29 +72,20 @@ impl SiteLoss<'_> {
         let dead = self.dead_targets(before);
         let (mut after, mut reports) = (before.clone(), reports.clone());
         let is_observer = |it: &MemberReport| it.view.line().is_some();
-        let loses_observer = reports
-            .0
-            .iter()
-            .any(|it| self.lost.contains(&it.id) && is_observer(it));
+        let loses_observer =
+            reports.0.iter().any(|it| self.lost.contains(&it.id) && is_observer(it));
         // Other targets can get another verdict only if they lose an observer, or the members disagree on them.
-        let mut seen = reports
-            .0
-            .iter()
-            .flat_map(|it| it.view.observations.values());
+        let mut seen = reports.0.iter().flat_map(|it| it.view.observations.values());
         let concerns_all = loses_observer || seen.any(|it| it.state == TargetState::Down);
         let all = concerns_all.then(|| before.purposes());
         let judged = all.as_ref().unwrap_or(&dead);
         let undetected = loses_observer.then(|| self.without_observers(before, &reports, judged));
         reports.0.iter_mut().for_each(|it| self.see_down(it, &dead));
-        reports
-            .0
-            .retain(|it| self.has_quorum || it.view.has_answered);
+        reports.0.retain(|it| self.has_quorum || it.view.has_answered);
         let verdicts = changed_verdicts(before, judged, &reports, self.now_ms);
         assume(&mut after, verdicts, judged);
-        let outvoted = Vec::from_iter(
-            dead.keys()
-                .filter(|id| after.verdict(id).is_none_or(|it| it.up)),
-        );
+        let outvoted =
+            Vec::from_iter(dead.keys().filter(|id| after.verdict(id).is_none_or(|it| it.up)));
         for observer in reports.0.iter_mut().filter(|it| is_observer(it)) {
             doubt_uplink(observer, before, &outvoted, self.now_ms);
         }
@@ -115,10 +104,7 @@ impl SiteLoss<'_> {
             snapshot
         };
         let detected = judge_at(after, self.now_ms);
-        let grace_ms = judged
-            .values()
-            .map(|it| RESTART_MS + it.0.first_verdict_ms())
-            .max();
+        let grace_ms = judged.values().map(|it| RESTART_MS + it.0.first_verdict_ms()).max();
         // The leader waits once for a member that has fallen silent.
         let waits_ms = u64::from(!self.lost.is_empty()) * ANSWER_WITHIN.as_millis() as u64;
         LossVerdicts {
@@ -187,14 +173,9 @@ impl SiteLoss<'_> {
     fn silence(&self, after: &mut SteeringSnapshot) -> Option<u64> {
         let site = self.site;
         if self.lost.contains(&site.member?) {
-            return site
-                .check
-                .is_none()
-                .then(|| Tally::detection_ms(&Pace::default()));
+            return site.check.is_none().then(|| Tally::detection_ms(&Pace::default()));
         }
-        let stored = after
-            .detected
-            .get_mut(&site.code.as_str().to_ascii_lowercase())?;
+        let stored = after.detected.get_mut(&site.code.as_str().to_ascii_lowercase())?;
         let mut silence_ms = None;
         for (family, _) in uplinks::detected_by_member(site) {
             if let Some(known) = stored.document.known.get_mut(&family) {

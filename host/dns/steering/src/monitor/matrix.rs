@@ -170,36 +170,21 @@ impl HealthMonitor {
         let (addresses, checks) = (snapshot.addresses(), SiteChecks::of(&snapshot));
         let health_view = SnapshotHealth::new(&snapshot, &addresses, now_ms());
         let mut lines = observed_lines(&snapshot);
-        lines.extend(
-            snapshot
-                .owners
-                .values()
-                .flat_map(|it| it.document.lines.keys()),
-        );
-        lines.extend(
-            observers
-                .keys()
-                .chain(histories.keys().map(|(line, _)| line)),
-        );
+        lines.extend(snapshot.owners.values().flat_map(|it| it.document.lines.keys()));
+        lines.extend(observers.keys().chain(histories.keys().map(|(line, _)| line)));
         let lines: Vec<LineCode> = lines.into_iter().cloned().collect();
         let rows = lines.into_iter().map(|line| {
             let served = services_by_site(&snapshot, &line);
             let sites = snapshot.sites.values().map(|it| &it.document).map(|site| {
                 let cell = checks.cell(&line, site, &health_view);
                 let history = histories.remove(&(line.clone(), site.code.clone()));
-                let LineHistory {
-                    mut latencies,
-                    outages,
-                } = history.unwrap_or_default();
+                let LineHistory { mut latencies, outages } = history.unwrap_or_default();
                 // The present step gets its mean when it ends.
                 let present = latencies.get_mut(&LineHistory::step_of(health_view.now_ms));
                 if let Some((stored, latency_ms)) = present.zip(cell.latency_ms) {
                     *stored = latency_ms;
                 }
-                let step = |(from_ms, latency_ms)| LatencyStep {
-                    from_ms,
-                    latency_ms,
-                };
+                let step = |(from_ms, latency_ms)| LatencyStep { from_ms, latency_ms };
                 LineSiteView {
                     services: served.get(&site.code).map_or(0, BTreeMap::len),
                     latencies: latencies.into_iter().map(step).collect(),

@@ -55,9 +55,7 @@ impl MatrixMeter {
             let labels = [line.as_str(), site.as_str()];
             if cell.state != Reachability::Unknown {
                 let is_up = matches!(cell.state, Reachability::Up | Reachability::Returning);
-                self.up
-                    .with_label_values(&labels)
-                    .set(u8::from(is_up).into());
+                self.up.with_label_values(&labels).set(u8::from(is_up).into());
             }
             if let Some(latency_ms) = cell.latency_ms {
                 let seconds = f64::from(latency_ms) / 1_000.0;

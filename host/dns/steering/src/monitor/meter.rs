@@ -24,11 +24,7 @@ impl HealthMeter {
         let counter = |name, help, labels| IntCounterVec::new(opts(name, help), labels);
         let meter = Self {
             matrix: MatrixMeter::new(registry)?,
-            sites: gauge(
-                "sites",
-                "Sites by state. Only the leader reports it.",
-                &["state"],
-            )?,
+            sites: gauge("sites", "Sites by state. Only the leader reports it.", &["state"])?,
             lines: gauge(
                 "lines_owned",
                 "Lines of services that a site serves, by site and line.",

@@ -91,16 +91,10 @@ impl Default for OwnObservations {
 impl OwnObservations {
     /// No observations yet, of a member on this line.
     pub(crate) fn on(line: Option<LineCode>) -> Self {
-        let cursor = Cursor {
-            epoch: rand::random(),
-            changes: 0,
-        };
+        let cursor = Cursor { epoch: rand::random(), changes: 0 };
         Self {
             line,
-            log: Mutex::new(Log {
-                cursor,
-                targets: HashMap::new(),
-            }),
+            log: Mutex::new(Log { cursor, targets: HashMap::new() }),
             turned: Notify::new(),
         }
     }
@@ -109,13 +103,8 @@ impl OwnObservations {
     pub(crate) fn report(&self, question: &[u8]) -> Report {
         let log = self.log.lock();
         let after = |known: u64| {
-            let changed = log
-                .targets
-                .iter()
-                .filter(|(_, (change, _))| *change > known);
-            changed
-                .map(|(id, (_, seen))| (id.clone(), seen.clone()))
-                .collect()
+            let changed = log.targets.iter().filter(|(_, (change, _))| *change > known);
+            changed.map(|(id, (_, seen))| (id.clone(), seen.clone())).collect()
         };
         let cursor = log.cursor;
         let changed = match serde_json::from_slice::<Option<Cursor>>(question) {
@@ -125,11 +114,7 @@ impl OwnObservations {
             Err(_) => return Report::All(after(0)),
         };
         let line = self.line.clone();
-        Report::Changes {
-            cursor,
-            changed,
-            line,
-        }
+        Report::Changes { cursor, changed, line }
     }
 
     /// The state in which this member sees a target. None before its first probe.
@@ -193,17 +178,9 @@ impl MemberView {
                     (None, all.into_iter().collect(), None);
                 return true;
             }
-            Some(Report::Changes {
-                cursor,
-                changed,
-                line,
-            }) => {
+            Some(Report::Changes { cursor, changed, line }) => {
                 self.line = line;
-                if self
-                    .cursor
-                    .replace(cursor)
-                    .is_none_or(|known| known.epoch != cursor.epoch)
-                {
+                if self.cursor.replace(cursor).is_none_or(|known| known.epoch != cursor.epoch) {
                     self.observations.clear();
                 }
                 self.observations.extend(changed);

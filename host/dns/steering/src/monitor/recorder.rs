@@ -124,9 +124,7 @@ impl StepMean {
     fn add(&mut self, now_ms: u64, latency_ms: Option<u32>) -> Option<(u64, u32)> {
         let step_ms = LineHistory::step_of(self.looked_ms);
         if let Some(latency_ms) = self.latency_ms {
-            let lasted_ms = now_ms
-                .saturating_sub(self.looked_ms)
-                .min(LineHistory::STEP_MS);
+            let lasted_ms = now_ms.saturating_sub(self.looked_ms).min(LineHistory::STEP_MS);
             self.weighted += u64::from(latency_ms) * lasted_ms;
             self.measured_ms += lasted_ms;
         }
@@ -147,13 +145,7 @@ mod tests {
     #[test]
     fn a_step_gets_the_mean_of_the_time_in_which_the_site_answered() {
         let mut mean = StepMean::default();
-        let minutes = [
-            (10, Some(10)),
-            (16, None),
-            (18, Some(90)),
-            (20, None),
-            (30, None),
-        ];
+        let minutes = [(10, Some(10)), (16, None), (18, Some(90)), (20, None), (30, None)];
         let ended = minutes.map(|(minute, latency_ms)| mean.add(minute * 60_000, latency_ms));
         assert_eq!(ended, [None, None, None, Some((600_000, 30)), None]);
     }

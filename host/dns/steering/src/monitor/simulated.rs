@@ -79,23 +79,15 @@ impl<'a> SimulatedGroup<'a> {
     /// Adds a member, which observes `line`.
     pub fn join(&mut self, id: MemberId, is_voter: bool, line: Option<LineCode>) {
         let vantage = line.is_some().then(Vantage::default);
-        let watches = self
-            .targets
-            .iter()
-            .map(|(id, it)| (TargetWatch::new(id, &it.0, self.now_ms), None));
+        let watches =
+            self.targets.iter().map(|(id, it)| (TargetWatch::new(id, &it.0, self.now_ms), None));
         self.members.push(SimulatedMember {
             observations: OwnObservations::on(line),
             vantage: vantage.inspect(|it| it.follow(&self.snapshot, id)),
             watches: watches.collect(),
-            due: (0..self.targets.len())
-                .map(|index| (self.now_ms, index))
-                .collect(),
+            due: (0..self.targets.len()).map(|index| (self.now_ms, index)).collect(),
         });
-        self.reports.0.push(MemberReport {
-            id,
-            is_voter,
-            view: MemberView::default(),
-        });
+        self.reports.0.push(MemberReport { id, is_voter, view: MemberView::default() });
     }
 
     /// Lets time pass, in which the members probe and the leader decides at its interval.
@@ -126,11 +118,8 @@ impl<'a> SimulatedGroup<'a> {
     pub fn skip(&mut self, time_ms: u64) {
         self.now_ms += time_ms;
         for member in &mut self.members {
-            member.due = member
-                .due
-                .iter()
-                .map(|(at_ms, index)| (at_ms + time_ms, *index))
-                .collect();
+            member.due =
+                member.due.iter().map(|(at_ms, index)| (at_ms + time_ms, *index)).collect();
         }
         self.decided = SteeringSnapshot::default();
         self.decide(false);
@@ -142,20 +131,10 @@ impl<'a> SimulatedGroup<'a> {
             return;
         }
         if votes_changed || self.judge.is_due(self.now_ms) {
-            self.store(changed_verdicts(
-                &self.snapshot,
-                self.targets,
-                &self.reports,
-                self.now_ms,
-            ));
+            self.store(changed_verdicts(&self.snapshot, self.targets, &self.reports, self.now_ms));
             let (observers, needed) = (self.reports.observers(), self.options.min_observers.get());
-            let verdicts = self.judge.changes(
-                &self.snapshot,
-                self.targets,
-                &observers,
-                needed,
-                self.now_ms,
-            );
+            let verdicts =
+                self.judge.changes(&self.snapshot, self.targets, &observers, needed, self.now_ms);
             self.store(verdicts);
         }
         if !self.snapshot.has_same_decisions(&self.decided) {
@@ -185,12 +164,8 @@ impl SimulatedMember<'_> {
             self.due.pop_first();
             let ((watch, under_way), vantage) = (&mut self.watches[index], self.vantage.as_ref());
             let next_ms = if let Some(result) = under_way.take() {
-                let seen = watch.record(
-                    &result,
-                    vantage,
-                    at_ms,
-                    epoch + Duration::from_millis(at_ms),
-                );
+                let seen =
+                    watch.record(&result, vantage, at_ms, epoch + Duration::from_millis(at_ms));
                 self.observations.set(watch.id, seen);
                 watch.due_ms(random.random())
             } else {

@@ -46,9 +46,7 @@ impl HealthMonitor {
             return down_ms.filter(|_| !is_alive).or(Some(health_view.now_ms));
         }
         let targets = targets::of_site(site, health_view.addresses);
-        let times = targets
-            .iter()
-            .map(|it| self.heard_at(&it.id(), health_view));
+        let times = targets.iter().map(|it| self.heard_at(&it.id(), health_view));
         times.max().flatten()
     }
 

@@ -103,13 +103,9 @@ impl<'a> TargetWatch<'a> {
         }
         let mut votes = false;
         if let (Some(vantage), Target::Server { .. }) = (vantage, target) {
-            let began = result
-                .as_ref()
-                .ok()
-                .and_then(|it| ended.checked_sub(it.took));
+            let began = result.as_ref().ok().and_then(|it| ended.checked_sub(it.took));
             votes = vantage.record(self.id, began);
-            self.on_line
-                .record(result, ended, tally.state(), self.elsewhere);
+            self.on_line.record(result, ended, tally.state(), self.elsewhere);
         }
         TargetObservation {
             state: tally.state(),

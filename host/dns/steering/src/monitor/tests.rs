@@ -21,11 +21,8 @@ use crate::monitor::site_troubles;
 
 fn put(snapshot: &mut SteeringSnapshot, key: &str, value: Option<bytes::Bytes>) {
     snapshot.revision = Revision(snapshot.revision.0 + 1);
-    let record = value.map(|value| Record {
-        value,
-        created: Revision(1),
-        modified: snapshot.revision,
-    });
+    let record =
+        value.map(|value| Record { value, created: Revision(1), modified: snapshot.revision });
     snapshot.apply(key, record.as_ref());
 }
 
@@ -72,10 +69,7 @@ struct Leader {
 
 impl Leader {
     fn new() -> Self {
-        let mut leader = Self {
-            snapshot: snapshot(),
-            ..Self::default()
-        };
+        let mut leader = Self { snapshot: snapshot(), ..Self::default() };
         for code in ["CT", "CU", "CMCC"] {
             leader.sees(code, "", LineVote::Up, 30);
         }
@@ -95,10 +89,7 @@ impl Leader {
                 latency_ms: is_up.then_some(latency_ms),
             };
             if target.to_string().ends_with(at) {
-                self.observers
-                    .entry(line(code))
-                    .or_default()
-                    .insert(id, seen);
+                self.observers.entry(line(code)).or_default().insert(id, seen);
             }
         }
         self.decide_after(1)
@@ -109,9 +100,7 @@ impl Leader {
         self.now_ms += seconds * 1_000;
         let observers = self.observers.iter().map(|(line, it)| (line, vec![it]));
         let (targets, observers) = (self.snapshot.purposes(), observers.collect());
-        let writes = self
-            .judge
-            .changes(&self.snapshot, &targets, &observers, 1, self.now_ms);
+        let writes = self.judge.changes(&self.snapshot, &targets, &observers, 1, self.now_ms);
         let written = writes.documents.len();
         self.store(writes);
         let addresses = self.snapshot.addresses();
@@ -137,9 +126,7 @@ impl Leader {
 
     fn troubles(&self) -> String {
         let troubles = site_troubles(&self.snapshot, self.now_ms).into_iter();
-        troubles
-            .map(|it| format!("{}: {}\n", it.subject, it.message))
-            .collect()
+        troubles.map(|it| format!("{}: {}\n", it.subject, it.message)).collect()
     }
 
     fn cell(&self, code: &str) -> (Reachability, LineBasis) {
@@ -160,31 +147,15 @@ fn a_line_leaves_alone_with_its_provinces_and_returns_when_the_site_is_stable() 
     assert_eq!(leader.owners(), ["bj", "bj", "sh", "sh"]);
     let event =
         "www at sh: down on CT (tcp :80 at 192.0.2.1: no answer; 0 of 1 observers reach it)";
+    assert!(leader.events.contains(&event.to_owned()), "{:?}", leader.events);
     assert!(
-        leader.events.contains(&event.to_owned()),
-        "{:?}",
-        leader.events
+        leader.troubles().starts_with("sh on CT: the observers of CT cannot reach the site sh")
     );
-    assert!(
-        leader
-            .troubles()
-            .starts_with("sh on CT: the observers of CT cannot reach the site sh")
-    );
-    assert_eq!(
-        leader.cell("CT-gd"),
-        (Reachability::Down, LineBasis::Observers)
-    );
-    assert_eq!(
-        leader.cell("default"),
-        (Reachability::Up, LineBasis::Voters)
-    );
+    assert_eq!(leader.cell("CT-gd"), (Reachability::Down, LineBasis::Observers));
+    assert_eq!(leader.cell("default"), (Reachability::Up, LineBasis::Voters));
 
     leader.sees("CT-gd", "", LineVote::Up, 10);
-    assert_eq!(
-        leader.owners(),
-        ["bj", "sh", "sh", "sh"],
-        "its own observer"
-    );
+    assert_eq!(leader.owners(), ["bj", "sh", "sh", "sh"], "its own observer");
     leader.sees("CT", SH, LineVote::Up, 30);
     assert_eq!((leader.owners()[0], leader.troubles().as_str()), ("bj", ""));
     leader.decide_after(60);
@@ -196,10 +167,7 @@ fn a_line_whose_observers_reach_a_site_stays_when_the_voters_do_not() {
     let mut leader = Leader::new();
     leader.observers.remove(&line("CT"));
     let key = keys::verdict(&id_of(&leader.snapshot, "icmp at 192.0.2.1").0);
-    let down = Verdict {
-        up: false,
-        ..Verdict::presumed_up(leader.now_ms)
-    };
+    let down = Verdict { up: false, ..Verdict::presumed_up(leader.now_ms) };
     put(&mut leader.snapshot, &key, Some(encode(&down)));
     leader.decide_after(1);
     assert_eq!(leader.owners(), ["bj", "bj", "sh", "bj"]);
@@ -227,10 +195,7 @@ fn what_cannot_move_is_a_trouble() {
     leader.sees("CMCC", "tcp :80 at 192.0.2.1", LineVote::Down, 0);
     assert_eq!(leader.owners(), ["sh"; 4]);
     assert_eq!(leader.cell("CT"), (Reachability::Up, LineBasis::Isolated));
-    assert_eq!(
-        leader.cell("CMCC"),
-        (Reachability::Partial, LineBasis::Observers)
-    );
+    assert_eq!(leader.cell("CMCC"), (Reachability::Partial, LineBasis::Observers));
     let troubles = leader.troubles();
     for words in [
         "all on CT: the observers of CT cannot reach bj, gz, sh,",

@@ -19,10 +19,8 @@ pub fn site_troubles(snapshot: &SteeringSnapshot, now_ms: u64) -> Vec<Trouble> {
         open.push(Trouble::new(kind, subject, message).since(since_ms));
     };
     let sites = snapshot.all_sites();
-    let in_service: Vec<&Site> = sites
-        .iter()
-        .filter(|it| !health_view.is_evacuated(&it.code))
-        .collect();
+    let in_service: Vec<&Site> =
+        sites.iter().filter(|it| !health_view.is_evacuated(&it.code)).collect();
     for site in &in_service {
         let code = &site.code;
         if health_view.site(site) == Health::Down {
@@ -47,9 +45,7 @@ pub fn site_troubles(snapshot: &SteeringSnapshot, now_ms: u64) -> Vec<Trouble> {
     let services = snapshot.services.values().map(|it| &it.document);
     for (id, (target, purposes)) in targets::all(&in_service, services, &addresses) {
         // The check of the site itself has a trouble of its own.
-        let services = purposes
-            .into_iter()
-            .filter(|it| !it.starts_with("the site "));
+        let services = purposes.into_iter().filter(|it| !it.starts_with("the site "));
         if let Some(verdict) = snapshot.verdict(&id).filter(|verdict| !verdict.up) {
             for service in services {
                 let (targets, since_ms) = down.entry(service).or_insert((Vec::new(), u64::MAX));
@@ -69,10 +65,7 @@ pub fn site_troubles(snapshot: &SteeringSnapshot, now_ms: u64) -> Vec<Trouble> {
         }
     }
     for (code, stored) in &snapshot.detected {
-        if snapshot
-            .site(code)
-            .is_some_and(|it| health_view.is_evacuated(&it.code))
-        {
+        if snapshot.site(code).is_some_and(|it| health_view.is_evacuated(&it.code)) {
             continue;
         }
         for (family, known) in &stored.document.known {

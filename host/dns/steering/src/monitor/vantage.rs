@@ -39,9 +39,7 @@ impl Vantage {
         let sites = snapshot.sites.values().map(|it| &it.document);
         let remote: Vec<&Site> = sites.filter(|site| site.member != Some(own)).collect();
         let checked = |sites: &[&Site], service: Option<&Service>| -> Peers {
-            let targets = sites
-                .iter()
-                .flat_map(|site| checks_at(site, service, &addresses));
+            let targets = sites.iter().flat_map(|site| checks_at(site, service, &addresses));
             let servers = targets.filter_map(|target| match target {
                 Target::Server { address, .. } => Some((target.id(), address)),
                 Target::Member(_) => None,

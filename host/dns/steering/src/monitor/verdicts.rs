@@ -55,10 +55,7 @@ fn next_verdict(before: Option<&Verdict>, at_ms: u64, votes: &Votes) -> Option<V
         Some(before) => before.judge(at_ms, votes),
         None => {
             let presumed = Verdict::presumed_up(at_ms);
-            let down = Verdict {
-                up: false,
-                ..presumed.clone()
-            };
+            let down = Verdict { up: false, ..presumed.clone() };
             presumed.judge(at_ms, votes).or(down.judge(at_ms, votes))
         }
     }
@@ -83,10 +80,7 @@ fn event(
     let what = purposes.join(", ");
     match (before, after.up) {
         (None, true) => None,
-        (_, true) => Some((
-            EventKind::Up,
-            format!("{what}: up again ({target}; {votes})"),
-        )),
+        (_, true) => Some((EventKind::Up, format!("{what}: up again ({target}; {votes})"))),
         (_, false) => {
             let down = |seen: &&TargetObservation| seen.state == TargetState::Down;
             let seen = observations

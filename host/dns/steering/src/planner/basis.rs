@@ -36,8 +36,6 @@ impl Basis {
         let txn = guard(txn, DesiredSets::PREFIX, &self.desired);
         let txn = guard(txn, ServicesAt::PREFIX, &self.services);
         let others = self.others.get(name).into_iter().flatten();
-        others.fold(txn, |txn, (key, revision)| {
-            txn.guard(Space::Steering, key.as_str(), *revision)
-        })
+        others.fold(txn, |txn, (key, revision)| txn.guard(Space::Steering, key.as_str(), *revision))
     }
 }

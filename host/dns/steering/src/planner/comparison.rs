@@ -59,18 +59,8 @@ impl Comparer<'_> {
         };
         let mut left_alone = fit(&mut composed, self.services, &context);
         let hosts = cname_targets(self.snapshot);
-        left_alone.extend(use_cnames(
-            &mut composed,
-            self.services,
-            &context,
-            &hosts,
-            caps,
-        ));
-        let Composed {
-            mut desired,
-            mut kept,
-            refused,
-        } = composed;
+        left_alone.extend(use_cnames(&mut composed, self.services, &context, &hosts, caps));
+        let Composed { mut desired, mut kept, refused } = composed;
         desired.retain(|desired| !self.pinned.contains_key(&desired.key));
         kept.extend(self.pinned.clone());
         let translation = line_map.translate(&mut desired, &mut kept, &mut observed.sets);
@@ -106,11 +96,6 @@ impl Comparer<'_> {
         plan.refused.extend(translation.refused);
         plan.warnings.extend(left_alone);
         plan.warnings.extend(reduced);
-        Ok(Compared {
-            plan,
-            desired,
-            kept,
-            nested_lines: translation.nested,
-        })
+        Ok(Compared { plan, desired, kept, nested_lines: translation.nested })
     }
 }

@@ -97,8 +97,7 @@ impl ZoneDraft {
     /// The existing set for a desired key.
     fn existing(&self, key: &RecordKey) -> Option<&RecordSet> {
         let sets = &self.observed.sets;
-        sets.get(key)
-            .or_else(|| sets.get(&self.line_map.own_key(key)?))
+        sets.get(key).or_else(|| sets.get(&self.line_map.own_key(key)?))
     }
 
     /// Whether an existing set is owned.
@@ -112,10 +111,7 @@ impl ZoneDraft {
         let mut owned = self.index.owned.clone();
         let existing = keys.filter_map(|key| self.existing(key));
         for set in existing.filter(|set| !self.owns(set)) {
-            let taken = Owned {
-                last: Some(set.data.clone()),
-                ..Owned::default()
-            };
+            let taken = Owned { last: Some(set.data.clone()), ..Owned::default() };
             owned.insert(set.key.clone(), taken);
         }
         owned

@@ -28,24 +28,17 @@ pub(super) async fn cnames(
 ) -> Result<Vec<Desired>, SteeringError> {
     let Scope::Names(names) = scope else {
         let services = BTreeSet::from_iter(services.iter().map(|it| it.0));
-        return Ok(
-            match services.iter().any(|it| it.as_str().starts_with('*')) {
-                true => wildcard_cnames(zone, &records.iter().map(|it| it.0).collect(), &services),
-                false => Vec::new(),
-            },
-        );
+        return Ok(match services.iter().any(|it| it.as_str().starts_with('*')) {
+            true => wildcard_cnames(zone, &records.iter().map(|it| it.0).collect(), &services),
+            false => Vec::new(),
+        });
     };
-    let mut empty = names
-        .iter()
-        .filter(|it| records.at(it).is_none() && services.at(it).is_none());
+    let mut empty = names.iter().filter(|it| records.at(it).is_none() && services.at(it).is_none());
     if !empty.any(|it| is_below_wildcard(store, zone, it)) {
         return Ok(Vec::new());
     }
     let mut all = [Vec::new(), Vec::new()];
-    for (found, prefix) in all
-        .iter_mut()
-        .zip([DesiredSets::PREFIX, ServicesAt::PREFIX])
-    {
+    for (found, prefix) in all.iter_mut().zip([DesiredSets::PREFIX, ServicesAt::PREFIX]) {
         let (listed, _) = store.names(&keys::names_in(prefix, zone), Stale).await?;
         found.extend(listed.iter().filter_map(|it| keys::parse_name(it)));
     }

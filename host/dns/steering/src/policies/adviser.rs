@@ -98,20 +98,14 @@ impl Adviser {
     }
 
     async fn pass(&mut self, stored: &SteeringSnapshot) -> Result<(), SteeringError> {
-        let services = stored
-            .services
-            .iter()
-            .map(|(name, it)| (name, &it.document));
+        let services = stored.services.iter().map(|(name, it)| (name, &it.document));
         let steered = BTreeMap::from_iter(services.filter(|it| it.1.policy.is_some()));
         self.collect(|name| steered.contains_key(name));
         if !steered.is_empty() {
             let (sites, addresses) = (stored.all_sites(), stored.addresses());
             let health = SnapshotHealth::new(stored, &addresses, now_ms());
             for (name, service) in steered {
-                let is_running = self
-                    .services
-                    .get(name)
-                    .is_some_and(|it| it.running.is_some());
+                let is_running = self.services.get(name).is_some_and(|it| it.running.is_some());
                 if let Some(policy) = service.policy.as_ref().filter(|_| !is_running) {
                     self.ask(name, policy, Input::new(service, &sites, &health));
                     tokio::task::yield_now().await;
@@ -144,9 +138,7 @@ impl Adviser {
             let all = all.filter_map(|(name, it)| {
                 Some((name.clone(), Arc::clone(&it.answer.as_ref()?.advice)))
             });
-            self.policies
-                .advices
-                .send_replace(Advices(Arc::new(all.collect())));
+            self.policies.advices.send_replace(Advices(Arc::new(all.collect())));
         }
     }
 
@@ -171,11 +163,8 @@ impl Adviser {
         consultation.asked = Some(question);
         let slots = self.slots.entry(policy.plugin.clone());
         let slots = Arc::clone(slots.or_insert_with(|| Arc::new(Semaphore::new(CALLS_PER_PLUGIN))));
-        let (policies, policy, answered) = (
-            self.policies.clone(),
-            policy.clone(),
-            Arc::clone(&self.answered),
-        );
+        let (policies, policy, answered) =
+            (self.policies.clone(), policy.clone(), Arc::clone(&self.answered));
         let (sender, receiver) = oneshot::channel();
         let task = tokio::spawn(async move {
             drop(sender.send(call(&policies, &policy, &input, &slots).await));
@@ -196,10 +185,7 @@ async fn call(
         outcome: Err(reason),
         retry: may_pass.then(|| Instant::now() + RETRY),
     };
-    let policy = match policies
-        .find(&used.plugin, &input.snapshot.service, PATIENCE)
-        .await
-    {
+    let policy = match policies.find(&used.plugin, &input.snapshot.service, PATIENCE).await {
         Ok(policy) => policy,
         Err(error) => return failed(error.to_string(), true),
     };

@@ -43,11 +43,7 @@ impl Input {
         let sites = regular.map(|site| wit::Site {
             code: site.code.to_string(),
             health: health_of(service, site, health),
-            weight: service
-                .overrides
-                .get(&site.code)
-                .and_then(|it| it.weight)
-                .or(site.weight),
+            weight: service.overrides.get(&site.code).and_then(|it| it.weight).or(site.weight),
             capacity: capacity(&site.code).map(f64::from),
             load: figures.load.get(&site.code).map(|it| it.value.into()),
         });
@@ -99,10 +95,7 @@ impl Input {
             let assignment = assigned.get(line.as_str())?;
             let owners = assignment.owners.iter();
             let chosen = owners.filter_map(|it| Some((SiteCode::parse(&it.site).ok()?, it.weight)));
-            Some((
-                line.clone(),
-                offer.resolve(&chosen.collect(), &assignment.reason),
-            ))
+            Some((line.clone(), offer.resolve(&chosen.collect(), &assignment.reason)))
         });
         Advice::Given(lines.collect())
     }
@@ -111,9 +104,7 @@ impl Input {
 fn health_of(service: &Service, site: &Site, view: &impl HealthView) -> wit::Health {
     let families = service.types.iter().map(|it| it.family());
     let families = families.filter(|family| view.has_address(site, *family));
-    let best = families
-        .map(|family| view.health(service, site, family))
-        .min();
+    let best = families.map(|family| view.health(service, site, family)).min();
     match (view.intent(site), best) {
         (Intent::ForcedUp, _) | (Intent::Auto, Some(Health::Up)) => wit::Health::Up,
         (Intent::ForcedDown, _) | (_, Some(Health::Down)) => wit::Health::Down,
@@ -144,10 +135,8 @@ fn candidate(site: &OfferedSite) -> wit::Candidate {
 }
 
 fn shares(shares: &Shares) -> Vec<wit::Share> {
-    let share = |(site, weight): (&SiteCode, &u32)| wit::Share {
-        site: site.to_string(),
-        weight: *weight,
-    };
+    let share =
+        |(site, weight): (&SiteCode, &u32)| wit::Share { site: site.to_string(), weight: *weight };
     shares.iter().map(share).collect()
 }
 
@@ -175,10 +164,7 @@ mod tests {
         let snapshot = serde_json::json!({
             "service": "shop", "spread": false, "sites": [], "lines": [line], "seed": 0, "extensions": [],
         });
-        Input {
-            snapshot: serde_json::from_value(snapshot).unwrap(),
-            offers: BTreeMap::new(),
-        }
+        Input { snapshot: serde_json::from_value(snapshot).unwrap(), offers: BTreeMap::new() }
     }
 
     #[test]

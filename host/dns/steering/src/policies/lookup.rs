@@ -114,15 +114,9 @@ impl Policies {
     /// # Errors
     /// If the store cannot be read.
     pub async fn users(&self) -> Result<BTreeMap<ServiceName, ServicePolicy>, SteeringError> {
-        let services = self
-            .store
-            .load_services(Consistency::Stale)
-            .await?
-            .into_iter();
+        let services = self.store.load_services(Consistency::Stale).await?.into_iter();
         let services = services.map(|stored| stored.document);
-        Ok(services
-            .filter_map(|it| Some((it.name, it.policy?)))
-            .collect())
+        Ok(services.filter_map(|it| Some((it.name, it.policy?))).collect())
     }
 
     /// Tries a version of a plugin for all services that use the plugin: with their settings, and with their present
@@ -147,11 +141,7 @@ impl Policies {
             }
             match tried {
                 // The version before may lack the same figures.
-                Ok(())
-                | Err(CallError::Policy {
-                    error: PolicyError::Unusable(_),
-                    ..
-                }) => {}
+                Ok(()) | Err(CallError::Policy { error: PolicyError::Unusable(_), .. }) => {}
                 Err(error) => drop(broken.insert(name, error.to_string())),
             }
         }
@@ -170,11 +160,7 @@ impl Policies {
         service: &str,
         patience: Duration,
     ) -> Result<SteeringPolicy, NoSteeringPolicy> {
-        if let Some(version) = self
-            .tried
-            .as_ref()
-            .filter(|it| it.manifest().name == plugin)
-        {
+        if let Some(version) = self.tried.as_ref().filter(|it| it.manifest().name == plugin) {
             return Ok(version.steering(service));
         }
         let missing = || NoSteeringPolicy::Missing(plugin.to_owned());
@@ -197,13 +183,12 @@ pub(crate) fn settings(policy: &ServicePolicy) -> Value {
 /// What the operator who has named a policy is told of its failure to validate.
 fn refusal(error: CallError) -> SteeringError {
     match error {
-        CallError::Binding {
-            error: BindingError::Settings { path, reason },
-            ..
-        } => SteeringError::invalid(
-            format!("policy.settings{}", path.trim().replace('/', ".")),
-            reason,
-        ),
+        CallError::Binding { error: BindingError::Settings { path, reason }, .. } => {
+            SteeringError::invalid(
+                format!("policy.settings{}", path.trim().replace('/', ".")),
+                reason,
+            )
+        }
         CallError::Policy { error, .. } => {
             SteeringError::invalid("policy.settings", error.to_string())
         }

@@ -42,11 +42,7 @@ pub(crate) async fn store_all(
         store_one(store, stored, name, outcome).await?;
     }
     for (name, status) in &stored.policy_statuses {
-        if stored
-            .services
-            .get(name)
-            .is_none_or(|it| it.document.policy.is_none())
-        {
+        if stored.services.get(name).is_none_or(|it| it.document.policy.is_none()) {
             let txn = delete_if(format!("{}{name}", keys::POLICY_STATUSES), status.modified);
             unless_overtaken(store.commit(txn).await.map_err(SteeringError::from))?;
         }
@@ -61,10 +57,7 @@ async fn store_one(
     outcome: &Outcome,
 ) -> Result<(), SteeringError> {
     let current = stored.policy_statuses.get(name).cloned();
-    let (key, read) = (
-        format!("{}{name}", keys::POLICY_STATUSES),
-        revision_of(&current),
-    );
+    let (key, read) = (format!("{}{name}", keys::POLICY_STATUSES), revision_of(&current));
     let before = current.map(|it| it.document).unwrap_or_default();
     let mut after = PolicyStatus::default();
     match outcome {

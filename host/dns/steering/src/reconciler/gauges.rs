@@ -24,10 +24,7 @@ struct Figures {
 
 impl ZoneGauges {
     pub(super) fn new(meter: &Arc<Meter>) -> Arc<Self> {
-        Arc::new(Self {
-            meter: Arc::clone(meter),
-            copies: Mutex::default(),
-        })
+        Arc::new(Self { meter: Arc::clone(meter), copies: Mutex::default() })
     }
 
     /// From now on the zone is in sync only if this copy is.

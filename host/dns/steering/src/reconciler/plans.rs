@@ -139,10 +139,8 @@ impl Reconciler {
         let mut view = PlanView::from(plan);
         let troubles = self.statuses.troubles_of(active).await?.into_iter();
         for trouble in troubles.filter(|it| it.kind == RecordTroubleKind::Failing) {
-            let mut changes = view
-                .actions
-                .iter_mut()
-                .take_while(|it| it.action != ActionKind::None);
+            let mut changes =
+                view.actions.iter_mut().take_while(|it| it.action != ActionKind::None);
             if let Some(change) = changes.find(|it| it.key == trouble.key) {
                 change.error = Some(Box::new(ChangeError {
                     message: trouble.reason,
@@ -178,10 +176,7 @@ impl From<Plan> for PlanView {
             reason: action.reason,
             error: None,
         });
-        let view = |refusal: Refusal| RefusalView {
-            key: refusal.key,
-            reason: refusal.reason,
-        };
+        let view = |refusal: Refusal| RefusalView { key: refusal.key, reason: refusal.reason };
         // Collected in place, they would keep the room of the much larger actions.
         let mut actions: Vec<ActionView> = actions.collect();
         actions.shrink_to_fit();

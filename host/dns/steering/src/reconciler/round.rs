@@ -76,11 +76,7 @@ impl Round<'_> {
         let mut priority = ticket.priority.min(Priority::Change);
         let due = match ended {
             Err(EarlyEnd::GaveWay) => {
-                return NextRound {
-                    after: Duration::ZERO,
-                    priority,
-                    is_unfinished,
-                };
+                return NextRound { after: Duration::ZERO, priority, is_unfinished };
             }
             Ok(verify_in) => {
                 memory.failures = 0;
@@ -130,16 +126,9 @@ impl Round<'_> {
         let in_ms = u64::try_from(due.as_millis()).unwrap_or(u64::MAX);
         memory.status.next_attempt_ms = Some(now_ms().saturating_add(in_ms));
         if !self.term.is_cancelled() {
-            self.reconciler
-                .statuses
-                .publish(self.copy, &memory.status)
-                .await;
+            self.reconciler.statuses.publish(self.copy, &memory.status).await;
         }
-        NextRound {
-            after: due,
-            priority,
-            is_unfinished,
-        }
+        NextRound { after: due, priority, is_unfinished }
     }
 
     async fn try_round(
@@ -152,9 +141,7 @@ impl Round<'_> {
         let queue = self.reconciler.connections.queue(&binding);
         let ticket = Ticket::current();
         let slot = ticket.queue(queue.enter(revision, ticket.priority)).await;
-        let _slot = slot
-            .ok_or(EarlyEnd::GaveWay)?
-            .map_err(EarlyEnd::Postponed)?;
+        let _slot = slot.ok_or(EarlyEnd::GaveWay)?.map_err(EarlyEnd::Postponed)?;
         let mut parts = Pipeline::new(self, scope);
         let mut verify_in: Option<Duration> = None;
         // The steps are boxed, because thousands of rounds may wait for a slot.
@@ -166,10 +153,7 @@ impl Round<'_> {
                 let follow_up = match concluded {
                     // Somebody else wrote, so decide again.
                     Err(SteeringError::Store(Error::GuardFailed { .. })) if rereads < REREADS => {
-                        FollowUp {
-                            again: Some(scope),
-                            ..FollowUp::default()
-                        }
+                        FollowUp { again: Some(scope), ..FollowUp::default() }
                     }
                     Err(SteeringError::Provider { .. }) if ticket.has_given_way() => {
                         return Err(EarlyEnd::GaveWay);

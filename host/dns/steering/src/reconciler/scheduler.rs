@@ -181,11 +181,9 @@ impl Scheduler {
         for zone in zones {
             match ZoneName::parse(&zone) {
                 Ok(zone) => self.due(&zone, Priority::Regular),
-                Err(error) => tracing::warn!(
-                    zone,
-                    error = error.0,
-                    "a zone with records has no valid name"
-                ),
+                Err(error) => {
+                    tracing::warn!(zone, error = error.0, "a zone with records has no valid name")
+                }
             }
         }
         Ok(revision)
@@ -202,10 +200,7 @@ impl Scheduler {
             let next = match owners {
                 _ if Instant::now() >= until => None,
                 ..MANY_OWNERS => watch.try_next().ok().flatten(),
-                _ => timeout(BURST_GAP, watch.next())
-                    .await
-                    .ok()
-                    .and_then(Result::ok),
+                _ => timeout(BURST_GAP, watch.next()).await.ok().and_then(Result::ok),
             };
             let Some(next) = next else { return };
             event = next;
@@ -239,8 +234,7 @@ impl Scheduler {
             self.apply_now(zone, asked.and_then(|it| it.provider).as_ref());
         } else if let Some(name) = key.strip_prefix(keys::OWNERS) {
             let priority =
-                self.failovers
-                    .owners_changed(name, event, &self.reconciler.store.snapshot());
+                self.failovers.owners_changed(name, event, &self.reconciler.store.snapshot());
             self.service_due(name, priority);
         } else if let Some(service) = key.strip_prefix(keys::SERVICES) {
             // It may have another target now, whose next nodes can be the last ones of the old target.
@@ -279,10 +273,7 @@ impl Scheduler {
         self.copies.set(zone, serves);
         let after = self.copies.of(zone);
         for ActiveCopy { copy, binding, .. } in &before {
-            if !after
-                .iter()
-                .any(|it| it.copy == *copy && it.binding == *binding)
-            {
+            if !after.iter().any(|it| it.copy == *copy && it.binding == *binding) {
                 self.end_task(copy);
             }
         }
@@ -308,9 +299,7 @@ impl Scheduler {
     fn apply_now(&mut self, zone: &str, provider: Option<&BindingName>) {
         self.reconciler.connections.forget_pauses();
         let zones: BTreeSet<&ZoneName> = self.tasks.keys().map(|copy| &copy.zone).collect();
-        let asked = zones
-            .into_iter()
-            .filter(|it| zone.is_empty() || it.as_str() == zone);
+        let asked = zones.into_iter().filter(|it| zone.is_empty() || it.as_str() == zone);
         for ActiveCopy { copy, .. } in self.copies.select(asked, provider) {
             let task = self.task(copy.clone());
             task.forget(&copy.zone);
@@ -413,12 +402,8 @@ impl Scheduler {
                 cause.leads_to(&span);
             }
             let round = self.running.spawn(async move {
-                let round = Round {
-                    reconciler: &reconciler,
-                    gauges: &gauges,
-                    copy: &this,
-                    term: &term,
-                };
+                let round =
+                    Round { reconciler: &reconciler, gauges: &gauges, copy: &this, term: &term };
                 let round = round.run(scope, &mut memory);
                 let next = ticket.scope(round).instrument(span).await;
                 (memory, next)
@@ -443,11 +428,8 @@ impl Scheduler {
             Ok((_, finished)) => finished,
             Err(error) => {
                 tracing::error!(%zone, %error, "a round ended abnormally");
-                let next = NextRound {
-                    after: RETRY,
-                    priority: Priority::Regular,
-                    is_unfinished: true,
-                };
+                let next =
+                    NextRound { after: RETRY, priority: Priority::Regular, is_unfinished: true };
                 (Box::new(ZoneMemory::new(zone.clone())), next)
             }
         };

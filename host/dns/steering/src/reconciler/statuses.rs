@@ -21,10 +21,7 @@ pub(crate) struct ZoneStatuses {
 
 impl ZoneStatuses {
     pub(crate) fn new(store: &SteeringStore) -> Self {
-        Self {
-            store: store.clone(),
-            live: Mutex::default(),
-        }
+        Self { store: store.clone(), live: Mutex::default() }
     }
 
     /// The status of each copy of the zones with desired records, at one provider or at all, in the order of the zones.
@@ -116,11 +113,7 @@ pub(crate) fn by_zone(each: &[ZoneStatus]) -> Vec<ZoneStatus> {
 
 /// The troubles that follow from the status of a copy. If its zone has several, they name its provider.
 pub(crate) fn zone_troubles(status: &ZoneStatus, copies: &CopyIndex) -> Vec<Trouble> {
-    let Some(active) = copies
-        .of(&status.zone)
-        .into_iter()
-        .find(|it| status.is_of(it))
-    else {
+    let Some(active) = copies.of(&status.zone).into_iter().find(|it| status.is_of(it)) else {
         return Vec::new();
     };
     let (zone, at) = (&status.zone, active.at());
@@ -143,12 +136,8 @@ pub(crate) fn zone_troubles(status: &ZoneStatus, copies: &CopyIndex) -> Vec<Trou
             "{key} cannot be changed{at}, so its clients get what they got before: {reason}"
         );
         open.push(
-            Trouble::new(
-                TroubleKind::ChangeFailed,
-                format!("{}{at}", key.name),
-                message,
-            )
-            .since(since_ms),
+            Trouble::new(TroubleKind::ChangeFailed, format!("{}{at}", key.name), message)
+                .since(since_ms),
         );
     }
     let refused = status.troubles.iter();

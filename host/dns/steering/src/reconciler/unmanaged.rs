@@ -32,10 +32,7 @@ impl UnmanagedChanges {
         before: Observation,
         asked: impl Iterator<Item = RecordKey>,
     ) {
-        self.written = Some(LastWrite {
-            before: before.sets,
-            asked: asked.collect(),
-        });
+        self.written = Some(LastWrite { before: before.sets, asked: asked.collect() });
     }
 
     /// Notes that more changes were sent before the zone was read as a whole again.
@@ -87,24 +84,16 @@ mod tests {
                 line: LineCode::default_line(),
                 set_id: SetId::none(),
             };
-            let data = RecordData {
-                ttl: *ttl,
-                values: Vec::<RecordValue>::new(),
-            };
+            let data = RecordData { ttl: *ttl, values: Vec::<RecordValue>::new() };
             (key.clone(), RecordSet::desired(key, data))
         };
-        Observation {
-            sets: sets.iter().map(set).collect(),
-            ..Observation::default()
-        }
+        Observation { sets: sets.iter().map(set).collect(), ..Observation::default() }
     }
 
     #[test]
     fn what_was_asked_for_before_the_next_look_is_managed() {
-        let (before, after) = (
-            zone(&[("a", 1), ("b", 1), ("c", 1)]),
-            zone(&[("a", 2), ("b", 2), ("c", 2)]),
-        );
+        let (before, after) =
+            (zone(&[("a", 1), ("b", 1), ("c", 1)]), zone(&[("a", 2), ("b", 2), ("c", 2)]));
         let key = |name: &str| zone(&[(name, 1)]).sets.into_keys();
         let mut changes = UnmanagedChanges::default();
         changes.record_write(before, key("a"));

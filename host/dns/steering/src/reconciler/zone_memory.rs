@@ -75,12 +75,7 @@ const SHARE: u32 = 20;
 impl ZoneMemory {
     /// Notes a read of the whole zone.
     pub(crate) fn record_full_read(&mut self, began: Instant, record_sets: usize, is_remote: bool) {
-        self.whole = Some(FullRead {
-            began,
-            took: began.elapsed(),
-            record_sets,
-            is_remote,
-        });
+        self.whole = Some(FullRead { began, took: began.elapsed(), record_sets, is_remote });
     }
 
     /// Whether the whole zone has been read.
@@ -222,16 +217,10 @@ impl ZoneMemory {
     /// Forgets changes that are no longer in the plan, and sorts the others by whether they are due. A
     /// deletion waits as long as another change at its name does.
     pub(crate) fn sort(&mut self, scope: &Scope, plan: &Plan, now: Instant) -> SortedChanges {
-        let targets: BTreeMap<&RecordKey, Option<&RecordData>> = plan
-            .changes()
-            .map(|action| (&action.key, target(action)))
-            .collect();
-        let settling: BTreeSet<&RecordKey> = plan
-            .actions
-            .iter()
-            .filter(|it| it.is_waiting())
-            .map(|it| &it.key)
-            .collect();
+        let targets: BTreeMap<&RecordKey, Option<&RecordData>> =
+            plan.changes().map(|action| (&action.key, target(action))).collect();
+        let settling: BTreeSet<&RecordKey> =
+            plan.actions.iter().filter(|it| it.is_waiting()).map(|it| &it.key).collect();
         let is_over = |key: &RecordKey, tried: &Attempts| {
             let same = |target: &Option<&RecordData>| *target == tried.target.as_ref();
             !settling.contains(key) && !targets.get(key).is_some_and(same)
@@ -329,25 +318,19 @@ impl ZoneMemory {
         let others = before.iter().filter(|(key, _)| !scope.has(&key.name));
         refusals.extend(others.map(|(key, reason)| (key.clone(), reason.clone())));
         self.refusals = refusals;
-        let new = self
-            .refusals
-            .iter()
-            .filter(|(key, reason)| before.get(key) != Some(reason));
-        new.map(|(key, reason)| (key.clone(), reason.clone()))
-            .collect()
+        let new = self.refusals.iter().filter(|(key, reason)| before.get(key) != Some(reason));
+        new.map(|(key, reason)| (key.clone(), reason.clone())).collect()
     }
 
     fn entry(&mut self, action: &Action, now: Instant) -> &mut Attempts {
-        self.tried
-            .entry(action.key.clone())
-            .or_insert_with(|| Attempts {
-                target: target(action).cloned(),
-                attempts: 0,
-                writes: 0,
-                not_before: now,
-                reason: String::new(),
-                rejected_ms: None,
-            })
+        self.tried.entry(action.key.clone()).or_insert_with(|| Attempts {
+            target: target(action).cloned(),
+            attempts: 0,
+            writes: 0,
+            not_before: now,
+            reason: String::new(),
+            rejected_ms: None,
+        })
     }
 }
 

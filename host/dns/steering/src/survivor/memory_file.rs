@@ -47,9 +47,7 @@ impl MemoryFile {
 }
 
 fn replace(path: &Path, memory: &Memory) -> io::Result<()> {
-    let folder = path
-        .parent()
-        .ok_or_else(|| io::Error::other("a file without a directory"))?;
+    let folder = path.parent().ok_or_else(|| io::Error::other("a file without a directory"))?;
     fs::create_dir_all(folder)?;
     write_atomically(path, &serde_json::to_vec(memory)?, 0o600)
 }
@@ -65,10 +63,7 @@ mod tests {
         let file = MemoryFile::of(data.path(), &zone);
         assert_eq!(file.read(), Memory::default());
         for seq in [7, 8] {
-            let memory = Memory {
-                seq,
-                ..Memory::default()
-            };
+            let memory = Memory { seq, ..Memory::default() };
             file.write(memory.clone()).await.unwrap();
             assert_eq!(MemoryFile::of(data.path(), &zone).read(), memory);
         }

@@ -30,9 +30,7 @@ fn addresses(plan: &SurvivorPlan, line: &LineKey, site: &SiteName) -> Option<Rec
 
 /// The event for an action. None for what nobody needs to know, for example that a site had its own line.
 fn event_text(action: &SurvivorAction, plan: &SurvivorPlan) -> Option<String> {
-    let SurvivorAction {
-        line, site, what, ..
-    } = action;
+    let SurvivorAction { line, site, what, .. } = action;
     match what {
         SurvivorActionKind::Pointed { from } => Some(format!(
             "{line} went from {from} to {site} while the group had no quorum (survivor mode)"
@@ -41,9 +39,9 @@ fn event_text(action: &SurvivorAction, plan: &SurvivorPlan) -> Option<String> {
         SurvivorActionKind::Released => {
             Some(format!("{line} was given back by {site} (survivor mode)"))
         }
-        SurvivorActionKind::Lapsed => Some(format!(
-            "{line}: {site} could not renew its claim and let go (survivor mode)"
-        )),
+        SurvivorActionKind::Lapsed => {
+            Some(format!("{line}: {site} could not renew its claim and let go (survivor mode)"))
+        }
         SurvivorActionKind::Claimed | SurvivorActionKind::Withdrew | SurvivorActionKind::Held => {
             None
         }
@@ -90,10 +88,8 @@ async fn try_to_merge(
     // A zone in survivor mode has one provider.
     let copy = store.copies_of(zone, Stale).await?.remove(0).copy;
     let owned = store.at_names::<OwnedSets>(&copy, &scope, Stale).await?;
-    let mut ours: BTreeMap<&DomainName, OwnedSets> = owned
-        .iter()
-        .map(|(name, document)| (name, document.clone()))
-        .collect();
+    let mut ours: BTreeMap<&DomainName, OwnedSets> =
+        owned.iter().map(|(name, document)| (name, document.clone())).collect();
     for (entry, later) in &moves {
         if let Some(ours) = ours.get_mut(&entry.key.name) {
             ours.follow(entry);
@@ -108,11 +104,8 @@ async fn try_to_merge(
     };
     let mut txn = store.histories().amend(txn, zone, add).await?;
     for (name, after) in ours {
-        let write = NameWrite {
-            name: name.clone(),
-            read: owned.revision(name),
-            after: Some(after),
-        };
+        let write =
+            NameWrite { name: name.clone(), read: owned.revision(name), after: Some(after) };
         txn = per_name::write(txn, &copy, &write);
     }
     let events: Vec<(EventKind, String)> = new

@@ -22,11 +22,7 @@ pub(super) struct OwnChecks<'a> {
 impl<'a> OwnChecks<'a> {
     pub(super) fn of(supervisor: &'a SurvivorSupervisor) -> Self {
         let snapshot = supervisor.store.snapshot();
-        Self {
-            supervisor,
-            addresses: snapshot.addresses(),
-            snapshot,
-        }
+        Self { supervisor, addresses: snapshot.addresses(), snapshot }
     }
 
     /// Whether a site can serve a line. What an operator forced stays forced.
@@ -60,10 +56,7 @@ impl<'a> OwnChecks<'a> {
         let site = &self.snapshot.sites.get(site.as_str())?.document;
         let health_of = |target: &Target| self.health_of(target);
         let health = SiteHealth::of(site, &self.addresses, health_of);
-        Some((
-            site,
-            health.for_service(service, site, line.family, health_of),
-        ))
+        Some((site, health.for_service(service, site, line.family, health_of)))
     }
 
     fn health_of(&self, target: &Target) -> Health {

@@ -59,10 +59,7 @@ impl SurvivorSupervisor {
         let zones = self.zones.lock();
         let state = zones.get(zone)?;
         let is_recent = monotonic_ms() <= state.at_ms + state.for_ms;
-        is_recent.then(|| FreeLines {
-            free: state.free.clone(),
-            clear: state.clear.clone(),
-        })
+        is_recent.then(|| FreeLines { free: state.free.clone(), clear: state.clear.clone() })
     }
 
     /// Asks the members of all sites in the zone's plan which lines the group may move.
@@ -84,9 +81,7 @@ impl SurvivorSupervisor {
             return self.free_lines(zone);
         }
         let question = zone.as_str().as_bytes().to_vec();
-        peers::ask(&self.store.member, id, LINES, question)
-            .await
-            .ok()?
+        peers::ask(&self.store.member, id, LINES, question).await.ok()?
     }
 }
 

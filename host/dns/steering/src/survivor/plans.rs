@@ -37,13 +37,10 @@ pub struct SurvivorPlan {
 
 /// The plans of all zones with a service in survivor mode.
 pub(crate) fn plans(snapshot: &SteeringSnapshot) -> BTreeMap<ZoneName, SurvivorPlan> {
-    let zones: BTreeSet<&ZoneName> = in_survivor_mode(snapshot)
-        .map(|(stored, _)| &stored.document.zone)
-        .collect();
+    let zones: BTreeSet<&ZoneName> =
+        in_survivor_mode(snapshot).map(|(stored, _)| &stored.document.zone).collect();
     let plans = zones.into_iter();
-    plans
-        .filter_map(|zone| Some((zone.clone(), SurvivorPlan::of(snapshot, zone)?)))
-        .collect()
+    plans.filter_map(|zone| Some((zone.clone(), SurvivorPlan::of(snapshot, zone)?))).collect()
 }
 
 fn in_survivor_mode(
@@ -137,9 +134,7 @@ impl SurvivorPlan {
     /// The members of all sites that take part in a line of this zone.
     pub(crate) fn parts(&self) -> BTreeSet<MemberId> {
         let sites = self.rules.iter().flat_map(LineRule::sites);
-        sites
-            .filter_map(|site| self.members.get(site).copied())
-            .collect()
+        sites.filter_map(|site| self.members.get(site).copied()).collect()
     }
 
     /// Whether a site serves a line as long as all sites are up.
@@ -175,11 +170,7 @@ fn rule(key: &LineKey, order: &[&Site]) -> Result<LineRule, String> {
     let Some(home) = name(home).filter(|_| !takers.is_empty()) else {
         return Err("no other site with a member can take it over".to_owned());
     };
-    Ok(LineRule {
-        key: key.clone(),
-        home,
-        takers,
-    })
+    Ok(LineRule { key: key.clone(), home, takers })
 }
 
 /// In lower case, because DNS ignores case. The codes of two sites differ in more than their case.

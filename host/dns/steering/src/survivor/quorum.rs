@@ -43,10 +43,7 @@ pub(super) struct QuorumWatch {
 impl QuorumWatch {
     /// A watch that answers the other members from now on.
     pub(super) fn new(member: &Member) -> Arc<Self> {
-        let watch = Arc::new(Self {
-            member: member.clone(),
-            found: Mutex::default(),
-        });
+        let watch = Arc::new(Self { member: member.clone(), found: Mutex::default() });
         peers::answer(member, &watch, GROUP, |watch, _| *watch.found.lock());
         watch
     }
@@ -133,11 +130,7 @@ mod tests {
 
     #[test]
     fn a_leader_that_speaks_may_have_a_quorum_unless_it_says_no() {
-        assert_eq!(
-            found(false, true, &[]),
-            Quorum::Partial,
-            "it cannot be asked"
-        );
+        assert_eq!(found(false, true, &[]), Quorum::Partial, "it cannot be asked");
         assert_eq!(found(false, true, &[(2, Some(Quorum::Lost))]), Quorum::Lost);
         assert_eq!(found(false, true, &[(2, None)]), Quorum::Partial);
     }

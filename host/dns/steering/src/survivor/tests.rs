@@ -30,9 +30,7 @@ fn snapshot(sites: &[Value], service: Value) -> SteeringSnapshot {
     let mut snapshot = SteeringSnapshot::default();
     for (at, site) in sites.iter().enumerate() {
         let code = site["code"].as_str().unwrap().to_ascii_lowercase();
-        snapshot
-            .sites
-            .insert(code, stored(site.clone(), 3 + at as u64));
+        snapshot.sites.insert(code, stored(site.clone(), 3 + at as u64));
     }
     let mut body = json!({"name": "shop", "zone": "example.com", "record": "www", "types": ["A"],
                           "survivor": {"interval_ms": 5_000}});
@@ -45,10 +43,7 @@ fn snapshot(sites: &[Value], service: Value) -> SteeringSnapshot {
 
 /// Two sites, each with a line of its own.
 pub(super) fn two_sites() -> SurvivorPlan {
-    let sites = [
-        site("SH", 1, Some(1), &["CT"]),
-        site("bj", 2, Some(2), &["CU"]),
-    ];
+    let sites = [site("SH", 1, Some(1), &["CT"]), site("bj", 2, Some(2), &["CU"])];
     plan(&snapshot(&sites, json!({}))).unwrap()
 }
 
@@ -67,11 +62,8 @@ fn orders(plan: &SurvivorPlan) -> Vec<String> {
 #[test]
 fn whose_line_it_is_comes_first_and_the_others_follow() {
     let plan = two_sites();
-    let expected = [
-        "shop: CT (ipv4) sh < bj",
-        "shop: CU (ipv4) bj < sh",
-        "shop: default (ipv4) sh < bj",
-    ];
+    let expected =
+        ["shop: CT (ipv4) sh < bj", "shop: CU (ipv4) bj < sh", "shop: default (ipv4) sh < bj"];
     assert_eq!(orders(&plan), expected);
     assert_eq!((plan.interval_ms, plan.revision, plan.floor), (5_000, 9, 0));
     assert_eq!(plan.parts(), [1, 2].into());
@@ -79,10 +71,7 @@ fn whose_line_it_is_comes_first_and_the_others_follow() {
     assert_eq!(record.to_string(), "www.example.com A line CT");
     let found = plan.site_at(Family::Ipv4, &["203.0.113.1".to_owned()].into());
     assert_eq!(found.unwrap().as_str(), "sh");
-    assert_eq!(
-        plan.site_at(Family::Ipv4, &["192.0.2.1".to_owned()].into()),
-        None
-    );
+    assert_eq!(plan.site_at(Family::Ipv4, &["192.0.2.1".to_owned()].into()), None);
 }
 
 #[test]
@@ -104,11 +93,7 @@ fn a_site_without_a_member_has_no_part() {
         site("hk", 3, None, &["default"]),
     ];
     let plan = plan(&snapshot(&sites, json!({}))).unwrap();
-    assert_eq!(
-        orders(&plan),
-        ["shop: CT (ipv4) sh < bj"],
-        "hk could not say that it lives"
-    );
+    assert_eq!(orders(&plan), ["shop: CT (ipv4) sh < bj"], "hk could not say that it lives");
     assert_eq!(plan.left_out.len(), 1, "{:?}", plan.left_out);
     assert!(plan.left_out[0].contains("its site hk has no member"));
 }
@@ -118,11 +103,7 @@ fn a_site_that_is_drained_forced_down_or_not_asked_has_no_part() {
     let with = |intent: &str| {
         let mut other = site("bj", 2, Some(2), &["CU"]);
         other["intent"] = json!(intent);
-        [
-            site("sh", 1, Some(1), &["CT"]),
-            other,
-            site("gz", 3, Some(3), &[]),
-        ]
+        [site("sh", 1, Some(1), &["CT"]), other, site("gz", 3, Some(3), &[])]
     };
     for intent in ["draining", "forced-down"] {
         let plan = plan(&snapshot(&with(intent), json!({"lines": ["CT", "CU"]}))).unwrap();
@@ -140,15 +121,8 @@ fn where_nobody_can_take_over_nothing_is_done() {
     let alone = snapshot(&[site("sh", 1, Some(1), &["CT"])], json!({}));
     let found = plan(&alone).unwrap();
     assert!(found.rules.is_empty());
-    assert!(
-        found.left_out[0].contains("no other site"),
-        "{:?}",
-        found.left_out
-    );
-    let without = snapshot(
-        &[site("sh", 1, Some(1), &["CT"])],
-        json!({"survivor": null}),
-    );
+    assert!(found.left_out[0].contains("no other site"), "{:?}", found.left_out);
+    let without = snapshot(&[site("sh", 1, Some(1), &["CT"])], json!({"survivor": null}));
     assert_eq!(plan(&without), None);
 }
 
@@ -156,11 +130,7 @@ fn where_nobody_can_take_over_nothing_is_done() {
 fn took(plan: &SurvivorPlan, seq: u64, by_its_home: bool) -> SurvivorAction {
     let rule = &plan.rules[0];
     let (home, taker) = (rule.home.clone(), rule.takers[0].clone());
-    let (site, from) = if by_its_home {
-        (home, taker)
-    } else {
-        (taker, home)
-    };
+    let (site, from) = if by_its_home { (home, taker) } else { (taker, home) };
     SurvivorAction {
         seq,
         site,
@@ -180,13 +150,7 @@ async fn whichever_site_tells_first_each_change_begins_where_the_last_one_ended(
         for actions in order {
             merge_actions(&rig.steering.store, &zone(), actions, &plan).await;
         }
-        let history = rig
-            .steering
-            .store
-            .histories()
-            .of_zone("example.com")
-            .await
-            .unwrap();
+        let history = rig.steering.store.histories().of_zone("example.com").await.unwrap();
         let ends = history.iter().rev().map(|it| it.after.as_ref().unwrap());
         let ends: Vec<&str> = ends.map(|it| it.values[0].content.as_str()).collect();
         let (home, taker) = ("203.0.113.1", "203.0.113.2");
@@ -211,13 +175,7 @@ async fn the_leader_and_a_site_that_write_the_history_at_once_lose_nothing() {
         merge_actions(&rig.steering.store, &zone(), &[action], &plan).await;
     }
     rig.in_sync().await;
-    let history = rig
-        .steering
-        .store
-        .histories()
-        .of_zone("example.com")
-        .await
-        .unwrap();
+    let history = rig.steering.store.histories().of_zone("example.com").await.unwrap();
     assert_eq!(history.len() as u64, 2 * CHANGES);
     work.stop().await;
 }

@@ -53,23 +53,14 @@ impl ZoneClient {
         me: SiteName,
         deadline: Duration,
     ) -> Self {
-        Self {
-            supervisor,
-            zone,
-            me,
-            deadline,
-            sets: Mutex::default(),
-        }
+        Self { supervisor, zone, me, deadline, sets: Mutex::default() }
     }
 
     /// The zone's values and records. All of them are requested after this call.
     pub(super) async fn read(&self, reading: &CurrentPlans) -> Result<ZoneReading, SteeringError> {
         let calls = self.connect().await?;
-        let mut names: BTreeSet<DomainName> = reading
-            .plan
-            .sites()
-            .map(|site| reading.plan.value_name(site))
-            .collect();
+        let mut names: BTreeSet<DomainName> =
+            reading.plan.sites().map(|site| reading.plan.value_name(site)).collect();
         let records = reading.zone_plan.records.values();
         names.extend(records.map(|record| record.name.clone()));
         // A write that happens during the read removes its record set from here. The read must not bring it
@@ -158,11 +149,7 @@ impl ZoneClient {
                 let before = sets.remove(key)?;
                 let stands = owner(plan, line, Some(&before)) == RecordOwner::Site(from.clone());
                 let after = stands.then(|| self.pointed(plan, line, &before))??;
-                Some(Change {
-                    key: before.key.clone(),
-                    before: Some(before),
-                    after: Some(after),
-                })
+                Some(Change { key: before.key.clone(), before: Some(before), after: Some(after) })
             });
             due.collect()
         };
@@ -282,15 +269,9 @@ fn with_values(
     ttl: u32,
     contents: Vec<String>,
 ) -> RecordSet {
-    let data = RecordData {
-        ttl,
-        values: contents.into_iter().map(RecordValue::plain).collect(),
-    };
+    let data = RecordData { ttl, values: contents.into_iter().map(RecordValue::plain).collect() };
     match before {
-        Some(before) => RecordSet {
-            data,
-            ..before.clone()
-        },
+        Some(before) => RecordSet { data, ..before.clone() },
         None => RecordSet::desired(key.clone(), data),
     }
 }
@@ -308,11 +289,7 @@ fn zone_of(reading: &CurrentPlans, sets: &BTreeMap<RecordKey, RecordSet>) -> Zon
         let set = plan.records.get(&rule.key).and_then(|key| sets.get(key));
         (rule.key.clone(), owner(plan, &rule.key, set))
     });
-    ZoneReading {
-        values: values.collect(),
-        owners: owners.collect(),
-        provider_time: None,
-    }
+    ZoneReading { values: values.collect(), owners: owners.collect(), provider_time: None }
 }
 
 fn owner(plan: &SurvivorPlan, line: &LineKey, set: Option<&RecordSet>) -> RecordOwner {

@@ -51,13 +51,7 @@ struct RunningMachine {
 impl ZoneRunner {
     pub(super) fn new(supervisor: Arc<SurvivorSupervisor>, zone: ZoneName, me: SiteName) -> Self {
         let memory = MemoryFile::of(&supervisor.data, &zone);
-        Self {
-            supervisor,
-            zone,
-            me,
-            memory,
-            started_ms: monotonic_ms(),
-        }
+        Self { supervisor, zone, me, memory, started_ms: monotonic_ms() }
     }
 
     /// Runs until it is dropped.
@@ -83,8 +77,7 @@ impl ZoneRunner {
         let mut tick = interval(flight(zone_plan.interval_ms) / 4);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let stands = *quorum.borrow_and_update();
-        self.step(&mut running, Input::Quorum(stands), &quorum)
-            .await;
+        self.step(&mut running, Input::Quorum(stands), &quorum).await;
         loop {
             let input = tokio::select! {
                 changed = plans.changed() => match changed {
@@ -111,8 +104,7 @@ impl ZoneRunner {
             let verdicts = self.verdicts(&running.reading.zone_plan);
             if verdicts != running.verdicts {
                 running.verdicts = verdicts.clone();
-                self.step(&mut running, Input::Verdicts(verdicts), &quorum)
-                    .await;
+                self.step(&mut running, Input::Verdicts(verdicts), &quorum).await;
             }
             self.step(&mut running, input, &quorum).await;
             self.publish_state(&running, *quorum.borrow());
@@ -125,21 +117,12 @@ impl ZoneRunner {
         let key = self.supervisor.store.cluster_key();
         let key = key.map_err(|error| error.to_string())?;
         let (me, memory) = (self.me.clone(), self.memory.read());
-        let machine = Survivor::new(
-            Arc::clone(&plan),
-            me,
-            key,
-            rand::random(),
-            memory,
-            monotonic_ms(),
-        );
+        let machine =
+            Survivor::new(Arc::clone(&plan), me, key, rand::random(), memory, monotonic_ms());
         Ok(RunningMachine {
             machine,
             client: Arc::new(client),
-            reading: Arc::new(CurrentPlans {
-                zone_plan: Arc::clone(zone_plan),
-                plan,
-            }),
+            reading: Arc::new(CurrentPlans { zone_plan: Arc::clone(zone_plan), plan }),
             verdicts: Verdicts::new(),
             calls: JoinSet::new(),
             memory_unwritten: false,
@@ -187,10 +170,7 @@ impl ZoneRunner {
             Ok(plan) => {
                 running.trouble = None;
                 running.machine.set_plan(Arc::clone(&plan));
-                running.reading = Arc::new(CurrentPlans {
-                    zone_plan: Arc::clone(zone_plan),
-                    plan,
-                });
+                running.reading = Arc::new(CurrentPlans { zone_plan: Arc::clone(zone_plan), plan });
                 if before != zone_plan.interval_ms {
                     running.client = Arc::new(self.client(zone_plan));
                 }
@@ -243,27 +223,14 @@ impl ZoneRunner {
                 });
                 Input::Read(id, read.ok())
             }),
-            Order::Publish {
-                id,
-                name,
-                text,
-                not_after_ms,
-            } => running.calls.spawn(async move {
+            Order::Publish { id, name, text, not_after_ms } => running.calls.spawn(async move {
                 let answer = client.set_value(&name, Some(&text), not_after_ms).await;
                 Input::Answered(id, answer)
             }),
-            Order::Withdraw {
-                id,
-                name,
-                not_after_ms,
-            } => running.calls.spawn(async move {
+            Order::Withdraw { id, name, not_after_ms } => running.calls.spawn(async move {
                 Input::Answered(id, client.set_value(&name, None, not_after_ms).await)
             }),
-            Order::Point {
-                id,
-                lines,
-                not_after_ms,
-            } => {
+            Order::Point { id, lines, not_after_ms } => {
                 let quorum = quorum.clone();
                 running.calls.spawn(async move {
                     let answer = client.point(&reading, &lines, not_after_ms, &quorum).await;
@@ -300,9 +267,7 @@ impl ZoneRunner {
         let keys = || plan.rules.iter().map(|rule| &rule.key);
         let machine = &running.machine;
         let free = keys().filter(|key| machine.is_free(key, now_ms)).cloned();
-        let clear = keys()
-            .filter(|key| machine.group_may_move(key, now_ms))
-            .cloned();
+        let clear = keys().filter(|key| machine.group_may_move(key, now_ms)).cloned();
         let status = machine.status(now_ms);
         let (held, wanted) = (status.held.len(), status.wanted.len());
         self.supervisor.meter.survives(&self.zone, held, wanted);

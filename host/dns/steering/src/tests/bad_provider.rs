@@ -45,32 +45,17 @@ impl Stage {
         let rig = Rig::bound_as_shipped().await;
         for (code, address, lines) in [("bj", BJ, ["default", "CU"]), ("sh", SH, ["CT", "CMCC"])] {
             let body = json!({"lines": lines, "addresses": {"ipv4": [address]}});
-            rig.steering
-                .catalogue
-                .sites
-                .put(code, body, None)
-                .await
-                .unwrap();
+            rig.steering.catalogue.sites.put(code, body, None).await.unwrap();
         }
         let body = json!({"zone": "example.com", "record": "www", "types": ["A"], "ttl": 60});
-        rig.steering
-            .catalogue
-            .services
-            .put("shop", body, None)
-            .await
-            .unwrap();
+        rig.steering.catalogue.services.put("shop", body, None).await.unwrap();
         rig.want(&[("mail A", &["192.0.2.9"])]).await;
         let time = FastTime::of(&rig.member);
         let work = rig.work();
         let stage = Self { rig, work, time };
         let all = ["www A", "www A CU", "www A CT", "www A CMCC", "mail A"];
-        stage
-            .converges(|stage| all.iter().all(|at| stage.rig.at(at).is_some()))
-            .await;
-        assert_eq!(
-            stage.writes(),
-            all.map(|at| (key(at).to_string(), 1)).into()
-        );
+        stage.converges(|stage| all.iter().all(|at| stage.rig.at(at).is_some())).await;
+        assert_eq!(stage.writes(), all.map(|at| (key(at).to_string(), 1)).into());
         stage
     }
 
@@ -78,9 +63,7 @@ impl Stage {
     async fn converges(&self, holds: impl Fn(&Self) -> bool) {
         let options = SteeringOptions::default();
         let within = Duration::from_millis(options.backoff_max_ms + options.interval_ms);
-        self.time
-            .until("it converges", within, || holds(self))
-            .await;
+        self.time.until("it converges", within, || holds(self)).await;
     }
 
     /// How often each record set was written.
@@ -93,9 +76,7 @@ impl Stage {
     }
 
     fn stands(&self, at: &str, contents: &[&str]) -> bool {
-        self.rig
-            .at(at)
-            .is_some_and(|data| data.contents().into_iter().eq(contents.iter().copied()))
+        self.rig.at(at).is_some_and(|data| data.contents().into_iter().eq(contents.iter().copied()))
     }
 
     /// Ten more rounds read the zone, find it in sync and change nothing.
@@ -121,12 +102,7 @@ async fn an_outage_of_five_minutes_loses_nothing() {
     let (stood, writes) = (twin.all(), stage.writes());
     let before = twin.called().len();
     twin.set_outage(ProviderError::Transient("connection refused".into()));
-    let drained = stage
-        .rig
-        .steering
-        .catalogue
-        .sites
-        .order("sh", SiteOrder::Drain);
+    let drained = stage.rig.steering.catalogue.sites.order("sh", SiteOrder::Drain);
     drained.await.unwrap();
     stage.time.pass(5 * MINUTE).await;
 
@@ -136,11 +112,7 @@ async fn an_outage_of_five_minutes_loses_nothing() {
     let error = status.error.unwrap();
     assert!(error.contains("connection refused"), "{error}");
     let called = twin.called().split_off(before);
-    assert!(
-        (5..=most_tries(300)).contains(&called.len()),
-        "{} calls",
-        called.len()
-    );
+    assert!((5..=most_tries(300)).contains(&called.len()), "{} calls", called.len());
     for (failures, calls) in called.windows(2).enumerate() {
         let shortest = Duration::from_millis(500 << failures).min(30 * SECOND);
         assert!(calls[1].1 - calls[0].1 >= shortest, "after {failures}");
@@ -163,44 +135,24 @@ async fn a_throttling_provider_is_not_called_before_it_wants_to_be() {
     let stage = Stage::new().await;
     let twin = &stage.rig.twin;
     let throttled = |retry_after| {
-        ApplyFault::Refuse(ProviderError::Throttled {
-            message: "slow down".into(),
-            retry_after,
-        })
+        ApplyFault::Refuse(ProviderError::Throttled { message: "slow down".into(), retry_after })
     };
     let asked = 90 * SECOND;
     twin.fail_apply(throttled(Some(asked)));
     let applies = twin.apply_calls();
     stage.rig.want(&[("mail A", &["192.0.2.10"])]).await;
-    stage
-        .converges(|stage| stage.rig.twin.apply_calls() > applies)
-        .await;
+    stage.converges(|stage| stage.rig.twin.apply_calls() > applies).await;
     let called = twin.called();
 
     // Neither a plan nor an operator's request to apply now calls the provider any earlier.
     stage.time.pass(SECOND).await;
-    let plan = stage
-        .rig
-        .steering
-        .reconciler
-        .plan(None)
-        .await
-        .unwrap()
-        .remove(0);
+    let plan = stage.rig.steering.reconciler.plan(None).await.unwrap().remove(0);
     let error = plan.error.unwrap();
     assert!(error.contains("throttled: slow down"), "{error}");
-    stage
-        .rig
-        .steering
-        .reconciler
-        .apply(None, None)
-        .await
-        .unwrap();
+    stage.rig.steering.reconciler.apply(None, None).await.unwrap();
     stage.time.pass(asked - 3 * SECOND).await;
     assert_eq!(twin.called().len(), called.len());
-    stage
-        .converges(|stage| stage.stands("mail A", &["192.0.2.10"]))
-        .await;
+    stage.converges(|stage| stage.stands("mail A", &["192.0.2.10"])).await;
     let next = twin.called()[called.len()].1;
     assert!(next - called.last().unwrap().1 >= asked);
 
@@ -210,17 +162,12 @@ async fn a_throttling_provider_is_not_called_before_it_wants_to_be() {
     }
     let before = twin.called().len();
     stage.rig.want(&[("mail A", &["192.0.2.11"])]).await;
-    stage
-        .converges(|stage| stage.stands("mail A", &["192.0.2.11"]))
-        .await;
+    stage.converges(|stage| stage.stands("mail A", &["192.0.2.11"])).await;
     let called = twin.called().split_off(before);
     let gaps = called.windows(2).filter(|calls| calls[0].0 == "apply");
     let pauses: Vec<Duration> = gaps.map(|calls| calls[1].1 - calls[0].1).collect();
     for (failures, pause) in pauses[..3].iter().enumerate() {
-        assert!(
-            *pause >= Duration::from_millis(500 << failures),
-            "{pauses:?}"
-        );
+        assert!(*pause >= Duration::from_millis(500 << failures), "{pauses:?}");
     }
     assert_eq!(stage.writes()[&key("mail A").to_string()], 3);
     stage.ends_quietly().await;
@@ -281,32 +228,20 @@ async fn a_record_that_is_always_refused_holds_up_no_other() {
         let desired: [(&str, &[&str]); 2] = [("bad A", &["192.0.2.66"]), ("mail A", &good)];
         stage.rig.want(&desired).await;
         let soon = 10 * SECOND;
-        stage
-            .time
-            .until("the good one is written", soon, || {
-                stage.stands("mail A", &good)
-            })
-            .await;
+        stage.time.until("the good one is written", soon, || stage.stands("mail A", &good)).await;
         stage.time.pass(MINUTE - soon).await;
     }
     let status = stage.rig.status().await;
     assert_eq!((status.state, status.pending), (ZoneState::Pending, 1));
-    let [trouble] = &status.troubles[..] else {
-        panic!("{status:?}")
-    };
-    assert_eq!(
-        (&trouble.key, trouble.kind),
-        (&key("bad A"), RecordTroubleKind::Failing)
-    );
+    let [trouble] = &status.troubles[..] else { panic!("{status:?}") };
+    assert_eq!((&trouble.key, trouble.kind), (&key("bad A"), RecordTroubleKind::Failing));
     assert!(trouble.reason.contains("this value is not allowed"));
     let tries = twin.refused();
     assert!((5..=most_tries(600)).contains(&tries), "{tries} tries");
     assert_eq!(stage.writes()[&key("mail A").to_string()], 11);
 
     twin.heal();
-    stage
-        .converges(|stage| stage.rig.at("bad A").is_some())
-        .await;
+    stage.converges(|stage| stage.rig.at("bad A").is_some()).await;
     assert_eq!(stage.rig.at("bad A"), Some(data(300, &["192.0.2.66"])));
     stage.ends_quietly().await;
 }

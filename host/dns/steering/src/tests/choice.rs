@@ -31,19 +31,13 @@ async fn a_line_waits_for_the_operator_and_ends_at_the_last_resort() {
     let rig = with_sites().await;
     let _work = rig.work();
     eventually("level 2", || rig.member.has_feature(Feature::AddressHealth)).await;
-    let (sites, services) = (
-        &rig.steering.catalogue.sites,
-        &rig.steering.catalogue.services,
-    );
+    let (sites, services) = (&rig.steering.catalogue.sites, &rig.steering.catalogue.services);
     let mut shop = json!({
         "zone": "example.com", "record": "www", "primary": "sh", "spares": ["bj"],
         "fail_back": "manual", "last_resort": "nowhere",
     });
     let refused = services.put("shop", shop.clone(), None).await.unwrap_err();
-    assert!(
-        refused.to_string().contains("last_resort: no site"),
-        "{refused}"
-    );
+    assert!(refused.to_string().contains("last_resort: no site"), "{refused}");
     shop["last_resort"] = json!("sorry");
     services.put("shop", shop, None).await.unwrap();
     gets(&rig, "60s 192.0.2.0").await;
@@ -54,32 +48,21 @@ async fn a_line_waits_for_the_operator_and_ends_at_the_last_resort() {
     sites.order("sh", SiteOrder::Resume).await.unwrap();
     let waits = || {
         let snapshot = rig.steering.store.snapshot();
-        let owner = snapshot.owners["shop"]
-            .document
-            .of(&LineCode::default_line(), Family::Ipv4);
+        let owner = snapshot.owners["shop"].document.of(&LineCode::default_line(), Family::Ipv4);
         !owner.unwrap().waits_for.is_empty()
     };
     eventually("the wait", waits).await;
     let view = json!(services.get("shop").await.unwrap());
     let owner = &view["served_by"]["default"]["ipv4"];
-    assert_eq!(
-        (&owner["sites"], &owner["waits_for"]),
-        (&json!(["bj"]), &json!(["sh"]))
-    );
+    assert_eq!((&owner["sites"], &owner["waits_for"]), (&json!(["bj"]), &json!(["sh"])));
     let released = services.fail_back("shop", None, None).await.unwrap();
     assert_eq!(json!(released.lines), json!({"default": ["sh"]}));
     gets(&rig, "60s 192.0.2.0").await;
     let events = json!(rig.steering.store.events().list().await.unwrap()).to_string();
-    assert!(
-        events.contains("default (ipv4) waits for its fail-back to sh"),
-        "{events}"
-    );
+    assert!(events.contains("default (ipv4) waits for its fail-back to sh"), "{events}");
 
     for code in ["sh", "bj"] {
-        sites
-            .order(code, SiteOrder::Force { up: false })
-            .await
-            .unwrap();
+        sites.order(code, SiteOrder::Force { up: false }).await.unwrap();
     }
     gets(&rig, "60s 192.0.2.2").await;
     let trouble = services.get("shop").await.unwrap().trouble.unwrap();

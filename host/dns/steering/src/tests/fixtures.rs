@@ -77,14 +77,7 @@ impl Rig {
         let clusters = Arc::new(FixedClusters::default());
         let (steering, registry) =
             steering_on(data.path(), &member, &twin, &clusters, tuned, change);
-        Self {
-            twin,
-            clusters,
-            steering,
-            member,
-            registry,
-            data,
-        }
+        Self { twin, clusters, steering, member, registry, data }
     }
 
     /// The same with a binding `main` that serves the zone.
@@ -97,11 +90,7 @@ impl Rig {
     /// Creates a binding `main` that serves these zones.
     pub(crate) async fn bind(&self, zones: &[&str]) {
         let body = json!({"plugin": "twin", "zones": zones});
-        let bound = self
-            .steering
-            .catalogue
-            .bindings
-            .put("main", body, None, false);
+        let bound = self.steering.catalogue.bindings.put("main", body, None, false);
         bound.await.unwrap();
     }
 
@@ -122,12 +111,7 @@ impl Rig {
         };
         let records: Vec<Value> = records.iter().map(record).collect();
         let body = json!({ "records": records });
-        self.steering
-            .catalogue
-            .records
-            .put("example.com", body, None, true)
-            .await
-            .unwrap();
+        self.steering.catalogue.records.put("example.com", body, None, true).await.unwrap();
     }
 
     /// Starts the worker.
@@ -151,18 +135,9 @@ impl Rig {
 
     /// The same, but failed changes are not tried again during the test.
     pub(crate) fn succeed_and_never_retry(&mut self) {
-        let never = SteeringOptions {
-            backoff_min_ms: 60_000,
-            ..options()
-        };
-        (self.steering, self.registry) = steering_on(
-            self.data.path(),
-            &self.member,
-            &self.twin,
-            &self.clusters,
-            never,
-            |_| {},
-        );
+        let never = SteeringOptions { backoff_min_ms: 60_000, ..options() };
+        (self.steering, self.registry) =
+            steering_on(self.data.path(), &self.member, &self.twin, &self.clusters, never, |_| {});
     }
 
     pub(crate) async fn status(&self) -> ZoneStatus {
@@ -187,10 +162,7 @@ impl Rig {
             if seen.len() == 3 {
                 return status;
             }
-            assert!(
-                Instant::now() < deadline,
-                "not in sync: {plan:#?} {status:#?}"
-            );
+            assert!(Instant::now() < deadline, "not in sync: {plan:#?} {status:#?}");
             sleep(Duration::from_millis(10)).await;
         }
     }
@@ -203,10 +175,7 @@ impl Rig {
     /// The value of a metric, summed over its labels.
     pub(crate) fn metric(&self, name: &str) -> f64 {
         let families = self.registry.gather();
-        let family = families
-            .iter()
-            .find(|family| family.name() == name)
-            .unwrap();
+        let family = families.iter().find(|family| family.name() == name).unwrap();
         let value = |metric: &prometheus::proto::Metric| {
             metric.get_counter().get_value() + metric.get_gauge().get_value()
         };
@@ -227,9 +196,7 @@ fn options() -> SteeringOptions {
 
 /// In memory if possible, because the disk does not matter here.
 fn temporary() -> TempDir {
-    TempDir::new_in("/dev/shm")
-        .or_else(|_| TempDir::new())
-        .unwrap()
+    TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).unwrap()
 }
 
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
@@ -245,11 +212,8 @@ pub(crate) async fn eventually(what: &str, holds: impl Fn() -> bool) {
 
 /// A verifier that does not get to its first look during a test.
 pub(crate) fn idle_verifier(twin: &Arc<Twin>) -> Verifier {
-    let rarely = VerifyOptions {
-        interval_ms: 86_400_000,
-        grace_ms: 86_400_000,
-        ..VerifyOptions::default()
-    };
+    let rarely =
+        VerifyOptions { interval_ms: 86_400_000, grace_ms: 86_400_000, ..VerifyOptions::default() };
     Verifier::new(TwinServer::of(twin), rarely)
 }
 
@@ -272,10 +236,7 @@ fn steering_on(
         data: data.to_owned(),
     };
     change(&mut ports);
-    (
-        Steering::new(member.clone(), ports, options, &registry).unwrap(),
-        registry,
-    )
+    (Steering::new(member.clone(), ports, options, &registry).unwrap(), registry)
 }
 
 /// A running worker.

@@ -30,11 +30,7 @@ impl Server {
                 let _ = listener.accept().await;
             }
         });
-        Self {
-            address: address.to_owned(),
-            port,
-            running: Some(AbortOnDropHandle::new(accepting)),
-        }
+        Self { address: address.to_owned(), port, running: Some(AbortOnDropHandle::new(accepting)) }
     }
 
     async fn kill(&mut self) {
@@ -72,13 +68,7 @@ impl Stage {
 
     async fn site(&self, code: &str, address: &str, lines: Value) {
         let body = json!({"lines": lines, "addresses": {"ipv4": [address]}});
-        self.rig
-            .steering
-            .catalogue
-            .sites
-            .put(code, body, None)
-            .await
-            .unwrap();
+        self.rig.steering.catalogue.sites.put(code, body, None).await.unwrap();
     }
 
     async fn service(&self, change: Value) {
@@ -93,12 +83,7 @@ impl Stage {
             body[field] = value.clone();
         }
         let steering = &self.rig.steering;
-        steering
-            .catalogue
-            .services
-            .put("shop", body, None)
-            .await
-            .unwrap();
+        steering.catalogue.services.put("shop", body, None).await.unwrap();
     }
 
     /// The addresses that the service's record set for a line has in the zone.
@@ -109,10 +94,7 @@ impl Stage {
     }
 
     async fn line_is(&self, line: &str, address: &str) {
-        eventually(&format!("{line} is at {address}"), || {
-            self.at(line) == [address]
-        })
-        .await;
+        eventually(&format!("{line} is at {address}"), || self.at(line) == [address]).await;
     }
 
     async fn events(&self) -> Vec<String> {
@@ -133,14 +115,7 @@ async fn a_dead_sites_line_moves_and_comes_back() {
     stage.sh.kill().await;
     stage.line_is("CT", BJ).await;
     assert_eq!(stage.at("CU"), [BJ]);
-    let service = stage
-        .rig
-        .steering
-        .catalogue
-        .services
-        .get("shop")
-        .await
-        .unwrap();
+    let service = stage.rig.steering.catalogue.services.get("shop").await.unwrap();
     let shown = serde_json::to_value(service).unwrap();
     let owner = &shown["served_by"]["CT"]["ipv4"];
     assert_eq!(owner["sites"], json!(["bj"]));
@@ -159,14 +134,7 @@ async fn a_dead_sites_line_moves_and_comes_back() {
         assert!(events.contains(told), "{told} is missing:\n{events}");
     }
     assert_eq!(stage.rig.metric("portolan_dns_line_moves_total"), 2.0);
-    let history = stage
-        .rig
-        .steering
-        .store
-        .histories()
-        .of_zone("example.com")
-        .await
-        .unwrap();
+    let history = stage.rig.steering.store.histories().of_zone("example.com").await.unwrap();
     let reasons: Vec<&str> = history.iter().map(|entry| entry.reason.as_str()).collect();
     assert!(reasons.contains(&"CT: sh is down"), "{reasons:?}");
     work.stop().await;
@@ -203,15 +171,7 @@ async fn operators_drain_force_and_resume() {
     let steering = Arc::clone(&stage.rig.steering);
     let order = |code: &'static str, order| {
         let steering = Arc::clone(&steering);
-        async move {
-            steering
-                .catalogue
-                .sites
-                .order(code, order)
-                .await
-                .unwrap()
-                .state
-        }
+        async move { steering.catalogue.sites.order(code, order).await.unwrap().state }
     };
     assert_eq!(order("sh", SiteOrder::Drain).await, SiteState::Draining);
     stage.line_is("CT", BJ).await;
@@ -254,24 +214,12 @@ async fn a_deleted_service_takes_its_records_along() {
     let clash = json!({"records": [
         {"name": "www", "type": "A", "ttl": 60, "values": ["192.0.2.1"]},
     ]});
-    let refused = steering
-        .catalogue
-        .records
-        .put("example.com", clash, None, false)
-        .await;
+    let refused = steering.catalogue.records.put("example.com", clash, None, false).await;
     let refused = refused.unwrap_err();
     assert_eq!(refused.at(), Some("records[0]"));
-    assert!(
-        refused.to_string().contains("the service shop"),
-        "{refused}"
-    );
+    assert!(refused.to_string().contains("the service shop"), "{refused}");
 
-    steering
-        .catalogue
-        .services
-        .delete("shop", None, false)
-        .await
-        .unwrap();
+    steering.catalogue.services.delete("shop", None, false).await.unwrap();
     eventually("the service's records are gone", || {
         stage.at("CT").is_empty() && stage.at("default").is_empty()
     })
@@ -295,14 +243,8 @@ async fn wrong_sites_and_services_are_refused_with_the_place() {
     stage.service(json!({})).await;
     let cases = [
         (json!({"zone": "example.org"}), "no provider serves"),
-        (
-            json!({"target": {"sites": ["hk"]}}),
-            "no site has the code hk",
-        ),
-        (
-            json!({"record": "www"}),
-            "the service shop already has these records",
-        ),
+        (json!({"target": {"sites": ["hk"]}}), "no site has the code hk"),
+        (json!({"record": "www"}), "the service shop already has these records"),
         (json!({"name": "third"}), "the path says other"),
         (json!({"check": {"type": "tcp", "port": 0}}), "port"),
         (json!({"colour": 1}), "colour"),
@@ -311,26 +253,11 @@ async fn wrong_sites_and_services_are_refused_with_the_place() {
         let error = service(change.clone()).await.unwrap_err();
         assert!(error.to_string().contains(words), "{change}: {error}");
     }
-    let taken = steering
-        .catalogue
-        .sites
-        .put("SH", json!({}), None)
-        .await
-        .unwrap_err();
+    let taken = steering.catalogue.sites.put("SH", json!({}), None).await.unwrap_err();
     assert!(taken.to_string().contains("differ in more than their case"));
     let member = json!({"member": 1});
-    steering
-        .catalogue
-        .sites
-        .patch("sh", member.clone(), None)
-        .await
-        .unwrap();
-    let second = steering
-        .catalogue
-        .sites
-        .patch("bj", member, None)
-        .await
-        .unwrap_err();
+    steering.catalogue.sites.patch("sh", member.clone(), None).await.unwrap();
+    let second = steering.catalogue.sites.patch("bj", member, None).await.unwrap_err();
     assert!(second.to_string().contains("also has the site sh"));
 }
 
@@ -338,12 +265,7 @@ async fn wrong_sites_and_services_are_refused_with_the_place() {
 async fn lines_of_ones_own_are_listed_or_declared() {
     let stage = Stage::new().await;
     let steering = &stage.rig.steering;
-    let lines = |line: &str| {
-        steering
-            .catalogue
-            .sites
-            .patch("sh", json!({"lines": [line]}), None)
-    };
+    let lines = |line: &str| steering.catalogue.sites.patch("sh", json!({"lines": [line]}), None);
     // The twin lists 10=33.
     lines("10=33").await.unwrap();
     for (line, words) in [
@@ -356,12 +278,7 @@ async fn lines_of_ones_own_are_listed_or_declared() {
         assert!(error.to_string().contains(words), "{line}: {error}");
     }
     let address = json!({"addresses": {"ipv4": ["192.0.2.300"]}});
-    let error = steering
-        .catalogue
-        .sites
-        .patch("sh", address, None)
-        .await
-        .unwrap_err();
+    let error = steering.catalogue.sites.patch("sh", address, None).await.unwrap_err();
     assert!(error.to_string().contains("192.0.2.300"), "{error}");
 }
 
@@ -370,19 +287,9 @@ async fn a_site_that_is_needed_is_not_deleted_by_mistake() {
     let stage = Stage::new().await;
     stage.service(json!({"target": {"sites": ["sh"]}})).await;
     let steering = &stage.rig.steering;
-    let refused = steering
-        .catalogue
-        .sites
-        .delete("sh", None, false)
-        .await
-        .unwrap_err();
+    let refused = steering.catalogue.sites.delete("sh", None, false).await.unwrap_err();
     assert!(refused.to_string().contains("serves shop"), "{refused}");
-    steering
-        .catalogue
-        .sites
-        .delete("sh", None, true)
-        .await
-        .unwrap();
+    steering.catalogue.sites.delete("sh", None, true).await.unwrap();
 
     // The service names a site that is gone. That prevents only adding more such sites, and no other change.
     let patch = |patch| steering.catalogue.services.patch("shop", patch, None);
@@ -395,12 +302,7 @@ async fn a_site_that_is_needed_is_not_deleted_by_mistake() {
 
     // The last site of services that run at all sites.
     patch(json!({"target": {"sites": "all"}})).await.unwrap();
-    let refused = steering
-        .catalogue
-        .sites
-        .delete("bj", None, false)
-        .await
-        .unwrap_err();
+    let refused = steering.catalogue.sites.delete("bj", None, false).await.unwrap_err();
     assert!(refused.to_string().contains("serves shop"), "{refused}");
 }
 
@@ -414,12 +316,7 @@ async fn a_service_follows_the_nodes_of_a_cluster() {
     let body = json!({
         "zone": "example.com", "record": "cart", "types": ["A"], "target": target,
     });
-    steering
-        .catalogue
-        .services
-        .put("cart", body, None)
-        .await
-        .unwrap();
+    steering.catalogue.services.put("cart", body, None).await.unwrap();
     let at = |address: &str| {
         let data = stage.rig.at("cart A");
         data.is_some_and(|data| data.contents().into_iter().eq([address]))
@@ -458,12 +355,7 @@ async fn a_member_finds_the_address_of_its_site() {
         "check_address": SH,
     });
     let steering = &stage.rig.steering;
-    steering
-        .catalogue
-        .sites
-        .put("sh", found, None)
-        .await
-        .unwrap();
+    steering.catalogue.sites.put("sh", found, None).await.unwrap();
     stage.line_is("CT", "127.0.0.1").await;
     let events = stage.events().await.join("\n");
     let told = "the site sh has the ipv4 address 127.0.0.1";
@@ -482,9 +374,7 @@ async fn a_service_that_is_down_is_a_trouble_until_it_is_back() {
         let until_so = async {
             loop {
                 let troubles = steering.troubles().await.unwrap();
-                let down = troubles
-                    .iter()
-                    .filter(|it| it.kind == TroubleKind::ServiceDown);
+                let down = troubles.iter().filter(|it| it.kind == TroubleKind::ServiceDown);
                 if down.map(|it| &it.subject).eq(expected) {
                     return;
                 }
@@ -507,19 +397,10 @@ async fn a_patch_says_never_with_null() {
     let stage = Stage::new().await;
     let steering = &stage.rig.steering;
     let never = json!({"fallback": null});
-    let site = steering
-        .catalogue
-        .sites
-        .patch("sh", never, None)
-        .await
-        .unwrap();
+    let site = steering.catalogue.sites.patch("sh", never, None).await.unwrap();
     let site = serde_json::to_value(site).unwrap();
     assert_eq!(site["fallback"], Value::Null);
-    let named = steering
-        .catalogue
-        .sites
-        .patch("sh", json!({"name": "Shanghai"}), None)
-        .await;
+    let named = steering.catalogue.sites.patch("sh", json!({"name": "Shanghai"}), None).await;
     let named = serde_json::to_value(named.unwrap()).unwrap();
     assert_eq!(named["fallback"], Value::Null, "another patch leaves it");
 }
@@ -529,21 +410,13 @@ async fn a_view_without_a_site_follows_the_nearest_line_around_it() {
     let stage = Stage::new().await;
     let steering = &stage.rig.steering;
     let views = json!({"settings": {"views": {"CT": {}, "CT-gd": {}}}});
-    let bound = steering
-        .catalogue
-        .bindings
-        .patch("main", views, None, false);
+    let bound = steering.catalogue.bindings.patch("main", views, None, false);
     bound.await.unwrap();
     let work = stage.rig.work();
     stage.service(json!({})).await;
     stage.line_is("CT", SH).await;
     stage.line_is("CT-gd", SH).await;
-    steering
-        .catalogue
-        .sites
-        .delete("sh", None, false)
-        .await
-        .unwrap();
+    steering.catalogue.sites.delete("sh", None, false).await.unwrap();
     stage.line_is("CT", BJ).await;
     stage.line_is("CT-gd", BJ).await;
     work.stop().await;
@@ -585,10 +458,7 @@ async fn a_service_that_only_updates_creates_and_enables_nothing() {
     eventually("CT is updated", || stage.at("CT") == [SH, "198.51.100.2"]).await;
     let status = stage.rig.in_sync().await;
     let values = twin.all().into_iter().flat_map(|set| set.data.values);
-    let served: Vec<String> = values
-        .filter(|it| it.enabled)
-        .map(|it| it.content)
-        .collect();
+    let served: Vec<String> = values.filter(|it| it.enabled).map(|it| it.content).collect();
     assert_eq!(served, [SH]);
     assert_eq!(stage.at("default"), ["198.51.100.1"]);
     let reason = &status.troubles[0].reason;

@@ -104,10 +104,7 @@ async fn changes_that_were_not_made_are_found_out_and_tried_ever_more_seldom() {
     let work = rig.work();
     let claimed = || {
         let applied = rig.twin.applied();
-        applied
-            .iter()
-            .filter(|it| it.key.name.as_str().starts_with("ftp"))
-            .count()
+        applied.iter().filter(|it| it.key.name.as_str().starts_with("ftp")).count()
     };
     eventually("it is asked again", || claimed() >= 3).await;
     let mut told = String::new();
@@ -145,19 +142,14 @@ async fn a_neighbour_that_is_changed_along_is_noticed() {
 
     // One such change may be a colleague's. If it happens every time, the plugin does it.
     for number in 10..40 {
-        rig.want(&[WWW, ("ftp A", &[&format!("192.0.2.{number}")])])
-            .await;
+        rig.want(&[WWW, ("ftp A", &[&format!("192.0.2.{number}")])]).await;
         let desired = format!("192.0.2.{number}");
         let mut stopped = false;
         for _ in 0..100 {
             tokio::time::sleep(std::time::Duration::from_millis(10)).await;
             let status = rig.status().await;
-            stopped = status
-                .error
-                .is_some_and(|told| told.contains("times in a row"));
-            let stands = rig
-                .at("ftp A")
-                .is_some_and(|at| at.values[0].content == desired);
+            stopped = status.error.is_some_and(|told| told.contains("times in a row"));
+            let stands = rig.at("ftp A").is_some_and(|at| at.values[0].content == desired);
             if stopped || stands {
                 break;
             }

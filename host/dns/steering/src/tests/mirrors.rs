@@ -50,9 +50,7 @@ impl NameServers for Vendors {
         family: portolan_dns::Family,
         private: bool,
     ) -> Result<portolan_verify::HostAnswer, NoReply> {
-        TwinServer::of(&self.0[0])
-            .resolve(host, family, private)
-            .await
+        TwinServer::of(&self.0[0]).resolve(host, family, private).await
     }
 
     async fn find(&self, setup: &ZoneSetup<'_>) -> Servers {
@@ -182,18 +180,12 @@ async fn a_provider_that_hangs_or_fails_holds_up_no_failover_at_the_other_and_is
     rig.bind(&["example.com"]).await;
     stage.states(&[ZoneState::Failing, ZoneState::InSync]).await;
     let status = rig.status().await;
-    assert_eq!(
-        (status.state, status.providers.len()),
-        (ZoneState::Failing, 2)
-    );
+    assert_eq!((status.state, status.providers.len()), (ZoneState::Failing, 2));
     assert!(status.error.unwrap().starts_with("at main: "));
     let troubles = rig.steering.troubles().await.unwrap();
     let subjects: Vec<&str> = troubles.iter().map(|it| &*it.subject).collect();
     assert!(subjects.contains(&"example.com at main"), "{subjects:?}");
-    assert!(
-        !subjects.iter().any(|it| it.contains("spare")),
-        "{subjects:?}"
-    );
+    assert!(!subjects.iter().any(|it| it.contains("spare")), "{subjects:?}");
     let plans = rig.steering.reconciler.plan(Some("example.com")).await;
     let failed: Vec<bool> = plans.unwrap().iter().map(|it| it.error.is_some()).collect();
     assert_eq!(failed, [true, false]);
@@ -230,9 +222,7 @@ async fn a_move_and_the_way_back_lose_neither_records_nor_ownership() {
             Err(_) => sleep(Duration::from_millis(20)).await,
         }
     };
-    timeout(PATIENCE, leaves(Some("next refuses 1 of")))
-        .await
-        .unwrap();
+    timeout(PATIENCE, leaves(Some("next refuses 1 of"))).await.unwrap();
     second.remove(&key("mail A"));
     timeout(PATIENCE, leaves(None)).await.unwrap();
 
@@ -279,17 +269,10 @@ async fn each_provider_gets_what_it_can_hold_and_is_verified_with_the_servers_of
         record("@", "CAA", json!("0 issue \"ca.example\"")),
     ];
     let records = &rig.steering.catalogue.records;
-    let more = [
-        &held[0],
-        &held[1],
-        &record("host", "PTR", json!("a.example")),
-    ];
+    let more = [&held[0], &held[1], &record("host", "PTR", json!("a.example"))];
     let tried = records.try_put("example.com", json!({"records": more}), None, false);
     let tried = tried.await.unwrap();
-    assert_eq!(
-        tried.unsupported_types,
-        [RecordType::parse("PTR").unwrap()].into()
-    );
+    assert_eq!(tried.unsupported_types, [RecordType::parse("PTR").unwrap()].into());
     assert_eq!(tried.refused, []);
     let put = records.put("example.com", json!({"records": held}), None, false);
     put.await.unwrap();
@@ -322,16 +305,10 @@ async fn survivor_mode_and_a_fourth_provider_are_refused_whoever_comes_first() {
     refused(stage.join("two").await, "shop is in survivor mode");
     stage.shop(Value::Null).await.unwrap();
     let (joined, survives) = tokio::join!(stage.join("two"), survivor());
-    assert!(
-        joined.is_ok() != survives.is_ok(),
-        "{joined:?} {survives:?}"
-    );
+    assert!(joined.is_ok() != survives.is_ok(), "{joined:?} {survives:?}");
     stage.shop(Value::Null).await.unwrap();
     stage.join("two").await.unwrap();
-    refused(
-        survivor().await,
-        "served by main and two, and survivor mode",
-    );
+    refused(survivor().await, "served by main and two, and survivor mode");
 
     let (three, four) = tokio::join!(stage.join("three"), stage.join("four"));
     assert!(three.is_ok() != four.is_ok(), "{three:?} {four:?}");
@@ -341,10 +318,7 @@ async fn survivor_mode_and_a_fourth_provider_are_refused_whoever_comes_first() {
 #[tokio::test]
 async fn a_group_of_the_first_release_gets_no_second_provider_and_no_new_fields() {
     let mut rig = Rig::start().await;
-    let first_release = Versions {
-        features: 1,
-        ..Versions::default()
-    };
+    let first_release = Versions { features: 1, ..Versions::default() };
     let data = tempfile::TempDir::new().unwrap();
     let member = Member::start_as(testing::options(data.path()), first_release);
     rig.member = member.await.unwrap();

@@ -42,10 +42,7 @@ pub(crate) struct TwinServer {
 
 impl TwinServer {
     pub(crate) fn of(twin: &Arc<Twin>) -> Arc<Self> {
-        Arc::new(Self {
-            twin: Arc::clone(twin),
-            serving: Mutex::default(),
-        })
+        Arc::new(Self { twin: Arc::clone(twin), serving: Mutex::default() })
     }
 
     /// What a client of a line gets, in order, after following a CNAME. None if the server refuses.
@@ -66,10 +63,7 @@ impl TwinServer {
     fn reply(&self, name: &DomainName, family: Family, line: &str) -> Reply {
         let mut keys = LineCode::parse(line).unwrap().lineage().flat_map(|line| {
             let addresses = record_key(name, family, &line);
-            let cname = RecordKey {
-                rtype: RecordType::cname(),
-                ..addresses.clone()
-            };
+            let cname = RecordKey { rtype: RecordType::cname(), ..addresses.clone() };
             [addresses, cname]
         });
         let set = match &*self.serving.lock() {
@@ -86,17 +80,13 @@ impl TwinServer {
         let served = values.filter(|value| value.enabled);
         let mut addresses: Vec<IpAddr> = served.map(|it| it.content.parse().unwrap()).collect();
         addresses.sort();
-        Reply::Addresses {
-            addresses,
-            echoes_subnet: true,
-        }
+        Reply::Addresses { addresses, echoes_subnet: true }
     }
 }
 
 fn host_addresses(host: &str, family: Family) -> Vec<IpAddr> {
     let all = HOST_ADDRESSES.into_iter();
-    all.filter(|it| host == HOST && Family::of(*it) == family)
-        .collect()
+    all.filter(|it| host == HOST && Family::of(*it) == family).collect()
 }
 
 fn client(index: u8) -> IpAddr {
@@ -111,18 +101,12 @@ impl NameServers for TwinServer {
         family: Family,
         _: bool,
     ) -> Result<HostAnswer, NoReply> {
-        Ok(HostAnswer {
-            addresses: host_addresses(host.as_str(), family),
-            ..HostAnswer::default()
-        })
+        Ok(HostAnswer { addresses: host_addresses(host.as_str(), family), ..HostAnswer::default() })
     }
 
     async fn find(&self, _: &ZoneSetup<'_>) -> Servers {
         let clients = LINES.iter().zip(0..).map(|(line, index)| {
-            (
-                LineCode::parse(line).unwrap(),
-                Client::certain(client(index).into()),
-            )
+            (LineCode::parse(line).unwrap(), Client::certain(client(index).into()))
         });
         let server = Server {
             name: "ns.example.com".to_owned(),
@@ -130,10 +114,7 @@ impl NameServers for TwinServer {
             is_delegated: false,
             clients: clients.collect(),
         };
-        Servers {
-            servers: vec![server],
-            ..Servers::default()
-        }
+        Servers { servers: vec![server], ..Servers::default() }
     }
 
     async fn ask(&self, _: &Server, question: &AddressQuery) -> Result<Reply, NoReply> {

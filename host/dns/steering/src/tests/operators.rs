@@ -9,11 +9,7 @@ use serde_json::{Value, json};
 use super::fixtures::Rig;
 
 async fn put(rig: &Rig, name: &str, body: Value) -> Result<crate::BindingView, SteeringError> {
-    rig.steering
-        .catalogue
-        .bindings
-        .put(name, body, None, false)
-        .await
+    rig.steering.catalogue.bindings.put(name, body, None, false).await
 }
 
 fn fails(result: Result<impl std::fmt::Debug, SteeringError>, kind: ErrorKind, words: &str) {
@@ -50,10 +46,7 @@ async fn credentials_go_in_and_never_come_out() {
     }
     let secret = |name: &str| {
         let account = rig.twin.account().unwrap();
-        account
-            .credentials
-            .get(name)
-            .map(|secret| secret.expose_secret().to_owned())
+        account.credentials.get(name).map(|secret| secret.expose_secret().to_owned())
     };
     assert_eq!(secret("api-key").as_deref(), Some("swordfish"));
     let shown = format!("{:?}", rig.twin.account().unwrap());
@@ -69,22 +62,10 @@ async fn credentials_go_in_and_never_come_out() {
     assert_eq!(secret("other"), None);
 
     // Without `credentials`, the stored ones stay.
-    put(
-        &rig,
-        "main",
-        json!({"plugin": "twin", "zones": ["example.com"]}),
-    )
-    .await
-    .unwrap();
+    put(&rig, "main", json!({"plugin": "twin", "zones": ["example.com"]})).await.unwrap();
     assert_eq!(secret("third").as_deref(), Some("codfish"));
     let patch = json!({"credentials": {"third": null, "api-key": "haddock"}, "settings": {"a": 1}});
-    let patched = rig
-        .steering
-        .catalogue
-        .bindings
-        .patch("main", patch, None, false)
-        .await
-        .unwrap();
+    let patched = rig.steering.catalogue.bindings.patch("main", patch, None, false).await.unwrap();
     assert_eq!(secret("api-key").as_deref(), Some("haddock"));
     assert_eq!(patched.credentials.len(), 1);
     assert_eq!(Value::Object(patched.settings), json!({"a": 1}));
@@ -94,25 +75,10 @@ async fn credentials_go_in_and_never_come_out() {
 #[tokio::test]
 async fn a_credential_opens_only_where_it_was_sealed() {
     let rig = Rig::start().await;
-    put(
-        &rig,
-        "one",
-        json!({"plugin": "twin", "credentials": {"key": "swordfish"}}),
-    )
-    .await
-    .unwrap();
-    put(
-        &rig,
-        "two",
-        json!({"plugin": "twin", "zones": ["example.com"]}),
-    )
-    .await
-    .unwrap();
+    put(&rig, "one", json!({"plugin": "twin", "credentials": {"key": "swordfish"}})).await.unwrap();
+    put(&rig, "two", json!({"plugin": "twin", "zones": ["example.com"]})).await.unwrap();
     let get = |key: &'static str| async {
-        let record = rig
-            .member
-            .get(Space::Steering, key, Consistency::Linearizable)
-            .await;
+        let record = rig.member.get(Space::Steering, key, Consistency::Linearizable).await;
         serde_json::from_slice::<Value>(&record.unwrap().unwrap().value).unwrap()
     };
     let stolen = get("provider/one").await["document"]["credentials"].clone();
@@ -138,46 +104,18 @@ async fn wrong_bindings_are_refused_with_the_field() {
     let cases = [
         (json!({"zones": []}), "", "plugin"),
         (json!({"plugin": "nope"}), "plugin", "no plugin nope"),
-        (
-            json!({"plugin": "twin", "hosts": ["ftp://x"]}),
-            "hosts[0]",
-            "ftp",
-        ),
-        (
-            json!({"plugin": "twin", "zones": ["a..b"]}),
-            "zones[0]",
-            "empty",
-        ),
-        (
-            json!({"plugin": "twin", "zones": ["a.b", "A.b."]}),
-            "zones[1]",
-            "twice",
-        ),
-        (
-            json!({"plugin": "twin", "settings": []}),
-            "settings",
-            "expected a map",
-        ),
-        (
-            json!({"plugin": "twin", "credentials": {"k": ""}}),
-            "credentials.k",
-            "empty",
-        ),
+        (json!({"plugin": "twin", "hosts": ["ftp://x"]}), "hosts[0]", "ftp"),
+        (json!({"plugin": "twin", "zones": ["a..b"]}), "zones[0]", "empty"),
+        (json!({"plugin": "twin", "zones": ["a.b", "A.b."]}), "zones[1]", "twice"),
+        (json!({"plugin": "twin", "settings": []}), "settings", "expected a map"),
+        (json!({"plugin": "twin", "credentials": {"k": ""}}), "credentials.k", "empty"),
         (
             json!({"plugin": "twin", "credentials": {"k": "set"}}),
             "credentials.k",
             "no stored value",
         ),
-        (
-            json!({"plugin": "twin", "name": "else"}),
-            "name",
-            "path says new",
-        ),
-        (
-            json!({"plugin": "twin", "colour": "red"}),
-            "colour",
-            "unknown field",
-        ),
+        (json!({"plugin": "twin", "name": "else"}), "name", "path says new"),
+        (json!({"plugin": "twin", "colour": "red"}), "colour", "unknown field"),
     ];
     for (body, at, words) in cases {
         let error = put(&rig, "new", body.clone()).await.unwrap_err();
@@ -185,16 +123,8 @@ async fn wrong_bindings_are_refused_with_the_field() {
         assert_eq!(error.at(), Some(at), "{body}: {error}");
         assert!(error.message().contains(words), "{body}: {error}");
     }
-    fails(
-        put(&rig, "New", json!({"plugin": "twin"})).await,
-        ErrorKind::Invalid,
-        "a-z",
-    );
-    fails(
-        rig.steering.catalogue.bindings.get("new").await,
-        ErrorKind::NotFound,
-        "new",
-    );
+    fails(put(&rig, "New", json!({"plugin": "twin"})).await, ErrorKind::Invalid, "a-z");
+    fails(rig.steering.catalogue.bindings.get("new").await, ErrorKind::NotFound, "new");
 }
 
 #[tokio::test]
@@ -202,19 +132,11 @@ async fn a_binding_is_not_taken_from_under_its_records() {
     let rig = Rig::bound().await;
     rig.want(&[("www A", &["192.0.2.1"])]).await;
     fails(
-        rig.steering
-            .catalogue
-            .bindings
-            .delete("main", None, false)
-            .await,
+        rig.steering.catalogue.bindings.delete("main", None, false).await,
         ErrorKind::Conflict,
         "force=true",
     );
-    fails(
-        put(&rig, "main", json!({"plugin": "twin"})).await,
-        ErrorKind::Conflict,
-        "example.com",
-    );
+    fails(put(&rig, "main", json!({"plugin": "twin"})).await, ErrorKind::Conflict, "example.com");
 
     // No longer desired, but not deleted yet either: the records would be left behind.
     let work = rig.work();
@@ -222,11 +144,7 @@ async fn a_binding_is_not_taken_from_under_its_records() {
     work.stop().await;
     rig.want(&[]).await;
     fails(
-        rig.steering
-            .catalogue
-            .bindings
-            .delete("main", None, false)
-            .await,
+        rig.steering.catalogue.bindings.delete("main", None, false).await,
         ErrorKind::Conflict,
         "owns 1 there",
     );
@@ -234,28 +152,9 @@ async fn a_binding_is_not_taken_from_under_its_records() {
     let work = rig.work();
     rig.in_sync().await;
     work.stop().await;
-    rig.steering
-        .catalogue
-        .bindings
-        .delete("main", None, false)
-        .await
-        .unwrap();
-    assert!(
-        rig.steering
-            .catalogue
-            .bindings
-            .list()
-            .await
-            .unwrap()
-            .is_empty()
-    );
-    put(
-        &rig,
-        "other",
-        json!({"plugin": "twin", "zones": ["example.com"]}),
-    )
-    .await
-    .unwrap();
+    rig.steering.catalogue.bindings.delete("main", None, false).await.unwrap();
+    assert!(rig.steering.catalogue.bindings.list().await.unwrap().is_empty());
+    put(&rig, "other", json!({"plugin": "twin", "zones": ["example.com"]})).await.unwrap();
 }
 
 #[tokio::test]
@@ -264,44 +163,20 @@ async fn a_named_revision_must_be_the_current_one() {
     let body = json!({"plugin": "twin", "zones": ["example.com"]});
     let steering = &rig.steering;
     let must_not_exist = Some(Revision::ZERO);
-    let made = steering
-        .catalogue
-        .bindings
-        .put("main", body.clone(), must_not_exist, false)
-        .await
-        .unwrap();
-    let again = steering
-        .catalogue
-        .bindings
-        .put("main", body.clone(), must_not_exist, false)
-        .await;
-    fails(
-        again,
-        ErrorKind::Precondition,
-        "provider main is at revision",
-    );
+    let made =
+        steering.catalogue.bindings.put("main", body.clone(), must_not_exist, false).await.unwrap();
+    let again = steering.catalogue.bindings.put("main", body.clone(), must_not_exist, false).await;
+    fails(again, ErrorKind::Precondition, "provider main is at revision");
     let named = Some(made.revision);
-    let second = steering
-        .catalogue
-        .bindings
-        .put("main", body, named, false)
-        .await
-        .unwrap();
+    let second = steering.catalogue.bindings.put("main", body, named, false).await.unwrap();
     assert!(second.revision > made.revision);
     fails(
-        steering
-            .catalogue
-            .bindings
-            .delete("main", named, false)
-            .await,
+        steering.catalogue.bindings.delete("main", named, false).await,
         ErrorKind::Precondition,
         "read it again",
     );
-    let patch = steering
-        .catalogue
-        .bindings
-        .patch("main", json!({"settings": {}}), named, false)
-        .await;
+    let patch =
+        steering.catalogue.bindings.patch("main", json!({"settings": {}}), named, false).await;
     fails(patch, ErrorKind::Precondition, "read it again");
 
     let records =
@@ -312,24 +187,10 @@ async fn a_named_revision_must_be_the_current_one() {
         .put("example.com", records.clone(), must_not_exist, false)
         .await
         .unwrap();
-    let again = steering
-        .catalogue
-        .records
-        .put("example.com", records, must_not_exist, false)
-        .await;
-    fails(
-        again,
-        ErrorKind::Precondition,
-        "zone example.com is at revision",
-    );
+    let again = steering.catalogue.records.put("example.com", records, must_not_exist, false).await;
+    fails(again, ErrorKind::Precondition, "zone example.com is at revision");
     assert_eq!(
-        steering
-            .catalogue
-            .records
-            .get("example.com")
-            .await
-            .unwrap()
-            .revision,
+        steering.catalogue.records.get("example.com").await.unwrap().revision,
         first.revision
     );
 }
@@ -346,39 +207,21 @@ async fn records_need_a_provider_and_a_word_for_none_at_all() {
     );
     let elsewhere =
         json!({"records": [{"name": "@", "type": "A", "ttl": 60, "values": ["192.0.2.1"]}]});
-    let put = steering
-        .catalogue
-        .records
-        .put("example.net", elsewhere, None, false)
-        .await;
+    let put = steering.catalogue.records.put("example.net", elsewhere, None, false).await;
     fails(put, ErrorKind::NotFound, "no provider serves");
     fails(
-        steering
-            .catalogue
-            .records
-            .put("example.com", none.clone(), None, false)
-            .await,
+        steering.catalogue.records.put("example.com", none.clone(), None, false).await,
         ErrorKind::Invalid,
         "allow_empty=true",
     );
     let view = steering.catalogue.records.get("example.com").await.unwrap();
     assert_eq!(view.revision, Revision::ZERO, "nothing was ever wanted");
-    steering
-        .catalogue
-        .records
-        .put("example.com", none, None, true)
-        .await
-        .unwrap();
+    steering.catalogue.records.put("example.com", none, None, true).await.unwrap();
     fails(
         steering
             .catalogue
             .records
-            .put(
-                "example.com",
-                json!({"zone": "a.b", "records": []}),
-                None,
-                true,
-            )
+            .put("example.com", json!({"zone": "a.b", "records": []}), None, true)
             .await,
         ErrorKind::Invalid,
         "path says example.com",

@@ -58,9 +58,7 @@ impl Probes for Dead {
     async fn probe(&self, address: IpAddr, _: &Check, _: Duration) -> Result<Probed, ProbeFailure> {
         match self.0.lock().contains(&address) {
             true => Err(ProbeFailure::Down("connection refused".to_owned())),
-            false => Ok(Probed {
-                took: Duration::ZERO,
-            }),
+            false => Ok(Probed { took: Duration::ZERO }),
         }
     }
 }
@@ -105,10 +103,7 @@ impl Run {
             ports.providers = Arc::new(Vendors(twins));
         });
         let rig = rig.await;
-        eventually("the feature level", || {
-            rig.member.has_feature(Feature::Verification)
-        })
-        .await;
+        eventually("the feature level", || rig.member.has_feature(Feature::Verification)).await;
         let vendors = vendors[..=usize::from(seed % 2 == 1)].to_vec();
         for Vendor { binding, .. } in &vendors {
             let body = json!({
@@ -146,9 +141,8 @@ impl Run {
         let ipv6 =
             (0..hosts(random, is_whole.into())).map(|host| format!("2001:db8::{site}:{host}"));
         let ipv6: Vec<String> = ipv6.collect();
-        let lines = LINES
-            .iter()
-            .filter(|it| random.random_ratio(1, 3) || is_whole && **it == "default");
+        let lines =
+            LINES.iter().filter(|it| random.random_ratio(1, 3) || is_whole && **it == "default");
         let lines: Vec<&&str> = lines.collect();
         let fallback = (is_whole || random.random_ratio(3, 4)).then_some(site);
         let mut body = json!({"lines": lines, "fallback": fallback});
@@ -162,13 +156,7 @@ impl Run {
         };
         self.story.push(format!("site s{site}: {body}"));
         let code = format!("s{site}");
-        self.rig
-            .steering
-            .catalogue
-            .sites
-            .put(&code, body, None)
-            .await
-            .unwrap();
+        self.rig.steering.catalogue.sites.put(&code, body, None).await.unwrap();
         self.sites.insert(site, addresses);
         self.order(site, SiteOrder::Resume).await;
     }
@@ -209,13 +197,7 @@ impl Run {
             _ => self.drained.remove(&site),
         };
         let code = format!("s{site}");
-        self.rig
-            .steering
-            .catalogue
-            .sites
-            .order(&code, order)
-            .await
-            .unwrap();
+        self.rig.steering.catalogue.sites.order(&code, order).await.unwrap();
     }
 
     /// An operator does something, or an address dies or returns.
@@ -233,13 +215,7 @@ impl Run {
             }
             2 => {
                 let code = format!("s{site}");
-                self.rig
-                    .steering
-                    .catalogue
-                    .sites
-                    .delete(&code, None, true)
-                    .await
-                    .unwrap();
+                self.rig.steering.catalogue.sites.delete(&code, None, true).await.unwrap();
                 self.sites.remove(&site);
                 "is deleted".to_owned()
             }
@@ -273,15 +249,11 @@ impl Run {
 
     fn change_provider(&mut self) {
         let random = &mut self.random;
-        let (service, line) = (
-            SERVICES.choose(random).unwrap(),
-            LINES.choose(random).unwrap(),
-        );
+        let (service, line) = (SERVICES.choose(random).unwrap(), LINES.choose(random).unwrap());
         let at = format!("{service} A {line}");
         let vendor = self.vendors.choose(random).unwrap();
         let event = vendor.change(random, &at);
-        self.story
-            .push(format!("{} {event} ({at})", vendor.binding));
+        self.story.push(format!("{} {event} ({at})", vendor.binding));
     }
 
     /// The first line and family whose clients do not get healthy addresses of a service from a vendor.
@@ -293,14 +265,10 @@ impl Run {
         let healthy = in_use.flat_map(|it| it.1).filter(|it| !dead.contains(*it));
         let healthy: BTreeSet<&IpAddr> = healthy.collect();
         // A host name adds no family to those of the other sites.
-        let mut own = sites
-            .flat_map(|it| it.1)
-            .filter(|it| !HOST_ADDRESSES.contains(*it));
+        let mut own = sites.flat_map(|it| it.1).filter(|it| !HOST_ADDRESSES.contains(*it));
         let has_ipv6 = own.any(IpAddr::is_ipv6);
         let name = key(&format!("{service} A")).name;
-        let mut questions = LINES
-            .iter()
-            .flat_map(|line| Family::ALL.map(|family| (line, family)));
+        let mut questions = LINES.iter().flat_map(|line| Family::ALL.map(|family| (line, family)));
         questions.find_map(|(line, family)| {
             let got = vendor.server.answer(&name, family, line);
             let got = got.unwrap_or_default();
@@ -321,9 +289,7 @@ impl Run {
 
     /// The first unhealthy answer, or else the first trouble.
     fn left(&self, troubles: &[Trouble]) -> Option<String> {
-        let unhealthy = self
-            .names()
-            .find_map(|(service, vendor)| self.unhealthy(service, vendor));
+        let unhealthy = self.names().find_map(|(service, vendor)| self.unhealthy(service, vendor));
         unhealthy.or_else(|| troubles.first().map(|it| format!("left: {}", it.message)))
     }
 
@@ -390,10 +356,7 @@ async fn run(seed: u64) -> Result<(), String> {
 #[tokio::test]
 async fn clients_get_healthy_addresses_or_a_trouble_says_what_they_get() {
     for seeds in super::simulation::seeds(AT_ONCE as u64).chunks(AT_ONCE) {
-        for (seed, ran) in seeds
-            .iter()
-            .zip(join_all(seeds.iter().copied().map(run)).await)
-        {
+        for (seed, ran) in seeds.iter().zip(join_all(seeds.iter().copied().map(run)).await) {
             assert!(ran.is_ok(), "seed {seed}: {}", ran.unwrap_err());
         }
     }

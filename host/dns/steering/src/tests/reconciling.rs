@@ -17,51 +17,26 @@ async fn records_are_created_updated_and_deleted() {
     rig.twin.put(set("mail A", &["192.0.2.99"]));
     let work = rig.work();
 
-    rig.want(&[
-        ("www A", &["192.0.2.1"]),
-        ("ftp A", &["192.0.2.2"]),
-        ("www A CT", &["192.0.2.3"]),
-    ])
-    .await;
+    rig.want(&[("www A", &["192.0.2.1"]), ("ftp A", &["192.0.2.2"]), ("www A CT", &["192.0.2.3"])])
+        .await;
     rig.in_sync().await;
     assert_eq!(rig.at("www A"), Some(data(300, &["192.0.2.1"])));
     assert_eq!(rig.at("www A CT"), Some(data(300, &["192.0.2.3"])));
 
-    rig.want(&[
-        ("www A", &["192.0.2.1", "192.0.2.7"]),
-        ("www A CT", &["192.0.2.3"]),
-    ])
-    .await;
+    rig.want(&[("www A", &["192.0.2.1", "192.0.2.7"]), ("www A CT", &["192.0.2.3"])]).await;
     let status = rig.in_sync().await;
-    assert_eq!(
-        rig.at("www A"),
-        Some(data(300, &["192.0.2.1", "192.0.2.7"]))
-    );
+    assert_eq!(rig.at("www A"), Some(data(300, &["192.0.2.1", "192.0.2.7"])));
     assert_eq!(rig.at("ftp A"), None);
-    assert_eq!(
-        (status.unmanaged, status.drift_repaired, status.refused),
-        (1, 0, 0)
-    );
+    assert_eq!((status.unmanaged, status.drift_repaired, status.refused), (1, 0, 0));
 
     rig.want(&[]).await;
     rig.in_sync().await;
     assert_eq!(rig.twin.all().len(), 1, "only what was never ours is left");
     assert_eq!(rig.at("mail A"), Some(data(300, &["192.0.2.99"])));
 
-    let history = rig
-        .steering
-        .store
-        .histories()
-        .of_zone("example.com")
-        .await
-        .unwrap();
+    let history = rig.steering.store.histories().of_zone("example.com").await.unwrap();
     let told: Vec<&str> = history.iter().map(|entry| entry.action.as_str()).collect();
-    assert_eq!(
-        told,
-        [
-            "delete", "delete", "delete", "update", "create", "create", "create"
-        ]
-    );
+    assert_eq!(told, ["delete", "delete", "delete", "update", "create", "create", "create"]);
     work.stop().await;
 }
 
@@ -69,8 +44,7 @@ async fn records_are_created_updated_and_deleted() {
 async fn drift_is_put_back_and_counted() {
     let rig = Rig::bound().await;
     let work = rig.work();
-    rig.want(&[("www A", &["192.0.2.1"]), ("ftp A", &["192.0.2.2"])])
-        .await;
+    rig.want(&[("www A", &["192.0.2.1"]), ("ftp A", &["192.0.2.2"])]).await;
     rig.in_sync().await;
 
     rig.twin.put(set("www A", &["203.0.113.66"]));
@@ -82,18 +56,8 @@ async fn drift_is_put_back_and_counted() {
     assert_eq!(rig.in_sync().await.drift_repaired, 2);
     assert_eq!(rig.metric("portolan_dns_drift_repaired_total") as u64, 2);
     assert!(rig.metric("portolan_dns_last_good_reconcile_timestamp_seconds") > 1e9);
-    let history = rig
-        .steering
-        .store
-        .histories()
-        .of_zone("example.com")
-        .await
-        .unwrap();
-    let reasons: Vec<&str> = history
-        .iter()
-        .take(2)
-        .map(|entry| entry.reason.as_str())
-        .collect();
+    let history = rig.steering.store.histories().of_zone("example.com").await.unwrap();
+    let reasons: Vec<&str> = history.iter().take(2).map(|entry| entry.reason.as_str()).collect();
     assert!(reasons.contains(&"changed outside") && reasons.contains(&"removed outside"));
     work.stop().await;
 }
@@ -105,26 +69,10 @@ async fn a_zone_in_sync_is_only_read() {
     rig.want(&[("www A", &["192.0.2.1"])]).await;
     rig.in_sync().await;
     let (applies, reads) = (rig.twin.apply_calls(), rig.twin.read_calls());
-    let revision = rig
-        .steering
-        .catalogue
-        .records
-        .get("example.com")
-        .await
-        .unwrap()
-        .revision;
+    let revision = rig.steering.catalogue.records.get("example.com").await.unwrap().revision;
     eventually("ten more rounds", || rig.twin.read_calls() >= reads + 10).await;
     assert_eq!(rig.twin.apply_calls(), applies);
-    assert_eq!(
-        rig.steering
-            .catalogue
-            .records
-            .get("example.com")
-            .await
-            .unwrap()
-            .revision,
-        revision
-    );
+    assert_eq!(rig.steering.catalogue.records.get("example.com").await.unwrap().revision, revision);
     work.stop().await;
 }
 
@@ -135,12 +83,7 @@ async fn a_ttl_below_the_providers_smallest_does_not_make_an_endless_difference(
     let body = serde_json::json!({"records": [
         {"name": "www", "type": "A", "ttl": 5, "values": ["192.0.2.1"]},
     ]});
-    rig.steering
-        .catalogue
-        .records
-        .put("example.com", body, None, false)
-        .await
-        .unwrap();
+    rig.steering.catalogue.records.put("example.com", body, None, false).await.unwrap();
     rig.in_sync().await;
     assert_eq!(rig.at("www A"), Some(data(60, &["192.0.2.1"])));
     assert_eq!(rig.twin.applied().len(), 1);
@@ -153,8 +96,7 @@ async fn what_is_foreign_stays_and_is_refused_until_adopted() {
     let foreign = set("www A", &["192.0.2.50"]);
     rig.twin.put(foreign.clone());
     let work = rig.work();
-    rig.want(&[("www A", &["192.0.2.1"]), ("ftp A", &["192.0.2.2"])])
-        .await;
+    rig.want(&[("www A", &["192.0.2.1"]), ("ftp A", &["192.0.2.2"])]).await;
     let status = rig.in_sync().await;
     assert_eq!(rig.at("www A"), Some(foreign.data));
     assert_eq!(status.refused, 1);
@@ -165,12 +107,7 @@ async fn what_is_foreign_stays_and_is_refused_until_adopted() {
     let body = serde_json::json!({"records": [
         {"name": "www", "type": "A", "ttl": 300, "values": ["192.0.2.1"], "adopt": true},
     ]});
-    rig.steering
-        .catalogue
-        .records
-        .put("example.com", body, None, false)
-        .await
-        .unwrap();
+    rig.steering.catalogue.records.put("example.com", body, None, false).await.unwrap();
     let status = rig.in_sync().await;
     assert_eq!(rig.at("www A"), Some(data(300, &["192.0.2.1"])));
     assert_eq!((status.refused, status.drift_repaired), (0, 0));
@@ -179,16 +116,13 @@ async fn what_is_foreign_stays_and_is_refused_until_adopted() {
 
 #[tokio::test]
 async fn a_zone_that_is_not_read_to_its_end_loses_nothing() {
-    for fault in [
-        ReadFault::Refuse(ProviderError::Transient("connection reset".into())),
-        ReadFault::Circle,
-    ] {
+    for fault in
+        [ReadFault::Refuse(ProviderError::Transient("connection reset".into())), ReadFault::Circle]
+    {
         let rig = Rig::bound().await;
         let names = ["a A", "b A", "c A", "d A", "e A"];
-        let all: Vec<(&str, &[&str])> = names
-            .iter()
-            .map(|name| (*name, &["192.0.2.1"][..]))
-            .collect();
+        let all: Vec<(&str, &[&str])> =
+            names.iter().map(|name| (*name, &["192.0.2.1"][..])).collect();
         rig.want(&all).await;
         let work = rig.work();
         rig.in_sync().await;
@@ -200,10 +134,7 @@ async fn a_zone_that_is_not_read_to_its_end_loses_nothing() {
         }
         rig.want(&all[1..]).await;
         let reads = rig.twin.read_calls();
-        eventually("several failed rounds", || {
-            rig.twin.read_calls() >= reads + 6
-        })
-        .await;
+        eventually("several failed rounds", || rig.twin.read_calls() >= reads + 6).await;
         assert_eq!(rig.twin.applied().len(), made, "{fault:?}");
         let status = rig.status().await;
         assert_eq!(status.state, ZoneState::Failing);
@@ -236,12 +167,7 @@ async fn a_zone_waits_without_an_alarm_while_its_plugin_is_being_compiled() {
     assert_eq!(status.error.as_deref(), Some(reason));
     assert_eq!(rig.steering.troubles_with(&[status]).await.unwrap(), []);
     let body = serde_json::json!({"plugin": "twin"});
-    let refused = rig
-        .steering
-        .catalogue
-        .bindings
-        .put("other", body, None, false)
-        .await;
+    let refused = rig.steering.catalogue.bindings.put("other", body, None, false).await;
     let refused = refused.unwrap_err();
     assert_eq!(refused.kind(), ErrorKind::Unavailable);
     assert!(refused.to_string().starts_with(reason), "{refused}");
@@ -255,8 +181,7 @@ async fn a_zone_waits_without_an_alarm_while_its_plugin_is_being_compiled() {
 async fn a_lost_answer_is_looked_up_and_not_repeated() {
     let rig = Rig::bound().await;
     rig.twin.fail_apply(ApplyFault::LoseAnswer);
-    rig.want(&[("www A", &["192.0.2.1"]), ("ftp A", &["192.0.2.2"])])
-        .await;
+    rig.want(&[("www A", &["192.0.2.1"]), ("ftp A", &["192.0.2.2"])]).await;
     let work = rig.work();
     let status = rig.in_sync().await;
     assert_eq!(rig.twin.applied().len(), 2, "each was made once");
@@ -267,10 +192,7 @@ async fn a_lost_answer_is_looked_up_and_not_repeated() {
     let status = rig.in_sync().await;
     assert_eq!(rig.at("www A"), Some(data(300, &["192.0.2.9"])));
     assert_eq!(rig.at("ftp A"), None);
-    assert_eq!(
-        status.drift_repaired, 0,
-        "our own half-known change is no drift"
-    );
+    assert_eq!(status.drift_repaired, 0, "our own half-known change is no drift");
     work.stop().await;
 }
 
@@ -278,68 +200,40 @@ async fn a_lost_answer_is_looked_up_and_not_repeated() {
 async fn a_throttling_provider_is_left_alone_as_long_as_it_asks() {
     let rig = Rig::bound().await;
     let retry_after = Some(Duration::from_millis(600));
-    let throttled = ProviderError::Throttled {
-        message: "slow down".into(),
-        retry_after,
-    };
+    let throttled = ProviderError::Throttled { message: "slow down".into(), retry_after };
     rig.twin.fail_apply(ApplyFault::Refuse(throttled.clone()));
     rig.want(&[("www A", &["192.0.2.1"])]).await;
     let work = rig.work();
     eventually("the first try", || rig.twin.apply_calls() == 1).await;
     let (began, reads) = (Instant::now(), rig.twin.read_calls());
     eventually("the second try", || rig.twin.apply_calls() == 2).await;
-    assert!(
-        began.elapsed() >= Duration::from_millis(550),
-        "{:?}",
-        began.elapsed()
-    );
-    assert!(
-        rig.twin.read_calls() <= reads + 1,
-        "it is not read meanwhile either"
-    );
+    assert!(began.elapsed() >= Duration::from_millis(550), "{:?}", began.elapsed());
+    assert!(rig.twin.read_calls() <= reads + 1, "it is not read meanwhile either");
     rig.in_sync().await;
 
     // The same when a single change is throttled.
     rig.twin.refuse_set(&key("ftp A"), throttled);
     let calls = rig.twin.apply_calls();
-    rig.want(&[("www A", &["192.0.2.1"]), ("ftp A", &["192.0.2.2"])])
-        .await;
+    rig.want(&[("www A", &["192.0.2.1"]), ("ftp A", &["192.0.2.2"])]).await;
     eventually("the next try", || rig.twin.apply_calls() > calls).await;
     let (began, reads) = (Instant::now(), rig.twin.read_calls());
     eventually("a read after it", || rig.twin.read_calls() > reads).await;
-    assert!(
-        began.elapsed() >= Duration::from_millis(550),
-        "{:?}",
-        began.elapsed()
-    );
+    assert!(began.elapsed() >= Duration::from_millis(550), "{:?}", began.elapsed());
     work.stop().await;
 }
 
 #[tokio::test]
 async fn a_bad_record_holds_up_no_other_and_is_tried_ever_more_seldom() {
     let rig = Rig::bound().await;
-    rig.twin.refuse_set(
-        &key("bad A"),
-        ProviderError::Invalid("the vendor says no".into()),
-    );
+    rig.twin.refuse_set(&key("bad A"), ProviderError::Invalid("the vendor says no".into()));
     let work = rig.work();
-    rig.want(&[
-        ("bad A", &["192.0.2.1"]),
-        ("good A", &["192.0.2.2"]),
-        ("z A", &["192.0.2.3"]),
-    ])
-    .await;
-    eventually("the good ones stand", || {
-        rig.at("good A").is_some() && rig.at("z A").is_some()
-    })
-    .await;
+    rig.want(&[("bad A", &["192.0.2.1"]), ("good A", &["192.0.2.2"]), ("z A", &["192.0.2.3"])])
+        .await;
+    eventually("the good ones stand", || rig.at("good A").is_some() && rig.at("z A").is_some())
+        .await;
     let reads = rig.twin.read_calls();
     eventually("twenty more rounds", || rig.twin.read_calls() >= reads + 20).await;
-    assert!(
-        rig.twin.apply_calls() <= 10,
-        "{} tries",
-        rig.twin.apply_calls()
-    );
+    assert!(rig.twin.apply_calls() <= 10, "{} tries", rig.twin.apply_calls());
     let status = rig.status().await;
     assert_eq!((status.state, status.pending), (ZoneState::Pending, 1));
     assert_eq!(status.troubles[0].key, key("bad A"));
@@ -348,11 +242,7 @@ async fn a_bad_record_holds_up_no_other_and_is_tried_ever_more_seldom() {
     rig.twin.heal();
     rig.want(&[("bad A", &["192.0.2.4"])]).await;
     rig.in_sync().await;
-    assert_eq!(
-        rig.at("bad A"),
-        Some(data(300, &["192.0.2.4"])),
-        "a new wish is tried at once"
-    );
+    assert_eq!(rig.at("bad A"), Some(data(300, &["192.0.2.4"])), "a new wish is tried at once");
     work.stop().await;
 }
 
@@ -361,11 +251,9 @@ async fn an_all_or_nothing_provider_is_held_up_by_no_bad_record_either() {
     let mut rig = Rig::bound().await;
     rig.succeed_and_never_retry();
     rig.twin.set_caps(|caps| caps.features.atomic_zone = true);
-    rig.twin
-        .refuse_set(&key("bad A"), ProviderError::Invalid("no".into()));
+    rig.twin.refuse_set(&key("bad A"), ProviderError::Invalid("no".into()));
     let work = rig.work();
-    rig.want(&[("bad A", &["192.0.2.1"]), ("good A", &["192.0.2.2"])])
-        .await;
+    rig.want(&[("bad A", &["192.0.2.1"]), ("good A", &["192.0.2.2"])]).await;
     eventually("the good one stands", || rig.at("good A").is_some()).await;
     assert_eq!(rig.at("bad A"), None);
     work.stop().await;
@@ -375,11 +263,9 @@ async fn an_all_or_nothing_provider_is_held_up_by_no_bad_record_either() {
 async fn nothing_is_deleted_at_a_name_whose_new_record_failed() {
     let rig = Rig::bound().await;
     let work = rig.work();
-    rig.want(&[("www A", &["192.0.2.1"]), ("ftp A", &["192.0.2.1"])])
-        .await;
+    rig.want(&[("www A", &["192.0.2.1"]), ("ftp A", &["192.0.2.1"])]).await;
     rig.in_sync().await;
-    rig.twin
-        .refuse_set(&key("www AAAA"), ProviderError::Quota("1 of 1 used".into()));
+    rig.twin.refuse_set(&key("www AAAA"), ProviderError::Quota("1 of 1 used".into()));
     rig.want(&[("www AAAA", &["2001:db8::1"])]).await;
     eventually("the other delete is made", || rig.at("ftp A").is_none()).await;
     let reads = rig.twin.read_calls();
@@ -399,26 +285,14 @@ async fn a_change_that_does_not_stay_is_not_repeated_for_ever() {
     let work = rig.work();
     rig.want(&[("www A", &["192.0.2.1"])]).await;
     eventually("thirty rounds", || rig.twin.read_calls() >= 30).await;
-    assert!(
-        rig.twin.apply_calls() <= 10,
-        "{} tries",
-        rig.twin.apply_calls()
-    );
+    assert!(rig.twin.apply_calls() <= 10, "{} tries", rig.twin.apply_calls());
     // A round that tries again has no trouble to report.
     let reported = async {
-        while !rig
-            .status()
-            .await
-            .troubles
-            .iter()
-            .any(|it| it.reason.contains("does not stay"))
-        {
+        while !rig.status().await.troubles.iter().any(|it| it.reason.contains("does not stay")) {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(30), reported)
-        .await
-        .expect("the trouble is reported");
+    tokio::time::timeout(Duration::from_secs(30), reported).await.expect("the trouble is reported");
     work.stop().await;
 }
 
@@ -428,10 +302,7 @@ async fn a_zone_that_changes_under_a_change_is_read_again() {
     let work = rig.work();
     rig.want(&[("www A", &["192.0.2.1"])]).await;
     rig.in_sync().await;
-    rig.twin.fail_apply(ApplyFault::Overtake(Box::new(set(
-        "www A",
-        &["192.0.2.66"],
-    ))));
+    rig.twin.fail_apply(ApplyFault::Overtake(Box::new(set("www A", &["192.0.2.66"]))));
     rig.want(&[("www A", &["192.0.2.2"])]).await;
     rig.in_sync().await;
     assert_eq!(rig.at("www A"), Some(data(300, &["192.0.2.2"])));
@@ -445,12 +316,8 @@ async fn a_leader_killed_in_the_middle_of_an_apply_leaves_nothing_that_is_not_ou
     for made in 0..=3 {
         let mut rig = Rig::bound().await;
         rig.twin.fail_apply(ApplyFault::HangAfter(made));
-        rig.want(&[
-            ("a A", &["192.0.2.1"]),
-            ("b A", &["192.0.2.2"]),
-            ("c A", &["192.0.2.3"]),
-        ])
-        .await;
+        rig.want(&[("a A", &["192.0.2.1"]), ("b A", &["192.0.2.2"]), ("c A", &["192.0.2.3"])])
+            .await;
         let work = rig.work();
         rig.twin.hanging.acquire().await.unwrap().forget();
         work.kill().await;
@@ -463,10 +330,7 @@ async fn a_leader_killed_in_the_middle_of_an_apply_leaves_nothing_that_is_not_ou
         let status = rig.in_sync().await;
         assert_eq!(rig.twin.all().len(), 1);
         assert_eq!(rig.at("b A"), Some(data(300, &["192.0.2.9"])));
-        assert_eq!(
-            (status.refused, status.unmanaged, status.drift_repaired),
-            (0, 0, 0)
-        );
+        assert_eq!((status.refused, status.unmanaged, status.drift_repaired), (0, 0, 0));
         work.stop().await;
     }
 }
@@ -493,25 +357,14 @@ async fn what_somebody_else_made_while_we_were_dead_stays_theirs() {
 async fn a_binding_made_anew_owns_only_what_it_recognises() {
     let rig = Rig::bound().await;
     let work = rig.work();
-    rig.want(&[("a A", &["192.0.2.1"]), ("b A", &["192.0.2.2"])])
-        .await;
+    rig.want(&[("a A", &["192.0.2.1"]), ("b A", &["192.0.2.2"])]).await;
     rig.in_sync().await;
-    rig.steering
-        .catalogue
-        .bindings
-        .delete("main", None, true)
-        .await
-        .unwrap();
+    rig.steering.catalogue.bindings.delete("main", None, true).await.unwrap();
     assert_eq!(rig.twin.all().len(), 2, "forced away, the records stay");
     rig.twin.put(set("b A", &["192.0.2.50"]));
 
     let body = serde_json::json!({"plugin": "twin", "zones": ["example.com"]});
-    rig.steering
-        .catalogue
-        .bindings
-        .put("other", body, None, false)
-        .await
-        .unwrap();
+    rig.steering.catalogue.bindings.put("other", body, None, false).await.unwrap();
     let status = rig.in_sync().await;
     assert_eq!(status.refused, 1, "b is somebody's at this account");
     assert_eq!(rig.at("b A"), Some(data(300, &["192.0.2.50"])));
@@ -526,13 +379,7 @@ async fn a_binding_made_anew_owns_only_what_it_recognises() {
 async fn without_a_worker_a_plan_changes_nothing() {
     let rig = Rig::bound().await;
     rig.want(&[("www A", &["192.0.2.1"])]).await;
-    let plan = rig
-        .steering
-        .reconciler
-        .plan(Some("example.com"))
-        .await
-        .unwrap()
-        .remove(0);
+    let plan = rig.steering.reconciler.plan(Some("example.com")).await.unwrap().remove(0);
     let shown = serde_json::to_value(&plan).unwrap();
     assert_eq!(
         shown["actions"][0],
@@ -557,9 +404,5 @@ async fn shutdown_does_not_wait_for_a_provider_that_hangs() {
     rig.twin.hanging.acquire().await.unwrap().forget();
     let began = Instant::now();
     work.stop().await;
-    assert!(
-        began.elapsed() < Duration::from_secs(7),
-        "{:?}",
-        began.elapsed()
-    );
+    assert!(began.elapsed() < Duration::from_secs(7), "{:?}", began.elapsed());
 }

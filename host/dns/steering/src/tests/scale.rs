@@ -102,17 +102,10 @@ async fn in_a_large_zone_a_change_costs_what_it_changes() {
     records[8]["name"] = "another".into();
     let reads = rig.twin.read_calls();
     let body = json!({ "records": records });
-    let put = rig
-        .steering
-        .catalogue
-        .records
-        .put("zone-0.example", body, None, false);
+    let put = rig.steering.catalogue.records.put("zone-0.example", body, None, false);
     put.await.unwrap();
     eventually("it is another", || rig.twin.applied().len() == SETS + 3).await;
-    assert!(
-        rig.twin.read_calls() <= reads + 3,
-        "only the names are read"
-    );
+    assert!(rig.twin.read_calls() <= reads + 3, "only the names are read");
     let status = rig.status().await;
     assert_eq!((status.pending, status.refused), (0, 0), "{status:?}");
     work.stop().await;
@@ -121,11 +114,7 @@ async fn in_a_large_zone_a_change_costs_what_it_changes() {
 #[tokio::test]
 async fn documents_of_an_older_format_are_cut_and_nothing_changes() {
     let rig = Rig::bound().await;
-    let sets = [
-        ("www A", &["192.0.2.1"][..]),
-        ("www TXT", &["a"]),
-        ("b A", &["192.0.2.2"]),
-    ];
+    let sets = [("www A", &["192.0.2.1"][..]), ("www TXT", &["a"]), ("b A", &["192.0.2.2"])];
     rig.want(&sets).await;
     let work = rig.work();
     eventually("all stands", || rig.twin.applied().len() == 3).await;
@@ -149,35 +138,20 @@ async fn documents_of_an_older_format_are_cut_and_nothing_changes() {
         json!({"version": 1, "written_by": "0.1.0", "document": document}).to_string()
     };
     let records: Vec<_> = desired.into_documents().flat_map(|it| it.records).collect();
-    let owned: Vec<Value> = owned
-        .into_documents()
-        .map(|document| serde_json::to_value(document).unwrap())
-        .collect();
-    let ours: Vec<&Value> = owned
-        .iter()
-        .flat_map(|it| it["sets"].as_array().unwrap())
-        .collect();
-    let txn = txn
-        .put(
-            Space::Steering,
-            "zone/example.com",
-            old(json!({ "records": records })),
-        )
-        .put(
-            Space::Steering,
-            "owned/example.com",
-            old(json!({"place": owned[0]["place"], "sets": ours})),
-        );
+    let owned: Vec<Value> =
+        owned.into_documents().map(|document| serde_json::to_value(document).unwrap()).collect();
+    let ours: Vec<&Value> = owned.iter().flat_map(|it| it["sets"].as_array().unwrap()).collect();
+    let txn = txn.put(Space::Steering, "zone/example.com", old(json!({ "records": records }))).put(
+        Space::Steering,
+        "owned/example.com",
+        old(json!({"place": owned[0]["place"], "sets": ours})),
+    );
     rig.member.txn(txn).await.unwrap();
 
     let work = rig.work();
     rig.in_sync().await;
     work.stop().await;
-    assert_eq!(
-        rig.twin.applied().len(),
-        3,
-        "all is as it was, and still ours"
-    );
+    assert_eq!(rig.twin.applied().len(), 3, "all is as it was, and still ours");
     let records = steering.catalogue.records.get("example.com").await.unwrap();
     let records = serde_json::to_value(records).unwrap();
     assert_eq!(records["records"].as_array().unwrap().len(), 3);
@@ -190,23 +164,14 @@ async fn a_plan_keeps_to_the_rate_of_its_binding() {
     const CALLS_PER_SECOND: u32 = 5;
     let rig = rig(zones(10), 1, 1, SteeringOptions::default()).await;
     let own = json!({"calls_per_second": CALLS_PER_SECOND});
-    let patched = rig
-        .steering
-        .catalogue
-        .bindings
-        .patch("main", own, None, false)
-        .await;
-    assert_eq!(
-        patched.unwrap().calls_per_second.unwrap().get(),
-        CALLS_PER_SECOND
-    );
+    let patched = rig.steering.catalogue.bindings.patch("main", own, None, false).await;
+    assert_eq!(patched.unwrap().calls_per_second.unwrap().get(), CALLS_PER_SECOND);
 
     let time = FastTime::of(&rig.member);
     let steering = Arc::clone(&rig.steering);
     let planning = tokio::spawn(async move { steering.reconciler.plan(None).await });
     let within = Duration::from_secs(60);
-    time.until("it is planned", within, || planning.is_finished())
-        .await;
+    time.until("it is planned", within, || planning.is_finished()).await;
     let plans = planning.await.unwrap().unwrap();
     assert_eq!(count(&plans, ActionKind::Create), 10);
     let called = rig.twin.called();
@@ -219,11 +184,6 @@ async fn a_plan_keeps_to_the_rate_of_its_binding() {
     }
 
     let wrong = json!({"calls_per_second": 0});
-    let refused = rig
-        .steering
-        .catalogue
-        .bindings
-        .patch("main", wrong, None, false)
-        .await;
+    let refused = rig.steering.catalogue.bindings.patch("main", wrong, None, false).await;
     assert_eq!(refused.unwrap_err().at(), Some("calls_per_second"));
 }

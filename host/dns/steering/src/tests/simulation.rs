@@ -80,10 +80,7 @@ impl Run {
         let mut random = StdRng::seed_from_u64(seed);
         let mut lines: BTreeMap<usize, Vec<&str>> = BTreeMap::new();
         for line in LINES {
-            lines
-                .entry(random.random_range(0..count))
-                .or_default()
-                .push(line);
+            lines.entry(random.random_range(0..count)).or_default().push(line);
         }
         let site = |index: usize| {
             serde_json::from_value(json!({
@@ -186,9 +183,7 @@ impl Run {
                         let owner = BTreeMap::from([(Family::Ipv4, Box::new(owner()))]);
                         (own.line.clone(), owner)
                     });
-                    Owners {
-                        lines: BTreeMap::from_iter(lines).into(),
-                    }
+                    Owners { lines: BTreeMap::from_iter(lines).into() }
                 });
                 claims.collect()
             }
@@ -201,20 +196,14 @@ impl Run {
             ((site.code.clone(), Family::Ipv4), known)
         });
         let addresses: SiteAddresses = addresses.collect();
-        let served = Served {
-            service: self.service.clone(),
-            owners: owners.clone(),
-            nodes: None,
-        };
+        let served = Served { service: self.service.clone(), owners: owners.clone(), nodes: None };
         let caps = self.twin_caps();
         compose(vec![], &[served], &addresses, &BTreeMap::new(), &caps)
     }
 
     fn twin_caps(&self) -> portolan_dns::Caps {
         let describe = self.twin.describe();
-        futures_util::FutureExt::now_or_never(describe)
-            .unwrap()
-            .unwrap()
+        futures_util::FutureExt::now_or_never(describe).unwrap().unwrap()
     }
 
     /// One round, in the same steps as the daemon's: read, decide, store the intent, make the changes, store
@@ -228,10 +217,8 @@ impl Run {
             ..Observation::default()
         };
         let desired = &composed.desired;
-        let normalized: Normalized = desired
-            .iter()
-            .map(|it: &Desired| (it.key.clone(), Ok(it.to_set())))
-            .collect();
+        let normalized: Normalized =
+            desired.iter().map(|it: &Desired| (it.key.clone(), Ok(it.to_set()))).collect();
         let plan = decide(PlanInput {
             zone: &zone(),
             binding: &BindingName::parse("main").unwrap(),
@@ -269,10 +256,7 @@ impl Run {
     fn check(&mut self) -> Result<(), String> {
         for foreign in &self.foreign {
             if self.twin.get(&foreign.key).as_ref() != Some(foreign) {
-                return Err(format!(
-                    "{} is somebody else's and was changed",
-                    foreign.key
-                ));
+                return Err(format!("{} is somebody else's and was changed", foreign.key));
             }
         }
         for key in &self.stood {
@@ -341,10 +325,7 @@ async fn run(seed: u64, count: usize, rule: Rule) -> Result<(), String> {
     // All sites are up again, so every line must be at home.
     run.twin.heal();
     run.forget_what_passed();
-    run.weather
-        .0
-        .values_mut()
-        .for_each(|health| *health = Health::Up);
+    run.weather.0.values_mut().for_each(|health| *health = Health::Up);
     let claims = run.decide_owners();
     for owners in claims.iter().cycle().take(3 * claims.len()) {
         run.round(owners).await;
@@ -353,10 +334,7 @@ async fn run(seed: u64, count: usize, rule: Rule) -> Result<(), String> {
     for site in &run.sites {
         for own in &site.lines {
             let key = key(&format!("www A {}", own.line));
-            let stands = run
-                .twin
-                .get(&key)
-                .map(|set| set.data.values[0].content.clone());
+            let stands = run.twin.get(&key).map(|set| set.data.values[0].content.clone());
             let home = site.fixed(Family::Ipv4)[0].to_string();
             if stands.as_ref() != Some(&home) {
                 return Err(told(format!("{} is at {stands:?}", own.line)));

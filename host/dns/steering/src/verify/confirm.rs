@@ -43,11 +43,7 @@ impl ZoneVerifier {
         let ttl = Duration::from_secs(served.map(|it| it.data.ttl).max().unwrap_or(0).into());
         let is_answered =
             survey.is_verified && self.until_answered(&survey, names, deadline).await?;
-        Ok(if is_answered {
-            ttl
-        } else {
-            ttl + survey.caps.settle
-        })
+        Ok(if is_answered { ttl } else { ttl + survey.caps.settle })
     }
 
     /// Plans anew from the store and the provider, so nothing that an earlier round has seen can pass for the present.
@@ -59,11 +55,7 @@ impl ZoneVerifier {
         deadline: Instant,
     ) -> Result<Survey, SteeringError> {
         // Each name costs a request, and the whole zone often no more.
-        let scope = if names.len() == 1 {
-            Scope::Names(names.clone())
-        } else {
-            Scope::Zone
-        };
+        let scope = if names.len() == 1 { Scope::Names(names.clone()) } else { Scope::Zone };
         let is_in_work =
             |known: &ZoneExpectations| known.unread.keys().any(|it| names.contains(it));
         loop {
@@ -89,9 +81,8 @@ impl ZoneVerifier {
         let (copy, mut all) = (&survey.copy, expected(survey, std::iter::empty()));
         let mut asked = Vec::from_iter(names.iter().filter_map(|name| all.remove(name)));
         let held = self.connections.binding_at(copy, Stale).await?;
-        let servers = self
-            .find_servers(&copy.zone, &held, !survey.provider.is_remote(), true)
-            .await;
+        let servers =
+            self.find_servers(&copy.zone, &held, !survey.provider.is_remote(), true).await;
         if servers.servers.is_empty() {
             return Ok(false);
         }
@@ -110,16 +101,8 @@ impl ZoneVerifier {
                 return Ok(is_verified);
             };
             let (name, reason) = (&first.name, first.reason.as_deref().unwrap_or_default());
-            pause(
-                format!("{name} is not answered as desired yet: {reason}"),
-                deadline,
-            )
-            .await?;
-            asked.retain(|it| {
-                reports
-                    .binary_search_by_key(&&it.name, |wrong| &wrong.name)
-                    .is_ok()
-            });
+            pause(format!("{name} is not answered as desired yet: {reason}"), deadline).await?;
+            asked.retain(|it| reports.binary_search_by_key(&&it.name, |wrong| &wrong.name).is_ok());
         }
     }
 }
@@ -127,28 +110,15 @@ impl ZoneVerifier {
 /// The first record set at these names that the provider does not have as desired.
 fn missing(survey: &Survey, names: &BTreeSet<DomainName>, force: bool) -> Option<String> {
     let (plan, binding) = (&survey.plan, &survey.origin.binding);
-    let open = plan
-        .actions
-        .iter()
-        .filter(|it| it.kind != ActionKind::None || it.is_waiting());
-    let refused = plan
-        .refused
-        .iter()
-        .filter(|it| !force && survey.observed.sets.contains_key(&it.key));
+    let open = plan.actions.iter().filter(|it| it.kind != ActionKind::None || it.is_waiting());
+    let refused =
+        plan.refused.iter().filter(|it| !force && survey.observed.sets.contains_key(&it.key));
     let (key, why) = refused
         .map(|it| (&it.key, it.reason.as_str()))
-        .chain(
-            survey
-                .permit
-                .pinned
-                .iter()
-                .map(|(key, why)| (key, why.as_str())),
-        )
+        .chain(survey.permit.pinned.iter().map(|(key, why)| (key, why.as_str())))
         .chain(open.map(|it| (&it.key, "`portolan dns plan` shows the change")))
         .find(|(key, _)| names.contains(&key.name) && holds_addresses(key))?;
-    Some(format!(
-        "the provider {binding} does not have {key} as desired yet: {why}"
-    ))
+    Some(format!("the provider {binding} does not have {key} as desired yet: {why}"))
 }
 
 /// Waits for the next attempt, or fails with the reason if there is no time for one.

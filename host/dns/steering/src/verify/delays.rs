@@ -67,17 +67,10 @@ impl Samples {
                 copy: survey.copy.clone(),
                 is_local: !survey.provider.is_remote(),
                 expected: names[&key.name].clone(),
-                line: survey
-                    .nested_lines
-                    .get(&key.line)
-                    .unwrap_or(&key.line)
-                    .clone(),
+                line: survey.nested_lines.get(&key.line).unwrap_or(&key.line).clone(),
                 began,
             };
-            self.of_bindings
-                .lock()
-                .entry(survey.origin.binding.clone())
-                .or_insert(Some(sample));
+            self.of_bindings.lock().entry(survey.origin.binding.clone()).or_insert(Some(sample));
             self.added.notify_one();
         }
     }
@@ -116,16 +109,11 @@ impl Sample {
         let least = Duration::from_millis(parent.verifier.options().grace_ms) / GRACE_PARTS;
         sleep(least).await;
         let held = parent.connections.binding_at(&self.copy, Stale).await?;
-        let servers = parent
-            .find_servers(&self.copy.zone, &held, self.is_local, true)
-            .await;
+        let servers = parent.find_servers(&self.copy.zone, &held, self.is_local, true).await;
         while self.began.elapsed() < LONGEST && self.is_desired(parent) {
             let (took, asked) = (self.began.elapsed(), std::slice::from_ref(&self.expected));
             let (reports, _) = parent.verifier.verify(&servers, asked, true).await;
-            let lines = reports
-                .iter()
-                .flat_map(|it| &it.lines)
-                .filter(|it| it.line == self.line);
+            let lines = reports.iter().flat_map(|it| &it.lines).filter(|it| it.line == self.line);
             match lines.flat_map(|it| &it.answered).map(|it| it.verdict).max() {
                 Some(Verdict::Right) => return store(parent, &held, took).await,
                 Some(_) => sleep(least.max(took / PRECISION)).await,
@@ -156,11 +144,7 @@ async fn store(
     let before_ms = before.as_ref().map(|it| it.document.delay_ms);
     if before_ms.is_none_or(|it| it.abs_diff(delay_ms) > it / u64::from(PRECISION)) {
         let txn = put_if(key, revision_of(&before), &ProviderDelay { delay_ms });
-        let txn = txn.guard(
-            Space::Steering,
-            keys::binding(&held.name),
-            held.stored.modified,
-        );
+        let txn = txn.guard(Space::Steering, keys::binding(&held.name), held.stored.modified);
         parent.store.commit(txn).await?;
     }
     Ok(())

@@ -59,9 +59,7 @@ impl Inboxes {
         let mut zones = self.zones.lock();
         let inbox = zones.entry(copy.clone()).or_insert_with(|| {
             let inbox = Arc::new(Inbox::default());
-            self.unwatched
-                .lock()
-                .push((copy.clone(), Arc::clone(&inbox)));
+            self.unwatched.lock().push((copy.clone(), Arc::clone(&inbox)));
             self.added.notify_one();
             inbox
         });
@@ -158,12 +156,7 @@ impl Inboxes {
         let known = &mut *inbox.known.lock();
         let is_gone = |name: &DomainName| scope.has(name) && !read.contains_key(name);
         let gone: Vec<DomainName> = match scope {
-            Scope::Zone => known
-                .names
-                .keys()
-                .filter(|it| is_gone(it))
-                .cloned()
-                .collect(),
+            Scope::Zone => known.names.keys().filter(|it| is_gone(it)).cloned().collect(),
             Scope::Names(names) => names.iter().filter(|it| is_gone(it)).cloned().collect(),
         };
         for name in gone {
@@ -207,11 +200,7 @@ pub(super) fn expected<'a>(
         }
         expected.at_provider = Some(stored);
     }
-    for set in survey
-        .kept
-        .iter()
-        .filter_map(|key| survey.observed.sets.get(key))
-    {
+    for set in survey.kept.iter().filter_map(|key| survey.observed.sets.get(key)) {
         if let Some(expected) = names.get_mut(&set.key.name) {
             expected.desired.add(&set.key, &set.data.values, "");
         }

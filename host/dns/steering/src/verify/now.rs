@@ -55,9 +55,7 @@ impl ZoneVerifier {
             let service = stored?.document;
             let Ok(own) = service.domain() else { continue };
             let is_named = name.is_none_or(|name| service.name.as_str() == name)
-                || domain
-                    .as_ref()
-                    .is_some_and(|it| *it == own || it.is_apex(&service.zone));
+                || domain.as_ref().is_some_and(|it| *it == own || it.is_apex(&service.zone));
             if is_named && zone.as_ref().is_none_or(|zone| *zone == service.zone) {
                 zones.entry(service.zone).or_default().insert(own);
             }
@@ -76,9 +74,7 @@ impl ZoneVerifier {
             )));
         }
         let copies = self.store.copies(Stale).await?;
-        let named = zone
-            .as_ref()
-            .or(zones.keys().next().filter(|_| name.is_some()));
+        let named = zone.as_ref().or(zones.keys().next().filter(|_| name.is_some()));
         let provider = copies.provider(provider, named)?;
         let (copies, zones) = (copies.select(zones.keys(), provider.as_ref()), &zones);
         let verified = stream::iter(copies).map(|active| async move {
@@ -90,10 +86,7 @@ impl ZoneVerifier {
                 error: None,
                 names: Vec::new(),
             };
-            if let Err(error) = self
-                .verify_zone(&active.copy, &mut verification, names)
-                .await
-            {
+            if let Err(error) = self.verify_zone(&active.copy, &mut verification, names).await {
                 verification.error = Some(error.to_string());
             }
             verification

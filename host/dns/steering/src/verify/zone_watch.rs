@@ -147,9 +147,7 @@ impl ZoneWatch {
             self.store(self.schedule.findings()).await?;
             self.is_dirty = false;
         }
-        Ok(Some(
-            self.schedule.next().map_or(idle, |next| next.min(idle)),
-        ))
+        Ok(Some(self.schedule.next().map_or(idle, |next| next.min(idle))))
     }
 
     /// Makes all names due, because the binding may name other servers now.
@@ -188,20 +186,14 @@ impl ZoneWatch {
         let has_services = expected.iter().any(|it| !it.services.is_empty());
         let servers = self.servers(held, is_local, has_services).await;
         if held.is_mirrored {
-            self.parent
-                .accept_unheld(&self.copy, &servers, &mut expected)
-                .await?;
+            self.parent.accept_unheld(&self.copy, &servers, &mut expected).await?;
         }
         let verifier = &self.parent.verifier;
         let (reports, turn) = verifier.verify(&servers, &expected, batch.is_urgent).await;
         let (grace, now) = (verifier.grace(&servers, settle), Instant::now());
         // The cause may be that the servers, or the networks of lines, are no longer those that were found.
-        if reports
-            .iter()
-            .any(|report| report.verdict != Verdict::Right)
-        {
-            self.servers
-                .take_if(|(_, found, _)| now >= *found + grace / 2);
+        if reports.iter().any(|report| report.verdict != Verdict::Right) {
+            self.servers.take_if(|(_, found, _)| now >= *found + grace / 2);
         }
         for (expected, report) in expected.iter().zip(&reports) {
             let is_wrong = report.lines.iter().any(|line| {
@@ -233,20 +225,12 @@ impl ZoneWatch {
             }
         }
         if !unread.is_empty() {
-            let desired = self
-                .parent
-                .desired_now(&self.copy, &Scope::Names(unread))
-                .await?;
+            let desired = self.parent.desired_now(&self.copy, &Scope::Names(unread)).await?;
             let known = self.inbox.known.lock();
-            expected.extend(desired.into_values().map(|desired| {
-                Expected {
-                    at_provider: known
-                        .names
-                        .get(&desired.name)
-                        .and_then(|it| it.at_provider.clone()),
-                    provider_fails: known.is_failing,
-                    ..desired
-                }
+            expected.extend(desired.into_values().map(|desired| Expected {
+                at_provider: known.names.get(&desired.name).and_then(|it| it.at_provider.clone()),
+                provider_fails: known.is_failing,
+                ..desired
             }));
         }
         Ok(expected)
@@ -264,9 +248,7 @@ impl ZoneWatch {
         {
             return Arc::clone(servers);
         }
-        let found = self
-            .parent
-            .find_servers(&self.copy.zone, held, is_local, has_services);
+        let found = self.parent.find_servers(&self.copy.zone, held, is_local, has_services);
         let servers = Arc::new(found.await);
         // NS records name the members themselves, too.
         let named = servers.servers.iter().filter(|it| !it.is_delegated);

@@ -108,9 +108,7 @@ impl Simulator {
         let forged = match self.random.random_range(0..4) {
             _ if recorded == 0 => "v=portolan1".to_owned(),
             0 => self.forged(at),
-            1 => self.recorded[self.random.random_range(0..recorded)]
-                .1
-                .clone(),
+            1 => self.recorded[self.random.random_range(0..recorded)].1.clone(),
             _ => {
                 let own = self.recorded.iter().filter(|(site, _)| *site == at);
                 let own: Vec<&String> = own.map(|(_, text)| text).collect();
@@ -131,11 +129,7 @@ impl Simulator {
 
     /// Sets texts as a site's value, whoever wrote them.
     fn attack_value(&mut self, at: usize, texts: Vec<String>) {
-        let write = Write::Value {
-            site: at,
-            texts,
-            own: false,
-        };
+        let write = Write::Value { site: at, texts, own: false };
         self.after(0, Event::Arrive(write, None));
     }
 
@@ -213,20 +207,17 @@ impl Simulator {
                 None => self.sites[owner].is_up(),
             };
             if !right {
-                self.invariants.fail(format!(
-                    "at the end line {line} of {order:?} points to {owner}"
-                ));
+                self.invariants
+                    .fail(format!("at the end line {line} of {order:?} points to {owner}"));
             }
             let moved = self.provider.records[line].changes_since(self.now - CALM);
             if moved > 0 {
-                self.invariants
-                    .fail(format!("at the end line {line} still moves"));
+                self.invariants.fail(format!("at the end line {line} still moves"));
             }
             let group = (0..self.sites.len()).any(|at| self.quorum(at).stands());
             let held = self.invariants.held_since(line, self.now - HELD_AGAIN);
             if held == group {
-                self.invariants
-                    .fail(format!("at the end line {line} is held: {held}"));
+                self.invariants.fail(format!("at the end line {line} is held: {held}"));
             }
         }
         self.check_peace();
@@ -237,8 +228,7 @@ impl Simulator {
         for at in 0..self.sites.len() {
             let machine = self.sites[at].machine.as_ref();
             if self.quorum(at).stands() && machine.is_some_and(|it| !it.actions.is_empty()) {
-                self.invariants
-                    .fail(format!("at the end deeds of {at} are not merged"));
+                self.invariants.fail(format!("at the end deeds of {at} are not merged"));
             }
         }
     }
@@ -253,24 +243,19 @@ impl Simulator {
         });
         let left: Vec<usize> = left.map(|(at, _)| at).collect();
         if whole && !left.is_empty() {
-            self.invariants
-                .fail(format!("at the end values of {left:?} are left"));
+            self.invariants.fail(format!("at the end values of {left:?} are left"));
         }
     }
 
     pub(crate) fn is_free(&self, at: usize, line: usize) -> bool {
         let site = &self.sites[at];
         let (line, clock) = (&self.setup.lines[line].key, site.clock(self.now));
-        site.machine
-            .as_ref()
-            .is_some_and(|it| it.is_free(line, clock))
+        site.machine.as_ref().is_some_and(|it| it.is_free(line, clock))
     }
 
     pub(crate) fn holds(&self, at: usize, line: usize) -> bool {
         let site = &self.sites[at];
         let clock = site.clock(self.now);
-        site.machine
-            .as_ref()
-            .is_some_and(|it| it.counts_on(line, clock))
+        site.machine.as_ref().is_some_and(|it| it.counts_on(line, clock))
     }
 }

@@ -73,9 +73,7 @@ impl InvariantChecker {
     pub(crate) fn group_moves(&mut self, now: u64, line: usize) {
         self.group_moves += 1;
         if let Some(holder) = self.holder[line] {
-            self.fail(format!(
-                "{now}: the group moves line {line}, on which {holder} counts"
-            ));
+            self.fail(format!("{now}: the group moves line {line}, on which {holder} counts"));
         }
     }
 
@@ -126,16 +124,12 @@ impl InvariantChecker {
         let holds = |at: &usize| {
             let site: &Site = &sites[*at];
             let clock = site.clock(now);
-            site.machine
-                .as_ref()
-                .is_some_and(|machine| machine.counts_on(line, clock))
+            site.machine.as_ref().is_some_and(|machine| machine.counts_on(line, clock))
         };
         let mut holders = (0..sites.len()).filter(holds);
         let holder = holders.next();
         if let Some(other) = holders.next().filter(|_| strict) {
-            self.fail(format!(
-                "{now}: {holder:?} and {other} count on line {line}"
-            ));
+            self.fail(format!("{now}: {holder:?} and {other} count on line {line}"));
         }
         if holder.is_some() {
             self.held[line] = Some(now);
@@ -164,9 +158,7 @@ impl InvariantChecker {
     ) {
         // Checks may lag behind by up to an interval.
         if now > self.unseen[taker][home] + INTERVAL {
-            self.fail(format!(
-                "{now}: {taker} takes line {line} although it sees {home} serve"
-            ));
+            self.fail(format!("{now}: {taker} takes line {line} although it sees {home} serve"));
         }
         let (written, texts) = &provider.own_writes[home];
         let stands = provider.values[home].now() == texts && !texts.is_empty();

@@ -39,9 +39,7 @@ fn run(seed: u64, flaw: Option<Flaw>, overdue: u64) -> Result<Done, String> {
     simulator.overdue = overdue;
     simulator.run();
     let invariants = &simulator.invariants;
-    invariants
-        .verdict()
-        .map_err(|what| format!("seed {seed}: {what}"))?;
+    invariants.verdict().map_err(|what| format!("seed {seed}: {what}"))?;
     Ok(Done {
         takeovers: invariants.takeovers,
         returns: invariants.returns,

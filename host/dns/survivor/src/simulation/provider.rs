@@ -95,10 +95,6 @@ impl Provider {
                 (rule.key.clone(), RecordOwner::Site(site))
             })
             .collect();
-        ZoneReading {
-            values,
-            owners,
-            provider_time: Some(1_700_000_000 + now / 1000),
-        }
+        ZoneReading { values, owners, provider_time: Some(1_700_000_000 + now / 1000) }
     }
 }

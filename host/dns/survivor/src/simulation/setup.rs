@@ -108,9 +108,5 @@ fn rule(line: &str, sites: &[SiteName], order: &[usize]) -> LineRule {
         family: Family::Ipv4,
     };
     let mut order = order.iter().map(|&at| sites[at].clone());
-    LineRule {
-        key,
-        home: order.next().unwrap(),
-        takers: order.collect(),
-    }
+    LineRule { key, home: order.next().unwrap(), takers: order.collect() }
 }

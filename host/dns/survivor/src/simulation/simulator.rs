@@ -185,9 +185,7 @@ impl Simulator {
             Event::Send(at, life, order) => self.send(at, life, order),
             Event::ReadAt(at, life, id) => {
                 let lag = self.setup.settle * self.overdue;
-                let zone = self
-                    .provider
-                    .read(self.now, &self.setup, lag, &mut self.random);
+                let zone = self.provider.read(self.now, &self.setup, lag, &mut self.random);
                 self.answer(at, life, Input::Read(id, Some(zone)));
             }
             Event::Arrive(write, from) => self.arrive(write, from),
@@ -280,11 +278,7 @@ impl Simulator {
         }
         let verdicts: Verdicts = (0..self.sites.len())
             .map(|other| {
-                let key = (
-                    self.setup.sites[other].clone(),
-                    Arc::from("shop"),
-                    Family::Ipv4,
-                );
+                let key = (self.setup.sites[other].clone(), Arc::from("shop"), Family::Ipv4);
                 (key, self.sees(at, other))
             })
             .collect();
@@ -322,10 +316,7 @@ impl Simulator {
             self.invariants.group_moves(self.now, line);
             let delay = self.random.random_range(0..=self.setup.flight);
             self.note(|| format!("group: line {line} from {from} to {to}"));
-            self.after(
-                delay,
-                Event::Arrive(Write::Records(vec![(line, from, to)]), None),
-            );
+            self.after(delay, Event::Arrive(Write::Records(vec![(line, from, to)]), None));
         }
     }
 
@@ -335,36 +326,19 @@ impl Simulator {
             return;
         }
         let clock = self.sites[at].clock(self.now);
-        let own_value = |texts| Write::Value {
-            site: at,
-            texts,
-            own: true,
-        };
+        let own_value = |texts| Write::Value { site: at, texts, own: true };
         let (id, not_after, write) = match order {
             Order::Read { id } => return self.send_read(at, life, id),
-            Order::Publish {
-                id,
-                name,
-                text,
-                not_after_ms,
-            } => {
+            Order::Publish { id, name, text, not_after_ms } => {
                 self.invariants.own_name(&self.setup, at, &name);
                 self.recorded.push((at, text.clone()));
                 (id, not_after_ms, own_value(vec![text]))
             }
-            Order::Withdraw {
-                id,
-                name,
-                not_after_ms,
-            } => {
+            Order::Withdraw { id, name, not_after_ms } => {
                 self.invariants.own_name(&self.setup, at, &name);
                 (id, not_after_ms, own_value(vec![]))
             }
-            Order::Point {
-                id,
-                lines,
-                not_after_ms,
-            } => {
+            Order::Point { id, lines, not_after_ms } => {
                 let mut records = vec![];
                 for (line, from) in &lines {
                     let line = self.setup.line(line);
@@ -379,10 +353,8 @@ impl Simulator {
         };
         let late = clock > not_after && self.overdue == 1;
         if late {
-            return self.after(
-                0,
-                Event::Tell(at, life, Input::Answered(id, CallResult::NotDone), 0),
-            );
+            return self
+                .after(0, Event::Tell(at, life, Input::Answered(id, CallResult::NotDone), 0));
         }
         self.note(|| format!("{at} sends {write:?}"));
         self.carry(at, life, id, write);
@@ -422,10 +394,7 @@ impl Simulator {
         let bad = self.sites[at].link == Link::Bad;
         if self.sites[at].link == Link::Cut || (bad && self.random.random_bool(0.3)) {
             if self.random.random() {
-                self.after(
-                    self.setup.flight / 2,
-                    Event::Tell(at, life, Input::Read(id, None), 0),
-                );
+                self.after(self.setup.flight / 2, Event::Tell(at, life, Input::Read(id, None), 0));
             }
             return;
         }
@@ -490,7 +459,6 @@ impl Simulator {
 
     fn check(&mut self) {
         let strict = self.overdue == 1;
-        self.invariants
-            .check(self.now, &self.setup, &self.sites, &self.provider, strict);
+        self.invariants.check(self.now, &self.setup, &self.sites, &self.provider, strict);
     }
 }

@@ -41,10 +41,7 @@ fn ct_gets(expected: &Expected, got: &[&str], is_certain: bool, echoes_subnet: b
         server: &server,
         family: Family::Ipv4,
         line: LineCode::parse("CT").unwrap(),
-        client: Client {
-            subnet: "203.0.113.0/24".parse().ok(),
-            is_certain,
-        },
+        client: Client { subnet: "203.0.113.0/24".parse().ok(), is_certain },
         reply: Ok(Reply::Addresses {
             addresses: got.iter().map(|it| it.parse().unwrap()).collect(),
             echoes_subnet,
@@ -76,10 +73,7 @@ fn a_line_without_records_must_get_those_of_the_nearest_line_around_it() {
     expected.at_provider = Some(expected.desired.clone());
     let [own, nested] = ["internal", "country-CN"].map(|it| LineCode::parse(it).unwrap());
     expected.rename_lines(&[(own, nested)].into());
-    let comparison = Comparison {
-        expected: &expected,
-        notes: Vec::new(),
-    };
+    let comparison = Comparison { expected: &expected, notes: Vec::new() };
     for (line, address) in [("CT-gd", SH), ("country-JP", BJ)] {
         let target = comparison.target(Family::Ipv4, &LineCode::parse(line).unwrap());
         assert_eq!(first_addresses(&target.unwrap().addresses), address);
@@ -108,9 +102,7 @@ fn a_server_may_pick_among_weights_and_a_proxy_has_its_own_addresses() {
     let mut weighted = set("www A CT", &[BJ, SH]);
     weighted.data.values[0].weight = Some(3);
     expected.desired = AddressSets::default();
-    expected
-        .desired
-        .add(&weighted.key, &weighted.data.values, "");
+    expected.desired.add(&weighted.key, &weighted.data.values, "");
     assert_eq!(verdict(&expected, &[SH]), Verdict::Right);
     assert_eq!(verdict(&expected, &[DEAD]), Verdict::Wrong);
 
@@ -140,10 +132,7 @@ fn a_leftover_of_the_other_family_is_a_notice() {
 #[test]
 fn a_view_without_the_name_is_wrong() {
     let views = |lines: &[&str]| Servers {
-        views: lines
-            .iter()
-            .map(|it| LineCode::parse(it).unwrap())
-            .collect(),
+        views: lines.iter().map(|it| LineCode::parse(it).unwrap()).collect(),
         ..Servers::default()
     };
     let verdict = compare(&in_sync(), &views(&["CT"]), &[]).verdict;

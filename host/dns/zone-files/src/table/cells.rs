@@ -34,10 +34,7 @@ pub(super) fn check_unconverted(cell: &Cell) -> Result<(), String> {
         return Err("has a character that is neither UTF-8 nor GBK".to_owned());
     }
     // A date is stored as its days since 1900, and a number keeps 15 digits.
-    let is_exact = matches!(
-        text.parse::<u64>(),
-        Ok(..30_000 | 60_000..1_000_000_000_000_000)
-    );
+    let is_exact = matches!(text.parse::<u64>(), Ok(..30_000 | 60_000..1_000_000_000_000_000));
     let is_scientific = text.contains("E+") && text.parse::<f64>().is_ok();
     let is_date = text.replace(|it: char| it.is_ascii_digit(), "") == "月日";
     let is_error = text == "#N/A"
@@ -67,18 +64,14 @@ pub(super) fn is_on(text: &str) -> Result<bool, String> {
     const OFF: &str = "暂停 已暂停 停用 已停用 禁用 已禁用 关闭 暫停 否 disable disabled pause paused suspended inactive off no false 0";
     let is_in = |words: &str| words.split(' ').any(|word| word.eq_ignore_ascii_case(text));
     match (is_in(ON), is_in(OFF)) {
-        (false, false) => Err(format!(
-            "`{text}` is neither `enabled` (启用) nor `paused` (暂停)"
-        )),
+        (false, false) => Err(format!("`{text}` is neither `enabled` (启用) nor `paused` (暂停)")),
         (is_on, _) => Ok(is_on),
     }
 }
 
 /// `6.00E+02`. Usual values from 100,000 on have lost digits in this form: a week becomes `6.05E+05`.
 fn scientific(text: &str) -> Option<u32> {
-    let number: f64 = text
-        .contains("E+")
-        .then(|| text.replace(',', ".").parse().ok())??;
+    let number: f64 = text.contains("E+").then(|| text.replace(',', ".").parse().ok())??;
     (number.fract() == 0.0 && (0.0..1e5).contains(&number)).then_some(number as u32)
 }
 
@@ -94,10 +87,7 @@ pub(crate) fn whole_number(text: &str) -> Result<u32, String> {
     };
     let groups = whole.split([',', ' ', '\'', '\u{a0}', '\u{202f}']);
     let is_grouped = groups.clone().skip(1).all(|group| group.len() == 3);
-    let number = String::from_iter(groups)
-        .parse()
-        .ok()
-        .filter(|_| is_grouped);
+    let number = String::from_iter(groups).parse().ok().filter(|_| is_grouped);
     number.ok_or_else(|| format!("`{text}` is not a whole number"))
 }
 

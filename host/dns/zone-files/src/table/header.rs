@@ -40,32 +40,17 @@ const NAMES: [(Column, &str); 11] = [
         Column::Name,
         "name host hostname hostrecord recordname subdomain rr 主机记录 主机 主机名 子域名 名称 记录名 记录名称 主機記錄 主機紀錄",
     ),
-    (
-        Column::Type,
-        "type recordtype 记录类型 类型 記錄類型 紀錄類型",
-    ),
-    (
-        Column::Value,
-        "value recordvalue content data 记录值 值 記錄值 紀錄值",
-    ),
-    (
-        Column::Line,
-        "line splitzone recordline linetype 线路 线路类型 記錄線路 線路 線路類型",
-    ),
+    (Column::Type, "type recordtype 记录类型 类型 記錄類型 紀錄類型"),
+    (Column::Value, "value recordvalue content data 记录值 值 記錄值 紀錄值"),
+    (Column::Line, "line splitzone recordline linetype 线路 线路类型 記錄線路 線路 線路類型"),
     (Column::Ttl, "ttl ttlvalue ttlperiod ttl值 ttl时间"),
-    (
-        Column::Priority,
-        "mx mxpriority priority mx优先级 优先级 mx優先級",
-    ),
+    (Column::Priority, "mx mxpriority priority mx优先级 优先级 mx優先級"),
     (Column::Weight, "weight 权重 权重值 權重"),
     (
         Column::Status,
         "status state enabled recordstatus 状态 启用状态 记录状态 解析状态 是否启用 狀態",
     ),
-    (
-        Column::Domain,
-        "domain domainname zone 域名 主域名 所属域名",
-    ),
+    (Column::Domain, "domain domainname zone 域名 主域名 所属域名"),
     (Column::SetId, "setid"),
     (Column::Adopt, "adopt"),
 ];
@@ -109,11 +94,7 @@ impl<'a> Header<'a> {
                 NAMES.iter().find(|(_, names)| is_in(names)).map(|it| it.0)
             });
         }
-        let mut header = Self {
-            row,
-            columns,
-            dialect,
-        };
+        let mut header = Self { row, columns, dialect };
         if let (None, Some(index)) = (header.index(Column::Name), header.index(Column::Domain)) {
             header.columns[index] = Some(Column::Name);
         }
@@ -147,19 +128,14 @@ impl<'a> Header<'a> {
         self.columns.iter().enumerate().find_map(|(index, column)| {
             let first = self.index((*column)?).filter(|first| *first != index)?;
             let (first, second) = (column_letters(first), column_letters(index));
-            Some(format!(
-                "the columns {first} and {second} mean the same; delete one of them"
-            ))
+            Some(format!("the columns {first} and {second} mean the same; delete one of them"))
         })
     }
 }
 
 /// A header's cell without what varies: case, spaces, a mark for "required", and an explanation in brackets.
 fn plain(name: &str) -> String {
-    let name = name
-        .split(['(', '（', '[', '\n'])
-        .next()
-        .unwrap_or_default();
+    let name = name.split(['(', '（', '[', '\n']).next().unwrap_or_default();
     let kept = name.chars().filter(|it| it.is_alphanumeric() || *it == '/');
     kept.flat_map(char::to_lowercase).collect()
 }
@@ -178,15 +154,10 @@ pub(crate) fn delimited_sheet(text: &str) -> Option<Result<Sheet, TableError>> {
         };
         delimiters.iter().find_map(|delimiter| {
             let row = read_delimited(line, *delimiter).ok()?.rows.pop()?;
-            Header::of(&row)
-                .is_some()
-                .then_some((index, *delimiter, row))
+            Header::of(&row).is_some().then_some((index, *delimiter, row))
         })
     })?;
-    let next = text
-        .split('\n')
-        .skip(index + 1)
-        .find(|it| !it.trim().is_empty());
+    let next = text.split('\n').skip(index + 1).find(|it| !it.trim().is_empty());
     let next = next.unwrap_or_default();
     if delimiter != b'|' || next.matches('|').count() >= 2 && !next.contains('\t') {
         return Some(read_delimited(text, delimiter));
@@ -205,9 +176,7 @@ pub(crate) fn delimited_sheet(text: &str) -> Option<Result<Sheet, TableError>> {
 pub(crate) fn resembles_table(text: &str) -> bool {
     let is_row = |line: &str| {
         let first = line.split_whitespace().next().unwrap_or_default();
-        let is_header = ["记录类型", "主机记录"]
-            .iter()
-            .any(|name| line.contains(name));
+        let is_header = ["记录类型", "主机记录"].iter().any(|name| line.contains(name));
         let has_cells = [',', ';'].iter().any(|it| first.matches(*it).count() > 1);
         !first.starts_with(';') && (is_header || has_cells)
     };

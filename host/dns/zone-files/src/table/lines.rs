@@ -130,9 +130,6 @@ fn of_province(isp: &str, province: &str) -> Option<LineCode> {
 fn find(list: &'static str, name: &str) -> Option<&'static str> {
     list.split_ascii_whitespace().find_map(|entry| {
         let (code, names) = entry.split_once('=')?;
-        names
-            .split(',')
-            .any(|it| it.eq_ignore_ascii_case(name))
-            .then_some(code)
+        names.split(',').any(|it| it.eq_ignore_ascii_case(name)).then_some(code)
     })
 }

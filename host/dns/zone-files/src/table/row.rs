@@ -68,9 +68,7 @@ impl RowReader<'_> {
         if self.row.cells.len() > self.header.columns.len() {
             let reason =
                 "has no header; does a cell before it have a delimiter, and no quotation marks?";
-            return Err(self
-                .place
-                .note_in(&column_letters(self.row.cells.len() - 1), reason));
+            return Err(self.place.note_in(&column_letters(self.row.cells.len() - 1), reason));
         }
         let name = self.name()?;
         // To a vendor, it would be `www.example.com.example.com`.
@@ -87,18 +85,14 @@ impl RowReader<'_> {
             rtype if is_exact || is_known(rtype.as_str()) || is_made_by_servers(rtype.as_str()) => {
                 Ok(rtype)
             }
-            _ => Err(format!(
-                "`{text}` is not a record type; write A, AAAA, CNAME, TXT, …"
-            )),
+            _ => Err(format!("`{text}` is not a record type; write A, AAAA, CNAME, TXT, …")),
         })?;
         let is_own_ns = rtype.is("NS") && name.is_apex(zone) && !self.options.with_ns && !is_exact;
         if is_own_ns || is_made_by_servers(rtype.as_str()) {
             return Ok(RowMeaning::ProvidersOwn(rtype));
         }
         let was_cname = rtype.is("CNAME") && name.is_apex(zone);
-        let line = self.optional(Column::Line, |text| {
-            self.line(&portolan_rdata::narrow(text))
-        })?;
+        let line = self.optional(Column::Line, |text| self.line(&portolan_rdata::narrow(text)))?;
         let set_id = self.optional(Column::SetId, |text| Ok(SetId::parse(text)?))?;
         let mut spec = RecordSpec {
             name: name.to_string(),
@@ -120,9 +114,7 @@ impl RowReader<'_> {
         let weight = weight.filter(|weight| has_weights || *weight > 0);
         let is_unusual = |it: char| it.is_control() || it.is_whitespace() || it == '\u{200b}';
         if !is_exact
-            && self
-                .text(Column::Value)
-                .contains(|it| is_unusual(it) && !" \n".contains(it))
+            && self.text(Column::Value).contains(|it| is_unusual(it) && !" \n".contains(it))
         {
             notes.add(
                 self.place,
@@ -137,11 +129,7 @@ impl RowReader<'_> {
             records.extend(desired.values.into_iter().map(|value| RowRecord {
                 key: desired.key.clone(),
                 ttl: desired.ttl.seconds(),
-                value: RecordValue {
-                    weight,
-                    enabled,
-                    ..value
-                },
+                value: RecordValue { weight, enabled, ..value },
                 adopt: desired.adopt,
                 was_cname,
                 is_exact,
@@ -154,10 +142,7 @@ impl RowReader<'_> {
     fn name(&self) -> Result<DomainName, ImportNote> {
         self.refuse_converted(Column::Name)?;
         // An empty cell is not taken for the zone's own name: it may be merged with the one above it.
-        let name = self
-            .text(Column::Name)
-            .replace('＠', "@")
-            .replace('＊', "*");
+        let name = self.text(Column::Name).replace('＠', "@").replace('＊', "*");
         self.within(Column::Name, DomainName::in_zone(&name, self.options.zone))
     }
 
@@ -197,10 +182,7 @@ impl RowReader<'_> {
         for line in &mut lines {
             let first = line.split_whitespace().next();
             let written = first.and_then(|word| word.parse::<u32>().ok());
-            match (
-                written.filter(|_| line.split_whitespace().count() >= words),
-                priority,
-            ) {
+            match (written.filter(|_| line.split_whitespace().count() >= words), priority) {
                 (None, Some(priority)) => *line = format!("{priority} {line}"),
                 (None, None) if rtype.is("MX") => {
                     let reason = "an MX record needs a priority, in its column or before the host";
@@ -218,19 +200,13 @@ impl RowReader<'_> {
     }
 
     fn refuse_converted(&self, column: Column) -> Result<(), ImportNote> {
-        let cell = self
-            .header
-            .index(column)
-            .and_then(|it| self.row.cells.get(it));
+        let cell = self.header.index(column).and_then(|it| self.row.cells.get(it));
         self.within(column, cell.map_or(Ok(()), cells::check_unconverted))
     }
 
     /// Empty if the table has no such column.
     fn text(&self, column: Column) -> &str {
-        let cell = self
-            .header
-            .index(column)
-            .and_then(|it| self.row.cells.get(it));
+        let cell = self.header.index(column).and_then(|it| self.row.cells.get(it));
         cell.map_or("", |cell| cells::unguarded(&cell.text))
     }
 

@@ -23,8 +23,7 @@ pub(super) fn join_records(records: Vec<RowRecord>, file: &mut FileRecords) {
     for (key, mut records) in sets {
         if displaced.contains(&key) {
             let reason = format!("{key} is paused, and a CNAME allows no other records beside it");
-            file.left_out
-                .extend(records.iter().map(|it| it.place.note(&reason)));
+            file.left_out.extend(records.iter().map(|it| it.place.note(&reason)));
             continue;
         }
         // Of equal values, the one that is served comes first.
@@ -34,14 +33,9 @@ pub(super) fn join_records(records: Vec<RowRecord>, file: &mut FileRecords) {
             settle_weights(&key, &mut records, file, &mut notes);
         }
         // The TTL of a paused record is served to nobody.
-        let served = records
-            .first()
-            .filter(|it| it.value.enabled)
-            .map(|it| it.ttl);
+        let served = records.first().filter(|it| it.value.enabled).map(|it| it.ttl);
         for record in records {
-            let ttl = served
-                .filter(|_| !record.value.enabled)
-                .unwrap_or(record.ttl);
+            let ttl = served.filter(|_| !record.value.enabled).unwrap_or(record.ttl);
             if ttl != record.ttl {
                 notes.add(
                     &record.place,
@@ -71,10 +65,7 @@ fn leave_out_repeated(records: &mut Vec<RowRecord>, file: &mut FileRecords) {
     let mut seen = BTreeMap::new();
     records.retain(|it| {
         let Some((place, weight)) = seen.get(&it.value.content) else {
-            seen.insert(
-                it.value.content.clone(),
-                (it.place.clone(), it.value.weight),
-            );
+            seen.insert(it.value.content.clone(), (it.place.clone(), it.value.weight));
             return true;
         };
         if it.value.enabled && it.value.weight != *weight {
@@ -82,8 +73,7 @@ fn leave_out_repeated(records: &mut Vec<RowRecord>, file: &mut FileRecords) {
             let about = (Some(it.key.name.clone()), Some(it.key.rtype.clone()));
             file.problem(it.place.note(reason), about);
         } else {
-            file.left_out
-                .push(it.place.note(format!("has the same value as {place}")));
+            file.left_out.push(it.place.note(format!("has the same value as {place}")));
         }
         false
     });
@@ -97,28 +87,22 @@ fn settle_weights(
     notes: &mut RepeatedNotes,
 ) {
     let is_cname = key.rtype.is("CNAME");
-    let says_nothing = records
-        .iter()
-        .all(|it| matches!(it.value.weight, None | Some(1)));
+    let says_nothing = records.iter().all(|it| matches!(it.value.weight, None | Some(1)));
     let lacks_weights = records.iter().any(|it| it.value.weight.is_none());
     if is_cname && (says_nothing || lacks_weights) {
         let served = records.iter().filter(|it| it.value.enabled).count();
         let paused = records.drain(served.max(1).min(records.len())..);
         let reason = format!("{key} is paused, and the name has another CNAME");
-        file.left_out
-            .extend(paused.map(|it| it.place.note(&reason)));
+        file.left_out.extend(paused.map(|it| it.place.note(&reason)));
     }
     let takes_turns = is_cname && records.len() > 1;
     for RowRecord { value, place, .. } in records.iter_mut().filter(|_| says_nothing) {
         match (takes_turns, value.weight) {
-            (true, None) => notes.add(
-                place,
-                "is one of several CNAMEs, which get the weight 1 each",
-            ),
-            (false, Some(_)) => notes.add(
-                place,
-                "has the weight 1 like the rest of its set, which is the same as none",
-            ),
+            (true, None) => {
+                notes.add(place, "is one of several CNAMEs, which get the weight 1 each")
+            }
+            (false, Some(_)) => notes
+                .add(place, "has the weight 1 like the rest of its set, which is the same as none"),
             _ => {}
         }
         value.weight = takes_turns.then_some(1);

@@ -97,11 +97,8 @@ impl Reader<'_> {
                 Some(header) if !is_text => self.row(header, row, place, owner.as_ref()),
                 _ => {
                     let named = only.and_then(zone_of_title);
-                    owner = named
-                        .filter(|_| header.is_none() || is_above_header)
-                        .or(owner);
-                    self.left_out
-                        .add(&place, "a title or a comment, not a record");
+                    owner = named.filter(|_| header.is_none() || is_above_header).or(owner);
+                    self.left_out.add(&place, "a title or a comment, not a record");
                 }
             }
         }
@@ -110,19 +107,13 @@ impl Reader<'_> {
 
     /// `owner` is the zone that the sheet or a title names.
     fn row(&mut self, header: &Header<'_>, row: &Row, place: Place, owner: Option<&ZoneName>) {
-        let reader = RowReader {
-            header,
-            row,
-            place: &place,
-            options: self.options,
-        };
+        let reader = RowReader { header, row, place: &place, options: self.options };
         let owner = match reader.zone() {
             Ok(named) => named.or_else(|| owner.cloned()),
             Err(problem) => return self.file.problem(problem, (None, None)),
         };
         if let Some(other) = owner.filter(|owner| owner != self.options.zone) {
-            self.left_out
-                .add(&place, &format!("a record of another zone, {other}"));
+            self.left_out.add(&place, &format!("a record of another zone, {other}"));
             self.other_zones.insert(other);
             return;
         }
@@ -140,10 +131,8 @@ impl Reader<'_> {
                 self.file.left_out.push(place.note(reason));
             }
             Ok(RowMeaning::ProvidersOwn(rtype)) => {
-                self.left_out.add(
-                    &place,
-                    &format!("{rtype}, which the zone's provider manages itself"),
-                );
+                self.left_out
+                    .add(&place, &format!("{rtype}, which the zone's provider manages itself"));
                 self.file.providers_own.insert(rtype.into());
             }
             Err(problem) => self.file.problem(problem, reader.doubt()),

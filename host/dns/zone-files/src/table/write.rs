@@ -9,9 +9,8 @@ use super::cells::guarded;
 use crate::ZoneSets;
 use crate::tables::write_csv;
 
-const HEADER: [&str; 9] = [
-    "name", "type", "line", "value", "ttl", "weight", "status", "set_id", "adopt",
-];
+const HEADER: [&str; 9] =
+    ["name", "type", "line", "value", "ttl", "weight", "status", "set_id", "adopt"];
 
 /// CSV with a row for each value. No cell is a formula: an apostrophe stands before what could be one.
 pub fn write_table(zone: &ZoneName, sets: &ZoneSets) -> String {
@@ -39,10 +38,7 @@ pub fn write_table(zone: &ZoneName, sets: &ZoneSets) -> String {
 
 /// The name within its zone, unless that would read as another one: `a.example.com.example.com`.
 fn relative(name: &DomainName, zone: &ZoneName) -> String {
-    let short = name
-        .as_str()
-        .strip_suffix(&format!(".{zone}"))
-        .unwrap_or("@");
+    let short = name.as_str().strip_suffix(&format!(".{zone}")).unwrap_or("@");
     match DomainName::in_zone(short, zone).as_ref() == Ok(name) {
         true => short.to_owned(),
         false => format!("{name}."),

@@ -36,27 +36,18 @@ pub fn read_delimited(text: &str, delimiter: u8) -> Result<Sheet, TableError> {
         .has_headers(false)
         .flexible(true)
         .delimiter(delimiter)
-        .from_reader(Rationed {
-            text: text.as_bytes(),
-            left: &left,
-        });
+        .from_reader(Rationed { text: text.as_bytes(), left: &left });
     let (mut sheet, mut collector) = (Sheet::default(), Collector::default());
     let (mut record, mut start, mut line) = (StringRecord::new(), 0, 1);
     let overlong = |start: usize, line: usize| {
-        let first = text
-            .get(start..)
-            .and_then(|it| it.lines().next())
-            .unwrap_or_default();
+        let first = text.get(start..).and_then(|it| it.lines().next()).unwrap_or_default();
         match first.matches('"').count() % 2 {
             1 => TableError::OpenQuote(line),
             _ => TableError::RowTooLong(line),
         }
     };
     // Nothing else can fail: the text is UTF-8 and in memory.
-    while reader
-        .read_record(&mut record)
-        .map_err(|_| overlong(start, line))?
-    {
+    while reader.read_record(&mut record).map_err(|_| overlong(start, line))? {
         left.set(MAX_ROW_MIB << 20);
         let end = reader.position().byte() as usize;
         let with_empty_lines = text.get(start..end).unwrap_or_default();
@@ -106,9 +97,8 @@ fn is_well_quoted(row: &str, delimiter: u8) -> bool {
 
 /// Writes CSV as Excel opens it: with CRLF, and with the byte order mark that tells it that this is UTF-8.
 pub fn write_csv<const N: usize>(rows: impl IntoIterator<Item = [String; N]>) -> String {
-    let mut writer = WriterBuilder::new()
-        .terminator(Terminator::CRLF)
-        .from_writer(Vec::from("\u{feff}"));
+    let mut writer =
+        WriterBuilder::new().terminator(Terminator::CRLF).from_writer(Vec::from("\u{feff}"));
     for row in rows {
         // Nothing can fail: it writes to memory, and all rows have one length.
         let _ = writer.write_record(row);

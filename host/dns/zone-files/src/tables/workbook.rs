@@ -84,18 +84,9 @@ fn read_xlsx(bytes: &[u8]) -> Result<Vec<Sheet>, TableError> {
 /// Counts the elements of [`COLLECTED`] before the library does.
 fn check_collections(xml: &[u8]) -> Result<(), TableError> {
     let mut counts = [0; COLLECTED.len()];
-    for tag in xml
-        .split(|byte| *byte == b'<')
-        .filter(|it| !it.starts_with(b"/"))
-    {
-        let name = tag
-            .split(|byte| b"/> \t\r\n".contains(byte))
-            .next()
-            .unwrap_or_default();
-        let local = name
-            .splitn(2, |byte| *byte == b':')
-            .last()
-            .unwrap_or_default();
+    for tag in xml.split(|byte| *byte == b'<').filter(|it| !it.starts_with(b"/")) {
+        let name = tag.split(|byte| b"/> \t\r\n".contains(byte)).next().unwrap_or_default();
+        let local = name.splitn(2, |byte| *byte == b':').last().unwrap_or_default();
         for (count, (element, limit, what)) in counts.iter_mut().zip(COLLECTED) {
             *count += usize::from(local == element.as_bytes());
             if *count > limit {
@@ -174,10 +165,7 @@ pub(crate) struct LimitedReader<'a> {
 
 impl<'a> LimitedReader<'a> {
     pub(crate) fn new(bytes: &'a [u8]) -> Self {
-        Self {
-            bytes: Cursor::new(bytes),
-            left: 2 * bytes.len() + (1 << 20),
-        }
+        Self { bytes: Cursor::new(bytes), left: 2 * bytes.len() + (1 << 20) }
     }
 }
 

@@ -67,15 +67,8 @@ www\tA\t广东电信\t192.0.2.3\t0\t-\t10 分钟\t\t正常\t2024-01-02 03:04:05
 商店\tTXT\t默认\t\"v=1 中\"\t0\t-\t600\t\t正常\t2024-01-02 03:04:05";
     let files: [Vec<u8>; 10] = [
         GBK.encode(&ALIBABA.replace('\n', "\r\n")).0.into_owned(),
-        format!(
-            "\u{feff}{}",
-            ALIBABA.replace(',', ";").replace("600;", "600,0;")
-        )
-        .into(),
-        utf16(
-            &format!("\u{feff}{}", ALIBABA.replace(',', "\t")),
-            u16::to_le_bytes,
-        ),
+        format!("\u{feff}{}", ALIBABA.replace(',', ";").replace("600;", "600,0;")).into(),
+        utf16(&format!("\u{feff}{}", ALIBABA.replace(',', "\t")), u16::to_le_bytes),
         utf16(ALIBABA, u16::to_le_bytes),
         utf16(ALIBABA, u16::to_be_bytes),
         format!("解析记录,,,\n导出时间,2024-01-02\n,,\n{ALIBABA}\n共 7 条\n").into(),
@@ -116,10 +109,7 @@ fn only_the_records_of_the_zone_are_taken() {
         assert_eq!(listed(&import.sets), ["ours A: 60 192.0.2.1"]);
     }
     let other = refusal(xlsx(&[("example.org", theirs.as_str())]));
-    assert_eq!(
-        other,
-        "its records are those of example.org, not of example.com"
-    );
+    assert_eq!(other, "its records are those of example.org, not of example.com");
 }
 
 #[test]
@@ -151,31 +141,19 @@ lost";
     ];
     begin_with(&read(xlsx(&[("a", table)])).report.problems, &problems);
     let ambiguous = read("name,type,value,ttl\na,A,192.0.2.1,3.000").report;
-    begin_with(
-        &ambiguous.problems,
-        &["row 2, column D (ttl): `3.000` is not"],
-    );
+    begin_with(&ambiguous.problems, &["row 2, column D (ttl): `3.000` is not"]);
     let pasted = read("name,type,value,ttl\na,TXT,v=spf1\u{a0}-all,６０").report;
     begin_with(&pasted.problems, &[]);
-    begin_with(
-        &pasted.notes,
-        &["row 2: the value has a character that is invisible"],
-    );
+    begin_with(&pasted.notes, &["row 2: the value has a character that is invisible"]);
     for (file, cause) in [
         ("A,www,192.0.2.1", "no row names its columns"),
-        (
-            "type,value,ttl\nA,192.0.2.1,60",
-            "row 1: the header has no column `name`",
-        ),
+        ("type,value,ttl\nA,192.0.2.1,60", "row 1: the header has no column `name`"),
         ("host,name,type,value", "the columns A and B mean the same"),
         ("name,type,value\n", "no record found"),
         ("<html>", "HTML or XML"),
         ("{\"ResourceRecordSets\": []}", "no record found"),
         ("{\"result\": []}", "not an export of Portolan"),
-        (
-            "{\"zone\": \"example.org\", \"records\": []}",
-            "those of example.org",
-        ),
+        ("{\"zone\": \"example.org\", \"records\": []}", "those of example.org"),
     ] {
         assert!(refusal(file).contains(cause), "{file}: {}", refusal(file));
     }
@@ -210,10 +188,7 @@ d,A,192.0.2.2,60,正常,1",
         "row 8: has the same value as row 7",
     ];
     begin_with(&report.left_out, &left_out);
-    begin_with(
-        &report.notes,
-        &["row 5: is one of several CNAMEs", "row 7: has the weight 1"],
-    );
+    begin_with(&report.notes, &["row 5: is one of several CNAMEs", "row 7: has the weight 1"]);
 }
 
 fn line(column: &str, name: &str) -> String {
@@ -263,10 +238,8 @@ fn an_exported_table_has_no_formula() {
     ]);
     let sets = read(records.to_string()).sets;
     let table = write_table(&zone(), &sets);
-    let rows = [
-        r#"'1-2,TXT,default,"""=1+1""",60,,enabled,,"#,
-        "'@,URL,'+a,'=1+1,60,,enabled,'-1,",
-    ];
+    let rows =
+        [r#"'1-2,TXT,default,"""=1+1""",60,,enabled,,"#, "'@,URL,'+a,'=1+1,60,,enabled,'-1,"];
     assert_eq!(Vec::from_iter(table.lines().skip(1)), rows);
     assert_eq!(read(table).sets, sets);
 }
@@ -274,10 +247,7 @@ fn an_exported_table_has_no_formula() {
 #[test]
 fn a_table_replaces_all_lines_and_what_the_server_refuses_is_a_problem() {
     let existing = read("name,type,line,value\nold,A,联通,192.0.2.9").sets;
-    let options = ImportOptions {
-        replace: true,
-        ..ImportOptions::default()
-    };
+    let options = ImportOptions { replace: true, ..ImportOptions::default() };
     let file = FileImport::read(&zone(), ALIBABA.as_bytes(), &options).unwrap();
     let server = |records: Vec<RecordSpec>| async move {
         let refused = |message: &str| CheckAnswer::Refused(message.to_owned(), ());
@@ -294,9 +264,6 @@ fn a_table_replaces_all_lines_and_what_the_server_refuses_is_a_problem() {
         unreachable!("this server answers at once, and names what it refuses");
     };
     assert_eq!(listed(&checked.sets), RECORDS[2..]);
-    let problems = [
-        "row 4: records: no provider",
-        "row 5: example.com MX, values: no",
-    ];
+    let problems = ["row 4: records: no provider", "row 5: example.com MX, values: no"];
     begin_with(&checked.report.problems, &problems);
 }

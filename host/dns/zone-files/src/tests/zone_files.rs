@@ -10,11 +10,8 @@ use crate::{DesiredSet, ZoneDiff, ZoneSets, write_table, write_zone_file as writ
 
 /// The file, and the desired sets after its import.
 fn import(existing: &ZoneSets, text: &str, line: &str, replace: bool) -> (FileRecords, ZoneSets) {
-    let options = ReadOptions {
-        zone: &zone(),
-        line: &LineCode::parse(line).unwrap(),
-        with_ns: false,
-    };
+    let options =
+        ReadOptions { zone: &zone(), line: &LineCode::parse(line).unwrap(), with_ns: false };
     let file = read_file(text.as_bytes(), options, ImportContext::default()).unwrap();
     let sets = merge(existing, &file, options, replace).sets;
     (file, sets)
@@ -59,10 +56,7 @@ ftp.example.com A 192.0.2.3 ; weight 3 (for now)
         "line 13: a comment that resembles",
     ];
     begin_with(&file.left_out, &left_out);
-    begin_with(
-        &file.notes,
-        &["line 12: a name ends in example.com.example.com"],
-    );
+    begin_with(&file.notes, &["line 12: a name ends in example.com.example.com"]);
     begin_with(&file.problems, &[]);
 }
 
@@ -106,15 +100,9 @@ app.example.com. 1 IN TXT \"a\"
         "example.com ALIAS: 300 pages.example.net",
     ];
     assert_eq!(listed(&sets), expected);
-    let notes = [
-        "line 1: the TTL 1 is Cloudflare's",
-        "line 2: app.example.com A was proxied",
-    ];
+    let notes = ["line 1: the TTL 1 is Cloudflare's", "line 2: app.example.com A was proxied"];
     begin_with(&file.notes, &notes);
-    begin_with(
-        &read("a 1 A 192.0.2.1").0.notes,
-        &["line 1: the TTL 1 stays"],
-    );
+    begin_with(&read("a 1 A 192.0.2.1").0.notes, &["line 1: the TTL 1 stays"]);
 }
 
 #[test]
@@ -131,10 +119,7 @@ c 86400 AWS ALIAS A lb.example.net. Z1 false
     );
     let weighted = "a CNAME: 60 x.example.net (weight 3), y.example.net (weight 0)";
     assert_eq!(listed(&sets)[1..], [weighted]);
-    let notes = [
-        "line 2: Route 53's sets",
-        "line 3: a.example.com CNAME loses its health",
-    ];
+    let notes = ["line 2: Route 53's sets", "line 3: a.example.com CNAME loses its health"];
     begin_with(&file.notes, &notes);
     let problems = [
         "line 4: has Route 53's routing FAILOVER",
@@ -178,18 +163,13 @@ fn a_file_replaces_only_the_lines_that_it_has() {
     assert_eq!(changes("www 5 A 192.0.2.2", "CT", false), [changed, counts]);
     let deleted = "- old A line CT: 60 192.0.2.9";
     let counts = "0 record sets to add, 1 to change, 1 to delete, 3 unchanged";
-    assert_eq!(
-        changes("www 5 A 192.0.2.2", "CT", true),
-        [deleted, changed, counts]
-    );
+    assert_eq!(changes("www 5 A 192.0.2.2", "CT", true), [deleted, changed, counts]);
 }
 
 #[test]
 fn a_set_loses_nothing_to_an_entry_that_is_skipped() {
-    let only_old = [
-        "- old A: 60 192.0.2.8",
-        "0 record sets to add, 0 to change, 1 to delete, 4 unchanged",
-    ];
+    let only_old =
+        ["- old A: 60 192.0.2.8", "0 record sets to add, 0 to change, 1 to delete, 4 unchanged"];
     for typo in [
         "@ MX 1O a",
         "@ MX 1O a\n@ MX 20 b",
@@ -203,10 +183,7 @@ fn a_set_loses_nothing_to_an_entry_that_is_skipped() {
         assert_eq!(changes(&text, "default", true), only_old, "{typo}");
     }
     let unknown = changes("www 60 A 192.0.2.1\n$INCLUDE rest", "default", true);
-    assert_eq!(
-        unknown,
-        ["0 record sets to add, 0 to change, 0 to delete, 5 unchanged"]
-    );
+    assert_eq!(unknown, ["0 record sets to add, 0 to change, 0 to delete, 5 unchanged"]);
 }
 
 #[test]
@@ -218,11 +195,7 @@ fn other_servers_read_only_what_everybody_is_served() {
 ; the provider's own type: x 5 IN URL a;b
 ",
     );
-    let text = write(
-        &zone(),
-        &sets,
-        &[DomainName::parse("ns.example.net").unwrap()],
-    );
+    let text = write(&zone(), &sets, &[DomainName::parse("ns.example.net").unwrap()]);
     let lines: Vec<String> = text.lines().map(|line| line.replace('\t', " ")).collect();
     assert!(lines[2].starts_with("@ 3600 IN SOA ns.example.net. hostmaster.example.com. "));
     let expected = [
@@ -239,10 +212,7 @@ fn other_servers_read_only_what_everybody_is_served() {
 /// Types, and patterns of their contents.
 const CONTENTS: [(&str, &str); 12] = [
     ("A", "192\\.0\\.2\\.[1-9]"),
-    (
-        "MX",
-        "[0-9] (\\.|localhost|mx\\.example\\.com|[a-z]\\.example\\.net)",
-    ),
+    ("MX", "[0-9] (\\.|localhost|mx\\.example\\.com|[a-z]\\.example\\.net)"),
     ("NS", "ns[1-3](\\.ns\\.cloudflare\\.com)?"),
     ("ALIAS", "[a-z](\\.example)?"),
     ("SRV", "0 0 443 [a-z]"),
@@ -252,10 +222,7 @@ const CONTENTS: [(&str, &str); 12] = [
     ("HTTPS", "1 (\\.|svc) alpn=h2 key65000=\"[a-z; ()]{1,5}\""),
     ("CDS", "1 13 99 [0-9a-f]{4}"),
     ("TYPE65400", "\\\\# 1 [0-9a-f]{2}"),
-    (
-        "URL",
-        "[a-z ;(\"\\\\:,电\u{3000}]{0,9}[a-z](; weight 1|\u{3000})?",
-    ),
+    ("URL", "[a-z ;(\"\\\\:,电\u{3000}]{0,9}[a-z](; weight 1|\u{3000})?"),
 ];
 
 fn any_set() -> impl Strategy<Value = (RecordKey, DesiredSet)> {
@@ -281,11 +248,7 @@ fn any_set() -> impl Strategy<Value = (RecordKey, DesiredSet)> {
             };
             let values = values.into_iter().map(|(content, (weight, enabled))| {
                 let content = canonical(&key.rtype, &content).ok()?;
-                Some(RecordValue {
-                    content,
-                    weight,
-                    enabled,
-                })
+                Some(RecordValue { content, weight, enabled })
             });
             let mut values: Vec<RecordValue> = values.collect::<Option<_>>()?;
             values.sort();

@@ -42,13 +42,10 @@ pub(super) struct Marks {
 impl Marks {
     /// The record's line of the file, with the marks.
     pub(super) fn around(&self, record: &str) -> String {
-        let line = self
-            .line
-            .as_ref()
-            .map(|line| match line.contains([' ', '"']) {
-                true => format!("{LINE}{}", json!(line)),
-                false => format!("{LINE}{line}"),
-            });
+        let line = self.line.as_ref().map(|line| match line.contains([' ', '"']) {
+            true => format!("{LINE}{}", json!(line)),
+            false => format!("{LINE}{line}"),
+        });
         let marks = [
             line,
             self.is_off.then(|| OFF.to_owned()),
@@ -150,14 +147,7 @@ pub(super) fn commented_record<'a>(
     }
     let (record, _) = only_record(&format!("{name} {ttl} TXT -"), origin)?;
     let (rtype, content) = (rtype.to_owned(), rest.to_owned());
-    Ok((
-        Record {
-            rtype,
-            content,
-            ..record
-        },
-        "",
-    ))
+    Ok((Record { rtype, content, ..record }, ""))
 }
 
 fn only_record<'a>(line: &'a str, origin: &str) -> Result<(Record, &'a str), String> {

@@ -27,12 +27,10 @@ pub(crate) fn read_zone_file(
     context: ImportContext<'_>,
 ) -> FileRecords {
     // The comments of an export have contents as they are.
-    let lines = text
-        .split_inclusive('\n')
-        .map(|line| match line.starts_with(';') {
-            true => line.into(),
-            false => plain_spaces(line),
-        });
+    let lines = text.split_inclusive('\n').map(|line| match line.starts_with(';') {
+        true => line.into(),
+        false => plain_spaces(line),
+    });
     let text = String::from_iter(lines);
     let include = |file: &str| match context.include {
         Some(include) => include(file),
@@ -68,11 +66,7 @@ pub(crate) fn read_entries(
         && !options.with_ns
         && !own_servers.any(|it| vendors::is_vendors_server(&it.content));
     let note = "these become the zone's name servers; replace them if they are those of its former provider";
-    let notes = Vec::from_iter(
-        first
-            .filter(|_| takes_servers)
-            .map(|at| place(at).note(note)),
-    );
+    let notes = Vec::from_iter(first.filter(|_| takes_servers).map(|at| place(at).note(note)));
     options.with_ns |= takes_servers;
     let mut reader = Reader {
         options,
@@ -81,11 +75,7 @@ pub(crate) fn read_entries(
         identifiers: BTreeSet::new(),
         repeated: RepeatedNotes::default(),
         providers_own: BTreeMap::new(),
-        file: FileRecords {
-            is_complete,
-            notes,
-            ..FileRecords::default()
-        },
+        file: FileRecords { is_complete, notes, ..FileRecords::default() },
     };
     for entry in entries {
         match entry {
@@ -97,17 +87,8 @@ pub(crate) fn read_entries(
                 reader.record(&record, marks.unwrap_or_default(), comment);
             }
             Entry::Comment { line, text, origin } => reader.comment(line, text, &origin),
-            Entry::Problem {
-                problem,
-                name,
-                rtype,
-            } => {
-                reader.problem(
-                    problem.line,
-                    problem.reason,
-                    name.as_deref(),
-                    rtype.as_deref(),
-                );
+            Entry::Problem { problem, name, rtype } => {
+                reader.problem(problem.line, problem.reason, name.as_deref(), rtype.as_deref());
             }
         }
     }
@@ -135,8 +116,7 @@ impl Reader<'_> {
     fn problem(&mut self, line: usize, reason: String, name: Option<&str>, rtype: Option<&str>) {
         let name = name.and_then(|name| self.name(name).ok());
         let rtype = rtype.and_then(|rtype| RecordType::parse(rtype).ok());
-        self.file
-            .problem((self.place)(line).note(reason), (name, rtype));
+        self.file.problem((self.place)(line).note(reason), (name, rtype));
     }
 
     fn note(&mut self, line: usize, reason: String) {
@@ -199,10 +179,7 @@ impl Reader<'_> {
             "NS" | "DNSKEY" | "CDS" | "CDNSKEY" | ZONE_DIGEST | SIGNING_STATE => true,
             _ => false,
         };
-        let is_apex = || {
-            self.name(&record.name)
-                .is_ok_and(|it| it.is_apex(self.options.zone))
-        };
+        let is_apex = || self.name(&record.name).is_ok_and(|it| it.is_apex(self.options.zone));
         is_made_by_servers(&record.rtype) || (of_the_zone && is_apex())
     }
 
@@ -224,16 +201,10 @@ impl Reader<'_> {
         };
         let value = RecordValue {
             content: canonical(&key.rtype, &record.content)?,
-            weight: marks
-                .weight
-                .or(self.weight_of_route53(&key, line, comment)?),
+            weight: marks.weight.or(self.weight_of_route53(&key, line, comment)?),
             enabled: !marks.is_off,
         };
-        let set = DesiredSet {
-            ttl: self.ttl(record)?,
-            values: vec![value],
-            adopt: marks.adopt,
-        };
+        let set = DesiredSet { ttl: self.ttl(record)?, values: vec![value], adopt: marks.adopt };
         if let Some(lost) = vendors::lost_of_cloudflare(comment) {
             self.note(line, format!("{key} {lost}"));
         }
@@ -244,28 +215,15 @@ impl Reader<'_> {
         if !self.file.is_complete
             && (record.name.ends_with(&twice) || record.content.ends_with(&twice))
         {
-            self.note(
-                line,
-                format!("a name ends in {twice}; is its final dot missing?"),
-            );
+            self.note(line, format!("a name ends in {twice}; is its final dot missing?"));
         }
-        self.file.join(
-            key,
-            FileSet {
-                set,
-                place: (self.place)(line),
-                was_cname,
-            },
-        );
+        self.file.join(key, FileSet { set, place: (self.place)(line), was_cname });
         Ok(())
     }
 
     fn ttl(&mut self, record: &Record) -> Result<u32, String> {
         if record.ttl == AUTOMATIC && self.is_of_cloudflare {
-            self.note_once(
-                record.line,
-                "the TTL 1 is Cloudflare's \"automatic\", and is 300 now",
-            );
+            self.note_once(record.line, "the TTL 1 is Cloudflare's \"automatic\", and is 300 now");
             return Ok(AUTOMATIC_SECONDS);
         }
         if record.ttl == AUTOMATIC && !self.file.is_complete {
@@ -286,9 +244,7 @@ impl Reader<'_> {
         };
         let identifier = routing.identifier;
         if routing.weight.is_some()
-            && !self
-                .identifiers
-                .insert((key.clone(), identifier.to_owned()))
+            && !self.identifiers.insert((key.clone(), identifier.to_owned()))
         {
             return Err(format!(
                 "is another value of Route 53's weighted set \"{identifier}\"; here each value has a weight of its own"
@@ -299,10 +255,7 @@ impl Reader<'_> {
             "Route 53's sets of one name and type become one set, without their identifiers",
         );
         if routing.has_health_check {
-            self.note(
-                line,
-                format!("{key} loses its health check; a service has one"),
-            );
+            self.note(line, format!("{key} loses its health check; a service has one"));
         }
         Ok(routing.weight)
     }

@@ -67,12 +67,7 @@ impl Authorities {
     /// The first authority of a group.
     pub(crate) fn found(cluster: ClusterId, key: &ClusterKey) -> Result<Self, TlsError> {
         let first = SealedAuthority::found(cluster, 1, key)?;
-        Ok(Self {
-            cluster,
-            signing: first.fingerprint,
-            trusted: vec![first],
-            founded: 1,
-        })
+        Ok(Self { cluster, signing: first.fingerprint, trusted: vec![first], founded: 1 })
     }
 
     /// Begins a rotation: adds an authority that does not issue certificates yet.
@@ -86,16 +81,12 @@ impl Authorities {
 
     pub(crate) fn certificates(&self) -> Vec<CertificateDer<'static>> {
         let certificates = self.trusted.iter();
-        certificates
-            .map(|it| CertificateDer::from(it.certificate.0.clone()))
-            .collect()
+        certificates.map(|it| CertificateDer::from(it.certificate.0.clone())).collect()
     }
 
     /// The newest authority, which remains after a rotation.
     pub(crate) fn newest(&self) -> Fingerprint {
-        self.trusted
-            .last()
-            .map_or(self.signing, |it| it.fingerprint)
+        self.trusted.last().map_or(self.signing, |it| it.fingerprint)
     }
 
     pub(crate) fn is_rotating(&self) -> bool {
@@ -104,16 +95,11 @@ impl Authorities {
 
     /// The authority that issues certificates, with its key.
     pub(crate) fn signer(&self, key: &ClusterKey) -> Result<Authority, StartError> {
-        let sealed = self
-            .trusted
-            .iter()
-            .find(|it| it.fingerprint == self.signing);
+        let sealed = self.trusted.iter().find(|it| it.fingerprint == self.signing);
         let broken = |reason: String| StartError::Certificates { reason };
         let sealed =
             sealed.ok_or_else(|| broken("the authority is missing in the store".into()))?;
-        let sealed_key = STANDARD
-            .decode(&sealed.key)
-            .map_err(|error| broken(error.to_string()))?;
+        let sealed_key = STANDARD.decode(&sealed.key).map_err(|error| broken(error.to_string()))?;
         let opened = key
             .open(&context(sealed.fingerprint), &sealed_key)
             .map_err(|error| broken(error.to_string()))?;
@@ -143,9 +129,7 @@ impl Authorities {
             true => report.issuer == newest,
             false => report.trusts.contains(&newest),
         };
-        let late = reports
-            .iter()
-            .filter(|(_, report)| !report.as_ref().is_some_and(is_ready));
+        let late = reports.iter().filter(|(_, report)| !report.as_ref().is_some_and(is_ready));
         late.map(|(id, _)| *id).collect()
     }
 }
@@ -196,11 +180,7 @@ mod tests {
     }
 
     fn report(issuer: Fingerprint, authorities: &Authorities) -> Option<CertificateReport> {
-        Some(CertificateReport {
-            issuer,
-            expires_ms: 0,
-            trusts: fingerprints(authorities),
-        })
+        Some(CertificateReport { issuer, expires_ms: 0, trusts: fingerprints(authorities) })
     }
 
     #[test]

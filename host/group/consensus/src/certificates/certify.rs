@@ -93,11 +93,7 @@ impl Group {
         let member = MemberName { id: self.id, group };
         let own = [member.to_string(), everybody, host(&self.advertise)];
         let configured = self.tls.names().iter().map(|name| spelled(name));
-        distinct(
-            own.into_iter()
-                .chain(HERE.map(str::to_owned))
-                .chain(configured),
-        )
+        distinct(own.into_iter().chain(HERE.map(str::to_owned)).chain(configured))
     }
 }
 
@@ -122,9 +118,7 @@ fn distinct(names: impl Iterator<Item = String>) -> Vec<String> {
 
 impl From<TlsError> for StartError {
     fn from(error: TlsError) -> Self {
-        Self::Certificates {
-            reason: error.to_string(),
-        }
+        Self::Certificates { reason: error.to_string() }
     }
 }
 

@@ -68,15 +68,9 @@ mod tests {
         let said = |reason| explain(&io::Error::other(rustls::Error::InvalidCertificate(reason)));
         let (time, not_before, not_after) = (day(100), day(169), day(90));
         let early = said(CertificateError::NotValidYetContext { time, not_before }).unwrap();
-        assert!(
-            early.contains("in 69 days") && early.contains("clocks"),
-            "{early}"
-        );
+        assert!(early.contains("in 69 days") && early.contains("clocks"), "{early}");
         let late = said(CertificateError::ExpiredContext { time, not_after }).unwrap();
-        assert!(
-            late.contains("10 days ago") && late.contains("clocks"),
-            "{late}"
-        );
+        assert!(late.contains("10 days ago") && late.contains("clocks"), "{late}");
         assert_eq!(said(CertificateError::UnknownIssuer), None);
     }
 
@@ -84,15 +78,7 @@ mod tests {
     fn a_new_member_may_be_a_day_off() {
         let day = |day: u64| day * TOLERANCE_MS;
         assert_eq!(compare(day(101), day(100)), Ok(()));
-        assert!(
-            compare(day(170), day(100))
-                .unwrap_err()
-                .contains("70 days ahead")
-        );
-        assert!(
-            compare(day(97), day(100))
-                .unwrap_err()
-                .contains("3 days behind")
-        );
+        assert!(compare(day(170), day(100)).unwrap_err().contains("70 days ahead"));
+        assert!(compare(day(97), day(100)).unwrap_err().contains("3 days behind"));
     }
 }

@@ -45,10 +45,7 @@ struct TlsState {
 impl Tls {
     /// TLS without a certificate yet.
     pub fn new(options: TlsOptions) -> Self {
-        Self(Arc::new(TlsState {
-            options,
-            current: watch::Sender::new(Arc::default()),
-        }))
+        Self(Arc::new(TlsState { options, current: watch::Sender::new(Arc::default()) }))
     }
 
     /// The certificate for clients of the API.
@@ -98,10 +95,7 @@ impl Tls {
         identity: Arc<Identity>,
         authorities: Vec<CertificateDer<'static>>,
     ) -> Result<(), TlsError> {
-        let group = CertificateSet {
-            identity: Some(identity),
-            authorities,
-        };
+        let group = CertificateSet { identity: Some(identity), authorities };
         self.replace(|current| Credentials::new(group, current.operator.clone()))
     }
 
@@ -153,9 +147,7 @@ impl Default for Tls {
 
 impl fmt::Debug for Tls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Tls")
-            .field("options", &self.0.options)
-            .finish_non_exhaustive()
+        f.debug_struct("Tls").field("options", &self.0.options).finish_non_exhaustive()
     }
 }
 
@@ -166,11 +158,7 @@ mod tests {
     #[test]
     fn members_speak_in_clear_where_the_api_does_unless_they_are_always_certified() {
         let tls = |insecure, certified_members| {
-            Tls::new(TlsOptions {
-                insecure,
-                certified_members,
-                names: Vec::new(),
-            })
+            Tls::new(TlsOptions { insecure, certified_members, names: Vec::new() })
         };
         let (here, there) = ("127.0.0.1:1", "10.0.0.1:1");
         for (tls, clear, urls) in [
@@ -180,10 +168,7 @@ mod tests {
             (tls(true, true), [false, false], ["http", "http"]),
         ] {
             assert_eq!([here, there].map(|it| tls.is_clear(it)), clear, "{tls:?}");
-            let expected = [
-                format!("{}://{here}", urls[0]),
-                format!("{}://{there}", urls[1]),
-            ];
+            let expected = [format!("{}://{here}", urls[0]), format!("{}://{there}", urls[1])];
             assert_eq!([here, there].map(|it| tls.url(it)), expected, "{tls:?}");
         }
     }

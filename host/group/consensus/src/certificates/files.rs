@@ -58,9 +58,7 @@ impl TlsDir {
             return Ok(Vec::new());
         };
         let authorities = read_certificates(&text);
-        Ok(authorities
-            .inspect_err(|error| damaged(&self.0, error))
-            .unwrap_or_default())
+        Ok(authorities.inspect_err(|error| damaged(&self.0, error)).unwrap_or_default())
     }
 
     /// After a crash between the two files, they do not belong together, and count as damaged.

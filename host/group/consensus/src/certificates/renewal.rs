@@ -161,10 +161,7 @@ impl Renewal {
             _ => self.found(member, cluster),
         };
         if let Some(next) = next {
-            member
-                .certificates()
-                .replace_authorities(expected, &next)
-                .await?;
+            member.certificates().replace_authorities(expected, &next).await?;
             tracing::info!(
                 authority = %next.signing,
                 "the group's certificates are issued by this authority"
@@ -190,9 +187,7 @@ impl Renewal {
             Ok(Some(founded)) => Ok(founded),
             Err(error) => Err(error),
         };
-        founded
-            .inspect_err(|error| self.log(error.to_string()))
-            .ok()
+        founded.inspect_err(|error| self.log(error.to_string())).ok()
     }
 
     fn log(&mut self, problem: String) {
@@ -226,9 +221,7 @@ impl CertificateManager<'_> {
     /// belong to them.
     pub(crate) async fn reports(self) -> Result<CertificateReports, DocumentError> {
         let invited = invitation::invited_members(self.member).await?;
-        let expected = invited
-            .into_iter()
-            .filter(|id| !self.member.registry().has_removed(*id));
+        let expected = invited.into_iter().filter(|id| !self.member.registry().has_removed(*id));
         let ids = self.member.addresses().into_keys().chain(expected);
         let mut reports: CertificateReports = ids.map(|id| (id, None)).collect();
         for (id, report) in all_reports(self.member).await? {
@@ -244,9 +237,7 @@ async fn all_reports(
     member: &Member,
 ) -> Result<BTreeMap<MemberId, Option<CertificateReport>>, DocumentError> {
     let documents = member.system_documents();
-    let stored = documents
-        .list::<CertificateReport>(REPORTS, Consistency::Stale)
-        .await?;
+    let stored = documents.list::<CertificateReport>(REPORTS, Consistency::Stale).await?;
     let reports = stored.into_iter().filter_map(|(id, report)| {
         let report = report.ok().map(|it| it.document);
         Some((id.parse().ok()?, report))
@@ -260,10 +251,8 @@ async fn report(member: &Member) -> Result<(), DocumentError> {
     let Some(identity) = &credentials.identity else {
         return Ok(());
     };
-    let (Some(issuer), Ok(info)) = (
-        identity.issuer(),
-        CertificateInfo::of(identity.certificate()),
-    ) else {
+    let (Some(issuer), Ok(info)) = (identity.issuer(), CertificateInfo::of(identity.certificate()))
+    else {
         return Ok(());
     };
     let authorities = credentials.authorities.iter();
@@ -274,9 +263,7 @@ async fn report(member: &Member) -> Result<(), DocumentError> {
     };
     let key = format!("{REPORTS}{}", member.id());
     let documents = member.system_documents();
-    let known = documents
-        .load::<CertificateReport>(&key, Consistency::Stale)
-        .await?;
+    let known = documents.load::<CertificateReport>(&key, Consistency::Stale).await?;
     if known.as_ref().is_some_and(|it| it.document == report) {
         return Ok(());
     }
@@ -298,9 +285,7 @@ async fn delete(member: &Member, keys: Vec<String>) -> Result<(), DocumentError>
     if keys.is_empty() {
         return Ok(());
     }
-    let txn = keys
-        .into_iter()
-        .fold(Txn::new(), |txn, key| txn.delete(Space::System, key));
+    let txn = keys.into_iter().fold(Txn::new(), |txn, key| txn.delete(Space::System, key));
     Ok(member.commit_own(txn).await?)
 }
 

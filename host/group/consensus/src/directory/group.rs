@@ -89,11 +89,7 @@ impl Group {
     /// The addresses of the group that removed this member; none if it is not known to be removed.
     pub(crate) fn removed_from(&self) -> Option<Vec<String>> {
         let removed = self.removed.lock();
-        removed
-            .by_log
-            .as_ref()
-            .or(removed.by_peer.as_ref())
-            .cloned()
+        removed.by_log.as_ref().or(removed.by_peer.as_ref()).cloned()
     }
 
     /// Records that another group takes this member for one of its own. Returns whether the message is new.
@@ -107,9 +103,8 @@ impl Group {
     /// calling.
     pub(crate) fn id_conflict(&self) -> Option<String> {
         let id_conflict = self.id_conflict.lock();
-        let (_, sentence) = id_conflict
-            .as_ref()
-            .filter(|(at, _)| at.elapsed() < CALLS_STOP_AFTER)?;
+        let (_, sentence) =
+            id_conflict.as_ref().filter(|(at, _)| at.elapsed() < CALLS_STOP_AFTER)?;
         Some(sentence.clone())
     }
 
@@ -144,9 +139,7 @@ impl Group {
 
     /// The addresses of the other members, as far as they are known without the log.
     pub(crate) fn peers(&self) -> BTreeMap<MemberId, String> {
-        let MemberFile {
-            mut peers, moved, ..
-        } = self.file();
+        let MemberFile { mut peers, moved, .. } = self.file();
         for (id, addr) in moved {
             if let Some(known) = peers.get_mut(&id) {
                 *known = addr;

@@ -15,20 +15,12 @@ use crate::error::StartError;
 /// When the file is missing, damaged, or cannot be read.
 pub fn read(data: &Path) -> Result<ClusterKey, StartError> {
     let path = key_path(data);
-    let bad = |reason: String| StartError::BadKeyFile {
-        path: path.clone(),
-        reason,
-    };
+    let bad = |reason: String| StartError::BadKeyFile { path: path.clone(), reason };
     let text = match portolan_types::text::read(&path, portolan_types::text::Kind::Key) {
         Err(error) if error.kind() == ErrorKind::NotFound => {
             return Err(bad("there is no such file".into()));
         }
-        Err(error)
-            if matches!(
-                error.kind(),
-                ErrorKind::InvalidData | ErrorKind::FileTooLarge
-            ) =>
-        {
+        Err(error) if matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::FileTooLarge) => {
             return Err(bad(error.to_string()));
         }
         result => Zeroizing::new(result.map_err(StartError::io("read", &path))?),

@@ -146,22 +146,15 @@ impl DataDir {
         let lock =
             File::create(&lock_path).map_err(StartError::io("create the lock file", &lock_path))?;
         match lock.try_lock() {
-            Ok(()) => Ok(Self {
-                path: path.to_path_buf(),
-                lock,
-            }),
-            Err(TryLockError::WouldBlock) => Err(StartError::Locked {
-                path: path.to_path_buf(),
-            }),
+            Ok(()) => Ok(Self { path: path.to_path_buf(), lock }),
+            Err(TryLockError::WouldBlock) => Err(StartError::Locked { path: path.to_path_buf() }),
             Err(TryLockError::Error(error)) => Err(StartError::io("lock", lock_path)(error)),
         }
     }
 
     /// Opens the directory of a stopped member that belongs to a group.
     pub(crate) fn open_member(path: &Path) -> Result<(Self, MemberFile), StartError> {
-        let nothing = || StartError::NothingToRecover {
-            path: path.to_path_buf(),
-        };
+        let nothing = || StartError::NothingToRecover { path: path.to_path_buf() };
         if !path.is_dir() {
             return Err(nothing());
         }
@@ -210,18 +203,14 @@ impl DataDir {
 
     pub(crate) fn read_member(&self) -> Result<Option<MemberFile>, StartError> {
         let path = self.member_path();
-        let bad = |reason: String| StartError::BadMemberFile {
-            path: path.clone(),
-            reason,
-        };
+        let bad = |reason: String| StartError::BadMemberFile { path: path.clone(), reason };
         let text = match std::fs::read_to_string(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 let rest = [self.log(), self.state(), self.log_inventory()];
                 return match rest.iter().find(|path| path.exists()) {
-                    Some(rest) => Err(bad(format!(
-                        "it is missing, though {} is there",
-                        rest.display()
-                    ))),
+                    Some(rest) => {
+                        Err(bad(format!("it is missing, though {} is there", rest.display())))
+                    }
                     None => Ok(None),
                 };
             }
@@ -301,10 +290,7 @@ mod tests {
     fn a_data_directory_is_held_by_one() {
         let temp = tempfile::tempdir().unwrap();
         let held = DataDir::open(temp.path()).unwrap();
-        assert!(matches!(
-            DataDir::open(temp.path()),
-            Err(StartError::Locked { .. })
-        ));
+        assert!(matches!(DataDir::open(temp.path()), Err(StartError::Locked { .. })));
         drop(held);
         DataDir::open(temp.path()).unwrap();
     }
@@ -316,16 +302,10 @@ mod tests {
         let dir = DataDir::open(temp.path()).unwrap();
         let key = ClusterKey::random();
         dir.write_key(&key).unwrap();
-        let mode = std::fs::metadata(key_path(dir.path()))
-            .unwrap()
-            .permissions()
-            .mode();
+        let mode = std::fs::metadata(key_path(dir.path())).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
         let sealed = key.seal("here", b"secret");
-        assert_eq!(
-            &*dir.read_key().unwrap().open("here", &sealed).unwrap(),
-            b"secret"
-        );
+        assert_eq!(&*dir.read_key().unwrap().open("here", &sealed).unwrap(), b"secret");
     }
 
     #[test]
@@ -335,10 +315,7 @@ mod tests {
             let dir = DataDir::open(temp.path()).unwrap();
             std::fs::create_dir(temp.path().join(rest)).unwrap();
             let error = dir.read_member().unwrap_err().to_string();
-            assert!(
-                error.contains("member.json is damaged: it is missing"),
-                "{error}"
-            );
+            assert!(error.contains("member.json is damaged: it is missing"), "{error}");
         }
     }
 

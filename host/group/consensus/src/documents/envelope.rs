@@ -61,11 +61,8 @@ struct OwnedEnvelope<D> {
 
 /// The text to store.
 pub fn encode<D: Document>(document: &D) -> Bytes {
-    let envelope = Envelope {
-        version: D::VERSION,
-        written_by: env!("CARGO_PKG_VERSION"),
-        document,
-    };
+    let envelope =
+        Envelope { version: D::VERSION, written_by: env!("CARGO_PKG_VERSION"), document };
     let mut text = Vec::with_capacity(4 << 10);
     // Documents are plain structs with string keys: serde_json cannot fail on them.
     let _ = serde_json::to_writer(&mut text, &envelope);
@@ -78,10 +75,7 @@ pub fn encode<D: Document>(document: &D) -> Bytes {
 /// # Errors
 /// [`DocumentError::Unreadable`] when it is damaged or of a newer format than this daemon reads.
 pub fn decode<D: Document>(key: &str, text: &[u8]) -> Result<D, DocumentError> {
-    let fail = |message: String| DocumentError::Unreadable {
-        key: key.to_owned(),
-        message,
-    };
+    let fail = |message: String| DocumentError::Unreadable { key: key.to_owned(), message };
     let damaged = |error: serde_json::Error| fail(format!("is damaged: {error}"));
     // Nearly always, reading it once is enough. Otherwise its head says why it cannot be read.
     if let Ok(Ok(whole)) = str::from_utf8(text).map(serde_json::from_str::<OwnedEnvelope<D>>)

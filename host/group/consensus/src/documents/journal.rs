@@ -43,10 +43,7 @@ pub struct Journal<K> {
 
 impl<K> Default for Journal<K> {
     fn default() -> Self {
-        Self {
-            next: 0,
-            entries: VecDeque::new(),
-        }
+        Self { next: 0, entries: VecDeque::new() }
     }
 }
 
@@ -55,12 +52,7 @@ impl<K: Kind> Document for Journal<K> {}
 impl<K> Journal<K> {
     /// Adds an event, and drops the oldest one if there are too many.
     pub fn push(&mut self, kind: K, text: String) {
-        self.entries.push_back(JournalEvent {
-            number: self.next,
-            at_ms: now_ms(),
-            kind,
-            text,
-        });
+        self.entries.push_back(JournalEvent { number: self.next, at_ms: now_ms(), kind, text });
         self.next += 1;
         while self.entries.len() > MAX_EVENTS {
             self.entries.pop_front();
@@ -190,9 +182,6 @@ mod tests {
         }
         assert_eq!(journal.entries.len(), MAX_EVENTS);
         let numbers: Vec<u64> = journal.entries.iter().map(|event| event.number).collect();
-        assert_eq!(
-            (numbers[0], numbers[MAX_EVENTS - 1]),
-            (3, MAX_EVENTS as u64 + 2)
-        );
+        assert_eq!((numbers[0], numbers[MAX_EVENTS - 1]), (3, MAX_EVENTS as u64 + 2));
     }
 }

@@ -63,9 +63,7 @@ impl Documents {
         let state = self.member.state(consistency).await?;
         let rest = |key: &str| key.strip_prefix(prefix).unwrap_or(key).to_owned();
         let items = state.range(self.space, prefix, "");
-        Ok(items
-            .map(|(key, record)| (rest(&key), stored(&key, &record)))
-            .collect())
+        Ok(items.map(|(key, record)| (rest(&key), stored(&key, &record))).collect())
     }
 
     /// The keys below `prefix`, without the prefix, and the revision of this list: a watch can start from
@@ -143,20 +141,11 @@ mod tests {
 
         let newer = br#"{"version":3,"written_by":"9.9.9","document":{"other":1}}"#;
         let error = decode::<Note>("k", newer).unwrap_err().to_string();
-        assert!(
-            error.contains("document k") && error.contains("format 3"),
-            "{error}"
-        );
+        assert!(error.contains("document k") && error.contains("format 3"), "{error}");
         assert!(error.contains("portolan 9.9.9 or newer"), "{error}");
-        for damaged in [
-            &b"{"[..],
-            br#"{"version":1,"written_by":"0.1.0","document":{}}"#,
-        ] {
+        for damaged in [&b"{"[..], br#"{"version":1,"written_by":"0.1.0","document":{}}"#] {
             let error = decode::<Note>("k", damaged).unwrap_err().to_string();
-            assert!(
-                error.contains("document k") && error.contains("damaged"),
-                "{error}"
-            );
+            assert!(error.contains("document k") && error.contains("damaged"), "{error}");
         }
     }
 }

@@ -38,10 +38,7 @@ fn delay(
     leader: MemberId,
     (heartbeat_ms, (_, lease_ms)): (u64, (u64, u64)),
 ) -> Duration {
-    let ahead = voters
-        .iter()
-        .filter(|it| **it < id && **it != leader)
-        .count() as u64;
+    let ahead = voters.iter().filter(|it| **it < id && **it != leader).count() as u64;
     Duration::from_millis(lease_ms + heartbeat_ms / 10 + ahead * heartbeat_ms / 2)
 }
 

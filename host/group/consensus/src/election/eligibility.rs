@@ -60,10 +60,7 @@ pub(crate) fn handle_other_group(member: &Member, hello: &Hello, theirs: Cluster
         return;
     };
     let (caller, addr) = match &hello.from {
-        Some(caller) => (
-            format!("member {} at {}", caller.id, caller.addr),
-            caller.addr.as_str(),
-        ),
+        Some(caller) => (format!("member {} at {}", caller.id, caller.addr), caller.addr.as_str()),
         None => ("a member".to_owned(), "<a member of it>"),
     };
     let data = group.dir.path().display();

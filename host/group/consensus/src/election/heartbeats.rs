@@ -68,21 +68,14 @@ pub(crate) async fn run(raft: Raft, (heartbeat_ms, (_, election_ms)): (u64, (u64
 /// without an election when they are back.
 fn can_elect_without(voters: &[BTreeSet<MemberId>], leader: MemberId) -> bool {
     let others = |voters: &BTreeSet<MemberId>| voters.iter().filter(|id| **id != leader).count();
-    voters
-        .iter()
-        .all(|voters| 2 * others(voters) > voters.len())
+    voters.iter().all(|voters| 2 * others(voters) > voters.len())
 }
 
 /// Votes for the lowest id in the next term, which any candidate of that term outranks. The Raft core refuses that if a
 /// majority has answered meanwhile. Returns none if the Raft core has ended.
 async fn resign(raft: &Raft) -> Option<()> {
     let (term, last) = raft
-        .with_raft_state(|state| {
-            (
-                state.vote_ref().leader_id.term,
-                state.log_ids.last().copied(),
-            )
-        })
+        .with_raft_state(|state| (state.vote_ref().leader_id.term, state.log_ids.last().copied()))
         .await
         .ok()?;
     let request = VoteRequest::new(Vote::new(term + 1, 0), last);
@@ -99,10 +92,7 @@ mod tests {
     #[test]
     fn a_leader_makes_way_where_the_others_could_elect() {
         let can = |voters: &[&[MemberId]]| {
-            let voters: Vec<_> = voters
-                .iter()
-                .map(|ids| ids.iter().copied().collect())
-                .collect();
+            let voters: Vec<_> = voters.iter().map(|ids| ids.iter().copied().collect()).collect();
             can_elect_without(&voters, 1)
         };
         assert!(can(&[&[1, 2, 3]]) && can(&[&[1, 2, 3, 4]]) && can(&[&[1, 2, 3], &[2]]));

@@ -103,9 +103,7 @@ async fn hand_over_to(core: &Core, transferees: Vec<MemberId>) -> Result<MemberI
         Ok(Ok(now)) => now.leader,
         _ => None,
     };
-    leader.ok_or(Error::NoLeader {
-        waited_ms: limit.as_millis() as u64,
-    })
+    leader.ok_or(Error::NoLeader { waited_ms: limit.as_millis() as u64 })
 }
 
 /// Offers leadership to one transferee after another until this member does not lead any more.

@@ -94,10 +94,7 @@ pub(crate) fn has_forgotten(reported: &[Boot], known: Boot) -> bool {
 impl Group {
     /// The error of a directory that is an old copy.
     pub(crate) fn old_copy(&self) -> StartError {
-        StartError::OldCopy {
-            id: self.id,
-            data: self.dir.path().to_path_buf(),
-        }
+        StartError::OldCopy { id: self.id, data: self.dir.path().to_path_buf() }
     }
 }
 
@@ -121,9 +118,7 @@ async fn record_boot(member: &Member, boot: Boot) -> Result<bool, DocumentError>
     let documents = member.system_documents();
     let key = format!("{PREFIX}{}", member.id());
     let group = &member.core().group;
-    let known = documents
-        .load::<LastBoot>(&key, Consistency::Linearizable)
-        .await?;
+    let known = documents.load::<LastBoot>(&key, Consistency::Linearizable).await?;
     let guard = known.as_ref().map_or(Revision::ZERO, |it| it.modified);
     let known = known.map(|it| it.document);
     if known.as_ref().is_some_and(|it| it.is_forgotten_by(group)) {
@@ -139,11 +134,7 @@ async fn record_boot(member: &Member, boot: Boot) -> Result<bool, DocumentError>
         }
     });
     listed.map_err(|error| member.core().fatal(&error))?;
-    let last = LastBoot {
-        incarnation: group.incarnation(),
-        boot,
-        began_ms: now_ms(),
-    };
+    let last = LastBoot { incarnation: group.incarnation(), boot, began_ms: now_ms() };
     member.commit_own(guarded_put(&key, guard, &last)).await?;
     Ok(true)
 }
@@ -174,11 +165,7 @@ mod tests {
         let (incarnation, boot) = (Incarnation::random(), Boot::after(None));
         let mut file = MemberFile::new(1, incarnation, None);
         begin(&mut file, boot);
-        let last = LastBoot {
-            incarnation,
-            boot,
-            began_ms: 0,
-        };
+        let last = LastBoot { incarnation, boot, began_ms: 0 };
         assert_eq!(json!(file)["run"], json!(boot));
         assert_eq!(json!(last)["run"], json!(boot));
     }

@@ -41,12 +41,7 @@ impl Divergence {
 
 impl fmt::Display for Divergence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Branch {
-            id,
-            addr,
-            data,
-            entry,
-        } = &self.keep;
+        let Branch { id, addr, data, entry } = &self.keep;
         let other = self.other;
         write!(
             f,

@@ -54,10 +54,7 @@ pub(crate) async fn check(
     let (group, rpc_timeout) = (&checker.group, rpc_timeout(raft));
     let answers = group.peers().into_iter().map(|(id, addr)| async move {
         let link = Link::to(addr).from(group).expecting(id, None);
-        tokio::join!(
-            ask(checker, &link, rpc_timeout),
-            match_index::ask(group, &link, rpc_timeout)
-        )
+        tokio::join!(ask(checker, &link, rpc_timeout), match_index::ask(group, &link, rpc_timeout))
     });
     let answers = join_all(answers).await;
     let last = checker.last().map_or(0, |id| id.index);

@@ -92,10 +92,7 @@ pub(crate) async fn follow(member: WeakMember) {
 
 async fn ask_leader(member: &Member, leader: MemberId) -> Option<Indexes> {
     let rpc_timeout = rpc_timeout(&member.core().options);
-    let answer = member
-        .ask(leader, TOPIC, Vec::new(), rpc_timeout)
-        .await
-        .ok()?;
+    let answer = member.ask(leader, TOPIC, Vec::new(), rpc_timeout).await.ok()?;
     postcard::from_bytes(&answer).ok()
 }
 

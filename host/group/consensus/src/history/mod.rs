@@ -46,10 +46,7 @@ pub(crate) struct History {
 impl History {
     /// The history of a member that starts, with the divergence that its directory has recorded.
     pub(crate) fn new(divergence: Option<Divergence>) -> Self {
-        Self {
-            divergence: RwLock::new(divergence),
-            ..Self::default()
-        }
+        Self { divergence: RwLock::new(divergence), ..Self::default() }
     }
 
     /// Whether this member may campaign.

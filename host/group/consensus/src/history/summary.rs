@@ -47,10 +47,7 @@ impl HistorySummary {
 
 impl StateSummary {
     pub(super) fn of(state: &State) -> Self {
-        Self {
-            applied: state.applied,
-            boots: boots::records(state),
-        }
+        Self { applied: state.applied, boots: boots::records(state) }
     }
 
     /// Whether this state has passed the revision at which the other one recorded a boot, without that record.
@@ -173,9 +170,7 @@ impl HistoryChecker {
 /// Whether `other` can be in a log with `applied`, by their ids: leaders follow one another in a log. None if it
 /// takes the log to tell.
 fn is_in_order(applied: LogId, other: LogId) -> Option<bool> {
-    let leaders = other
-        .committed_leader_id()
-        .cmp(applied.committed_leader_id());
+    let leaders = other.committed_leader_id().cmp(applied.committed_leader_id());
     match (leaders, other.index.cmp(&applied.index)) {
         (Ordering::Equal, _) | (Ordering::Greater, Ordering::Greater) => Some(true),
         (Ordering::Less, Ordering::Less) => None,

@@ -62,10 +62,7 @@ impl Directories {
     pub(crate) fn of(data: &Path, inner: [PathBuf; 2]) -> io::Result<Self> {
         let all = [data.to_path_buf()].into_iter().chain(inner);
         let known = all.map(|path| identity(&path).map(|id| (path, id)));
-        Ok(Self {
-            data: data.to_path_buf(),
-            known: known.collect::<io::Result<_>>()?,
-        })
+        Ok(Self { data: data.to_path_buf(), known: known.collect::<io::Result<_>>()? })
     }
 
     pub(crate) fn room(&self) -> io::Result<DiskRoom> {
@@ -173,9 +170,7 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let data = temp.path().join("data");
         let inner = [data.join("log"), data.join("state")];
-        inner
-            .iter()
-            .for_each(|dir| std::fs::create_dir_all(dir).unwrap());
+        inner.iter().for_each(|dir| std::fs::create_dir_all(dir).unwrap());
         let directories = Directories::of(&data, inner).unwrap();
         (temp, data, directories)
     }
@@ -188,15 +183,9 @@ mod tests {
             let path = data.join(inner);
             let elsewhere = data.with_extension("old");
             std::fs::rename(&path, &elsewhere).unwrap();
-            assert!(matches!(
-                directories.probe(),
-                Some(DiskTrouble::Gone { .. })
-            ));
+            assert!(matches!(directories.probe(), Some(DiskTrouble::Gone { .. })));
             std::fs::create_dir_all(&path).unwrap();
-            assert!(matches!(
-                directories.probe(),
-                Some(DiskTrouble::Gone { .. })
-            ));
+            assert!(matches!(directories.probe(), Some(DiskTrouble::Gone { .. })));
             std::fs::remove_dir(&path).unwrap();
             std::fs::rename(&elsewhere, &path).unwrap();
             assert_eq!(directories.probe(), None, "{inner} is back");
@@ -205,11 +194,7 @@ mod tests {
 
     #[test]
     fn only_lasting_trouble_is_reported() {
-        let trouble = || {
-            Some(DiskTrouble::Silent {
-                path: "data".into(),
-            })
-        };
+        let trouble = || Some(DiskTrouble::Silent { path: "data".into() });
         let mut debounce = Debounce::default();
         let start = Instant::now();
         let after = |seconds| start + Duration::from_secs(seconds);

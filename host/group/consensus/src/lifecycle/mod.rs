@@ -107,11 +107,7 @@ impl Lifecycle<'_> {
     /// should then exit, so that it is started again.
     pub async fn failed(self) -> String {
         let mut failure = self.state.failure.subscribe();
-        let reason = failure
-            .wait_for(Option::is_some)
-            .await
-            .ok()
-            .and_then(|reason| reason.clone());
+        let reason = failure.wait_for(Option::is_some).await.ok().and_then(|reason| reason.clone());
         match reason {
             Some(reason) => reason,
             // Only the end of the member closes the channel, and the member is borrowed here.

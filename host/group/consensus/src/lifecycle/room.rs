@@ -77,13 +77,7 @@ fn is_exhausted(space: u64, live: u64) -> bool {
 }
 
 fn is_users_put(op: &Op) -> bool {
-    matches!(
-        op,
-        Op::Put {
-            space: Space::User,
-            ..
-        }
-    )
+    matches!(op, Op::Put { space: Space::User, .. })
 }
 
 /// Whether a transaction has to leave the last room to others. Deletes do not count, however many there are: they are
@@ -104,10 +98,7 @@ pub(crate) struct Rooms {
 
 impl Rooms {
     pub(crate) fn new(own: DiskRoom) -> Self {
-        Self {
-            own: Mutex::new(own),
-            others: Mutex::default(),
-        }
+        Self { own: Mutex::new(own), others: Mutex::default() }
     }
 
     pub(crate) fn own(&self) -> DiskRoom {
@@ -127,13 +118,8 @@ pub(crate) struct Tightest {
 fn tightest(spaces: &[(MemberId, u64)], voters: usize, live: u64) -> Tightest {
     let exhausted = spaces.iter().filter(|it| is_exhausted(it.1, live)).count();
     let is_minority = 2 * exhausted < voters;
-    let counted = spaces
-        .iter()
-        .filter(|it| !is_minority || !is_exhausted(it.1, live));
-    let (id, space) = counted
-        .min_by_key(|it| it.1)
-        .copied()
-        .unwrap_or((0, u64::MAX));
+    let counted = spaces.iter().filter(|it| !is_minority || !is_exhausted(it.1, live));
+    let (id, space) = counted.min_by_key(|it| it.1).copied().unwrap_or((0, u64::MAX));
     Tightest { id, space }
 }
 
@@ -220,10 +206,7 @@ pub(crate) fn make_room(dir: &DataDir) -> Result<(), StartError> {
         let freed = log::reclaim(&dir.log(), covered);
         let bytes = freed.map_err(StartError::io("free the log in", dir.log()))?;
         if bytes > 0 {
-            tracing::warn!(
-                bytes,
-                "the disk is full; the oldest part of the log was removed"
-            );
+            tracing::warn!(bytes, "the disk is full; the oldest part of the log was removed");
         }
         probed = probe();
     }
@@ -236,19 +219,10 @@ mod tests {
 
     #[test]
     fn deletes_are_never_too_many() {
-        let txn = |ops| Txn {
-            ops,
-            ..Txn::default()
-        };
-        let put = |space, bytes| Op::Put {
-            space,
-            key: "k".into(),
-            value: vec![0; bytes].into(),
-        };
-        let deletes = (0..1_000).map(|it| Op::Delete {
-            space: Space::User,
-            key: format!("{it:0200}").into(),
-        });
+        let txn = |ops| Txn { ops, ..Txn::default() };
+        let put = |space, bytes| Op::Put { space, key: "k".into(), value: vec![0; bytes].into() };
+        let deletes = (0..1_000)
+            .map(|it| Op::Delete { space: Space::User, key: format!("{it:0200}").into() });
         let mut ops = Vec::from_iter(deletes);
         assert!(txn(ops.clone()).bytes() > SMALL);
         ops.push(put(Space::System, 100));

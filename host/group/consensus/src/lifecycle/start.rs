@@ -66,18 +66,14 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
     renewal::check(&group)?;
     let directories = Directories::of(group.dir.path(), [group.dir.log(), group.dir.state()])
         .map_err(StartError::io("look at", group.dir.path()))?;
-    let room = directories
-        .room()
-        .map_err(StartError::io("look at", group.dir.path()))?;
+    let room = directories.room().map_err(StartError::io("look at", group.dir.path()))?;
 
     let store = Store::new(state, &checkpoint, &log);
     let interval = Duration::from_millis(options.raft.checkpoint_ms);
     let metrics = telemetry.checkpoint.clone();
     let may_note = |state: &State| crate::Feature::WatchHistory.is_in(state);
-    let checkpointer =
-        Checkpointer::start(checkpoint, store.clone(), interval, metrics, may_note).map_err(
-            StartError::io("start the checkpoint thread of", group.dir.state()),
-        )?;
+    let checkpointer = Checkpointer::start(checkpoint, store.clone(), interval, metrics, may_note)
+        .map_err(StartError::io("start the checkpoint thread of", group.dir.state()))?;
 
     let peers = Peers::new(group.clone(), &options.raft, telemetry.clone());
     let machine = StateMachine::new(
@@ -108,8 +104,7 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
             return Err(error);
         }
     };
-    raft.runtime_config()
-        .elect(may_campaign(&membership, &group));
+    raft.runtime_config().elect(may_campaign(&membership, &group));
 
     let (leadership_sender, leadership) = watch::channel(Leadership::default());
     let (disk_sender, disk) = watch::channel(None);
@@ -158,11 +153,7 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
     room::answer(&member);
 
     let (weak, stop) = (member.downgrade(), &member.core().stop);
-    tokio::spawn(observe::report_end(
-        raft.clone(),
-        checkpointer,
-        weak.clone(),
-    ));
+    tokio::spawn(observe::report_end(raft.clone(), checkpointer, weak.clone()));
     tokio::spawn(heartbeats::run(raft.clone(), member.timing()));
     tokio::spawn(observe::follow_leadership(
         raft,
@@ -172,12 +163,7 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
         leadership_sender,
     ));
     tokio::spawn(observe::follow_core(weak.clone()));
-    tokio::spawn(disk::follow_disk(
-        weak.clone(),
-        directories,
-        inventory,
-        disk_sender,
-    ));
+    tokio::spawn(disk::follow_disk(weak.clone(), directories, inventory, disk_sender));
     tokio::spawn(compaction::follow(weak.clone()));
     let longest = member.core().telemetry.longest_pause_seconds.clone();
     tokio::spawn(pauses::measure(longest, stop.clone()));
@@ -203,11 +189,7 @@ async fn identify(dir: DataDir, options: &Options) -> Result<Group, StartError> 
     if let Some(file) = dir.read_member()? {
         if let Some(wanted) = options.id.filter(|wanted| *wanted != file.id) {
             let path = dir.path().to_path_buf();
-            return Err(StartError::WrongId {
-                path,
-                found: file.id,
-                wanted,
-            });
+            return Err(StartError::WrongId { path, found: file.id, wanted });
         }
         let key = file.cluster.map(|_| dir.read_key()).transpose()?;
         return Ok(Group::new(dir, options, file, key));

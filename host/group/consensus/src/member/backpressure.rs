@@ -67,10 +67,7 @@ impl Route {
         if fits() {
             return Ok(());
         }
-        let measured = self
-            .links
-            .iter()
-            .map(|(_, link)| link.measure(PADDING_BYTES));
+        let measured = self.links.iter().map(|(_, link)| link.measure(PADDING_BYTES));
         let deadline = Instant::now() + MEASURED_WITHIN;
         let known = async {
             while !fits() && Instant::now() < deadline {
@@ -167,10 +164,7 @@ mod tests {
     #[test]
     fn the_slowest_of_the_fastest_majority_counts_in_each_set() {
         let has = |sets: &[&[MemberId]]| {
-            let sets: Vec<_> = sets
-                .iter()
-                .map(|ids| ids.iter().copied().collect())
-                .collect();
+            let sets: Vec<_> = sets.iter().map(|ids| ids.iter().copied().collect()).collect();
             majority_has(&sets, |id| 10 * id)
         };
         assert_eq!(has(&[&[3]]), 30);

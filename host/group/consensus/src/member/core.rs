@@ -45,9 +45,7 @@ impl Core {
     pub(crate) fn links(&self) -> Vec<(MemberId, Arc<Link>)> {
         let membership = self.effective_membership();
         let others = membership.nodes().filter(|(id, _)| **id != self.id());
-        others
-            .map(|(id, node)| (*id, self.peers.link(*id, node)))
-            .collect()
+        others.map(|(id, node)| (*id, self.peers.link(*id, node))).collect()
     }
 
     pub(crate) fn raft_metrics(&self) -> RaftMetrics<TypeConfig> {
@@ -84,9 +82,7 @@ impl Core {
         }
         match tokio::time::timeout(REQUEST_TIMEOUT, self.store.applied_to(index)).await {
             Ok(()) => Ok(()),
-            Err(_) => Err(Error::NoLeader {
-                waited_ms: REQUEST_TIMEOUT.as_millis() as u64,
-            }),
+            Err(_) => Err(Error::NoLeader { waited_ms: REQUEST_TIMEOUT.as_millis() as u64 }),
         }
     }
 

@@ -56,16 +56,8 @@ pub(super) fn write(txn: &Txn) -> Option<Result<Revision, Error>> {
 impl StoreDraft {
     /// A draft that begins with what [`Member::state`](crate::Member::state) has returned.
     pub fn new(base: State) -> Self {
-        let now = Savepoint {
-            state: base.clone(),
-            transactions: 0,
-            bytes: 0,
-        };
-        Self(Arc::new(Mutex::new(Versions {
-            base,
-            now,
-            transactions: Vec::new(),
-        })))
+        let now = Savepoint { state: base.clone(), transactions: 0, bytes: 0 };
+        Self(Arc::new(Mutex::new(Versions { base, now, transactions: Vec::new() })))
     }
 
     /// Runs `work` on this draft. Tasks that it spawns work on the store.

@@ -74,9 +74,7 @@ impl Member {
                 return Err(Error::ShuttingDown);
             }
             if waiting.elapsed() > LEADER_WAIT {
-                return Err(Error::NoLeader {
-                    waited_ms: waiting.elapsed().as_millis() as u64,
-                });
+                return Err(Error::NoLeader { waited_ms: waiting.elapsed().as_millis() as u64 });
             }
             // A change of leadership ends the wait early.
             let _ = tokio::time::timeout(RETRY, leadership.changed()).await;

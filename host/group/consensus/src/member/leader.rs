@@ -33,9 +33,9 @@ impl Member {
         match request {
             Forward::Write(txn) => self.write(txn).await.map(ForwardReply::Written),
             Forward::ReadIndex => self.0.read_gate.index().await.map(ForwardReply::ReadIndex),
-            Forward::HandOver(to) => transfer::hand_over_as_leader(self.core(), to)
-                .await
-                .map(ForwardReply::HandedOver),
+            Forward::HandOver(to) => {
+                transfer::hand_over_as_leader(self.core(), to).await.map(ForwardReply::HandedOver)
+            }
             change => self.membership().change_as_leader(change).await,
         }
     }
@@ -59,17 +59,9 @@ impl Member {
             .map_err(|error| self.write_error(error, "the write"))?;
         match response.response {
             Outcome::Applied => Ok(Revision(response.log_id.index)),
-            Outcome::GuardFailed {
-                space,
-                key,
-                expected,
-                actual,
-            } => Err(Error::GuardFailed {
-                space,
-                key,
-                expected,
-                actual,
-            }),
+            Outcome::GuardFailed { space, key, expected, actual } => {
+                Err(Error::GuardFailed { space, key, expected, actual })
+            }
         }
     }
 
@@ -107,17 +99,14 @@ impl Member {
             }
             RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => match error {
                 ChangeMembershipError::EmptyMembership(_) => Error::EmptyMembership,
-                ChangeMembershipError::LearnerNotFound(missing) => Error::NotMembers {
-                    ids: vec![missing.node_id],
-                },
+                ChangeMembershipError::LearnerNotFound(missing) => {
+                    Error::NotMembers { ids: vec![missing.node_id] }
+                }
                 _ => Error::ChangeInProgress,
             },
             // The entry was discarded for another leader's log. That leader may still have it, and commit
             // it.
-            RaftError::APIError(_) => Error::UnknownOutcome {
-                what: what.into(),
-                waited_ms: 0,
-            },
+            RaftError::APIError(_) => Error::UnknownOutcome { what: what.into(), waited_ms: 0 },
             // The entry may be in the log by now, here and elsewhere.
             RaftError::Fatal(fatal) => Error::Interrupted {
                 what: what.into(),
@@ -145,9 +134,7 @@ impl Member {
     pub(crate) async fn confirm_as_leader(&self) -> Result<u64, Error> {
         self.core().check_history()?;
         let check = self.core().raft.get_read_linearizer(ReadPolicy::ReadIndex);
-        let no_leader = Error::NoLeader {
-            waited_ms: CONFIRM_TIMEOUT.as_millis() as u64,
-        };
+        let no_leader = Error::NoLeader { waited_ms: CONFIRM_TIMEOUT.as_millis() as u64 };
         match tokio::time::timeout(CONFIRM_TIMEOUT, check).await {
             Ok(Ok(linearizer)) => Ok(linearizer.read_log_id().index()),
             Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => {

@@ -139,11 +139,7 @@ impl Member {
 
     /// Adds, promotes, moves and removes members.
     pub fn membership(&self) -> MembershipManager<'_> {
-        MembershipManager {
-            member: self,
-            core: self.core(),
-            change_lock: &self.0.change_lock,
-        }
+        MembershipManager { member: self, core: self.core(), change_lock: &self.0.change_lock }
     }
 
     /// Invites daemons to the group, and lets them in.
@@ -160,11 +156,7 @@ impl Member {
 
     /// Says whether this member can serve, and ends it.
     pub fn lifecycle(&self) -> Lifecycle<'_> {
-        Lifecycle {
-            member: self,
-            core: self.core(),
-            state: &self.0.lifecycle,
-        }
+        Lifecycle { member: self, core: self.core(), state: &self.0.lifecycle }
     }
 
     pub(crate) fn registry(&self) -> Registry<'_> {
@@ -360,11 +352,7 @@ impl Member {
         let limits = &self.0.limits;
         let within = |what: &str, bytes: u64, limit: u64| {
             if bytes > limit {
-                return Err(Error::TooLarge {
-                    what: what.into(),
-                    bytes,
-                    limit,
-                });
+                return Err(Error::TooLarge { what: what.into(), bytes, limit });
             }
             Ok(())
         };
@@ -391,8 +379,5 @@ impl Member {
 }
 
 pub(crate) fn unexpected(id: MemberId, reply: &ForwardReply) -> Error {
-    Error::Stopped {
-        id,
-        reason: format!("the leader sent an unexpected reply: {reply:?}"),
-    }
+    Error::Stopped { id, reason: format!("the leader sent an unexpected reply: {reply:?}") }
 }

@@ -57,14 +57,8 @@ impl Claim {
             && *committed.committed_leader_id() == vote.leader_id
             && *membership.log_id() <= Some(committed)
             && membership.get_joint_config().len() == 1
-            && membership
-                .voter_ids()
-                .any(|id| id == vote.leader_id.node_id);
-        is_settled.then(|| Self {
-            vote,
-            committed,
-            membership: Arc::clone(membership),
-        })
+            && membership.voter_ids().any(|id| id == vote.leader_id.node_id);
+        is_settled.then(|| Self { vote, committed, membership: Arc::clone(membership) })
     }
 
     /// The voters that answer first and make a majority with the leader; none if too few of the `asked` follow it.
@@ -110,13 +104,8 @@ impl QuorumCheck {
         let known = known.filter(|it| began < it.found + ALL_EVERY);
         let asked = known.as_ref().map(|it| &it.voters[..]);
         let voters = claim.confirm(core, asked).await?;
-        *self.0.lock() = known.or_else(|| {
-            Some(Quickest {
-                voters,
-                took: began.elapsed(),
-                found: began,
-            })
-        });
+        *self.0.lock() =
+            known.or_else(|| Some(Quickest { voters, took: began.elapsed(), found: began }));
         Some(claim.committed.index)
     }
 }
@@ -151,16 +140,11 @@ mod tests {
         let data = tempfile::tempdir().unwrap();
         let member = testing::start_ready(data.path()).await;
         let claim = member.core().raft.with_raft_state(Claim::of).await;
-        let Claim {
-            vote, committed, ..
-        } = claim.unwrap().unwrap();
+        let Claim { vote, committed, .. } = claim.unwrap().unwrap();
         assert!(follows(&member, (vote, committed)));
         let term = vote.leader_id.term;
         for (term, leader) in [(term - 1, 1), (term, 0), (term + 1, 2)] {
-            assert!(!follows(
-                &member,
-                (Vote::new_committed(term, leader), committed)
-            ));
+            assert!(!follows(&member, (Vote::new_committed(term, leader), committed)));
         }
     }
 }

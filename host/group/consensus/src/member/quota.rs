@@ -59,11 +59,7 @@ impl Member {
     /// How full the store is.
     pub fn quota(&self) -> Quota {
         let LiveBytes { users, daemon } = self.core().store.live();
-        Quota {
-            users,
-            daemon,
-            limit: self.0.limits.max_live_bytes,
-        }
+        Quota { users, daemon, limit: self.0.limits.max_live_bytes }
     }
 
     /// Refuses a transaction that needs room where there is none. Deletes need none, and neither does the renewal of
@@ -78,10 +74,7 @@ impl Member {
             Some(Owner::Daemon) if quota.is_reserve_spent() => quota.limit + quota.reserve(),
             _ => return Ok(()),
         };
-        Err(Error::StoreFull {
-            live_bytes: quota.used(),
-            limit,
-        })
+        Err(Error::StoreFull { live_bytes: quota.used(), limit })
     }
 }
 
@@ -94,16 +87,8 @@ mod tests {
         const LIMIT: u64 = 8_000 << 20;
         let state = |users, daemon| {
             let limit = LIMIT;
-            let quota = Quota {
-                users,
-                daemon,
-                limit,
-            };
-            [
-                quota.is_nearly_full(),
-                quota.is_full(),
-                quota.is_reserve_spent(),
-            ]
+            let quota = Quota { users, daemon, limit };
+            [quota.is_nearly_full(), quota.is_full(), quota.is_reserve_spent()]
         };
         assert_eq!(state(LIMIT / 10 * 8 - 2, 1), [false, false, false]);
         assert_eq!(state(LIMIT / 10 * 8 - 1, 1), [true, false, false]);

@@ -111,10 +111,7 @@ impl Workers {
         let mut all = self.0.lock();
         all.retain(|worker| worker.strong_count() > 0);
         all.push(Arc::downgrade(&view));
-        Worker {
-            view,
-            all: self.clone(),
-        }
+        Worker { view, all: self.clone() }
     }
 
     fn views(&self) -> Vec<WorkerView> {
@@ -150,9 +147,7 @@ impl Member {
             let worker = self.0.workers.start(what.to_owned());
             let work = work(term.clone(), worker);
             let lost = async {
-                let _ = leadership
-                    .wait_for(|now| !now.is_self || now.term != led)
-                    .await;
+                let _ = leadership.wait_for(|now| !now.is_self || now.term != led).await;
             };
             tokio::pin!(work);
             tokio::select! {
@@ -181,19 +176,12 @@ mod tests {
 
     #[test]
     fn a_worker_fails_since_its_first_error_and_a_reason_is_news_once() {
-        let mut view = WorkerView {
-            name: "zones".into(),
-            since_ms: 1,
-            error: None,
-            progress: None,
-        };
+        let mut view =
+            WorkerView { name: "zones".into(), since_ms: 1, error: None, progress: None };
         assert!(view.fail("no answer", 10));
         assert!(!view.fail("no answer", 20));
         assert!(view.fail("no space", 30));
-        let expected = WorkerFailure {
-            reason: "no space".into(),
-            since_ms: 10,
-        };
+        let expected = WorkerFailure { reason: "no space".into(), since_ms: 10 };
         assert_eq!(view.error, Some(expected));
     }
 
@@ -205,9 +193,7 @@ mod tests {
         drop(steering);
         let errors = || -> Vec<(String, Option<String>)> {
             let views = workers.views().into_iter();
-            views
-                .map(|view| (view.name, view.error.map(|error| error.reason)))
-                .collect()
+            views.map(|view| (view.name, view.error.map(|error| error.reason))).collect()
         };
         let (zones_name, health_name) = ("steering/zones".to_owned(), "steering/health".to_owned());
         zones.report(&Err::<(), _>("no answer"));

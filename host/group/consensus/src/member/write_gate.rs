@@ -51,10 +51,7 @@ impl WriteGate {
                 }
             }
         });
-        Self {
-            waiters,
-            waiting_bytes: Arc::default(),
-        }
+        Self { waiters, waiting_bytes: Arc::default() }
     }
 
     /// The size of the writes that are not committed yet.

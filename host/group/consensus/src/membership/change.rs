@@ -18,11 +18,7 @@ pub struct MembershipChange {
 
 impl MembershipChange {
     pub(crate) fn new(log_id: LogId, membership: Membership) -> Self {
-        Self {
-            log_id,
-            data: NoData::default(),
-            membership,
-        }
+        Self { log_id, data: NoData::default(), membership }
     }
 
     /// A member's address in this membership, and whether it votes; none if it is not in there.

@@ -67,10 +67,7 @@ pub(crate) async fn ask_to_join(
                     | Error::ShuttingDown,
                 )) => {}
                 Err(LinkError::Remote(reason)) => {
-                    return Err(StartError::Refused {
-                        addr: addr.clone(),
-                        reason,
-                    });
+                    return Err(StartError::Refused { addr: addr.clone(), reason });
                 }
                 Err(error) if attempt % REMIND_EVERY == 0 => {
                     tracing::warn!(%error, "waiting for the group to answer");
@@ -80,9 +77,7 @@ pub(crate) async fn ask_to_join(
         }
         tokio::time::sleep(RETRY).await;
     }
-    Err(StartError::Options(
-        "--join needs at least one address".into(),
-    ))
+    Err(StartError::Options("--join needs at least one address".into()))
 }
 
 /// Asks the leader to make this member a voter, until it is one; or a learner, if it was invited as one.
@@ -94,16 +89,10 @@ pub(crate) async fn take_role(member: WeakMember) {
         let group = member.core().group.clone();
         let (id, addr) = (group.id, group.advertise.clone());
         let (role, has_role, request) = match group.file().learner {
-            true => (
-                "learner",
-                member.core().store.has_member(id),
-                Forward::AddLearner { id, addr },
-            ),
-            false => (
-                "voter",
-                member.voters().contains(&id),
-                Forward::AddVoter { id, addr },
-            ),
+            true => {
+                ("learner", member.core().store.has_member(id), Forward::AddLearner { id, addr })
+            }
+            false => ("voter", member.voters().contains(&id), Forward::AddVoter { id, addr }),
         };
         if has_role {
             tracing::info!(role, "this member has joined the group");
@@ -141,10 +130,8 @@ async fn ask_for_role(member: &Member, group: &Group, request: Forward) -> Resul
         return submitted.map(drop).map_err(LinkError::Remote);
     }
     // No leader has contacted this member yet: one of the addresses that it was started with forwards this.
-    let mut reason = LinkError::NotSent {
-        addr: "the group".into(),
-        reason: "no address to ask".into(),
-    };
+    let mut reason =
+        LinkError::NotSent { addr: "the group".into(), reason: "no address to ask".into() };
     for addr in group.file().joining {
         let link = Link::to(addr).from(group);
         match link.call(&request, VOTER_TIMEOUT).await {

@@ -134,10 +134,8 @@ impl<'a> MembershipManager<'a> {
             return Err(self.core.not_initialised());
         };
         let (_, membership) = self.current_membership().await?;
-        let at_address = membership
-            .nodes()
-            .find(|(_, node)| node.addr == join.addr)
-            .map(|(id, _)| *id);
+        let at_address =
+            membership.nodes().find(|(_, node)| node.addr == join.addr).map(|(id, _)| *id);
         let registry = self.member.registry();
         let id = match join.id.or(at_address) {
             // It is in the group already, and stopped before it could record that.
@@ -145,11 +143,7 @@ impl<'a> MembershipManager<'a> {
             wanted => registry.register(wanted, join.incarnation).await?,
         };
         tracing::info!(id, addr = ?join.addr, "a member asks to join");
-        Ok(JoinReply {
-            id,
-            cluster,
-            key: key.to_bytes().to_vec(),
-        })
+        Ok(JoinReply { id, cluster, key: key.to_bytes().to_vec() })
     }
 
     /// Waits for the changes that are under way. Raft makes one at a time, and would refuse the next.
@@ -359,10 +353,7 @@ impl<'a> MembershipManager<'a> {
         let (Some(cluster), Some(key)) = (self.core.group.cluster(), self.core.group.key()) else {
             return Err(cannot("this member has no group itself".into()));
         };
-        let welcome = Welcome {
-            cluster,
-            key: key.to_bytes().to_vec(),
-        };
+        let welcome = Welcome { cluster, key: key.to_bytes().to_vec() };
         let link = Link::to(addr).from(&self.core.group).expecting(id, None);
         let welcomed = link.call(&welcome, WELCOME_TIMEOUT).await;
         welcomed.map_err(|error| cannot(error.to_string()))
@@ -409,24 +400,15 @@ pub(crate) fn is_member_at(
 ) -> Result<bool, Error> {
     if let Some(node) = membership.get_node(&id) {
         if node.addr != addr {
-            return Err(Error::IdTaken {
-                id,
-                addr: node.addr.clone(),
-            });
+            return Err(Error::IdTaken { id, addr: node.addr.clone() });
         }
         if incarnation.is_some_and(|incarnation| !node.is(incarnation)) {
-            return Err(Error::Replaced {
-                id,
-                addr: addr.to_owned(),
-            });
+            return Err(Error::Replaced { id, addr: addr.to_owned() });
         }
         return Ok(true);
     }
     match membership.nodes().find(|(_, node)| node.addr == addr) {
-        Some((id, _)) => Err(Error::AddressTaken {
-            addr: addr.to_owned(),
-            id: *id,
-        }),
+        Some((id, _)) => Err(Error::AddressTaken { addr: addr.to_owned(), id: *id }),
         None => Ok(false),
     }
 }
@@ -448,31 +430,19 @@ mod tests {
     #[test]
     fn an_id_an_address_or_a_directory_of_somebody_else_is_refused() {
         let (known, other) = (Incarnation::random(), Incarnation::random());
-        let nodes: BTreeMap<MemberId, MemberNode> = [
-            (1, MemberNode::new("a:1", known)),
-            (2, MemberNode::new("b:1", known)),
-        ]
-        .into();
+        let nodes: BTreeMap<MemberId, MemberNode> =
+            [(1, MemberNode::new("a:1", known)), (2, MemberNode::new("b:1", known))].into();
         let membership = Membership::new(vec![BTreeSet::from([1, 2])], nodes).unwrap();
         let is_member_at =
             |id, addr: &str, incarnation| is_member_at(&membership, id, addr, incarnation);
         assert_eq!(is_member_at(1, "a:1", None), Ok(true));
         assert_eq!(is_member_at(1, "a:1", Some(known)), Ok(true));
         assert_eq!(is_member_at(3, "c:1", Some(known)), Ok(false));
-        let taken = Error::IdTaken {
-            id: 1,
-            addr: "a:1".into(),
-        };
+        let taken = Error::IdTaken { id: 1, addr: "a:1".into() };
         assert_eq!(is_member_at(1, "c:1", None), Err(taken));
-        let taken = Error::AddressTaken {
-            addr: "b:1".into(),
-            id: 2,
-        };
+        let taken = Error::AddressTaken { addr: "b:1".into(), id: 2 };
         assert_eq!(is_member_at(3, "b:1", None), Err(taken));
-        let replaced = Error::Replaced {
-            id: 1,
-            addr: "a:1".into(),
-        };
+        let replaced = Error::Replaced { id: 1, addr: "a:1".into() };
         assert_eq!(is_member_at(1, "a:1", Some(other)), Err(replaced));
     }
 
@@ -481,16 +451,7 @@ mod tests {
         for good in ["127.0.0.1:1", "portolan-2.example:8420", "[::1]:8420"] {
             assert!(is_address(good), "{good}");
         }
-        for bad in [
-            "",
-            "host",
-            "host:",
-            ":1",
-            "host:0",
-            "host:70000",
-            "::1:8420",
-            "http://a:1/",
-        ] {
+        for bad in ["", "host", "host:", ":1", "host:0", "host:70000", "::1:8420", "http://a:1/"] {
             assert!(!is_address(bad), "{bad}");
         }
     }

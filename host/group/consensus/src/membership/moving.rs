@@ -74,17 +74,12 @@ impl MembershipManager<'_> {
             Some(process) => self.check_moved(id, node, &addr, process).await?,
             None => self.check_address_free(id, node, &addr).await?,
         }
-        let moved = MemberNode {
-            addr: addr.clone(),
-            incarnation: node.incarnation,
-        };
+        let moved = MemberNode { addr: addr.clone(), incarnation: node.incarnation };
         let change = ChangeMembers::SetNodes(BTreeMap::from([(id, moved)]));
         let permit = self.acquire_permit().await?;
         // The change would bring back a member that was removed meanwhile.
         self.membership_with(id).await?;
-        let change = self
-            .replace_voters(&permit, change, true, "the change of address")
-            .await?;
+        let change = self.replace_voters(&permit, change, true, "the change of address").await?;
         tracing::info!(id, addr, "a member has a new address");
         Ok(change)
     }
@@ -98,16 +93,10 @@ impl MembershipManager<'_> {
         process: Process,
     ) -> Result<(), Error> {
         if !node.is(process.incarnation) {
-            return Err(Error::Replaced {
-                id,
-                addr: addr.to_owned(),
-            });
+            return Err(Error::Replaced { id, addr: addr.to_owned() });
         }
         if another_runs(&self.core.group, id, node, Some(process.boot)).await {
-            return Err(Error::StillThere {
-                id,
-                addr: node.addr.clone(),
-            });
+            return Err(Error::StillThere { id, addr: node.addr.clone() });
         }
         let is_vouched_for = self.core.group.address_of(id, node) == addr;
         // This member leads: the others have elected it where it is.
@@ -144,11 +133,7 @@ impl MembershipManager<'_> {
             // Mostly nobody answers yet.
             _ => return Ok(()),
         };
-        Err(Error::CannotMove {
-            id,
-            addr: addr.to_owned(),
-            reason,
-        })
+        Err(Error::CannotMove { id, addr: addr.to_owned(), reason })
     }
 }
 
@@ -241,10 +226,7 @@ async fn request_move(member: &Member, group: &Group) -> Result<(), Error> {
     let request = Forward::SetAddress {
         id: group.id,
         addr: group.advertise.clone(),
-        by: Some(Process {
-            incarnation: group.incarnation(),
-            boot,
-        }),
+        by: Some(Process { incarnation: group.incarnation(), boot }),
     };
     for (id, addr) in group.peers() {
         let link = Link::to(addr).from(group).expecting(id, None);

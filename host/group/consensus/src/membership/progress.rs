@@ -152,11 +152,8 @@ fn first_blocker(
     }
     // Both sets of voters must confirm a change.
     [present, wanted].into_iter().find_map(|voters| {
-        let silent: Vec<_> = voters
-            .iter()
-            .map(progress_of)
-            .filter(|(_, progress)| !progress.is_active)
-            .collect();
+        let silent: Vec<_> =
+            voters.iter().map(progress_of).filter(|(_, progress)| !progress.is_active).collect();
         let has_majority = voters.len() - silent.len() > voters.len() / 2;
         silent.first().filter(|_| !has_majority).copied()
     })
@@ -198,10 +195,7 @@ mod tests {
         assert_eq!(stops(&[1], &[1, 2], &[FIT, GONE]), Some(2));
         assert_eq!(stops(&[1], &[1, 2], &[FIT, BEHIND]), Some(2));
         assert_eq!(stops(&[1], &[1, 2], &[FIT]), Some(2));
-        assert_eq!(
-            stops(&[1, 2, 3], &[1, 2, 3, 4], &[FIT, FIT, FIT, GONE]),
-            Some(4)
-        );
+        assert_eq!(stops(&[1, 2, 3], &[1, 2, 3, 4], &[FIT, FIT, FIT, GONE]), Some(4));
     }
 
     #[test]

@@ -58,9 +58,8 @@ impl<'a> Registry<'a> {
     ) -> Result<MemberId, Error> {
         loop {
             let registrations = self.registrations().await?;
-            let given = registrations
-                .iter()
-                .find(|(_, it)| it.document.incarnation == Some(incarnation));
+            let given =
+                registrations.iter().find(|(_, it)| it.document.incarnation == Some(incarnation));
             let present = self.core.effective_membership();
             if let Some((id, registration)) = given {
                 // Only an operator brings a removed member back ([`crate::membership::rejoin`]).
@@ -78,11 +77,8 @@ impl<'a> Registry<'a> {
             {
                 return Err(Error::IdUsed { id, next });
             }
-            let registration = Registration {
-                incarnation: Some(incarnation),
-                admitted: false,
-                departure: None,
-            };
+            let registration =
+                Registration { incarnation: Some(incarnation), admitted: false, departure: None };
             match self.put(id, registration, Revision::ZERO).await {
                 // Another request took the id first.
                 Err(Error::GuardFailed { .. }) => {}
@@ -159,10 +155,7 @@ impl<'a> Registry<'a> {
     fn registrations(self) -> BoxFuture<'a, Result<Registrations, Error>> {
         Box::pin(async move {
             let scan = Scan::prefix(PREFIX);
-            let page = self
-                .member
-                .scan(Space::System, scan, Consistency::Linearizable)
-                .await?;
+            let page = self.member.scan(Space::System, scan, Consistency::Linearizable).await?;
             let entries = page.items.iter().map(|(key, record)| {
                 let id = key.strip_prefix(PREFIX).and_then(|id| id.parse().ok());
                 let registration = stored(key, record);

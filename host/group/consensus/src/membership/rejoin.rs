@@ -76,9 +76,7 @@ pub(crate) async fn check(
     let last_boot = boots::last_of(&leader.core().store.state(), id, incarnation);
     let objection = match directory {
         Ok(directory) => objection(addr, &directory, departure.as_ref(), last_boot),
-        Err(reason) => Some(format!(
-            "it does not tell what its directory holds ({reason})"
-        )),
+        Err(reason) => Some(format!("it does not tell what its directory holds ({reason})")),
     };
     objection.map_or(Ok(()), |objection| {
         let reason = format!(
@@ -118,20 +116,12 @@ mod tests {
         let departure: Departure = serde_json::from_str(departure).unwrap();
         let returns = |addr, boot, last| {
             let reported = vec![boot];
-            objection(
-                addr,
-                &DirectorySummary { reported, last },
-                Some(&departure),
-                Some(known),
-            )
-            .is_none()
+            objection(addr, &DirectorySummary { reported, last }, Some(&departure), Some(known))
+                .is_none()
         };
         assert!(returns("a:1", known, 50) && returns("a:1", Boot::after(Some(known)), 53));
         assert!(!returns("a:1", known, 49), "copied while it ran");
-        assert!(
-            !returns("a:1", Boot::after(Some(earlier)), 50),
-            "copied before a start"
-        );
+        assert!(!returns("a:1", Boot::after(Some(earlier)), 50), "copied before a start");
         assert!(!returns("b:1", known, 50), "copied to another place");
     }
 }

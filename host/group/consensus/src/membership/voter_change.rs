@@ -58,11 +58,7 @@ impl Goal {
         let is_member = |id: &MemberId| membership.get_node(id).is_some();
         let stored = stored.filter(|goal| goal.voters.iter().all(is_member));
         let mut goal = stored.unwrap_or_else(|| Self {
-            voters: membership
-                .get_joint_config()
-                .last()
-                .cloned()
-                .unwrap_or_default(),
+            voters: membership.get_joint_config().last().cloned().unwrap_or_default(),
             leaving: BTreeSet::new(),
         });
         goal.leaving.retain(is_member);
@@ -78,9 +74,7 @@ impl Goal {
             return Some(VoterStep::HandOver);
         }
         if membership.get_joint_config()[..] != *std::slice::from_ref(&voters) {
-            let retain = present
-                .difference(&voters)
-                .any(|id| !self.leaving.contains(id));
+            let retain = present.difference(&voters).any(|id| !self.leaving.contains(id));
             return Some(VoterStep::SetVoters { voters, retain });
         }
         let is_member = |id: &MemberId| membership.get_node(id).is_some();
@@ -111,16 +105,8 @@ impl<'a> VoterChange<'a> {
         let record = member.peek(Space::System, KEY);
         let stored = record.as_ref().map_or(Revision::ZERO, |it| it.modified);
         let goal = record.map(|record| decode(KEY, &record.value)).transpose();
-        let goal = goal.map_err(|error| Error::Unreadable {
-            reason: error.to_string(),
-        })?;
-        Ok(Self {
-            member,
-            permit,
-            goal: Goal::of(&membership, goal),
-            membership,
-            stored,
-        })
+        let goal = goal.map_err(|error| Error::Unreadable { reason: error.to_string() })?;
+        Ok(Self { member, permit, goal: Goal::of(&membership, goal), membership, stored })
     }
 
     /// Checks the goal, records it, and goes there. If it leaves this member out, that ends with a handover.
@@ -160,11 +146,7 @@ impl<'a> VoterChange<'a> {
         self,
         add: ChangeMembers<MemberId, MemberNode>,
     ) -> Result<MembershipChange, Error> {
-        if self
-            .goal
-            .next_step(&self.membership, self.member.id())
-            .is_none()
-        {
+        if self.goal.next_step(&self.membership, self.member.id()).is_none() {
             self.forget().await?;
         } else if self.stored != Revision::ZERO {
             return Err(Error::ChangeInProgress);
@@ -194,10 +176,7 @@ impl<'a> VoterChange<'a> {
                 Some(VoterStep::RemoveLearners(ids)) => (ChangeMembers::RemoveNodes(ids), false),
             };
             let what = "the membership change";
-            match manager
-                .replace_voters(&self.permit, change, retain, what)
-                .await
-            {
+            match manager.replace_voters(&self.permit, change, retain, what).await {
                 Ok(_) => tracing::info!(goal = ?self.goal, "changed the membership"),
                 Err(Error::NotLeader { .. } | Error::ChangeInProgress)
                     if attempts < ATTEMPTS && member.core().check_leading().is_ok() =>
@@ -230,11 +209,7 @@ impl<'a> VoterChange<'a> {
     /// Completes a change that nobody else is making. One whose voters are no longer fit is called off where it stands.
     async fn complete(member: &'a Member) -> Result<(), Error> {
         let mut change = Self::begin(member).await?;
-        if change
-            .goal
-            .next_step(&change.membership, member.id())
-            .is_some()
-        {
+        if change.goal.next_step(&change.membership, member.id()).is_some() {
             tracing::info!(goal = ?change.goal, "completing a change of the voters");
             let fit =
                 progress::wait_until_fit(member.core(), &change.membership, &change.goal.voters);
@@ -253,12 +228,7 @@ pub(crate) async fn follow(member: WeakMember) {
         let mut server = member.core().raft.server_metrics();
         let mut leadership = member.leadership();
         let mut goal = member.watch(Space::System, KEY, Revision::LATEST);
-        let is_joint = server
-            .borrow_and_update()
-            .membership_config
-            .get_joint_config()
-            .len()
-            > 1;
+        let is_joint = server.borrow_and_update().membership_config.get_joint_config().len() > 1;
         let is_stored = member.peek(Space::System, KEY).is_some();
         let stop = member.core().stop.clone();
         if leadership.borrow_and_update().is_self && (is_joint || is_stored) {
@@ -320,10 +290,7 @@ mod tests {
         let beside = membership(&[&[1, 4, 5, 6]], &[1, 4, 5, 6]);
         assert_eq!(goal.next_step(&beside, 1), Some(VoterStep::HandOver));
         assert_eq!(goal.next_step(&beside, 4), set_voters(&[4, 5, 6], false));
-        assert_eq!(
-            goal.next_step(&membership(&[&[4, 5, 6]], &[4, 5, 6]), 4),
-            None
-        );
+        assert_eq!(goal.next_step(&membership(&[&[4, 5, 6]], &[4, 5, 6]), 4), None);
     }
 
     #[test]
@@ -332,10 +299,7 @@ mod tests {
         let start = membership(&[&[1, 2, 3]], &[1, 2, 3]);
         assert_eq!(goal.next_step(&start, 1), set_voters(&[1], true));
         let demoted = membership(&[&[1]], &[1, 2, 3]);
-        assert_eq!(
-            goal.next_step(&demoted, 1),
-            Some(VoterStep::RemoveLearners(set(&[3])))
-        );
+        assert_eq!(goal.next_step(&demoted, 1), Some(VoterStep::RemoveLearners(set(&[3]))));
     }
 
     #[test]

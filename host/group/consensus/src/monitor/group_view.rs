@@ -69,10 +69,7 @@ impl GroupView {
         let hears = |id: &MemberId| {
             let mut members = self.members.iter();
             let member = members.find(|member| member.id == *id);
-            *id == self.id
-                || member
-                    .and_then(|it| it.heard_ms)
-                    .is_some_and(|ms| ms <= within_ms)
+            *id == self.id || member.and_then(|it| it.heard_ms).is_some_and(|ms| ms <= within_ms)
         };
         let has_majority = |voters: &BTreeSet<MemberId>| {
             2 * voters.iter().filter(|id| hears(id)).count() > voters.len()
@@ -95,12 +92,8 @@ impl Member {
         let replicated = metrics.replication.unwrap_or_default();
         let matched =
             |id: &MemberId| Some(replicated.get(id).copied()?.map_or(0, |entry| entry.index));
-        let behind_ms = |matched| {
-            self.0
-                .commit_times
-                .lag_of(matched, Instant::now())
-                .as_millis() as u64
-        };
+        let behind_ms =
+            |matched| self.0.commit_times.lag_of(matched, Instant::now()).as_millis() as u64;
         let round_trip_us = |id: &MemberId| {
             let took = self.0.round_trips.shortest(*id)?;
             Some(u64::try_from(took.as_micros()).unwrap_or(u64::MAX))
@@ -142,10 +135,7 @@ mod tests {
             leader: Some(1),
             term: 1,
             members: members.collect(),
-            voters: voters
-                .iter()
-                .map(|ids| ids.iter().copied().collect())
-                .collect(),
+            voters: voters.iter().map(|ids| ids.iter().copied().collect()).collect(),
         }
     }
 

@@ -77,10 +77,7 @@ impl Member {
             last_quorum_acked: metrics.last_quorum_acked.map(|at| moment(at.elapsed())),
             membership_config: (*metrics.membership_config).clone(),
             heartbeat: metrics.heartbeat.map(|heard| {
-                heard
-                    .into_iter()
-                    .map(|(id, at)| (id, at.map(|at| moment(at.elapsed()))))
-                    .collect()
+                heard.into_iter().map(|(id, at)| (id, at.map(|at| moment(at.elapsed())))).collect()
             }),
             replication: metrics.replication,
         }
@@ -89,8 +86,7 @@ impl Member {
 
 /// The moment `ago` before now.
 fn moment(ago: Duration) -> Moment {
-    let now = portolan_types::time_of_day()
-        .duration_since(SystemTime::UNIX_EPOCH)
-        .unwrap_or_default();
+    let now =
+        portolan_types::time_of_day().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     u64::try_from(now.saturating_sub(ago).as_nanos()).unwrap_or(u64::MAX)
 }

@@ -61,10 +61,7 @@ pub(crate) async fn follow_leadership(
             () = group.history.eligibility_changed.notified() => Ok(()),
         };
         if changed.is_err() {
-            leadership.send_replace(Leadership {
-                term: now.term,
-                ..Leadership::default()
-            });
+            leadership.send_replace(Leadership { term: now.term, ..Leadership::default() });
             return;
         }
     }
@@ -89,8 +86,7 @@ fn follow_membership(raft: &Raft, group: &Group, links: &Peers) {
     raft.runtime_config().elect(may_campaign(membership, group));
     // A leader without other members has nothing to time.
     let needs_ticks = metrics.state != ServerState::Leader || membership.nodes().count() > 1;
-    raft.runtime_config()
-        .tick(needs_ticks || membership != committed);
+    raft.runtime_config().tick(needs_ticks || membership != committed);
     let peers: BTreeMap<MemberId, String> = membership
         .nodes()
         .filter(|(id, _)| **id != group.id)

@@ -17,9 +17,7 @@ pub(crate) async fn measure(longest: Gauge, stop: CancellationToken) {
     let runtime = Handle::current().metrics();
     let worked = || -> Duration {
         let workers = 0..runtime.num_workers();
-        workers
-            .map(|it| runtime.worker_total_busy_duration(it))
-            .sum()
+        workers.map(|it| runtime.worker_total_busy_duration(it)).sum()
     };
     let (mut period, mut pauses) = (Instant::now(), [Duration::ZERO; 2]);
     let mut interval = IDLE;

@@ -34,9 +34,7 @@ pub(crate) struct Telemetry {
 
 impl Telemetry {
     pub(crate) fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let disk = vec![
-            0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.05, 0.25, 1.0,
-        ];
+        let disk = vec![0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.05, 0.25, 1.0];
         let histogram = |name: &str, help: &str| {
             let options = HistogramOpts::new(name, help).buckets(disk.clone());
             registered(registry, Histogram::with_opts(options)?)
@@ -54,10 +52,7 @@ impl Telemetry {
                 "portolan_raft_log_fsync_seconds",
                 "Time to put a batch of Raft log entries on disk.",
             )?,
-            log_disk_bytes: gauge(
-                "portolan_raft_log_disk_bytes",
-                "Size of the Raft log on disk.",
-            )?,
+            log_disk_bytes: gauge("portolan_raft_log_disk_bytes", "Size of the Raft log on disk.")?,
             disk_free_bytes: gauge(
                 "portolan_disk_free_bytes",
                 "Free space on the file system of the data directory.",
@@ -89,14 +84,8 @@ impl Telemetry {
                 "The live data at which users' writes are refused.",
             )?,
             term: gauge("portolan_raft_term", "The current Raft term.")?,
-            is_leader: gauge(
-                "portolan_raft_is_leader",
-                "1 while this member leads the group.",
-            )?,
-            has_leader: gauge(
-                "portolan_raft_has_leader",
-                "1 while this member knows a leader.",
-            )?,
+            is_leader: gauge("portolan_raft_is_leader", "1 while this member leads the group.")?,
+            has_leader: gauge("portolan_raft_has_leader", "1 while this member knows a leader.")?,
             last_log_index: gauge(
                 "portolan_raft_last_log_index",
                 "Index of the last entry in this member's log.",

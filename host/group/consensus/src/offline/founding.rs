@@ -45,10 +45,7 @@ impl Founding {
         let dir = DataDir::open(data)?;
         match dir.read_member()? {
             None => Ok(Self { dir }),
-            Some(file) => Err(StartError::Founded {
-                path: data.to_path_buf(),
-                id: file.id,
-            }),
+            Some(file) => Err(StartError::Founded { path: data.to_path_buf(), id: file.id }),
         }
     }
 
@@ -63,10 +60,7 @@ impl Founding {
     /// If the directory cannot be written.
     pub fn finish(self, id: Option<MemberId>) -> Result<Founded, StartError> {
         let (file, _, authority) = found_in(&self.dir, id)?;
-        Ok(Founded {
-            id: file.id,
-            authority,
-        })
+        Ok(Founded { id: file.id, authority })
     }
 }
 
@@ -121,10 +115,7 @@ mod tests {
         let data = home.path().join("data");
         assert!(!holds_member(&data).unwrap());
         let founding = Founding::begin(&data).unwrap();
-        assert!(matches!(
-            Founding::begin(&data),
-            Err(StartError::Locked { .. })
-        ));
+        assert!(matches!(Founding::begin(&data), Err(StartError::Locked { .. })));
         assert_eq!(founding.finish(Some(3)).unwrap().id, 3);
         assert!(holds_member(&data).unwrap());
         let again = Founding::begin(&data).err().unwrap().to_string();

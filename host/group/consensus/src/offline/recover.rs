@@ -65,18 +65,10 @@ impl Recovery {
         }
         .await
         .map_err(read)?;
-        let last = state.applied.ok_or_else(|| StartError::NothingToRecover {
-            path: data.to_path_buf(),
-        })?;
-        Ok(Self {
-            dir,
-            file,
-            log,
-            vote,
-            last,
-            committed: committed.max(applied),
-            state,
-        })
+        let last = state
+            .applied
+            .ok_or_else(|| StartError::NothingToRecover { path: data.to_path_buf() })?;
+        Ok(Self { dir, file, log, vote, last, committed: committed.max(applied), state })
     }
 
     /// Makes the directory a group of one, reached at `advertise` or, without it, at the member's previous
@@ -193,11 +185,7 @@ impl fmt::Display for Recovery {
         let (last, term) = (self.last.index, self.last.committed_leader_id().term);
         let committed = self.committed.map_or(0, |id| id.index);
         let group = self.file.cluster.map(|id| id.to_string());
-        writeln!(
-            f,
-            "{data} is member {id} of group {}.",
-            group.unwrap_or_default()
-        )?;
+        writeln!(f, "{data} is member {id} of group {}.", group.unwrap_or_default())?;
         writeln!(
             f,
             "Its log ends with entry {last} of term {term}; it knows that entry {committed} is committed. That term \
@@ -254,21 +242,13 @@ mod tests {
     async fn a_change_whose_new_voter_died_right_then_can_be_taken_back() {
         let data = tempfile::tempdir().unwrap();
         let member = start_ready(data.path()).await;
-        member
-            .txn(Txn::new().put(Space::User, "kept", "yes"))
-            .await
-            .unwrap();
+        member.txn(Txn::new().put(Space::User, "kept", "yes")).await.unwrap();
         member.lifecycle().shutdown().await.unwrap();
         drop(member);
         // The last thing in the log: member 2 becomes a voter, which it never confirmed.
         let mut stuck = Recovery::examine(data.path()).await.unwrap();
-        let mut nodes: BTreeMap<_, _> = stuck
-            .state
-            .membership
-            .membership()
-            .nodes()
-            .map(|(id, it)| (*id, it.clone()))
-            .collect();
+        let mut nodes: BTreeMap<_, _> =
+            stuck.state.membership.membership().nodes().map(|(id, it)| (*id, it.clone())).collect();
         nodes.insert(2, MemberNode::new("127.0.0.1:21002", Incarnation::random()));
         let joint = Membership::new(vec![[1].into(), [1, 2].into()], nodes).unwrap();
         let entry = Entry {

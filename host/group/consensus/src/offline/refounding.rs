@@ -36,10 +36,7 @@ impl NewGroup {
     ) -> Result<Self, StartError> {
         let authorities = Authorities::found(cluster, key)?;
         dir.tls()?.write_founded(&authorities)?;
-        Ok(Self {
-            id: cluster.to_string(),
-            authority: authorities.signing,
-        })
+        Ok(Self { id: cluster.to_string(), authority: authorities.signing })
     }
 }
 

@@ -30,11 +30,7 @@ impl Relocation {
         let mut members: Vec<MemberId> = file.peers.keys().copied().chain([file.id]).collect();
         members.sort_unstable();
         if let Some(id) = moved.keys().find(|id| !members.contains(id)) {
-            return Err(StartError::NoSuchMember {
-                id: *id,
-                path: data.to_path_buf(),
-                members,
-            });
+            return Err(StartError::NoSuchMember { id: *id, path: data.to_path_buf(), members });
         }
         file.moved = moved;
         Ok(Self { dir, file })
@@ -52,9 +48,7 @@ impl Relocation {
 /// Describes where the member will look for the others.
 impl fmt::Display for Relocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let MemberFile {
-            id, peers, moved, ..
-        } = &self.file;
+        let MemberFile { id, peers, moved, .. } = &self.file;
         writeln!(
             f,
             "{} is member {id}. No data changes. It is told where the members are:",
@@ -94,10 +88,7 @@ mod tests {
         dir.write_member(&file).unwrap();
         drop(dir);
         let unknown = examine(4).err();
-        assert!(matches!(
-            unknown,
-            Some(StartError::NoSuchMember { id: 4, .. })
-        ));
+        assert!(matches!(unknown, Some(StartError::NoSuchMember { id: 4, .. })));
         let relocation = examine(2).unwrap();
         let text = relocation.to_string();
         for line in ["member 2 has moved to new:1", "member 3 is still at old:3"] {

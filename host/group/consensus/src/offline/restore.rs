@@ -60,9 +60,7 @@ impl Restoration {
         for entry in entries {
             let name = entry.map_err(read)?.file_name();
             if !NO_DATA.iter().any(|known| name == *known) {
-                return Err(StartError::NotEmpty {
-                    path: data.to_path_buf(),
-                });
+                return Err(StartError::NotEmpty { path: data.to_path_buf() });
             }
         }
         Ok(())
@@ -122,9 +120,7 @@ mod tests {
         let new = tempfile::tempdir().unwrap();
         let key = ClusterKey::random();
         let (data, revision) = (new.path(), contents.revision());
-        let group = restoration
-            .found(data, 1, "127.0.0.1:21001", revision, &key)
-            .unwrap();
+        let group = restoration.found(data, 1, "127.0.0.1:21001", revision, &key).unwrap();
         // The member keeps everything over a restart, with whatever its log holds by then.
         for round in 0..2 {
             let member = start_ready(data).await;
@@ -143,11 +139,7 @@ mod tests {
     #[test]
     fn what_belongs_to_the_old_members_stays_behind() {
         let mut restoration = Restoration::default();
-        let record = Record {
-            value: "x".into(),
-            created: Revision(1),
-            modified: Revision(1),
-        };
+        let record = Record { value: "x".into(), created: Revision(1), modified: Revision(1) };
         for (space, key) in [
             (Space::System, "members/1"),
             (Space::System, "runs/1"),

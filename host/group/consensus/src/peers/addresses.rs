@@ -5,9 +5,7 @@ use std::net::IpAddr;
 /// The host of `host:port`, without the brackets of an IPv6 address.
 pub(crate) fn host(addr: &str) -> String {
     let host = addr.rsplit_once(':').map_or(addr, |(host, _)| host);
-    let bare = host
-        .strip_prefix('[')
-        .and_then(|host| host.strip_suffix(']'));
+    let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
     spelled(bare.unwrap_or(host))
 }
 
@@ -28,9 +26,7 @@ pub(crate) fn is_loopback(addr: &str) -> bool {
         || host.starts_with("127.") && host.chars().all(|c| matches!(c, '0'..='9' | '.'));
     host == "localhost"
         || is_short()
-        || host
-            .parse::<IpAddr>()
-            .is_ok_and(|ip| ip.to_canonical().is_loopback())
+        || host.parse::<IpAddr>().is_ok_and(|ip| ip.to_canonical().is_loopback())
 }
 
 #[cfg(test)]
@@ -49,13 +45,7 @@ mod tests {
         ] {
             assert!(is_loopback(here), "{here}");
         }
-        for there in [
-            "10.0.0.1:1",
-            "127.example:1",
-            "[fe80::1]:1",
-            "m1.example:1",
-            "0.0.0.0:1",
-        ] {
+        for there in ["10.0.0.1:1", "127.example:1", "[fe80::1]:1", "m1.example:1", "0.0.0.0:1"] {
             assert!(!is_loopback(there), "{there}");
         }
     }

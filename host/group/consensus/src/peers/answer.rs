@@ -41,10 +41,8 @@ mod tests {
     fn an_error_that_only_a_newer_release_knows_keeps_its_sentence() {
         let known = encode::<()>(Err(Error::EmptyKey));
         assert_eq!(decode::<()>(&known), Some(Err(Error::EmptyKey)));
-        let newer: Result<(), _> = Err(WireError {
-            sentence: "the moon is full".into(),
-            error: vec![127],
-        });
+        let newer: Result<(), _> =
+            Err(WireError { sentence: "the moon is full".into(), error: vec![127] });
         let newer = postcard::to_stdvec(&newer).unwrap();
         let sentence = "the moon is full".to_owned();
         assert_eq!(decode::<()>(&newer), Some(Err(Error::Newer { sentence })));

@@ -115,9 +115,7 @@ impl Connection {
     pub(super) async fn pad(&self, bytes: usize, deadline: Instant) {
         if self.protocol.load(Ordering::Relaxed) >= FRAGMENTS_SINCE {
             // The reply is that there is no such message.
-            let _ = self
-                .exchange(PADDING, vec![0; bytes].into(), deadline)
-                .await;
+            let _ = self.exchange(PADDING, vec![0; bytes].into(), deadline).await;
         }
     }
 
@@ -138,12 +136,7 @@ impl Connection {
         }
         let is_crowded = self.waiting_bytes.fetch_add(bytes, Ordering::Relaxed) > CROWDED;
         let is_paced = self.wire.is_long(&frame) || is_crowded && bytes > NEVER_PACED;
-        let _pending = PendingRequest {
-            connection: self,
-            id,
-            bytes,
-            is_paced,
-        };
+        let _pending = PendingRequest { connection: self, id, bytes, is_paced };
         let started = Instant::now();
         match timeout_at(deadline, self.wire.send(frame, is_paced)).await {
             Ok(Ok(())) => {}
@@ -173,11 +166,7 @@ impl Connection {
         if frame.direction != Direction::Reply {
             return;
         }
-        let waiter = self
-            .waiting
-            .lock()
-            .as_mut()
-            .and_then(|waiting| waiting.remove(&frame.id));
+        let waiter = self.waiting.lock().as_mut().and_then(|waiting| waiting.remove(&frame.id));
         if let Some(waiter) = waiter {
             // The requester may have given up meanwhile.
             let _ = waiter.send(frame);
@@ -197,23 +186,15 @@ impl Connection {
         if self.wire.silence() > self.silence && !self.wire.is_transferring() {
             self.close();
         }
-        LinkError::Timeout {
-            addr: self.addr.clone(),
-            ms: started.elapsed().as_millis() as u64,
-        }
+        LinkError::Timeout { addr: self.addr.clone(), ms: started.elapsed().as_millis() as u64 }
     }
 
     fn not_sent(&self, reason: &str) -> LinkError {
-        LinkError::NotSent {
-            addr: self.addr.clone(),
-            reason: reason.to_owned(),
-        }
+        LinkError::NotSent { addr: self.addr.clone(), reason: reason.to_owned() }
     }
 
     fn broken(&self) -> LinkError {
-        LinkError::Broken {
-            addr: self.addr.clone(),
-        }
+        LinkError::Broken { addr: self.addr.clone() }
     }
 }
 
@@ -237,9 +218,7 @@ impl Drop for PendingRequest<'_> {
         if let Some(waiting) = connection.waiting.lock().as_mut() {
             waiting.remove(&self.id);
         }
-        connection
-            .waiting_bytes
-            .fetch_sub(self.bytes, Ordering::Relaxed);
+        connection.waiting_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
         if self.is_paced {
             connection.wire.abandon(self.id);
         }
@@ -273,10 +252,7 @@ mod tests {
         tokio::spawn(async move { served.serve_peer(there).await });
         let connection = Connection::start(here, "a:1", None, Duration::MAX);
         let deadline = Instant::now() + Duration::from_secs(10);
-        let hello = Hello {
-            cluster: member.core().group.cluster(),
-            ..Hello::default()
-        };
+        let hello = Hello { cluster: member.core().group.cluster(), ..Hello::default() };
         connection.greet(&hello, deadline).await.unwrap();
         let refused = connection.call(&Later, deadline).await;
         let unknown = Error::UnknownMessage { kind: 255 };

@@ -168,10 +168,7 @@ async fn the_frames_of_every_release_mean_what_they_meant() {
     for name in NAMES {
         for direction in ["request", "reply"] {
             let is_it = |it: &Sample| it.name.starts_with(&format!("{name} {direction} "));
-            assert!(
-                samples.iter().any(is_it),
-                "no sample of a {name} {direction}"
-            );
+            assert!(samples.iter().any(is_it), "no sample of a {name} {direction}");
         }
     }
     for release in fs::read_dir(FIXTURES).into_iter().flatten() {

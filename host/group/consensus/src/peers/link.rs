@@ -81,10 +81,7 @@ impl Link {
     #[must_use]
     pub(crate) fn from(mut self, group: &Group) -> Self {
         self.hello.cluster = group.cluster();
-        self.hello.from = Some(PeerIdentity {
-            id: group.id,
-            addr: group.advertise.clone(),
-        });
+        self.hello.from = Some(PeerIdentity { id: group.id, addr: group.advertise.clone() });
         self.hello.versions = group.versions.clone();
         self.tls = Some(group.tls.clone());
         self
@@ -188,10 +185,7 @@ impl Link {
                 Err(LinkError::Timeout { .. }) => "timeout",
                 Err(LinkError::Remote(_)) => "refused",
             };
-            telemetry
-                .peer_requests
-                .with_label_values(&[M::NAME, outcome])
-                .inc();
+            telemetry.peer_requests.with_label_values(&[M::NAME, outcome]).inc();
         }
         result
     }
@@ -233,9 +227,7 @@ impl Link {
     ) -> BoxFuture<'_, Result<Arc<Connection>, String>> {
         Box::pin(async move {
             let addresses = self.address.lock().addresses();
-            let attempts = addresses
-                .iter()
-                .map(|addr| Box::pin(self.open_at(addr, deadline)));
+            let attempts = addresses.iter().map(|addr| Box::pin(self.open_at(addr, deadline)));
             match select_ok(attempts).await {
                 Ok((connection, _)) => {
                     self.refused(None);

@@ -169,14 +169,8 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         let is_long = |entry: &Entry| payload_bytes(&entry.payload) > MIN_BATCH_BYTES;
         if request.prev_log_id != self.matched && request.entries.iter().any(is_long) {
             // The leader is looking for the end of the member's log, and would send the entries in vain.
-            let probe = AppendEntriesRequest {
-                entries: Vec::new(),
-                ..request
-            };
-            match self
-                .call::<AppendEntriesRequest<TypeConfig>>(&probe, APPEND_TIMEOUT)
-                .await?
-            {
+            let probe = AppendEntriesRequest { entries: Vec::new(), ..request };
+            match self.call::<AppendEntriesRequest<TypeConfig>>(&probe, APPEND_TIMEOUT).await? {
                 AppendEntriesResponse::Success => {}
                 refusal => return Ok(refusal),
             }
@@ -236,21 +230,11 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         let send = async {
             for chunk in Chunker::new(snapshot.snapshot) {
                 let message = SnapshotChunk { transfer, chunk };
-                self.link
-                    .call(&message, CHUNK_TIMEOUT)
-                    .await
-                    .map_err(unreachable)?;
+                self.link.call(&message, CHUNK_TIMEOUT).await.map_err(unreachable)?;
                 self.retention.renew();
             }
-            let message = InstallSnapshot {
-                transfer,
-                vote,
-                meta: snapshot.meta,
-            };
-            self.link
-                .call(&message, INSTALL_TIMEOUT)
-                .await
-                .map_err(unreachable)
+            let message = InstallSnapshot { transfer, vote, meta: snapshot.meta };
+            self.link.call(&message, INSTALL_TIMEOUT).await.map_err(unreachable)
         };
         tokio::select! {
             closed = cancel => Err(closed.into()),

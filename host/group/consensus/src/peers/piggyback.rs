@@ -48,16 +48,8 @@ mod tests {
         let (began, vote) = (Instant::now(), Vote::new_committed(1, 1));
         let appends = stream::iter(given).then(|(at, count)| async move {
             tokio::time::sleep_until(began + Duration::from_millis(*at)).await;
-            let entry = Entry {
-                log_id: LogId::new(vote.leader_id, 1),
-                payload: Payload::Blank,
-            };
-            Append {
-                vote,
-                prev_log_id: None,
-                entries: vec![entry; *count],
-                leader_commit: None,
-            }
+            let entry = Entry { log_id: LogId::new(vote.leader_id, 1), payload: Payload::Blank };
+            Append { vote, prev_log_id: None, entries: vec![entry; *count], leader_commit: None }
         });
         let seen = |it: Append| (began.elapsed().as_millis() as u64, it.entries.len());
         piggyback(Box::pin(appends)).map(seen).collect().await
@@ -72,9 +64,6 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn in_a_stream_of_writes_only_the_last_commit_has_a_message() {
         let close = [(0, 1), (1, 2), (2, 0), (2, 3), (3, 0), (90, 1)];
-        assert_eq!(
-            sent(&close).await,
-            [(0, 1), (1, 2), (2, 3), (4, 0), (90, 1)]
-        );
+        assert_eq!(sent(&close).await, [(0, 1), (1, 2), (2, 3), (4, 0), (90, 1)]);
     }
 }

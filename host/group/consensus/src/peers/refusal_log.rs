@@ -25,11 +25,7 @@ struct LineBudget {
 impl RefusalLog {
     /// An empty log.
     pub fn new() -> Self {
-        Self(Mutex::new(LineBudget {
-            began: Instant::now(),
-            lines: 0,
-            omitted: 0,
-        }))
+        Self(Mutex::new(LineBudget { began: Instant::now(), lines: 0, omitted: 0 }))
     }
 
     /// Logs that a request or a connection from this address was refused, and why.

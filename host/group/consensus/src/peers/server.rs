@@ -70,11 +70,7 @@ impl Member {
             return;
         };
         let session = Session {
-            certificate: Some(PeerCertificate {
-                chain,
-                remote,
-                reported: AtomicBool::new(false),
-            }),
+            certificate: Some(PeerCertificate { chain, remote, reported: AtomicBool::new(false) }),
             caller: OnceLock::from(name.id),
             ..Session::default()
         };
@@ -267,29 +263,19 @@ async fn hello_from(member: &Member, session: &Session, hello: Hello) -> Result<
         && theirs != ours
     {
         eligibility::handle_other_group(member, &hello, theirs);
-        return Err(Error::OtherGroup {
-            id,
-            group: ours.to_string(),
-            asked: theirs.to_string(),
-        });
+        return Err(Error::OtherGroup { id, group: ours.to_string(), asked: theirs.to_string() });
     }
     if let Some(asked) = hello.to.filter(|asked| *asked != id) {
         return Err(Error::WrongMember { asked, found: id });
     }
     if hello.incarnation.is_some_and(|known| known != incarnation) {
-        return Err(Error::Replaced {
-            id,
-            addr: group.advertise.clone(),
-        });
+        return Err(Error::Replaced { id, addr: group.advertise.clone() });
     }
     if let Some(caller) = hello.from {
         // The first hello opens the connection; a later one only asks again.
         let known = *session.caller.get_or_init(|| caller.id);
         if known != caller.id {
-            return Err(Error::WrongMember {
-                asked: caller.id,
-                found: known,
-            });
+            return Err(Error::WrongMember { asked: caller.id, found: known });
         }
     }
     let Some(protocol) = group.versions.common(&hello.versions) else {
@@ -302,13 +288,7 @@ async fn hello_from(member: &Member, session: &Session, hello: Hello) -> Result<
     if hello.cluster.is_some() && cluster.is_some() {
         session.same_group.store(true, Ordering::Release);
     }
-    Ok(HelloReply {
-        id,
-        cluster,
-        incarnation,
-        protocol,
-        versions: group.versions.clone(),
-    })
+    Ok(HelloReply { id, cluster, incarnation, protocol, versions: group.versions.clone() })
 }
 
 /// Whether this member may take part in the caller's election.
@@ -348,15 +328,10 @@ async fn enter(member: &Member, session: &Session, welcome: Welcome) -> Result<(
             });
         }
         None => {
-            let reason = |reason: String| Error::Stopped {
-                id: group.id,
-                reason,
-            };
+            let reason = |reason: String| Error::Stopped { id: group.id, reason };
             let key = ClusterKey::from_bytes(&welcome.key)
                 .ok_or_else(|| reason("the group's key has a wrong length".into()))?;
-            group
-                .enter(welcome.cluster, key)
-                .map_err(|error| reason(error.to_string()))?;
+            group.enter(welcome.cluster, key).map_err(|error| reason(error.to_string()))?;
             tracing::info!(cluster = %welcome.cluster, "added to a group");
         }
     }
@@ -388,10 +363,7 @@ async fn finish(
     let image = image.await.map_err(bad_snapshot)?;
     let (core, checker) = (member.core(), &member.0.checker);
     checker.check_snapshot(core, &message.vote, &image.0)?;
-    let snapshot = Snapshot {
-        meta: message.meta,
-        snapshot: image,
-    };
+    let snapshot = Snapshot { meta: message.meta, snapshot: image };
     let installed = core.raft.install_full_snapshot(message.vote, snapshot);
     installed.await.map_err(|error| core.fatal(&error))
 }
@@ -409,8 +381,5 @@ async fn send_chunk(
     let Some((meta, chunks)) = outgoing.as_mut() else {
         return Err(bad_snapshot("the transfer was not begun"));
     };
-    Ok(PulledChunk {
-        meta: meta.clone(),
-        chunk: chunks.next(),
-    })
+    Ok(PulledChunk { meta: meta.clone(), chunk: chunks.next() })
 }

@@ -31,16 +31,12 @@ pub(crate) async fn secure(
 ) -> io::Result<TlsStream<TcpStream>> {
     let stream = TcpStream::connect(addr).await?;
     stream.set_nodelay(true)?;
-    TlsConnector::from(Arc::clone(config))
-        .connect(name, stream)
-        .await
+    TlsConnector::from(Arc::clone(config)).connect(name, stream).await
 }
 
 /// Whether a connection failed because of the certificate that was presented there.
 pub(crate) fn is_untrusted(error: &io::Error) -> bool {
-    let tls = error
-        .get_ref()
-        .and_then(|inner| inner.downcast_ref::<rustls::Error>());
+    let tls = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
     matches!(tls, Some(rustls::Error::InvalidCertificate(_)))
 }
 
@@ -62,9 +58,7 @@ pub(crate) async fn upgrade(addr: &str) -> io::Result<TokioIo<hyper::upgrade::Up
     if response.status() != StatusCode::SWITCHING_PROTOCOLS {
         return Err(refusal(response).await);
     }
-    let upgraded = hyper::upgrade::on(response)
-        .await
-        .map_err(io::Error::other)?;
+    let upgraded = hyper::upgrade::on(response).await.map_err(io::Error::other)?;
     Ok(TokioIo::new(upgraded))
 }
 
@@ -92,12 +86,8 @@ async fn refusal(response: Response<Incoming>) -> io::Error {
     let body = Limited::new(response.into_body(), LONGEST_REFUSAL).collect();
     let body = body.await.map(|body| body.to_bytes()).unwrap_or_default();
     let body: Option<serde_json::Value> = serde_json::from_slice(&body).ok();
-    let reason = body
-        .as_ref()
-        .and_then(|body| body["error"]["message"].as_str());
-    let needs_tls = body
-        .as_ref()
-        .is_some_and(|body| body["error"]["code"] == TLS_REQUIRED);
+    let reason = body.as_ref().and_then(|body| body["error"]["message"].as_str());
+    let needs_tls = body.as_ref().is_some_and(|body| body["error"]["code"] == TLS_REQUIRED);
     let kind = match needs_tls {
         true => ErrorKind::Unsupported,
         false => ErrorKind::Other,

@@ -85,11 +85,8 @@ impl Frame {
             result => result?,
         };
         let mut fields = header.as_slice();
-        let (length, crc, id) = (
-            take_u32(&mut fields),
-            take_u32(&mut fields),
-            take_u64(&mut fields),
-        );
+        let (length, crc, id) =
+            (take_u32(&mut fields), take_u32(&mut fields), take_u64(&mut fields));
         let [kind, protocol, direction, part] = [fields[0], fields[1], fields[2], fields[3]];
         if length as usize > MAX_BODY {
             return Err(invalid(format!("a frame of {length} bytes")));
@@ -115,14 +112,7 @@ impl Frame {
         if found.finalize() != crc {
             return Err(invalid("a frame whose checksum is wrong".into()));
         }
-        Ok(Some(Self {
-            id,
-            kind,
-            protocol,
-            direction,
-            part,
-            body: body.freeze(),
-        }))
+        Ok(Some(Self { id, kind, protocol, direction, part, body: body.freeze() }))
     }
 }
 

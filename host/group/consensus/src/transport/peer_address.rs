@@ -13,10 +13,7 @@ pub(crate) struct PeerAddress {
 impl PeerAddress {
     /// A member at this address.
     pub(crate) fn new(known: String) -> Self {
-        Self {
-            known,
-            earlier: None,
-        }
+        Self { known, earlier: None }
     }
 
     /// The address that the group knows.
@@ -27,10 +24,7 @@ impl PeerAddress {
     /// All addresses to dial.
     pub(crate) fn addresses(&self) -> Vec<String> {
         let earlier = self.earlier.iter();
-        std::iter::once(&self.known)
-            .chain(earlier)
-            .cloned()
-            .collect()
+        std::iter::once(&self.known).chain(earlier).cloned().collect()
     }
 
     /// The group knows the member at this address now.

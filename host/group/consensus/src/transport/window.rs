@@ -70,13 +70,7 @@ struct Round {
 
 impl Round {
     fn new(began: Instant) -> Self {
-        Self {
-            began,
-            fastest: Duration::MAX,
-            total: Duration::ZERO,
-            receipts: 0,
-            was_full: false,
-        }
+        Self { began, fastest: Duration::MAX, total: Duration::ZERO, receipts: 0, was_full: false }
     }
 }
 
@@ -178,9 +172,7 @@ impl Window {
         let round = &self.round;
         let factor = match round.total / round.receipts < self.base + TARGET_DELAY / 2 {
             true => 2.0,
-            false => (self.base + TARGET_DELAY)
-                .div_duration_f64(round.fastest)
-                .clamp(0.5, 1.25),
+            false => (self.base + TARGET_DELAY).div_duration_f64(round.fastest).clamp(0.5, 1.25),
         };
         if factor < 1.0 || round.was_full {
             let most = HEADROOM + self.rate.within(2 * self.base) as f64;

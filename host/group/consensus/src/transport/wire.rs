@@ -41,10 +41,7 @@ pub(crate) fn open<Io: AsyncRead + AsyncWrite + Send + 'static>(
         wake: Notify::new(),
     });
     let writer = tokio::spawn(write_all(write, outbox, shared.clone()));
-    let receiver = Receiver {
-        io: BufReader::with_capacity(BUFFER, read),
-        shared: shared.clone(),
-    };
+    let receiver = Receiver { io: BufReader::with_capacity(BUFFER, read), shared: shared.clone() };
     (Sender { queue, shared }, receiver, writer)
 }
 
@@ -202,11 +199,7 @@ impl Transfers {
             frame.part = Part::Last;
             return Some(frame);
         }
-        let fragment = Frame {
-            part: Part::More,
-            body: frame.body.split_to(bytes),
-            ..frame
-        };
+        let fragment = Frame { part: Part::More, body: frame.body.split_to(bytes), ..frame };
         let turn = self.outgoing.len().min(INTERLEAVED - 1);
         self.outgoing.insert(turn, frame);
         Some(fragment)
@@ -230,14 +223,10 @@ impl Transfers {
             return Err(invalid(format!("fragments of {buffered} bytes")));
         }
         match frame.part {
-            Part::Last => Ok(Some(Frame {
-                part: Part::Whole,
-                body: body.freeze(),
-                ..frame
-            })),
-            Part::More if self.incoming.len() >= INTERLEAVED => Err(invalid(format!(
-                "fragments of more than {INTERLEAVED} frames"
-            ))),
+            Part::Last => Ok(Some(Frame { part: Part::Whole, body: body.freeze(), ..frame })),
+            Part::More if self.incoming.len() >= INTERLEAVED => {
+                Err(invalid(format!("fragments of more than {INTERLEAVED} frames")))
+            }
             Part::More => {
                 self.incoming.insert(frame.id, body);
                 Ok(None)
@@ -318,10 +307,7 @@ mod tests {
     async fn a_member_without_fragments_gets_whole_frames() {
         let (here, mut there) = tokio::io::duplex(1 << 20);
         let (sender, ..) = open(here);
-        let old = Frame {
-            protocol: FRAGMENTS_SINCE - 1,
-            ..frame(1, 100_000)
-        };
+        let old = Frame { protocol: FRAGMENTS_SINCE - 1, ..frame(1, 100_000) };
         sender.send(old.clone(), true).await.unwrap();
         assert_eq!(Frame::read(&mut there).await.unwrap(), Some(old));
     }
@@ -353,13 +339,7 @@ mod tests {
         let mut transfers = Transfers::new(now);
         let mut begin = |id| {
             let part = Part::More;
-            transfers.take(
-                Frame {
-                    part,
-                    ..frame(id, 1)
-                },
-                now,
-            )
+            transfers.take(Frame { part, ..frame(id, 1) }, now)
         };
         assert!((0..INTERLEAVED as u64).all(|id| begin(id).is_ok()));
         assert!(begin(u64::MAX).is_err());

@@ -37,10 +37,7 @@ impl FeatureLevel {
     pub(crate) fn new(level: u32, versions: &Versions) -> Self {
         let index = level.saturating_sub(1) as usize;
         let release = FEATURES.get(index).copied();
-        Self {
-            level,
-            release: release.unwrap_or(&versions.release).to_owned(),
-        }
+        Self { level, release: release.unwrap_or(&versions.release).to_owned() }
     }
 
     /// The level of the group that this state is of, if it was ever raised.
@@ -170,11 +167,7 @@ pub(crate) fn check_level(member: &Member, id: MemberId, versions: &Versions) ->
     if group.level <= versions.features {
         return Ok(());
     }
-    Err(Error::TooOld {
-        id,
-        release: versions.release.clone(),
-        needed: group.release,
-    })
+    Err(Error::TooOld { id, release: versions.release.clone(), needed: group.release })
 }
 
 /// Raises the group's level to the highest one that every member has. An older member that is added at the same

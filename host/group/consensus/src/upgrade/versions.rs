@@ -56,10 +56,7 @@ impl fmt::Display for Versions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (oldest, newest) = self.protocols;
         let release = &self.release;
-        write!(
-            f,
-            "portolan {release} speaks the protocols {oldest} to {newest}"
-        )
+        write!(f, "portolan {release} speaks the protocols {oldest} to {newest}")
     }
 }
 
@@ -69,10 +66,8 @@ mod tests {
 
     #[test]
     fn two_members_speak_the_newest_protocol_that_both_know() {
-        let speaking = |oldest, newest| Versions {
-            protocols: (oldest, newest),
-            ..Versions::default()
-        };
+        let speaking =
+            |oldest, newest| Versions { protocols: (oldest, newest), ..Versions::default() };
         let common = |one: (u8, u8), other: (u8, u8)| {
             let (one, other) = (speaking(one.0, one.1), speaking(other.0, other.1));
             assert_eq!(one.common(&other), other.common(&one));

@@ -65,10 +65,7 @@ impl Catalogue {
                 return Err(CheckpointError::Catalogue("it cannot be opened".into()));
             }
         };
-        Ok(Self {
-            db,
-            dir: dir.to_path_buf(),
-        })
+        Ok(Self { db, dir: dir.to_path_buf() })
     }
 
     /// The entry; none if the catalogue is new.
@@ -108,10 +105,7 @@ impl Catalogue {
 
     /// Returns when the entry is on disk.
     pub(super) fn write(&self, entry: &CatalogueEntry) -> Result<(), CheckpointError> {
-        let stored = CatalogueRecord {
-            version: VERSION,
-            entry: entry.clone(),
-        };
+        let stored = CatalogueRecord { version: VERSION, entry: entry.clone() };
         let bytes = postcard::to_stdvec(&stored)
             .map_err(|error| CheckpointError::Catalogue(error.to_string()))?;
         self.db.insert(KEY, bytes)?;
@@ -205,10 +199,7 @@ mod tests {
         let txn = Txn::new().delete(Space::User, "a").delete(Space::User, "b");
         let entry = |index| {
             let payload = Payload::Normal(Command(txn.clone().into()));
-            Some(crate::raft::Entry {
-                log_id: id(index),
-                payload,
-            })
+            Some(crate::raft::Entry { log_id: id(index), payload })
         };
         let void = catalogue.void_ops(Some(id(9))).unwrap();
         let (events, _) = void.replay(Revision(9), &entry);

@@ -66,22 +66,14 @@ impl Checkpoint {
                 }
                 let rows = RowsFile::create(&rows_path(root, 1))?;
                 File::open(root)?.sync_all()?;
-                let entry = CatalogueEntry {
-                    file: 1,
-                    ..CatalogueEntry::default()
-                };
+                let entry = CatalogueEntry { file: 1, ..CatalogueEntry::default() };
                 catalogue.write(&entry)?;
                 (rows, entry)
             }
         };
         state.applied = entry.applied;
         state.membership = entry.membership.clone().into();
-        let checkpoint = Self {
-            root: root.to_path_buf(),
-            catalogue,
-            rows,
-            entry,
-        };
+        let checkpoint = Self { root: root.to_path_buf(), catalogue, rows, entry };
         checkpoint.remove_others()?;
         Ok((checkpoint, state))
     }
@@ -136,10 +128,8 @@ impl Checkpoint {
     /// Appends what changed since the last commit or rewrite; returns when it is on disk. After an error
     /// the checkpoint is unchanged.
     pub(crate) fn commit(&mut self, changes: &Changes) -> Result<(), CheckpointError> {
-        let rows = changes
-            .rows
-            .iter()
-            .map(|((space, key), record)| (*space, key.clone(), record.clone()));
+        let rows =
+            changes.rows.iter().map(|((space, key), record)| (*space, key.clone(), record.clone()));
         let extent = self.rows.append(self.entry.extent, rows)?;
         self.enter(CatalogueEntry {
             file: self.entry.file,
@@ -156,9 +146,7 @@ impl Checkpoint {
     pub fn rewrite(&mut self, state: &State) -> Result<(), CheckpointError> {
         let number = self.entry.file + 1;
         let mut rows = RowsFile::create(&rows_path(&self.root, number))?;
-        let all = state
-            .iter()
-            .map(|(space, key, record)| (space, key, Some(record)));
+        let all = state.iter().map(|(space, key, record)| (space, key, Some(record)));
         let extent = rows.append(Extent::default(), all)?;
         File::open(&self.root)?.sync_all()?;
         self.enter(CatalogueEntry {

@@ -64,10 +64,7 @@ impl RowsFile {
         file.write_all_at(MAGIC, 0)?;
         // The catalogue may name this file before it has any row.
         file.sync_data()?;
-        Ok(Self {
-            path: path.to_path_buf(),
-            file,
-        })
+        Ok(Self { path: path.to_path_buf(), file })
     }
 
     /// Whether a file holds more than the format's name.
@@ -90,10 +87,7 @@ impl RowsFile {
             }
             opened => opened?,
         };
-        let rows = Self {
-            path: path.to_path_buf(),
-            file,
-        };
+        let rows = Self { path: path.to_path_buf(), file };
         rows.read(extent, row)?;
         Ok(rows)
     }
@@ -179,9 +173,6 @@ impl RowsFile {
     }
 
     fn damaged(&self, reason: &str) -> CheckpointError {
-        CheckpointError::Rows {
-            file: self.path.clone(),
-            reason: reason.to_owned(),
-        }
+        CheckpointError::Rows { file: self.path.clone(), reason: reason.to_owned() }
     }
 }

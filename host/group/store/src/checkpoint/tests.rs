@@ -32,9 +32,7 @@ impl Living {
     }
 
     fn commit(&mut self, checkpoint: &mut Checkpoint) {
-        checkpoint
-            .commit(&std::mem::take(&mut self.changes))
-            .unwrap();
+        checkpoint.commit(&std::mem::take(&mut self.changes)).unwrap();
     }
 }
 
@@ -81,10 +79,7 @@ fn what_was_written_but_not_entered_does_not_count_and_is_written_over() {
     let after = living.state.clone();
     let other = filled(1_000);
     let all = other.state.iter().map(|(s, k, r)| (s, k, Some(r)));
-    checkpoint
-        .rows
-        .append(checkpoint.entry.extent, all)
-        .unwrap();
+    checkpoint.rows.append(checkpoint.entry.extent, all).unwrap();
     drop(checkpoint);
     assert_holds(&root, &after);
 
@@ -188,10 +183,7 @@ fn rows_of_another_commit_are_noticed_though_they_are_whole() {
     let forged = checkpoint.rows.append(Extent::default(), all).unwrap();
     assert_eq!(forged.bytes, extent.bytes);
     drop(checkpoint);
-    assert!(matches!(
-        Checkpoint::open(&root),
-        Err(CheckpointError::Rows { .. })
-    ));
+    assert!(matches!(Checkpoint::open(&root), Err(CheckpointError::Rows { .. })));
 }
 
 #[test]

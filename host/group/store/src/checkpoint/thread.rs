@@ -69,25 +69,13 @@ impl Checkpointer {
         may_note_void_ops: fn(&State) -> bool,
     ) -> std::io::Result<Self> {
         let (jobs, inbox) = channel();
-        let worker = CheckpointThread {
-            checkpoint,
-            store,
-            interval,
-            metrics,
-            may_note_void_ops,
-        };
+        let worker = CheckpointThread { checkpoint, store, interval, metrics, may_note_void_ops };
         let (living, alive) = watch::channel(());
-        let thread = std::thread::Builder::new()
-            .name("checkpoint".into())
-            .spawn(move || {
-                let _living = living;
-                worker.run(&inbox);
-            })?;
-        Ok(Self {
-            jobs,
-            alive,
-            thread: Arc::new(Mutex::new(Some(thread))),
-        })
+        let thread = std::thread::Builder::new().name("checkpoint".into()).spawn(move || {
+            let _living = living;
+            worker.run(&inbox);
+        })?;
+        Ok(Self { jobs, alive, thread: Arc::new(Mutex::new(Some(thread))) })
     }
 
     /// Brings the checkpoint up to date with the current state.
@@ -122,13 +110,8 @@ impl Checkpointer {
 
     async fn request<T>(&self, job: impl FnOnce(Reply<T>) -> Job) -> Result<T, CheckpointError> {
         let (sender, answer) = oneshot::channel();
-        let reply = Reply {
-            sender,
-            _hold: ClockHold::take(),
-        };
-        self.jobs
-            .send(job(reply))
-            .map_err(|_| CheckpointError::Ended)?;
+        let reply = Reply { sender, _hold: ClockHold::take() };
+        self.jobs.send(job(reply)).map_err(|_| CheckpointError::Ended)?;
         answer.await.map_err(|_| CheckpointError::Ended)?
     }
 }

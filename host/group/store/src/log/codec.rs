@@ -109,9 +109,7 @@ impl Decode for StoredPayload {
         }
         let mut body = vec![0; length as usize];
         r.read_exact(&mut body)?;
-        postcard::from_bytes(&body)
-            .map(Self)
-            .map_err(|error| damaged(error.to_string()))
+        postcard::from_bytes(&body).map(Self).map_err(|error| damaged(error.to_string()))
     }
 }
 
@@ -161,11 +159,7 @@ mod tests {
                 let mut bytes = encoded();
                 bytes[byte] ^= 1 << bit;
                 let error = StoredPayload::decode(bytes.as_slice()).unwrap_err();
-                assert_eq!(
-                    error.kind(),
-                    io::ErrorKind::InvalidData,
-                    "byte {byte} bit {bit}"
-                );
+                assert_eq!(error.kind(), io::ErrorKind::InvalidData, "byte {byte} bit {bit}");
             }
         }
     }

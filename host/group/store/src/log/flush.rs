@@ -5,10 +5,7 @@
 //! lock without waiting begins an fsync, and every holder checks for new requests after it unlocks
 //! ([`SharedLog::with`]).
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "the log's thread measures the disk in real time"
-)]
+#![expect(clippy::disallowed_methods, reason = "the log's thread measures the disk in real time")]
 
 use std::io;
 use std::sync::{Arc, Weak};
@@ -55,10 +52,7 @@ pub(super) enum FsyncWaiter {
 
 impl FsyncWaiter {
     fn complete(self, result: &io::Result<()>) {
-        let result = result
-            .as_ref()
-            .copied()
-            .map_err(|e| io::Error::new(e.kind(), e.to_string()));
+        let result = result.as_ref().copied().map_err(|e| io::Error::new(e.kind(), e.to_string()));
         match self {
             FsyncWaiter::Raft(callback) => callback.io_completed(result),
             // The task may be gone; then nobody needs the answer.
@@ -103,10 +97,7 @@ impl SharedLog {
             inventory: Arc::new(inventory),
             fsyncs,
         };
-        Self {
-            log: Arc::new(Mutex::new(log)),
-            flusher: Arc::new(flusher),
-        }
+        Self { log: Arc::new(Mutex::new(log)), flusher: Arc::new(flusher) }
     }
 
     /// Runs `work` on the log.

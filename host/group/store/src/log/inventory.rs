@@ -127,10 +127,7 @@ impl Inventory {
         let first = present.first().map_or(u64::MAX, |file| file.start);
         let gone = |start: &&u64| !is_present(**start) && (**start > first || present.is_empty());
         if let Some(start) = self.files.iter().find(gone) {
-            return Some(Loss {
-                file: *start,
-                reason: "it is missing".into(),
-            });
+            return Some(Loss { file: *start, reason: "it is missing".into() });
         }
         for (file, next) in present.iter().zip(&present[1.min(present.len())..]) {
             let end = file.start + file.bytes;
@@ -234,9 +231,7 @@ impl InventoryWriter {
     /// Reads what the log holds now.
     pub(super) fn status(&self, log: &mut RaftLog<LogTypes>) -> LogStatus {
         // This appends nothing; the result tells where the log ends.
-        let end = log
-            .append(std::iter::empty())
-            .map_or(0, |last| last.end().0);
+        let end = log.append(std::iter::empty()).map_or(0, |last| last.end().0);
         let mut newest = self.newest.lock();
         let has_new_file = end.saturating_sub(*newest) >= self.file_bytes;
         let files = has_new_file.then(|| files(log));
@@ -279,10 +274,7 @@ impl InventoryWriter {
 fn files(log: &RaftLog<LogTypes>) -> Vec<u64> {
     let stat = log.stat();
     let closed = stat.closed_chunks.iter().map(|chunk| chunk.chunk_id);
-    closed
-        .chain([stat.open_chunk.chunk_id])
-        .map(|id| *id)
-        .collect()
+    closed.chain([stat.open_chunk.chunk_id]).map(|id| *id).collect()
 }
 
 #[cfg(test)]
@@ -291,20 +283,12 @@ mod tests {
 
     /// Files of 100 bytes each.
     fn present(starts: &[u64]) -> Vec<LogFile> {
-        let file = |start: &u64| LogFile {
-            start: *start,
-            bytes: 100,
-        };
+        let file = |start: &u64| LogFile { start: *start, bytes: 100 };
         starts.iter().map(file).collect()
     }
 
     fn of(files: &[u64], committed: Option<u64>) -> Inventory {
-        Inventory {
-            format: FORMAT,
-            files: files.to_vec(),
-            committed,
-            vote: None,
-        }
+        Inventory { format: FORMAT, files: files.to_vec(), committed, vote: None }
     }
 
     fn missing(present: &[LogFile], files: &[u64]) -> Option<u64> {
@@ -350,11 +334,7 @@ mod tests {
         assert_eq!(check(Some(9), Some(10), Some(30)), None);
         assert_eq!(check(Some(40), None, Some(40)), None, "all is purged");
         assert_eq!(check(None, Some(10), Some(30)), Some(0), "the front");
-        assert_eq!(
-            check(Some(4), Some(10), Some(30)),
-            Some(0),
-            "some of the front"
-        );
+        assert_eq!(check(Some(4), Some(10), Some(30)), Some(0), "some of the front");
         assert_eq!(check(None, None, Some(30)), Some(0), "all but the state");
         assert_eq!(check(Some(9), Some(10), Some(29)), Some(200), "the end");
         assert_eq!(check(None, None, None), Some(200), "everything");

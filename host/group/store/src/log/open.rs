@@ -154,11 +154,7 @@ fn restore_vote(log: &mut RaftLog<LogTypes>, known: &Inventory) -> io::Result<()
 
 impl Location {
     fn damaged(&self, file: PathBuf, reason: String) -> LogError {
-        LogError::Damaged {
-            file,
-            data: self.data.clone(),
-            reason,
-        }
+        LogError::Damaged { file, data: self.data.clone(), reason }
     }
 
     fn lost(&self, loss: Loss) -> LogError {
@@ -172,9 +168,7 @@ impl Location {
             return LogError::Io(IoError::context("open the log in", &self.dir)(error));
         }
         let reason = error.to_string();
-        let chunk = reason
-            .split_once("ChunkId(")
-            .and_then(|(_, rest)| rest.split_once(')'));
+        let chunk = reason.split_once("ChunkId(").and_then(|(_, rest)| rest.split_once(')'));
         let file = match chunk {
             Some((id, _)) => self.dir.join(format!("r-{id}.wal")),
             None => self.dir.clone(),

@@ -36,10 +36,7 @@ impl LogStore {
         };
         let found = end();
         let (log, writer) = open::open(at, file_bytes)?;
-        Ok(Self {
-            log: Arc::new(SharedLog::new(log, writer, fsyncs)),
-            was_torn: end() < found,
-        })
+        Ok(Self { log: Arc::new(SharedLog::new(log, writer, fsyncs)), was_torn: end() < found })
     }
 
     /// Whether an incomplete record was cut off when the log was opened.
@@ -49,15 +46,12 @@ impl LogStore {
 
     /// The entry at an index; none if the log does not have it, or cannot read it.
     pub fn entry(&self, index: u64) -> Option<Entry> {
-        self.read(index, index.checked_add(1)?, u64::MAX)
-            .ok()?
-            .pop()
+        self.read(index, index.checked_add(1)?, u64::MAX).ok()?.pop()
     }
 
     /// Whom this member has promised to follow.
     pub fn vote(&self) -> Option<Vote> {
-        self.log
-            .with(|log| log.log_state().vote().map(|vote| vote.0))
+        self.log.with(|log| log.log_state().vote().map(|vote| vote.0))
     }
 
     /// The writer of the inventory, which says what the log must contain.
@@ -92,8 +86,7 @@ impl LogStore {
     pub(super) async fn flush(&self) -> io::Result<()> {
         let (done, wait) = oneshot::channel();
         self.log.flush(FsyncWaiter::Task(done));
-        wait.await
-            .map_err(|_| io::Error::other("the log's thread has ended"))?
+        wait.await.map_err(|_| io::Error::other("the log's thread has ended"))?
     }
 
     fn read(&self, from: u64, to: u64, max_bytes: u64) -> io::Result<Vec<Entry>> {
@@ -106,10 +99,7 @@ impl LogStore {
                 if bytes > max_bytes && !entries.is_empty() {
                     break;
                 }
-                entries.push(Entry {
-                    log_id,
-                    payload: payload.0,
-                });
+                entries.push(Entry { log_id, payload: payload.0 });
             }
             Ok(entries)
         })
@@ -190,9 +180,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, io::Error> {
-        Ok(self
-            .log
-            .with(|log| log.log_state().committed().map(|id| id.0)))
+        Ok(self.log.with(|log| log.log_state().committed().map(|id| id.0)))
     }
 
     async fn append<I>(

@@ -70,18 +70,12 @@ mod tests {
         let record = |content: usize, zeros: usize| [vec![7; content], vec![0; zeros]].concat();
         // It begins at 100: the boundaries are 412 and 924 bytes in.
         assert!(is_unwritten(&record(412, 1), 100));
-        assert!(
-            is_unwritten(&record(400, 600), 100),
-            "content may end in zeros"
-        );
+        assert!(is_unwritten(&record(400, 600), 100), "content may end in zeros");
         assert!(!is_unwritten(&record(400, 12), 100), "not across a border");
         assert!(!is_unwritten(&record(413, 100), 100));
         assert!(!is_unwritten(&record(2_000, 0), 100));
         let mut later = record(412, 600);
         later[1_000] = 1;
-        assert!(
-            !is_unwritten(&later, 100),
-            "something was written behind it"
-        );
+        assert!(!is_unwritten(&later, 100), "something was written behind it");
     }
 }

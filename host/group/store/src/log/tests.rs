@@ -38,15 +38,8 @@ fn open_known(dir: &Path, file_bytes: u64) -> Result<LogStore, LogError> {
 
 fn entry(index: u64) -> Entry {
     let leader = openraft::alias::LeaderIdOf::<TypeConfig>::new(1, 1);
-    let txn = Txn::new().put(
-        Space::User,
-        format!("key-{index}"),
-        format!("value-{index}"),
-    );
-    Entry {
-        log_id: LogId::new(leader, index),
-        payload: Payload::Normal(Command(Arc::new(txn))),
-    }
+    let txn = Txn::new().put(Space::User, format!("key-{index}"), format!("value-{index}"));
+    Entry { log_id: LogId::new(leader, index), payload: Payload::Normal(Command(Arc::new(txn))) }
 }
 
 async fn append(log: &mut LogStore, index: u64) {
@@ -61,13 +54,8 @@ async fn written(dir: &Path) -> PathBuf {
         append(&mut log, index).await;
     }
     drop(log);
-    let files = std::fs::read_dir(dir)
-        .unwrap()
-        .map(|file| file.unwrap().path());
-    files
-        .into_iter()
-        .find(|path| path.extension().is_some_and(|e| e == "wal"))
-        .unwrap()
+    let files = std::fs::read_dir(dir).unwrap().map(|file| file.unwrap().path());
+    files.into_iter().find(|path| path.extension().is_some_and(|e| e == "wal")).unwrap()
 }
 
 async fn entries(log: &mut LogStore) -> Vec<Entry> {
@@ -79,14 +67,8 @@ async fn entries_are_there_after_a_reopen() {
     let dir = tempfile::tempdir().unwrap();
     written(dir.path()).await;
     let mut log = open(dir.path()).unwrap();
-    assert_eq!(
-        entries(&mut log).await,
-        (0..ENTRIES).map(entry).collect::<Vec<_>>()
-    );
-    assert_eq!(
-        log.get_log_state().await.unwrap().last_log_id,
-        Some(entry(ENTRIES - 1).log_id)
-    );
+    assert_eq!(entries(&mut log).await, (0..ENTRIES).map(entry).collect::<Vec<_>>());
+    assert_eq!(log.get_log_state().await.unwrap().last_log_id, Some(entry(ENTRIES - 1).log_id));
 }
 
 #[tokio::test]
@@ -98,15 +80,8 @@ async fn a_torn_tail_is_cut_off_at_the_last_whole_entry() {
         std::fs::write(&file, &whole[..whole.len() - cut]).unwrap();
         let mut log = open(dir.path()).unwrap();
         let left = entries(&mut log).await;
-        assert!(
-            !left.is_empty() && left.len() < ENTRIES as usize,
-            "cut {cut}"
-        );
-        assert_eq!(
-            left,
-            (0..left.len() as u64).map(entry).collect::<Vec<_>>(),
-            "cut {cut}"
-        );
+        assert!(!left.is_empty() && left.len() < ENTRIES as usize, "cut {cut}");
+        assert_eq!(left, (0..left.len() as u64).map(entry).collect::<Vec<_>>(), "cut {cut}");
         // The log continues from there.
         let next = left.len() as u64;
         append(&mut log, next).await;
@@ -177,9 +152,7 @@ async fn several(dir: &Path) -> Vec<PathBuf> {
     for index in 0..ENTRIES {
         append(&mut log, index).await;
     }
-    log.save_committed(Some(entry(ENTRIES - 2).log_id))
-        .await
-        .unwrap();
+    log.save_committed(Some(entry(ENTRIES - 2).log_id)).await.unwrap();
     log.flush().await.unwrap();
     log.inventory().write().unwrap();
     drop(log);
@@ -187,12 +160,9 @@ async fn several(dir: &Path) -> Vec<PathBuf> {
 }
 
 fn files(dir: &Path) -> Vec<PathBuf> {
-    let files = std::fs::read_dir(dir)
-        .unwrap()
-        .map(|file| file.unwrap().path());
-    let mut files: Vec<_> = files
-        .filter(|path| path.extension().is_some_and(|e| e == "wal"))
-        .collect();
+    let files = std::fs::read_dir(dir).unwrap().map(|file| file.unwrap().path());
+    let mut files: Vec<_> =
+        files.filter(|path| path.extension().is_some_and(|e| e == "wal")).collect();
     files.sort();
     files
 }
@@ -226,19 +196,13 @@ async fn each_file_that_is_missing_or_cut_is_named() {
         let message = refused(dir.path(), |copy| {
             std::fs::remove_file(copy.join(name)).unwrap();
         });
-        assert!(
-            message.contains(name.to_str().unwrap()),
-            "{name:?}: {message}"
-        );
+        assert!(message.contains(name.to_str().unwrap()), "{name:?}: {message}");
         for left in [0, 7] {
             let message = refused(dir.path(), |copy| {
                 let file = std::fs::File::options().write(true).open(copy.join(name));
                 file.unwrap().set_len(left).unwrap();
             });
-            assert!(
-                message.contains(name.to_str().unwrap()),
-                "{name:?}: {message}"
-            );
+            assert!(message.contains(name.to_str().unwrap()), "{name:?}: {message}");
         }
     }
     let message = refused(dir.path(), |copy| {
@@ -278,10 +242,7 @@ async fn files_that_a_purge_gave_back_are_not_missed() {
     assert!(files(dir.path()).len() < before.len());
     let mut log = open_known(dir.path(), 250).unwrap();
     assert_eq!(
-        entries(&mut log)
-            .await
-            .first()
-            .map(|entry| entry.log_id.index),
+        entries(&mut log).await.first().map(|entry| entry.log_id.index),
         Some(ENTRIES / 2 + 1)
     );
 }
@@ -293,10 +254,8 @@ async fn a_file_that_was_begun_when_the_crash_came_is_no_loss() {
     let last = files(dir.path()).pop().unwrap();
     // The end of the last file never reached the disk; the name of the next file did.
     let bytes = std::fs::metadata(&last).unwrap().len();
-    let start: u64 = last.to_str().unwrap().rsplit_once("r-").unwrap().1[..26]
-        .replace('_', "")
-        .parse()
-        .unwrap();
+    let start: u64 =
+        last.to_str().unwrap().rsplit_once("r-").unwrap().1[..26].replace('_', "").parse().unwrap();
     let next = super::inventory::path_of(dir.path(), start + bytes + 40);
     std::fs::write(next, b"").unwrap();
     let mut log = open_known(dir.path(), 250).unwrap();

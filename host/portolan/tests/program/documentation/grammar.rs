@@ -35,26 +35,15 @@ fn broken(path: &str, command: &Command) -> Vec<&'static str> {
     let required = || command.get_arguments().filter(|it| it.is_required_set());
     let is_single_flag =
         |it: &Arg| !it.is_positional() && !matches!(it.get_action(), clap::ArgAction::Append);
-    let help = command
-        .get_after_help()
-        .map(ToString::to_string)
-        .unwrap_or_default();
+    let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
     let example = help.split_once("Example:").unwrap_or_default().1;
     let rules = [
+        (!name.ends_with('s') || SINGULAR.contains(&name), "a noun is singular"),
         (
-            !name.ends_with('s') || SINGULAR.contains(&name),
-            "a noun is singular",
-        ),
-        (
-            !name
-                .split('-')
-                .any(|word| SYNONYMS.split(' ').any(|it| it == word)),
+            !name.split('-').any(|word| SYNONYMS.split(' ').any(|it| it == word)),
             "the verbs are list, show, set and delete",
         ),
-        (
-            command.get_visible_aliases().next().is_none(),
-            "a command has one name",
-        ),
+        (command.get_visible_aliases().next().is_none(), "a command has one name"),
         (
             !verbs.contains(&"list") || verbs.contains(&"show") || name == "event",
             "what is listed can be shown",
@@ -75,10 +64,7 @@ fn broken(path: &str, command: &Command) -> Vec<&'static str> {
             !path.starts_with("dns ") || !required().filter(is_zone).any(is_single_flag),
             "the zone is an argument, and no flag",
         ),
-        (
-            example.contains(&format!("portolan {path}")),
-            "its help ends in an example of it",
-        ),
+        (example.contains(&format!("portolan {path}")), "its help ends in an example of it"),
     ];
     let broken = rules.into_iter().filter(|(holds, _)| !holds);
     broken.map(|(_, rule)| rule).collect()
@@ -101,9 +87,7 @@ fn every_command_follows_the_grammar() {
     let root = tree();
     let all = shown(&root, "");
     assert!(all.len() > 150, "only {} commands were found", all.len());
-    let broken = all
-        .iter()
-        .map(|(path, command)| (path, broken(path, command)));
+    let broken = all.iter().map(|(path, command)| (path, broken(path, command)));
     let broken = Vec::from_iter(broken.filter(|(_, rules)| !rules.is_empty()));
     assert!(broken.is_empty(), "{broken:#?}");
     root.debug_assert();
@@ -116,30 +100,18 @@ fn what_breaks_the_grammar_is_noticed() {
     for (command, rule) in [
         (Command::new("sites"), "singular"),
         (Command::new("remove-zone"), "the verbs"),
-        (
-            Command::new("site").subcommand(Command::new("list")),
-            "can be shown",
-        ),
+        (Command::new("site").subcommand(Command::new("list")), "can be shown"),
         (Command::new("list").arg(name()), "no parent"),
-        (
-            Command::new("bind").args([name(), zone()]),
-            "first argument",
-        ),
+        (Command::new("bind").args([name(), zone()]), "first argument"),
         (Command::new("export").arg(zone().long("zone")), "no flag"),
         (Command::new("bare"), "example"),
     ] {
         let broken = broken("dns it", &command);
-        assert!(
-            broken.iter().any(|it| it.contains(rule)),
-            "{rule}: {broken:?}"
-        );
+        assert!(broken.iter().any(|it| it.contains(rule)), "{rule}: {broken:?}");
     }
     let root = tree();
-    for (line, is_old) in [
-        ("dns sites list", true),
-        ("dns zones", true),
-        ("dns site list", false),
-    ] {
+    for (line, is_old) in [("dns sites list", true), ("dns zones", true), ("dns site list", false)]
+    {
         let words = Vec::from_iter(line.split(' ').map(str::to_owned));
         assert_eq!(is_old_spelling(&root, &words), is_old, "{line}");
     }
@@ -159,20 +131,11 @@ fn global_flags_mean_the_same_anywhere_in_the_line() {
         let words = Vec::from_iter(line.split(' '));
         let meanings = Vec::from_iter((0..=words.len()).map(|place| {
             let (before, after) = words.split_at(place);
-            let line = [
-                &["portolan"][..],
-                before,
-                &["--json", "--server", "a:1"],
-                after,
-            ]
-            .concat();
+            let line = [&["portolan"][..], before, &["--json", "--server", "a:1"], after].concat();
             let cli = parse(&Vec::from_iter(line.iter().map(OsString::from))).unwrap();
             assert!(cli.connection.json(), "{line:?}");
             format!("{cli:?}")
         }));
-        assert!(
-            meanings.iter().all(|it| *it == meanings[0]),
-            "{meanings:#?}"
-        );
+        assert!(meanings.iter().all(|it| *it == meanings[0]), "{meanings:#?}");
     }
 }

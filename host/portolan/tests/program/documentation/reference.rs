@@ -84,10 +84,7 @@ fn section(command: &Command, above: &str, shared: &[String]) -> String {
     }
     let gap = if items.is_empty() { "" } else { "\n" };
     let mut text = format!("\n{level} {name}\n\n{about}\n{gap}{}", items.concat());
-    let after = command
-        .get_after_help()
-        .map(ToString::to_string)
-        .unwrap_or_default();
+    let after = command.get_after_help().map(ToString::to_string).unwrap_or_default();
     let is_noun = command.get_subcommands().any(|it| !it.is_hide_set());
     if let Some((_, example)) = after.split_once("Example:").filter(|_| !is_noun) {
         text += &format!("\n```bash{}\n```\n", example.replace("\n  ", "\n"));
@@ -108,9 +105,7 @@ fn item(argument: &Arg) -> String {
     }
     let short = argument.get_short().map(|it| format!("-{it}"));
     let long = argument.get_long_and_visible_aliases().unwrap_or_default();
-    let flags = short
-        .into_iter()
-        .chain(long.iter().map(|it| format!("--{it}")));
+    let flags = short.into_iter().chain(long.iter().map(|it| format!("--{it}")));
     let flags = Vec::from_iter(flags).join(", ");
     let (usage, required) = match (argument.is_positional(), argument.is_required_set()) {
         (true, true) => (value, ""),
@@ -131,10 +126,7 @@ fn item(argument: &Arg) -> String {
         let choices = choices.iter().filter(|it| !it.is_hide_set());
         list("Values", choices.map(|it| it.get_name().into()).collect());
         let defaults = argument.get_default_values().iter();
-        list(
-            "Default",
-            defaults.map(|it| it.display().to_string()).collect(),
-        );
+        list("Default", defaults.map(|it| it.display().to_string()).collect());
     }
     let variable = argument.get_env().map(|it| it.display().to_string());
     list("Variable", Vec::from_iter(variable));
@@ -160,36 +152,18 @@ fn options(example: &str) -> String {
     // The empty line at the end closes the last row.
     for line in example.lines().chain([""]) {
         let text = line.trim_start_matches(['#', ' ']);
-        let is_key = |key: &str| {
-            key.chars()
-                .all(|it| it.is_ascii_alphanumeric() || it == '_')
-        };
+        let is_key = |key: &str| key.chars().all(|it| it.is_ascii_alphanumeric() || it == '_');
         if let Some((key, value)) = text.split_once(" = ").filter(|it| is_key(it.0)) {
             let variable = env_name(&format!("{prefix}{key}"));
             row.names.push(format!("`{key}`<br>`{variable}`"));
-            let unset = if line.starts_with('#') {
-                "not set; for example "
-            } else {
-                ""
-            };
+            let unset = if line.starts_with('#') { "not set; for example " } else { "" };
             row.defaults.push(format!("{unset}`{value}`"));
             continue;
         }
         if !row.names.is_empty() {
-            let Row {
-                comment,
-                names,
-                defaults,
-            } = std::mem::take(&mut row);
-            let cells = [
-                names.join("<br>"),
-                defaults.join("<br><br>"),
-                prose(&comment),
-            ];
-            page += &format!(
-                "| {} |\n",
-                cells.map(|it| it.replace('|', "\\|")).join(" | ")
-            );
+            let Row { comment, names, defaults } = std::mem::take(&mut row);
+            let cells = [names.join("<br>"), defaults.join("<br><br>"), prose(&comment)];
+            page += &format!("| {} |\n", cells.map(|it| it.replace('|', "\\|")).join(" | "));
         }
         if line.starts_with('#') {
             row.comment += &format!("{text} ");

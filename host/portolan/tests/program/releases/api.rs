@@ -39,14 +39,8 @@ fn items(value: &Value) -> impl Iterator<Item = &Value> {
 
 /// Without the names of its parameters, which no client sends.
 fn route(method: &str, path: &str) -> String {
-    let segments = path
-        .split('/')
-        .map(|it| if it.starts_with('{') { "{}" } else { it });
-    format!(
-        "{} {}",
-        method.to_uppercase(),
-        Vec::from_iter(segments).join("/")
-    )
+    let segments = path.split('/').map(|it| if it.starts_with('{') { "{}" } else { it });
+    format!("{} {}", method.to_uppercase(), Vec::from_iter(segments).join("/"))
 }
 
 impl Facts {
@@ -62,39 +56,22 @@ impl Facts {
 
     fn operation(&mut self, document: &Value, route: &str, operation: &Value) {
         self.offered.insert(route.to_owned());
-        let request = Usage {
-            document,
-            is_request: true,
-            is_choice: false,
-            within: &[],
-        };
+        let request = Usage { document, is_request: true, is_choice: false, within: &[] };
         for parameter in items(&operation["parameters"]).filter(|it| it["in"] != "path") {
             let name = format!("{} {}", parameter["in"], parameter["name"]);
-            self.schema(
-                &format!("{route} takes {name}"),
-                &parameter["schema"],
-                request,
-            );
+            self.schema(&format!("{route} takes {name}"), &parameter["schema"], request);
             if parameter["required"] == true {
                 self.demanded.insert((route.to_owned(), name));
             }
         }
         let body = &operation["requestBody"];
         if body["required"] == true {
-            self.demanded
-                .insert((route.to_owned(), "a body".to_owned()));
+            self.demanded.insert((route.to_owned(), "a body".to_owned()));
         }
         for (media, content) in fields(&body["content"]) {
-            self.schema(
-                &format!("{route} takes {media} "),
-                &content["schema"],
-                request,
-            );
+            self.schema(&format!("{route} takes {media} "), &content["schema"], request);
         }
-        let answer = Usage {
-            is_request: false,
-            ..request
-        };
+        let answer = Usage { is_request: false, ..request };
         for (status, response) in fields(&operation["responses"]).filter(|it| it.0.starts_with('2'))
         {
             let at = format!("{route} answers {status}");
@@ -109,17 +86,12 @@ impl Facts {
 
     fn schema(&mut self, at: &str, schema: &Value, usage: Usage<'_>) {
         self.offered.insert(at.to_owned());
-        if let Some(reference) = schema["$ref"]
-            .as_str()
-            .filter(|it| !usage.within.contains(it))
-        {
+        if let Some(reference) = schema["$ref"].as_str().filter(|it| !usage.within.contains(it)) {
             let within = &[usage.within, &[reference]].concat();
             let schema = usage.document.pointer(&reference[1..]).unwrap();
             self.schema(at, schema, Usage { within, ..usage });
         }
-        let forms: Vec<&Value> = items(&schema["oneOf"])
-            .chain(items(&schema["anyOf"]))
-            .collect();
+        let forms: Vec<&Value> = items(&schema["oneOf"]).chain(items(&schema["anyOf"])).collect();
         let is_choice =
             usage.is_choice || forms.iter().filter(|it| it["type"] != "null").count() > 1;
         for form in forms {
@@ -128,9 +100,7 @@ impl Facts {
         for part in items(&schema["allOf"]) {
             self.schema(at, part, usage);
         }
-        let types = items(&schema["type"])
-            .chain([&schema["type"]])
-            .filter_map(Value::as_str);
+        let types = items(&schema["type"]).chain([&schema["type"]]).filter_map(Value::as_str);
         // An answer that is never null any more breaks nobody.
         let types = types.filter(|it| usage.is_request || *it != "null");
         self.offered.extend(types.map(|it| format!("{at} as {it}")));
@@ -148,11 +118,7 @@ impl Facts {
         let named = named.chain(patterns);
         let placed = items(&schema["prefixItems"]).enumerate();
         let placed = placed.map(|(place, schema)| (format!("[{place}]"), schema));
-        let others = [
-            ("[]", "items"),
-            (".*", "additionalProperties"),
-            ("", "contentSchema"),
-        ];
+        let others = [("[]", "items"), (".*", "additionalProperties"), ("", "contentSchema")];
         let others = others.map(|(step, keyword)| (step.to_owned(), &schema[keyword]));
         let others = others.into_iter().filter(|(_, schema)| schema.is_object());
         for (step, schema) in named.chain(placed).chain(others) {
@@ -201,41 +167,16 @@ fn a_route_a_field_or_a_word_that_goes_is_noticed() {
     let today = Facts::of(&document);
     for (pointer, value, expected) in [
         ("/paths/~1write", json!({}), "POST /write"),
-        (
-            "/paths/~1api~1v1~1kv~1watch/get/parameters",
-            json!([]),
-            r#""prefix""#,
-        ),
-        (
-            "/components/schemas/SiteSpecInput/properties",
-            json!({}),
-            ".lines",
-        ),
-        (
-            "/components/schemas/Member/properties/id/type",
-            json!("string"),
-            ".id as integer",
-        ),
-        (
-            "/components/schemas/VerbInput/enum/0",
-            json!("see"),
-            r#"= "read""#,
-        ),
-        (
-            "/components/schemas/RuleInput/required",
-            json!(["new"]),
-            r#"needs "new""#,
-        ),
+        ("/paths/~1api~1v1~1kv~1watch/get/parameters", json!([]), r#""prefix""#),
+        ("/components/schemas/SiteSpecInput/properties", json!({}), ".lines"),
+        ("/components/schemas/Member/properties/id/type", json!("string"), ".id as integer"),
+        ("/components/schemas/VerbInput/enum/0", json!("see"), r#"= "read""#),
+        ("/components/schemas/RuleInput/required", json!(["new"]), r#"needs "new""#),
     ] {
         let mut changed = document.clone();
-        *changed
-            .pointer_mut(pointer)
-            .unwrap_or_else(|| panic!("no {pointer}")) = value;
+        *changed.pointer_mut(pointer).unwrap_or_else(|| panic!("no {pointer}")) = value;
         let broken = Facts::of(&changed).broken(&today);
-        assert!(
-            broken.iter().any(|it| it.ends_with(expected)),
-            "{pointer}: {broken:#?}"
-        );
+        assert!(broken.iter().any(|it| it.ends_with(expected)), "{pointer}: {broken:#?}");
     }
 }
 
@@ -245,10 +186,8 @@ fn operations(document: &str) -> BTreeMap<String, String> {
     let mut operations = BTreeMap::new();
     for (path, methods) in fields(&document["paths"]) {
         for (method, operation) in fields(methods) {
-            operations.insert(
-                operation["operationId"].as_str().unwrap().to_owned(),
-                route(method, path),
-            );
+            operations
+                .insert(operation["operationId"].as_str().unwrap().to_owned(), route(method, path));
         }
     }
     operations
@@ -266,10 +205,7 @@ fn an_operation_id_keeps_its_route() {
             let has_moved_in_0_2 =
                 route.contains("/dns/webhooks") && file.to_string_lossy().contains("/0.1.0-");
             match has_moved_in_0_2 {
-                true => assert!(
-                    notes.contains(&format!("`{id}`")),
-                    "Upgrade does not name {id}"
-                ),
+                true => assert!(notes.contains(&format!("`{id}`")), "Upgrade does not name {id}"),
                 false => assert_eq!(today.get(&id), Some(&route), "{id} of {}", file.display()),
             }
         }
@@ -280,17 +216,12 @@ fn an_operation_id_keeps_its_route() {
 fn values(schema: &Value) -> BTreeSet<&str> {
     let listed = items(&schema["enum"]).chain(items(&schema["x-extensible-enum"]));
     let listed = listed.chain(schema.get("const")).filter_map(Value::as_str);
-    listed
-        .chain(items(&schema["oneOf"]).flat_map(values))
-        .collect()
+    listed.chain(items(&schema["oneOf"]).flat_map(values)).collect()
 }
 
 #[test]
 fn a_closed_enum_of_an_answer_has_not_grown_unless_the_upgrade_notes_say_so() {
-    let (today, notes) = (
-        serde_json::from_str::<Value>(&description()).unwrap(),
-        upgrade_notes(),
-    );
+    let (today, notes) = (serde_json::from_str::<Value>(&description()).unwrap(), upgrade_notes());
     for (file, text) in of_releases(OPENAPI) {
         let old: Value = serde_json::from_str(&text).unwrap();
         for (name, schema) in fields(&old["components"]["schemas"]) {
@@ -300,17 +231,10 @@ fn a_closed_enum_of_an_answer_has_not_grown_unless_the_upgrade_notes_say_so() {
             let has_grown =
                 !values(&today["components"]["schemas"][name]).is_subset(&values(schema));
             let is_told = notes.contains(&format!("`{name}`"));
-            assert!(
-                !is_closed || !has_grown || is_told,
-                "{name} of {}",
-                file.display()
-            );
+            assert!(!is_closed || !has_grown || is_told, "{name} of {}", file.display());
         }
     }
     for name in ["PluginKind", "TroubleKind", "ClusterEventKind"] {
-        assert!(
-            today["components"]["schemas"][name]["enum"].is_null(),
-            "{name} is closed"
-        );
+        assert!(today["components"]["schemas"][name]["enum"].is_null(), "{name} is closed");
     }
 }

@@ -22,29 +22,17 @@ fn facts(path: &str, command: &Command) -> BTreeSet<String> {
         all.extend(of_argument(&format!("{path} <{place}>"), argument));
     }
     for flag in command.get_arguments() {
-        let long = flag
-            .get_long()
-            .into_iter()
-            .chain(flag.get_all_aliases().unwrap_or_default());
-        let short = flag
-            .get_short()
-            .into_iter()
-            .chain(flag.get_all_short_aliases().unwrap_or_default());
-        let names = long
-            .map(|name| format!("--{name}"))
-            .chain(short.map(|name| format!("-{name}")));
+        let long = flag.get_long().into_iter().chain(flag.get_all_aliases().unwrap_or_default());
+        let short =
+            flag.get_short().into_iter().chain(flag.get_all_short_aliases().unwrap_or_default());
+        let names =
+            long.map(|name| format!("--{name}")).chain(short.map(|name| format!("-{name}")));
         for name in names {
             all.extend(of_argument(&format!("{path} {name}"), flag));
         }
     }
-    for below in command
-        .get_subcommands()
-        .filter(|it| !INTERNAL.contains(&it.get_name()))
-    {
-        for name in [below.get_name()]
-            .into_iter()
-            .chain(below.get_all_aliases())
-        {
+    for below in command.get_subcommands().filter(|it| !INTERNAL.contains(&it.get_name())) {
+        for name in [below.get_name()].into_iter().chain(below.get_all_aliases()) {
             let path = format!("{path} {name}");
             all.extend(facts(&path, below));
             all.insert(path);
@@ -55,31 +43,15 @@ fn facts(path: &str, command: &Command) -> BTreeSet<String> {
 
 fn of_argument(name: &str, argument: &Arg) -> Vec<String> {
     let takes_value = argument.get_action().takes_values();
-    let may_be_bare = argument
-        .get_num_args()
-        .is_some_and(|it| it.min_values() == 0);
-    let mut ends = vec![
-        match takes_value && !may_be_bare && !argument.is_positional() {
-            true => " VALUE".to_owned(),
-            false => String::new(),
-        },
-    ];
-    for value in argument
-        .get_possible_values()
-        .iter()
-        .filter(|_| takes_value)
-    {
-        ends.extend(
-            value
-                .get_name_and_aliases()
-                .map(|value| format!("={value}")),
-        );
+    let may_be_bare = argument.get_num_args().is_some_and(|it| it.min_values() == 0);
+    let mut ends = vec![match takes_value && !may_be_bare && !argument.is_positional() {
+        true => " VALUE".to_owned(),
+        false => String::new(),
+    }];
+    for value in argument.get_possible_values().iter().filter(|_| takes_value) {
+        ends.extend(value.get_name_and_aliases().map(|value| format!("={value}")));
     }
-    ends.extend(
-        argument
-            .get_env()
-            .map(|variable| format!(" ${}", variable.display())),
-    );
+    ends.extend(argument.get_env().map(|variable| format!(" ${}", variable.display())));
     for (is_so, end) in [
         (matches!(argument.get_action(), ArgAction::Append), " ..."),
         (argument.is_global_set(), " is global"),
@@ -99,13 +71,9 @@ fn broken(old: &BTreeSet<String>, new: &BTreeSet<String>) -> Vec<String> {
             .iter()
             .all(|it| new.contains(&format!("portolan --{it}")))
     };
-    let gone = old
-        .difference(new)
-        .filter(|fact| !fact.ends_with(REQUIRED) && !is_of_root(fact));
+    let gone = old.difference(new).filter(|fact| !fact.ends_with(REQUIRED) && !is_of_root(fact));
     let demanded = new.difference(old).filter(|fact| {
-        let argument = fact
-            .strip_suffix(REQUIRED)
-            .and_then(|it| it.rsplit_once(' '));
+        let argument = fact.strip_suffix(REQUIRED).and_then(|it| it.rsplit_once(' '));
         argument.is_some_and(|(command, _)| old.contains(command))
     });
     gone.chain(demanded).cloned().collect()
@@ -122,12 +90,8 @@ fn the_commands_and_flags_of_every_release_are_accepted() {
 
 #[test]
 fn a_flag_may_be_added_or_renamed_with_an_alias_and_no_more() {
-    let with = |flags: Vec<Arg>| {
-        facts(
-            "p",
-            &Command::new("p").subcommand(Command::new("c").args(flags)),
-        )
-    };
+    let with =
+        |flags: Vec<Arg>| facts("p", &Command::new("p").subcommand(Command::new("c").args(flags)));
     let flag = |name: &'static str| Arg::new(name).long(name).value_parser(["x"]);
     let old = with(vec![flag("a")]);
     for (flags, expected) in [

@@ -14,9 +14,7 @@ fn options(example: &str) -> Vec<(String, &str)> {
         if let Some(name) = line.strip_prefix('[') {
             section = name.replace(']', ".");
         } else if let Some((key, value)) = line.trim_start_matches("# ").split_once(" = ")
-            && key
-                .chars()
-                .all(|it| it.is_ascii_alphanumeric() || it == '_')
+            && key.chars().all(|it| it.is_ascii_alphanumeric() || it == '_')
             && value.parse::<Value>().is_ok()
         {
             options.push((format!("{section}{key}"), value));
@@ -34,10 +32,7 @@ fn from_file(text: &str) -> Result<Loaded, ConfigError> {
 /// Why an option or its value was not read. That it needs a second option is no such reason.
 fn unread(loaded: Result<Loaded, ConfigError>) -> Option<String> {
     match loaded {
-        Ok(loaded) => loaded
-            .warnings
-            .into_iter()
-            .find(|it| it.contains("sets no option")),
+        Ok(loaded) => loaded.warnings.into_iter().find(|it| it.contains("sets no option")),
         Err(
             error @ (ConfigError::UnknownKey { .. }
             | ConfigError::File { .. }
@@ -55,11 +50,7 @@ fn the_options_and_variables_of_every_release_are_read() {
         let options = options(&example);
         assert!(options.len() > 80, "{at} has {} options", options.len());
         for (path, value) in options {
-            assert_eq!(
-                unread(from_file(&format!("{path} = {value}"))),
-                None,
-                "{at}"
-            );
+            assert_eq!(unread(from_file(&format!("{path} = {value}"))), None, "{at}");
             let text = match value.parse().unwrap() {
                 Value::String(text) => text,
                 _ => value.to_owned(),
@@ -81,10 +72,7 @@ fn an_option_that_is_gone_is_noticed() {
 fn an_old_name_sets_the_new_option_and_names_it() {
     let old = "https://m.example/p/api/v1/dns/providers/";
     let variable = |name: &str, value: &str| (format!("PORTOLAN_SANDBOX_{name}"), value.to_owned());
-    let (by_old, by_new) = (
-        variable("GRANT_URL", old),
-        variable("SERVER", "https://new.example"),
-    );
+    let (by_old, by_new) = (variable("GRANT_URL", old), variable("SERVER", "https://new.example"));
     let default = Config::default().sandbox.server;
     for (loaded, server, note) in [
         (
@@ -98,9 +86,7 @@ fn an_old_name_sets_the_new_option_and_names_it() {
             "its name is now sandbox.server",
         ),
         (
-            from_file(&format!(
-                "[sandbox]\nserver = 'https://new.example'\ngrant_url = '{old}'"
-            )),
+            from_file(&format!("[sandbox]\nserver = 'https://new.example'\ngrant_url = '{old}'")),
             "https://new.example",
             "sandbox.grant_url is ignored",
         ),
@@ -117,14 +103,8 @@ fn an_old_name_sets_the_new_option_and_names_it() {
     ] {
         let loaded = loaded.unwrap();
         assert_eq!(loaded.config.sandbox.server, server);
-        assert!(
-            matches!(&loaded.warnings[..], [it] if it.contains(note)),
-            "{:?}",
-            loaded.warnings
-        );
+        assert!(matches!(&loaded.warnings[..], [it] if it.contains(note)), "{:?}", loaded.warnings);
     }
-    let wrong = from_file("\n[sandbox]\ngrant_url = 1")
-        .unwrap_err()
-        .to_string();
+    let wrong = from_file("\n[sandbox]\ngrant_url = 1").unwrap_err().to_string();
     assert!(wrong.contains(":3:13: "), "{wrong}");
 }

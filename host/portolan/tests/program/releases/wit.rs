@@ -13,9 +13,7 @@ fn items(folder: &str, text: &str) -> Vec<String> {
     for piece in code.split_inclusive(['{', '}', ';']) {
         item += piece;
         let whole = item.trim();
-        if ["interface ", "world ", "resource "]
-            .iter()
-            .any(|it| whole.starts_with(it))
+        if ["interface ", "world ", "resource "].iter().any(|it| whole.starts_with(it))
             && whole.ends_with('{')
         {
             blocks.push(whole.trim_end_matches([' ', '{']).to_owned());
@@ -55,16 +53,11 @@ fn released_packages_only_gain_items() {
 
 #[test]
 fn a_package_has_the_name_and_the_version_of_its_folder() {
-    let declared = of_today()
-        .into_iter()
-        .filter(|it| it.contains(": package "));
+    let declared = of_today().into_iter().filter(|it| it.contains(": package "));
     let declared = Vec::from_iter(declared);
     assert!(declared.len() > 10, "{declared:?}");
     for item in declared {
         let (folder, package) = item.split_once(": ").unwrap();
-        assert_eq!(
-            package,
-            format!("package portolan:{};", folder.replace('-', "@"))
-        );
+        assert_eq!(package, format!("package portolan:{};", folder.replace('-', "@")));
     }
 }

@@ -64,41 +64,25 @@ pub struct Credentials(pub(crate) SiteStore);
 impl Credentials {
     /// All credentials, by name.
     pub async fn list(&self) -> Result<Vec<Stored<CredentialView>>, SitesError> {
-        let all = self
-            .0
-            .list::<SealedCredential>(SealedCredential::KEYS, Linearizable)
-            .await?;
+        let all = self.0.list::<SealedCredential>(SealedCredential::KEYS, Linearizable).await?;
         Ok(all.into_iter().map(view).collect())
     }
 
     /// One credential, without its value.
     pub async fn show(&self, name: &str) -> Result<Stored<CredentialView>, SitesError> {
-        find::<SealedCredential>(&self.0, name, None)
-            .await
-            .map(view)
+        find::<SealedCredential>(&self.0, name, None).await.map(view)
     }
 
     /// One credential with its value, which must reach no reply.
     pub async fn open(&self, name: &str) -> Result<Credential, SitesError> {
-        let sealed = find::<SealedCredential>(&self.0, name, None)
-            .await?
-            .document;
+        let sealed = find::<SealedCredential>(&self.0, name, None).await?.document;
         let value = sealed.open(&self.key()?).ok_or_else(|| {
             SitesError::Conflict(format!(
                 "the credential {name} is sealed with another cluster key: set it again"
             ))
         })?;
-        let CredentialView {
-            name,
-            origin,
-            header,
-        } = sealed.shown;
-        Ok(Credential {
-            name,
-            origin,
-            header: Some(header),
-            value,
-        })
+        let CredentialView { name, origin, header } = sealed.shown;
+        Ok(Credential { name, origin, header: Some(header), value })
     }
 
     /// The credential that a call names. It is an error if that is for another server.
@@ -124,35 +108,23 @@ impl Credentials {
         if_match: Option<Revision>,
     ) -> Result<Stored<CredentialView>, SitesError> {
         let (shown, key) = (credential.check()?, self.key()?);
-        let stored = put(
-            &self.0,
-            &shown.name,
-            if_match,
-            |before: Option<&SealedCredential>| {
-                let sealed_value =
-                    match before.filter(|it| it.open(&key).as_ref() == Some(&credential.value)) {
-                        Some(same) => same.sealed_value.clone(),
-                        None => STANDARD.encode(key.seal(
-                            &SealedCredential::key(&shown.name),
-                            credential.value.as_bytes(),
-                        )),
-                    };
-                Ok(SealedCredential {
-                    shown: shown.clone(),
-                    sealed_value,
-                })
-            },
-        );
+        let stored = put(&self.0, &shown.name, if_match, |before: Option<&SealedCredential>| {
+            let sealed_value =
+                match before.filter(|it| it.open(&key).as_ref() == Some(&credential.value)) {
+                    Some(same) => same.sealed_value.clone(),
+                    None => STANDARD.encode(
+                        key.seal(&SealedCredential::key(&shown.name), credential.value.as_bytes()),
+                    ),
+                };
+            Ok(SealedCredential { shown: shown.clone(), sealed_value })
+        });
         stored.await.map(view)
     }
 
     /// Deletes a credential that no hook names.
     pub async fn delete(&self, name: &str, if_match: Option<Revision>) -> Result<(), SitesError> {
         for hook in all_hooks(&self.0).await? {
-            if hook
-                .call
-                .is_some_and(|it| it.credential.as_deref() == Some(name))
-            {
+            if hook.call.is_some_and(|it| it.credential.as_deref() == Some(name)) {
                 return Err(SitesError::Conflict(format!(
                     "the hook {} sends the credential {name}: change or delete it first",
                     hook.name

@@ -30,10 +30,7 @@ impl NamedDocument for ScheduledWindow {
 impl From<ScheduledWindow> for WindowView {
     fn from(scheduled: ScheduledWindow) -> Self {
         Self {
-            next_ms: scheduled
-                .window
-                .next_after(scheduled.after_ms)
-                .unwrap_or_default(),
+            next_ms: scheduled.window.next_after(scheduled.after_ms).unwrap_or_default(),
             window: scheduled.window,
             last_plan: scheduled.last_plan,
         }
@@ -49,18 +46,13 @@ pub struct Windows {
 impl Windows {
     /// All windows, by name.
     pub async fn list(&self) -> Result<Vec<Stored<WindowView>>, SitesError> {
-        let all = self
-            .store
-            .list::<ScheduledWindow>(ScheduledWindow::KEYS, Linearizable)
-            .await?;
+        let all = self.store.list::<ScheduledWindow>(ScheduledWindow::KEYS, Linearizable).await?;
         Ok(all.into_iter().map(view).collect())
     }
 
     /// One window.
     pub async fn show(&self, name: &str) -> Result<Stored<WindowView>, SitesError> {
-        find::<ScheduledWindow>(&self.store, name, None)
-            .await
-            .map(view)
+        find::<ScheduledWindow>(&self.store, name, None).await.map(view)
     }
 
     /// Creates or replaces a window. A run that has begun ends as it was planned.
@@ -72,11 +64,8 @@ impl Windows {
         window.check()?;
         check_site(&self.forecaster, "site", Some(&window.site)).await?;
         check_site(&self.forecaster, "to", window.to.as_deref()).await?;
-        let stored = put(
-            &self.store,
-            &window.name,
-            if_match,
-            |before: Option<&ScheduledWindow>| {
+        let stored =
+            put(&self.store, &window.name, if_match, |before: Option<&ScheduledWindow>| {
                 if let Some(same) = before.filter(|it| it.window == window) {
                     return Ok(same.clone());
                 }
@@ -88,13 +77,8 @@ impl Windows {
                         format!("has passed in {}", window.time_zone),
                     ));
                 }
-                Ok(ScheduledWindow {
-                    window: window.clone(),
-                    after_ms,
-                    last_plan: None,
-                })
-            },
-        );
+                Ok(ScheduledWindow { window: window.clone(), after_ms, last_plan: None })
+            });
         stored.await.map(view)
     }
 

@@ -45,10 +45,7 @@ pub(crate) struct ClusterCache {
 
 impl ClusterCache {
     pub(crate) fn new(member: Member) -> Self {
-        Self {
-            member,
-            known: Mutex::default(),
-        }
+        Self { member, known: Mutex::default() }
     }
 
     /// With all that this member has applied.
@@ -65,9 +62,7 @@ impl ClusterCache {
             let name = change.key.strip_prefix(CLUSTER_PREFIX).unwrap_or_default();
             Arc::make_mut(clusters).set(name, stored);
         }
-        let changes = self
-            .member
-            .watch(Space::Shards, CLUSTER_PREFIX, Revision::LATEST);
+        let changes = self.member.watch(Space::Shards, CLUSTER_PREFIX, Revision::LATEST);
         let documents = Documents::new(self.member.clone(), Space::Shards);
         let mut clusters = SitedClusters::default();
         for (name, stored) in documents.list(CLUSTER_PREFIX, Consistency::Stale).await? {
@@ -81,10 +76,7 @@ impl ClusterCache {
 pub(crate) fn main_sites<'a>(masters: impl Iterator<Item = &'a Node>) -> BTreeSet<String> {
     let mut counts: Vec<(&str, usize)> = vec![];
     for site in masters.filter_map(Node::site) {
-        match counts
-            .iter_mut()
-            .find(|(known, _)| is_same_site(known, site))
-        {
+        match counts.iter_mut().find(|(known, _)| is_same_site(known, site)) {
             Some((_, count)) => *count += 1,
             None => counts.push((site, 1)),
         }

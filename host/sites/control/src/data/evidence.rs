@@ -33,11 +33,8 @@ pub(crate) fn add(
             is_automatic: change == SiteChange::Loss,
         },
     };
-    let moves = Vec::from_iter(
-        outlooks
-            .iter()
-            .filter_map(|it| Some((it, &it.successor.as_ref()?.node))),
-    );
+    let moves =
+        Vec::from_iter(outlooks.iter().filter_map(|it| Some((it, &it.successor.as_ref()?.node))));
     for (outlook, successor) in &moves {
         let (subject, addr) = (shard_name(&name, outlook.index), &successor.addr);
         if outlook.obstacle.is_none() {
@@ -50,11 +47,7 @@ pub(crate) fn add(
             ));
         }
         let shard = &cluster.shards[outlook.index];
-        let others = shard
-            .nodes
-            .iter()
-            .filter(|it| it.id != successor.id)
-            .filter(is_needed);
+        let others = shard.nodes.iter().filter(|it| it.id != successor.id).filter(is_needed);
         let nodes = Vec::from_iter([*successor].into_iter().chain(others));
         // A return waits until the former master has caught up.
         if change != SiteChange::Return {
@@ -62,30 +55,25 @@ pub(crate) fn add(
                 kind: DependencyKind::Replication,
                 subject: subject.clone(),
                 claim: format!("{addr} has the data of its master, and a live link"),
-                trial: Trial::Link {
-                    cluster: name.clone(),
-                    node: addr.to_string(),
-                },
+                trial: Trial::Link { cluster: name.clone(), node: addr.to_string() },
             });
         }
         // After a loss, whichever replica has the most data takes over.
         let could_succeed =
             |it: &&&Node| it.id == successor.id || change == SiteChange::Loss && !it.is_barred();
-        evidence
-            .needs
-            .extend(nodes.iter().filter(could_succeed).map(|node| Need {
-                kind: DependencyKind::Equality,
-                subject: subject.clone(),
-                claim: format!(
-                    "{} has the settings, users, modules, release and room of its master",
-                    node.addr
-                ),
-                trial: Trial::Equality {
-                    cluster: name.clone(),
-                    node: node.addr.to_string(),
-                    is_returning: change == SiteChange::Return,
-                },
-            }));
+        evidence.needs.extend(nodes.iter().filter(could_succeed).map(|node| Need {
+            kind: DependencyKind::Equality,
+            subject: subject.clone(),
+            claim: format!(
+                "{} has the settings, users, modules, release and room of its master",
+                node.addr
+            ),
+            trial: Trial::Equality {
+                cluster: name.clone(),
+                node: node.addr.to_string(),
+                is_returning: change == SiteChange::Return,
+            },
+        }));
         evidence.needs.push(commands(subject, nodes));
     }
     // The other nodes of Kvrocks send clients to the old master until they are told of the new one.
@@ -95,9 +83,7 @@ pub(crate) fn add(
             is_rehearsed(*index) && moves.iter().all(|it| it.0.index != *index)
         });
         let nodes = Vec::from_iter(bystanders.map(|it| it.1).filter(is_needed));
-        evidence
-            .needs
-            .extend((!nodes.is_empty()).then(|| commands(name.clone(), nodes)));
+        evidence.needs.extend((!nodes.is_empty()).then(|| commands(name.clone(), nodes)));
     }
 }
 
@@ -115,27 +101,18 @@ pub(crate) async fn try_out(
     }
     let named = Vec::from_iter(named.into_iter().filter_map(|(name, it)| Some((name, it?))));
     let asked = Vec::from_iter(
-        named
-            .iter()
-            .map(|(_, (cluster_ref, cluster))| (*cluster_ref, Arc::as_ref(cluster))),
+        named.iter().map(|(_, (cluster_ref, cluster))| (*cluster_ref, Arc::as_ref(cluster))),
     );
     let compares = trials.iter().any(|it| it.is_for_leader());
-    let rehearsals = shards
-        .rehearsals(&asked, effort > Effort::Routine, compares)
-        .await;
+    let rehearsals = shards.rehearsals(&asked, effort > Effort::Routine, compares).await;
     let finding = |trial: &Trial| {
-        let index = named
-            .binary_search_by_key(&trial.cluster()?, |it| it.0)
-            .ok()?;
+        let index = named.binary_search_by_key(&trial.cluster()?, |it| it.0).ok()?;
         let rehearsal = rehearsals[index].as_deref()?;
         let found = judge(shards, asked[index].1, rehearsal, trial)?;
         Some(found.aged(rehearsal.age().as_millis().try_into().ok()?))
     };
     let untried = || Finding::untried("its nodes have not answered a trial lately: ask again");
-    trials
-        .iter()
-        .map(|it| finding(it).unwrap_or_else(untried))
-        .collect()
+    trials.iter().map(|it| finding(it).unwrap_or_else(untried)).collect()
 }
 
 /// None if the rehearsal does not tell.
@@ -148,22 +125,15 @@ fn judge(
     let node = |addr: &str| cluster.find_node(addr).ok().map(|it| it.1);
     let about = |addr: &str, state, text: &str| Finding::new(state, format!("{addr} {text}"));
     Some(match trial {
-        Trial::Commands {
-            is_automatic: true, ..
-        } if !shards.fails_over(cluster) => Finding::new(
+        Trial::Commands { is_automatic: true, .. } if !shards.fails_over(cluster) => Finding::new(
             Proof::Failed,
             "automatic failover is switched off in a member's options".to_owned(),
         ),
         Trial::Commands { nodes, .. } => {
-            let outcomes = nodes
-                .iter()
-                .map(|addr| Some((addr, rehearsal.outcome_at(&node(addr)?.id)?)));
+            let outcomes =
+                nodes.iter().map(|addr| Some((addr, rehearsal.outcome_at(&node(addr)?.id)?)));
             let outcomes = Vec::from_iter(outcomes);
-            match outcomes
-                .iter()
-                .flatten()
-                .find_map(|(addr, it)| Some((addr, it.err()?)))
-            {
+            match outcomes.iter().flatten().find_map(|(addr, it)| Some((addr, it.err()?))) {
                 Some((addr, text)) => about(addr, Proof::Failed, text),
                 None if outcomes.contains(&None) => return None,
                 None => Finding::proven(),
@@ -174,16 +144,8 @@ fn judge(
             Link::Slow(text) => about(addr, Proof::Unproven, text),
             Link::Broken(text) => about(addr, Proof::Failed, text),
         },
-        Trial::Equality {
-            cluster: name,
-            node: addr,
-            is_returning,
-        } => {
-            let all = Vec::from_iter(
-                rehearsal
-                    .comparison_of(&node(addr)?.id)?
-                    .unaccepted(cluster),
-            );
+        Trial::Equality { cluster: name, node: addr, is_returning } => {
+            let all = Vec::from_iter(rehearsal.comparison_of(&node(addr)?.id)?.unaccepted(cluster));
             let Some(worst) = all.first() else {
                 return Some(Finding::proven());
             };
@@ -191,22 +153,15 @@ fn judge(
                 return Some(about(addr, Proof::Failed, &worst.text));
             }
             let accepted = cluster.settings.accepted_differences.iter();
-            let names = Vec::from_iter(
-                accepted
-                    .chain(all.iter().map(|it| &it.name))
-                    .map(String::as_str),
-            )
-            .join(",");
+            let names =
+                Vec::from_iter(accepted.chain(all.iter().map(|it| &it.name)).map(String::as_str))
+                    .join(",");
             let (difference, differs) = (&worst.text, worst.severity == Severity::Differs);
             let reason = format!(
                 "{addr} {difference}; if that does no harm, accept it with `portolan cluster set {name} --accept-differences {names}`"
             );
             Finding::new(
-                if differs && !is_returning {
-                    Proof::Failed
-                } else {
-                    Proof::Unproven
-                },
+                if differs && !is_returning { Proof::Failed } else { Proof::Unproven },
                 reason,
             )
         }

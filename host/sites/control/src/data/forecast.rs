@@ -32,31 +32,22 @@ pub(crate) async fn forecast(
     effort: Effort,
 ) -> DataForecast {
     let site = &scenario.site;
-    let concerned = clusters
-        .readable
-        .values()
-        .filter(|it| it.nodes().any(|(_, it)| it.is_at(site)));
+    let concerned =
+        clusters.readable.values().filter(|it| it.nodes().any(|(_, it)| it.is_at(site)));
     let afresh = effort > Effort::Routine
         && concerned.map(|it| it.nodes().count()).sum::<usize>() <= NODES_AT_ONCE;
     let deadline = Instant::now() + PATIENCE;
-    let asked = clusters
-        .readable
-        .iter()
-        .map(|(cluster_ref, cluster)| async move {
-            let outlooks = Box::pin(outlooks(
-                ClusterAtSites::new(shards, cluster_ref),
-                cluster,
-                scenario,
-                quorum,
-                afresh,
-            ));
-            // One that needs no probe is done at its first poll, even after the deadline.
-            (
-                cluster_ref,
-                cluster,
-                timeout_at(deadline, unconstrained(outlooks)).await,
-            )
-        });
+    let asked = clusters.readable.iter().map(|(cluster_ref, cluster)| async move {
+        let outlooks = Box::pin(outlooks(
+            ClusterAtSites::new(shards, cluster_ref),
+            cluster,
+            scenario,
+            quorum,
+            afresh,
+        ));
+        // One that needs no probe is done at its first poll, even after the deadline.
+        (cluster_ref, cluster, timeout_at(deadline, unconstrained(outlooks)).await)
+    });
     let asked: Vec<_> = asked.collect();
     let mut answers = stream::iter(asked).buffered(AT_ONCE);
     let mut forecast = DataForecast::default();
@@ -71,12 +62,7 @@ pub(crate) async fn forecast(
         }
         let outlooks = outlooks.unwrap_or_default();
         add(&mut forecast, cluster_ref, cluster, &outlooks);
-        evidence::add(
-            &mut forecast.evidence,
-            (cluster_ref, cluster),
-            scenario,
-            &outlooks,
-        );
+        evidence::add(&mut forecast.evidence, (cluster_ref, cluster), scenario, &outlooks);
     }
     if matches!(scenario.change, SiteChange::Loss | SiteChange::Evacuation) {
         add_what_stays(&mut forecast, clusters, book, site);
@@ -102,10 +88,7 @@ async fn outlooks(
     if scenario.change == SiteChange::Loss && cluster.nodes().any(|(_, it)| it.is_at(site)) {
         let loss = SiteLoss {
             site,
-            votes: DownVotes {
-                down: quorum.left.len(),
-                voters: quorum.voters,
-            },
+            votes: DownVotes { down: quorum.left.len(), voters: quorum.voters },
             election: Duration::from_millis(quorum.election_ms),
         };
         return at_sites.forecast_loss(cluster, loss, afresh).await;

@@ -35,17 +35,12 @@ pub(crate) async fn relocate(
     force: bool,
     stop: &CancellationToken,
 ) -> Handovers {
-    let concerned = clusters
-        .readable
-        .iter()
-        .filter(|(_, it)| relocation.concerns(it));
+    let concerned = clusters.readable.iter().filter(|(_, it)| relocation.concerns(it));
     let moves = concerned.map(|(cluster_ref, _)| async move {
         let mut report = HandoverReport::default();
         let cluster = ClusterAtSites::new(shards, cluster_ref);
         let result = match stop.is_cancelled() {
-            true => Err(ShardsError::Unavailable(
-                "the plan was stopped before its turn".into(),
-            )),
+            true => Err(ShardsError::Unavailable("the plan was stopped before its turn".into())),
             false => Box::pin(cluster.relocate(relocation, force, stop, &mut report)).await,
         };
         handovers(cluster_ref, report, result)
@@ -58,8 +53,7 @@ pub(crate) async fn relocate(
         all.errors.extend(errors);
     }
     if !force {
-        all.errors
-            .extend(clusters.unreadable.values().cloned().map(SitesError::from));
+        all.errors.extend(clusters.unreadable.values().cloned().map(SitesError::from));
     }
     all
 }
@@ -84,9 +78,7 @@ pub(crate) fn handovers(
     });
     Handovers {
         stalls: stalls.collect(),
-        errors: errors
-            .chain(unless_deleted(cluster_ref, result).err())
-            .collect(),
+        errors: errors.chain(unless_deleted(cluster_ref, result).err()).collect(),
     }
 }
 
@@ -127,27 +119,19 @@ pub(crate) async fn verify(
                     let tested = Box::pin(
                         ClusterAtSites::new(shards, cluster_ref).test_write(cluster, shard),
                     );
-                    tested
-                        .await
-                        .map_err(|error| failed(format!("it takes no write: {error}")))
+                    tested.await.map_err(|error| failed(format!("it takes no write: {error}")))
                 });
             }
         }
     }
-    stream::iter(tests)
-        .buffer_unordered(AT_ONCE)
-        .try_collect()
-        .await
+    stream::iter(tests).buffer_unordered(AT_ONCE).try_collect().await
 }
 
 /// Waits a moment until the leader has seen the former masters follow those at `site`. Until then, that site can be
 /// neither lost nor evacuated again. A replica that needs longer shows in the site's readiness.
 pub(crate) async fn await_replicas(cache: &ClusterCache, site: &str) -> Result<(), SitesError> {
     let is_waiting = |shard: &Shard| {
-        let former = shard
-            .nodes
-            .iter()
-            .find(|it| shard.replaced.as_ref() == Some(&it.id));
+        let former = shard.nodes.iter().find(|it| shard.replaced.as_ref() == Some(&it.id));
         shard.master().is_some_and(|it| it.is_at(site))
             && former.is_some_and(|it| match it.outage {
                 Some(outage) => outage == Outage::Behind,
@@ -158,11 +142,7 @@ pub(crate) async fn await_replicas(cache: &ClusterCache, site: &str) -> Result<(
     loop {
         let clusters = cache.current().await?;
         if Instant::now() > deadline
-            || !clusters
-                .readable
-                .values()
-                .flat_map(|it| &it.shards)
-                .any(is_waiting)
+            || !clusters.readable.values().flat_map(|it| &it.shards).any(is_waiting)
         {
             return Ok(());
         }
@@ -175,10 +155,7 @@ fn misplaced(shard: &Shard, relocation: Relocation<'_>) -> Option<String> {
     match relocation {
         Relocation::Evacuate { site, .. } => {
             let master = shard.master().filter(|it| it.is_at(site))?;
-            Some(format!(
-                "its master {} is still at the site {site}",
-                master.addr
-            ))
+            Some(format!("its master {} is still at the site {site}", master.addr))
         }
         Relocation::Return(site) => {
             let node = shard.nodes.iter().find(|it| it.mark_of(site).is_some())?;

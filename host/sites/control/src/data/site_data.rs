@@ -29,10 +29,7 @@ pub struct SiteData {
 impl SiteData {
     /// The clusters that `shards` keeps in the store of `member`.
     pub fn new(member: Member, shards: Arc<Shards>) -> Self {
-        Self {
-            shards,
-            clusters: ClusterCache::new(member),
-        }
+        Self { shards, clusters: ClusterCache::new(member) }
     }
 }
 
@@ -54,9 +51,7 @@ impl Data for SiteData {
                     cluster: cluster_ref.to_string(),
                     shard,
                     addr: node.addr.to_string(),
-                    is_master: cluster.shards[shard]
-                        .master()
-                        .is_some_and(|it| it.id == node.id),
+                    is_master: cluster.shards[shard].master().is_some_and(|it| it.id == node.id),
                     is_up: matches!(node.outage, None | Some(Outage::Behind)),
                     is_drained: node.is_drained,
                 });
@@ -111,10 +106,7 @@ impl Data for SiteData {
         };
         match self.clusters.current().await {
             Ok(clusters) => moves::relocate(&self.shards, &clusters, relocation, force, stop).await,
-            Err(error) => Handovers {
-                stalls: vec![],
-                errors: vec![error],
-            },
+            Err(error) => Handovers { stalls: vec![], errors: vec![error] },
         }
     }
 
@@ -138,9 +130,8 @@ impl Data for SiteData {
         let master = |expected: &MasterMove| {
             let cluster = clusters.readable.get(&expected.cluster.parse().ok()?)?;
             // Its index changes when a shard before it is removed.
-            let found = cluster
-                .find_node(&expected.to)
-                .or_else(|_| cluster.find_node(&expected.from));
+            let found =
+                cluster.find_node(&expected.to).or_else(|_| cluster.find_node(&expected.from));
             cluster.shards[found.ok()?.0].master()
         };
         let differences = expected.iter().filter_map(|expected| {
@@ -161,9 +152,7 @@ impl Data for SiteData {
                 Err(ShardsError::NotFound(_)) => continue,
                 events => events.map_err(|error| SitesError::Unavailable(error.to_string()))?,
             };
-            let mishaps = events
-                .iter()
-                .filter(|it| it.at_ms >= since_ms && is_mishap(it));
+            let mishaps = events.iter().filter(|it| it.at_ms >= since_ms && is_mishap(it));
             differences.extend(mishaps.map(|it| format!("{name}: {}", it.text)));
         }
         Ok(differences)
@@ -202,9 +191,7 @@ impl Data for SiteData {
         };
         let mut report = HandoverReport::default();
         let cluster = ClusterAtSites::new(&self.shards, &cluster_ref);
-        let result = cluster
-            .join(&followers.down, &followers.sites, &mut report)
-            .await;
+        let result = cluster.join(&followers.down, &followers.sites, &mut report).await;
         handovers(&cluster_ref, report, result)
     }
 }

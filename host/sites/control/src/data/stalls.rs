@@ -31,9 +31,7 @@ pub(crate) async fn watch(
         watched.extend(here.map(|it| (cluster_ref.clone(), it.id)));
     }
     drop(clusters);
-    let pause = PAUSE
-        .0
-        .max(PAUSE.1 * watched.len().try_into().unwrap_or(u32::MAX));
+    let pause = PAUSE.0.max(PAUSE.1 * watched.len().try_into().unwrap_or(u32::MAX));
     let each = watched
         .iter()
         .map(|(cluster_ref, id)| watch_shard(shards, cache, (cluster_ref, *id), pause, note));
@@ -50,13 +48,7 @@ async fn watch_shard(
 ) -> Option<()> {
     let mut since = None;
     loop {
-        let cluster = cache
-            .current()
-            .await
-            .ok()?
-            .readable
-            .get(cluster_ref)?
-            .clone();
+        let cluster = cache.current().await.ok()?.readable.get(cluster_ref)?.clone();
         let (index, began) = (cluster.index_of(id)?, Instant::now());
         let at_sites = ClusterAtSites::new(shards, cluster_ref);
         if Box::pin(at_sites.is_writable(&cluster, &cluster.shards[index])).await {

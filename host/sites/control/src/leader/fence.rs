@@ -30,17 +30,10 @@ pub(crate) struct Fence(Revision);
 impl Fence {
     /// The key is read before the lead is confirmed, so a former leader cannot overwrite its successor's claim.
     pub(crate) async fn claim(store: &SiteStore) -> Result<Self, SitesError> {
-        let (read, _) = store
-            .load_or_default::<Runner>(RUNNER, Linearizable)
-            .await?;
+        let (read, _) = store.load_or_default::<Runner>(RUNNER, Linearizable).await?;
         store.member.confirm_leadership().await?;
-        let runner = Runner {
-            member: store.member.id(),
-        };
-        store
-            .commit(guarded_put(RUNNER, read, &runner))
-            .await
-            .map(Self)
+        let runner = Runner { member: store.member.id() };
+        store.commit(guarded_put(RUNNER, read, &runner)).await.map(Self)
     }
 }
 

@@ -30,11 +30,7 @@ pub(super) async fn run(sites: &Sites, worker: Worker) {
             if sites.store.is_upgraded() {
                 worker.report(&exchange(sites).await.map(|it| latest.send_replace(it)));
             }
-            let pause = if latest.borrow().is_empty() {
-                RARELY
-            } else {
-                OFTEN
-            };
+            let pause = if latest.borrow().is_empty() { RARELY } else { OFTEN };
             sleep(pause).await;
         }
     };
@@ -45,12 +41,7 @@ pub(super) async fn run(sites: &Sites, worker: Worker) {
             let joined =
                 stream::iter(stranded).map(|(cluster, followers)| join(sites, cluster, followers));
             let stalled: Vec<bool> = joined.buffer_unordered(CLUSTERS_AT_ONCE).collect().await;
-            sleep(if stalled.contains(&true) {
-                AFTER_FAILURE
-            } else {
-                RARELY
-            })
-            .await;
+            sleep(if stalled.contains(&true) { AFTER_FAILURE } else { RARELY }).await;
         }
     };
     tokio::join!(exchanges, handovers);
@@ -66,11 +57,7 @@ pub(super) async fn exchange(sites: &Sites) -> Result<AllFollowers, SitesError> 
 
 /// Returns whether writes were stalled in vain.
 async fn join(sites: &Sites, cluster: ClusterName, followers: Followers) -> bool {
-    let handovers = sites
-        .forecaster
-        .data
-        .join_followers(&cluster, &followers)
-        .await;
+    let handovers = sites.forecaster.data.join_followers(&cluster, &followers).await;
     for error in &handovers.errors {
         tracing::debug!(cluster, %error, "a master stays away from the services that follow it");
     }

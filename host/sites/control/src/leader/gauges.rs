@@ -40,16 +40,10 @@ impl Gauges {
     /// Shows what is stored. No later turn is due.
     pub(super) async fn update(&self, store: &SiteStore) -> Result<Option<u64>, SitesError> {
         let (_, state) = store.state(Stale).await?;
-        let (_, readiness) = store
-            .load_or_default::<StoredReadiness>(READINESS, Stale)
-            .await?;
+        let (_, readiness) = store.load_or_default::<StoredReadiness>(READINESS, Stale).await?;
         let open = store.plan_if(state.open_plan).await?;
         self.clear();
-        for site in readiness
-            .sites
-            .iter()
-            .filter(|_| state.evacuation.is_none())
-        {
+        for site in readiness.sites.iter().filter(|_| state.evacuation.is_none()) {
             self.risks
                 .with_label_values(&[&site.site])
                 .set(i64::try_from(site.count).unwrap_or(i64::MAX));
@@ -59,9 +53,7 @@ impl Gauges {
             self.evacuated.with_label_values(&[&out.site]).set(1);
         }
         if let Some(plan) = open {
-            self.plan
-                .with_label_values(&[plan.scenario.site, plan.state.to_string()])
-                .set(1);
+            self.plan.with_label_values(&[plan.scenario.site, plan.state.to_string()]).set(1);
         }
         Ok(None)
     }

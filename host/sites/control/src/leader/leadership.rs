@@ -41,9 +41,8 @@ pub(super) async fn leave(
 /// A member at an evacuated site still votes, and may win an election.
 pub(super) async fn stay_away(sites: &Sites) -> Result<Option<u64>, SitesError> {
     let (_, state) = sites.store.state(Stale).await?;
-    let Some(out) = state
-        .evacuation
-        .filter(|it| it.is_complete && it.phases.contains(&Phase::Leadership))
+    let Some(out) =
+        state.evacuation.filter(|it| it.is_complete && it.phases.contains(&Phase::Leadership))
     else {
         return Ok(None);
     };

@@ -36,24 +36,16 @@ pub(super) async fn run(sites: &Sites, worker: Worker) {
 /// `last` is what the evaluation before has found.
 async fn update(sites: &Sites, last: &mut Vec<Readiness>) -> Result<(), SitesError> {
     let found = evaluate(sites).await?;
-    let (read, before) = sites
-        .store
-        .load_or_default::<StoredReadiness>(READINESS, Stale)
-        .await?;
+    let (read, before) = sites.store.load_or_default::<StoredReadiness>(READINESS, Stale).await?;
     let settled = found.iter().filter_map(|now| {
         let [stored, last] =
             [&before.sites, &*last].map(|all| all.iter().find(|it| it.site == now.site));
         settle(stored, last, now)
     });
-    let after = StoredReadiness {
-        sites: settled.collect(),
-    };
+    let after = StoredReadiness { sites: settled.collect() };
     *last = found;
     if after != before {
-        sites
-            .store
-            .commit(guarded_put(READINESS, read, &after))
-            .await?;
+        sites.store.commit(guarded_put(READINESS, read, &after)).await?;
     }
     Ok(())
 }
@@ -61,28 +53,16 @@ async fn update(sites: &Sites, last: &mut Vec<Readiness>) -> Result<(), SitesErr
 /// Nothing while there is only one site, or one is out of service: that no other can be lost then is no news.
 async fn evaluate(sites: &Sites) -> Result<Vec<Readiness>, SitesError> {
     sites.forecaster.locate().await?;
-    let (all, (_, state)) = (
-        sites.forecaster.sites().await?,
-        sites.store.state(Stale).await?,
-    );
+    let (all, (_, state)) = (sites.forecaster.sites().await?, sites.store.state(Stale).await?);
     let mut found = Vec::new();
     if all.len() < 2 || state.evacuation.is_some() {
         return Ok(found);
     }
     for site in all {
-        let mut risks = sites
-            .forecaster
-            .one(&loss_of(&site.name), Effort::Routine)
-            .await?
-            .risks;
+        let mut risks = sites.forecaster.one(&loss_of(&site.name), Effort::Routine).await?.risks;
         let count = risks.len();
         risks.truncate(KEPT_RISKS);
-        found.push(Readiness {
-            site: site.name,
-            count,
-            risks,
-            since_ms: now_ms(),
-        });
+        found.push(Readiness { site: site.name, count, risks, since_ms: now_ms() });
     }
     Ok(found)
 }
@@ -95,17 +75,13 @@ fn settle(
     now: &Readiness,
 ) -> Option<Readiness> {
     let causes = |it: &Readiness| {
-        (
-            it.count,
-            Vec::from_iter(it.risks.iter().map(|it| (it.kind, it.subject.clone()))),
-        )
+        (it.count, Vec::from_iter(it.risks.iter().map(|it| (it.kind, it.subject.clone()))))
     };
     match stored {
         Some(stored) if causes(stored) == causes(now) => Some(stored.clone()),
-        Some(stored) if stored.count > 0 && now.count > 0 => Some(Readiness {
-            since_ms: stored.since_ms,
-            ..now.clone()
-        }),
+        Some(stored) if stored.count > 0 && now.count > 0 => {
+            Some(Readiness { since_ms: stored.since_ms, ..now.clone() })
+        }
         _ if now.count > 0 && last.is_none_or(|it| it.count == 0) => None,
         _ => Some(now.clone()),
     }

@@ -19,8 +19,7 @@ pub(super) async fn run(sites: &Sites, term: &CancellationToken, worker: Worker)
     let (mut changes, mut fence) = (sites.store.watch(), None);
     while !term.is_cancelled() {
         let pause = pause_after(turn(sites, term, &mut fence).await, &worker);
-        term.run_until_cancelled(timeout(pause, changes.changed()))
-            .await;
+        term.run_until_cancelled(timeout(pause, changes.changed())).await;
     }
 }
 
@@ -55,30 +54,18 @@ async fn turn(
 
 async fn take_step(sites: &Sites, id: u64, term: &CancellationToken) -> Result<(), SitesError> {
     let store = &sites.store;
-    let (fence, plan) = store
-        .change(id, |it| it.begin_step(store.member.id()))
-        .await?;
+    let (fence, plan) = store.change(id, |it| it.begin_step(store.member.id())).await?;
     let Some((index, step)) = plan.current().filter(|_| plan.state == PlanState::Running) else {
         return Ok(());
     };
     let (site, name) = (&plan.scenario.site, step.name());
     tracing::info!(plan = id, site, step = index, name, "step begins");
     let stop = term.child_token();
-    let mut run = StepRun {
-        sites,
-        plan: &plan,
-        index,
-        fence,
-        stop: &stop,
-        findings: Findings::default(),
-    };
+    let mut run =
+        StepRun { sites, plan: &plan, index, fence, stop: &stop, findings: Findings::default() };
     let halts = async {
         let mut changes = store.watch();
-        while !store
-            .plan(id)
-            .await
-            .is_ok_and(|it| it.state != PlanState::Running)
-        {
+        while !store.plan(id).await.is_ok_and(|it| it.state != PlanState::Running) {
             changes.changed().await;
         }
         stop.cancel();
@@ -94,17 +81,7 @@ async fn take_step(sites: &Sites, id: u64, term: &CancellationToken) -> Result<(
     if let StepEnd::Failed(reason) = &end {
         // A leader that is cut off fails at everything, and the next one may not.
         store.member.confirm_leadership().await?;
-        tracing::warn!(
-            plan = id,
-            site,
-            step = index,
-            name,
-            reason,
-            "step has failed"
-        );
+        tracing::warn!(plan = id, site, step = index, name, reason, "step has failed");
     }
-    store
-        .change(id, |it| it.end_step(index, &end, &run.findings))
-        .await
-        .map(drop)
+    store.change(id, |it| it.end_step(index, &end, &run.findings)).await.map(drop)
 }

@@ -15,16 +15,8 @@ const MOST_GRACE_MS: u64 = 600_000;
 /// Returns when the next window opens or closes.
 pub(super) async fn turn(sites: &Sites) -> Result<Option<u64>, SitesError> {
     let mut times = Vec::from_iter(close(sites).await?);
-    for stored in sites
-        .store
-        .list::<ScheduledWindow>(ScheduledWindow::KEYS, Stale)
-        .await?
-    {
-        match stored
-            .document
-            .window
-            .next_after(stored.document.after_ms)?
-        {
+    for stored in sites.store.list::<ScheduledWindow>(ScheduledWindow::KEYS, Stale).await? {
+        match stored.document.window.next_after(stored.document.after_ms)? {
             Some(due_ms) if due_ms <= now_ms() => open(sites, stored, due_ms).await?,
             due_ms => times.extend(due_ms),
         }
@@ -39,45 +31,25 @@ async fn open(
     due_ms: u64,
 ) -> Result<(), SitesError> {
     let window = stored.document.window;
-    let mut draft = sites
-        .plans
-        .draft(&window.site, Direction::Evacuate, &window.request())
-        .await?;
+    let mut draft = sites.plans.draft(&window.site, Direction::Evacuate, &window.request()).await?;
     let plan = &mut draft.progress.plan;
     plan.window = Some(window.name.clone());
     plan.is_drill = window.action == WindowAction::Drill;
     plan.return_at_ms = window.duration_ms.map(|it| due_ms + it);
     // A window takes no other plan back.
     plan.rolls_back = None;
-    let grace_ms = window
-        .duration_ms
-        .unwrap_or(MOST_GRACE_MS)
-        .clamp(LEAST_GRACE_MS, MOST_GRACE_MS);
+    let grace_ms = window.duration_ms.unwrap_or(MOST_GRACE_MS).clamp(LEAST_GRACE_MS, MOST_GRACE_MS);
     let is_missed = now_ms() > due_ms + grace_ms;
     if is_missed {
-        draft
-            .progress
-            .refuse("the group had no leader when the window opened".into());
+        draft.progress.refuse("the group had no leader when the window opened".into());
     } else if let Err(refusal) = draft.start(&actor(&window.name)) {
         draft.progress.refuse(refusal.to_string());
     }
     let key = ScheduledWindow::key(&window.name);
     // Openings that were missed in a row leave one report, and do not hide one that is due now.
-    let after_ms = if is_missed {
-        now_ms() - grace_ms
-    } else {
-        now_ms()
-    };
-    let opened = ScheduledWindow {
-        window,
-        after_ms,
-        last_plan: Some(draft.progress.plan.id),
-    };
-    sites
-        .plans
-        .save(guarded_put(&key, stored.modified, &opened), draft)
-        .await
-        .map(drop)
+    let after_ms = if is_missed { now_ms() - grace_ms } else { now_ms() };
+    let opened = ScheduledWindow { window, after_ms, last_plan: Some(draft.progress.plan.id) };
+    sites.plans.save(guarded_put(&key, stored.modified, &opened), draft).await.map(drop)
 }
 
 async fn close(sites: &Sites) -> Result<Option<u64>, SitesError> {
@@ -87,24 +59,15 @@ async fn close(sites: &Sites) -> Result<Option<u64>, SitesError> {
         return Ok(None);
     };
     let due_ms = returns_at(&plan);
-    let Some(window) = plan
-        .window
-        .as_ref()
-        .filter(|_| due_ms.is_some_and(|it| it <= now_ms()))
+    let Some(window) = plan.window.as_ref().filter(|_| due_ms.is_some_and(|it| it <= now_ms()))
     else {
         return Ok(due_ms);
     };
     let is_unchanged = |now: &Plan| match *now == plan {
         true => Ok(()),
-        false => Err(SitesError::Unavailable(format!(
-            "plan {} has changed meanwhile",
-            plan.id
-        ))),
+        false => Err(SitesError::Unavailable(format!("plan {} has changed meanwhile", plan.id))),
     };
-    sites
-        .plans
-        .roll_back(plan.id, &actor(window), is_unchanged)
-        .await?;
+    sites.plans.roll_back(plan.id, &actor(window), is_unchanged).await?;
     Ok(None)
 }
 

@@ -66,16 +66,11 @@ impl<'a> StepRun<'a> {
     }
 
     fn moves_masters(&self) -> bool {
-        self.plan
-            .steps
-            .iter()
-            .any(|it| it.kind == StepKind::MoveMasters)
+        self.plan.steps.iter().any(|it| it.kind == StepKind::MoveMasters)
     }
 
     async fn add_stalls(&mut self) {
-        let (longest, is_whole) = stalls::longest(self.sites, self.plan)
-            .await
-            .unwrap_or_default();
+        let (longest, is_whole) = stalls::longest(self.sites, self.plan).await.unwrap_or_default();
         self.findings.stalls.extend(longest);
         if !is_whole {
             let text = "no member has watched the writes all the time, so they may have stalled for longer";
@@ -89,11 +84,8 @@ impl<'a> StepRun<'a> {
 
     async fn attempts(&mut self) -> StepEnd {
         let (kind, stop, began) = (self.step().kind, self.stop, Instant::now());
-        let (mut pause, longest_pause) = if kind == StepKind::Call {
-            CALL_PAUSES
-        } else {
-            OWN_PAUSES
-        };
+        let (mut pause, longest_pause) =
+            if kind == StepKind::Call { CALL_PAUSES } else { OWN_PAUSES };
         let (mut attempts, mut noted) = (0, (began, String::new()));
         loop {
             attempts += 1;
@@ -129,10 +121,7 @@ impl<'a> StepRun<'a> {
     }
 
     fn is_spent(&self, attempts: u32, elapsed: Duration) -> bool {
-        let (step, timeout) = (
-            self.step(),
-            Duration::from_millis(self.plan.step_timeout_ms),
-        );
+        let (step, timeout) = (self.step(), Duration::from_millis(self.plan.step_timeout_ms));
         match step.hook.as_ref().and_then(|it| it.call.as_ref()) {
             Some(call) => attempts >= call.attempts.unwrap_or(CALL_ATTEMPTS),
             None if step.kind == StepKind::Check
@@ -168,12 +157,7 @@ impl<'a> StepRun<'a> {
 
     /// The other sites may have failed while the plan was paused, or waited for a person.
     async fn check_successor(&self) -> Result<(), SitesError> {
-        match self
-            .sites
-            .forecaster
-            .check_successor(&self.plan.scenario)
-            .await
-        {
+        match self.sites.forecaster.check_successor(&self.plan.scenario).await {
             Err(SitesError::Conflict(reason)) => Err(SitesError::Unavailable(reason)),
             result => result,
         }
@@ -186,27 +170,19 @@ impl<'a> StepRun<'a> {
         let is_fresh = shown.as_ref().is_some_and(|it| {
             it.risks.is_empty() && it.unproven().next().is_none() && now_ms() < it.at_ms + FRESH_MS
         });
-        let forecast = sites
-            .forecaster
-            .one(&plan.scenario, effort_of(!is_fresh))
-            .await?;
+        let forecast = sites.forecaster.one(&plan.scenario, effort_of(!is_fresh)).await?;
         self.note_unproven(forecast.unproven());
         let objection = objection(plan, &forecast);
         // The report compares with what the operator has seen, unless that could not have been carried out.
         if shown.is_none_or(|it| !it.risks.is_empty() && objection.is_none()) {
-            sites
-                .store
-                .commit(sites.store.put_forecast(plan.id, forecast))
-                .await?;
+            sites.store.commit(sites.store.put_forecast(plan.id, forecast)).await?;
         }
         objection.map_or(Ok(()), |it| Err(SitesError::Unavailable(it)))
     }
 
     async fn verify_answers(&mut self) -> Result<(), SitesError> {
         let services = match self.step().phase {
-            Some(Phase::Data) => follow::exchange(self.sites)
-                .await
-                .map(|_| Services::Following)?,
+            Some(Phase::Data) => follow::exchange(self.sites).await.map(|_| Services::Following)?,
             _ => Services::Independent,
         };
         let ttl = self
@@ -216,11 +192,7 @@ impl<'a> StepRun<'a> {
             .verify(&self.plan.scenario, services, self.plan.force)
             .await?;
         let ttl = ttl.max(self.lingering().await?);
-        self.findings.ttl = Some(if ttl.is_zero() {
-            ttl
-        } else {
-            ttl + TTL_ROUNDING
-        });
+        self.findings.ttl = Some(if ttl.is_zero() { ttl } else { ttl + TTL_ROUNDING });
         Ok(())
     }
 
@@ -228,11 +200,7 @@ impl<'a> StepRun<'a> {
     async fn lingering(&self) -> Result<Duration, SitesError> {
         match self.plan.direction() {
             Direction::Evacuate => {
-                self.sites
-                    .forecaster
-                    .traffic
-                    .lingering(&self.plan.scenario.site)
-                    .await
+                self.sites.forecaster.traffic.lingering(&self.plan.scenario.site).await
             }
             Direction::Return => Ok(Duration::ZERO),
         }
@@ -244,12 +212,7 @@ impl<'a> StepRun<'a> {
             Some(until_ms) => until_ms,
             // The verification was skipped.
             None => {
-                let lines = self
-                    .sites
-                    .store
-                    .forecast(self.plan.id)
-                    .await?
-                    .map(|it| it.lines);
+                let lines = self.sites.store.forecast(self.plan.id).await?.map(|it| it.lines);
                 let longest_ms = lines.iter().flatten().map(|it| it.old_answer_ms()).max();
                 let forecast_ms = step.started_ms.unwrap_or_else(now_ms) + longest_ms.unwrap_or(0);
                 forecast_ms.max(now_ms() + millis(self.lingering().await?))
@@ -262,9 +225,7 @@ impl<'a> StepRun<'a> {
     async fn move_masters(&mut self) -> Result<(), SitesError> {
         self.check_successor().await?;
         let data = &self.sites.forecaster.data;
-        let moved = data
-            .move_masters(&self.plan.scenario, self.plan.force, self.stop)
-            .await;
+        let moved = data.move_masters(&self.plan.scenario, self.plan.force, self.stop).await;
         self.findings.stalls.extend(moved.stalls);
         let Some(worst) = moved.errors.iter().min_by_key(|it| it.is_transient()) else {
             return match self.stop.is_cancelled() {
@@ -296,10 +257,7 @@ impl<'a> StepRun<'a> {
             let masters = data.differences(&forecast.masters, began_ms).await?;
             let failed = self.try_services(&forecast.lines).await?;
             if let Some(first) = failed.first().filter(|_| !force) {
-                return Err(SitesError::Unavailable(with_others(
-                    first,
-                    failed.len() - 1,
-                )));
+                return Err(SitesError::Unavailable(with_others(first, failed.len() - 1)));
             }
             self.findings.differences = [failed, lines, masters].concat();
         }
@@ -309,30 +267,16 @@ impl<'a> StepRun<'a> {
     /// Runs the checks of the sites that have got the lines. Returns those that fail.
     async fn try_services(&mut self, lines: &[LineMove]) -> Result<Vec<String>, SitesError> {
         let forecaster = &self.sites.forecaster;
-        let (needs, own) = (
-            forecaster.traffic.spares(lines).await?,
-            [forecaster.member.id()].into(),
-        );
-        let tried = forecaster
-            .witness
-            .hear(needs, &own, &own, Effort::Afresh)
-            .await
-            .dependencies;
+        let (needs, own) =
+            (forecaster.traffic.spares(lines).await?, [forecaster.member.id()].into());
+        let tried = forecaster.witness.hear(needs, &own, &own, Effort::Afresh).await.dependencies;
         let in_state = |state| tried.iter().filter(move |it| it.state == state);
         self.note_unproven(in_state(Proof::Unproven));
-        Ok(in_state(Proof::Failed)
-            .map(|it| sentence(&it.subject, &it.message))
-            .collect())
+        Ok(in_state(Proof::Failed).map(|it| sentence(&it.subject, &it.message)).collect())
     }
 
     async fn call(&self) -> Result<(), SitesError> {
-        let Self {
-            sites,
-            plan,
-            index,
-            fence,
-            ..
-        } = *self;
+        let Self { sites, plan, index, fence, .. } = *self;
         let hook = self.step().hook.as_ref();
         let Some((hook, call)) = hook.and_then(|hook| Some((hook, hook.call.as_ref()?))) else {
             return Err(SitesError::Conflict("the step has no call".into()));
@@ -343,16 +287,7 @@ impl<'a> StepRun<'a> {
             .forecaster
             .witness
             .caller
-            .send(
-                call,
-                Attempt {
-                    plan,
-                    index,
-                    fence,
-                    timeout: hook.timeout(),
-                    credential,
-                },
-            )
+            .send(call, Attempt { plan, index, fence, timeout: hook.timeout(), credential })
             .await
     }
 }

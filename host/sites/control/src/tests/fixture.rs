@@ -13,17 +13,13 @@ async fn the_documents_of_level_2_are_read_whole_and_their_plan_goes_on() {
     stage.leader = None;
     let fixture: Value = serde_json::from_str(include_str!("../../tests/level-2.json")).unwrap();
     let rows = fixture.as_object().unwrap().iter();
-    let txn = rows.fold(Txn::new(), |txn, (key, text)| {
-        txn.put(SPACE, key.as_str(), text.to_string())
-    });
+    let txn =
+        rows.fold(Txn::new(), |txn, (key, text)| txn.put(SPACE, key.as_str(), text.to_string()));
     let sites = &stage.sites;
     sites.store.commit(txn).await.unwrap();
 
     let stored = |key: &str| &fixture[format!("sites/{key}")]["document"];
-    let (view, east) = (
-        sites.plans.show(7).await.unwrap(),
-        sites.show("east").await.unwrap(),
-    );
+    let (view, east) = (sites.plans.show(7).await.unwrap(), sites.show("east").await.unwrap());
     assert_eq!(&json!(view.plan), stored("plans/0000000007"));
     assert_eq!(&json!(view.forecast), stored("forecasts/0000000007"));
     assert_eq!(json!(east.evacuation), stored("state")["evacuation"]);
@@ -36,10 +32,7 @@ async fn the_documents_of_level_2_are_read_whole_and_their_plan_goes_on() {
         json!(sites.windows.show("night").await.unwrap().document.window),
         stored("windows/night")["window"]
     );
-    assert_eq!(
-        sites.credentials.show("db").await.unwrap().document.header,
-        "x-key"
-    );
+    assert_eq!(sites.credentials.show("db").await.unwrap().document.header, "x-key");
     assert_refused(sites.credentials.open("db").await, "another cluster key");
     Fence::claim(&sites.store).await.unwrap();
 
@@ -53,10 +46,7 @@ async fn the_documents_of_level_2_are_read_whole_and_their_plan_goes_on() {
 fn the_evidence_of_level_3_is_read_whole() {
     let fixture: Value = serde_json::from_str(include_str!("../../tests/level-3.json")).unwrap();
     let text = |key: &str| fixture[key].to_string().into_bytes();
-    assert_eq!(
-        json!(decode::<Plan>("", &text("plan")).unwrap()),
-        fixture["plan"]["document"]
-    );
+    assert_eq!(json!(decode::<Plan>("", &text("plan")).unwrap()), fixture["plan"]["document"]);
     assert_eq!(
         json!(decode::<Forecast>("", &text("forecast")).unwrap()),
         fixture["forecast"]["document"]

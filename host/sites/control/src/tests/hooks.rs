@@ -15,8 +15,7 @@ async fn server(statuses: &'static [u16]) -> (String, Requests) {
     let seen = requests.clone();
     let answer = move |headers: HeaderMap, body: String| async move {
         let (status, echo) = (statuses.get(seen.lock().len()), format!("{headers:?}"));
-        seen.lock()
-            .push((headers, serde_json::from_str(&body).unwrap()));
+        seen.lock().push((headers, serde_json::from_str(&body).unwrap()));
         match status {
             Some(status) => (StatusCode::from_u16(*status).unwrap(), echo),
             None => std::future::pending().await,
@@ -30,9 +29,7 @@ async fn server(statuses: &'static [u16]) -> (String, Requests) {
 
 async fn set_hook(stage: &Stage, fields: Value) -> Result<(), SitesError> {
     let mut hook = json!({"name": "promote", "when": "before", "phase": "data"});
-    hook.as_object_mut()
-        .unwrap()
-        .extend(fields.as_object().unwrap().clone());
+    hook.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
     stage.sites.hooks.set(parsed(hook), None).await.map(drop)
 }
 
@@ -40,24 +37,11 @@ async fn set_hook(stage: &Stage, fields: Value) -> Result<(), SitesError> {
 async fn a_call_is_repeated_with_its_key_and_a_growing_fence_and_its_secret_is_nowhere() {
     let (stage, (origin, requests)) = (Stage::new().await, server(&[503, 409, 200, 204]).await);
     let credential = json!({"name": "db", "origin": origin, "value": "Bearer hunter2"});
-    stage
-        .sites
-        .credentials
-        .set(parsed(credential), None)
-        .await
-        .unwrap();
+    stage.sites.credentials.set(parsed(credential), None).await.unwrap();
     let call = |url: &str| json!({"call": {"url": url, "credential": "db", "allow_private": true}});
-    assert_refused(
-        set_hook(&stage, call("https://other.example.test/")).await,
-        "is sent only to",
-    );
-    set_hook(&stage, call(&format!("{origin}/promote")))
-        .await
-        .unwrap();
-    assert_refused(
-        stage.sites.credentials.delete("db", None).await,
-        "the hook promote",
-    );
+    assert_refused(set_hook(&stage, call("https://other.example.test/")).await, "is sent only to");
+    set_hook(&stage, call(&format!("{origin}/promote"))).await.unwrap();
+    assert_refused(stage.sites.credentials.delete("db", None).await, "the hook promote");
 
     let id = stage.start(Evacuate).await;
     assert!(stage.ends(id, Failed).await.reason.unwrap().contains("409"));
@@ -72,37 +56,20 @@ async fn a_call_is_repeated_with_its_key_and_a_growing_fence_and_its_secret_is_n
     assert_eq!(header("authorization"), ["Bearer hunter2"; 4]);
     let keys = header("idempotency-key");
     assert!(keys[..3] == [keys[0]; 3] && keys[3] != keys[0]);
-    let fences = Vec::from_iter(
-        header("portolan-fence")
-            .iter()
-            .map(|it| it.parse::<u64>().unwrap()),
-    );
+    let fences =
+        Vec::from_iter(header("portolan-fence").iter().map(|it| it.parse::<u64>().unwrap()));
     assert!(fences[0] == fences[1] && fences[1] < fences[2] && fences[2] < fences[3]);
-    assert_eq!(
-        [&requests[2].1["direction"], &requests[3].1["direction"]],
-        ["evacuate", "return"]
-    );
-    let state = stage
-        .sites
-        .store
-        .member
-        .state(Consistency::Stale)
-        .await
-        .unwrap();
+    assert_eq!([&requests[2].1["direction"], &requests[3].1["direction"]], ["evacuate", "return"]);
+    let state = stage.sites.store.member.state(Consistency::Stale).await.unwrap();
     for (key, record) in state.range(Space::System, "sites/", "") {
-        assert!(
-            !String::from_utf8_lossy(&record.value).contains("hunter2"),
-            "{key}"
-        );
+        assert!(!String::from_utf8_lossy(&record.value).contains("hunter2"), "{key}");
     }
 }
 
 #[tokio::test]
 async fn a_call_that_is_not_allowed_stops_the_check_and_one_that_hangs_can_be_skipped() {
     let (stage, (url, requests)) = (Stage::new().await, server(&[]).await);
-    set_hook(&stage, json!({"call": {"url": url}}))
-        .await
-        .unwrap();
+    set_hook(&stage, json!({"call": {"url": url}})).await.unwrap();
     let at_once = stage.create("east", Evacuate, json!({"apply": true}));
     assert_refused(at_once.await, "allow_private");
     let id = stage.create("east", Evacuate, json!({})).await.unwrap();
@@ -118,14 +85,7 @@ async fn a_call_that_is_not_allowed_stops_the_check_and_one_that_hangs_can_be_sk
     .await
     .unwrap();
     let id = stage.start(Evacuate).await;
-    assert!(
-        stage
-            .ends(id, Failed)
-            .await
-            .reason
-            .unwrap()
-            .contains("no answer within 100 ms")
-    );
+    assert!(stage.ends(id, Failed).await.reason.unwrap().contains("no answer within 100 ms"));
     stage.act(id, Skip).await.unwrap();
     stage.ends(id, Done).await;
 }
@@ -144,17 +104,10 @@ async fn an_approval_counts_for_one_step_and_can_be_denied_or_expire() {
     }
     assert_refused(stage.act(earlier, Apply).await, "out of date");
     let id = stage.start(Evacuate).await;
-    let step = stage
-        .ends(id, AwaitingApproval)
-        .await
-        .current()
-        .map(|it| it.0);
+    let step = stage.ends(id, AwaitingApproval).await.current().map(|it| it.0);
     stage.sites.plans.act(id, Approve, step).await.unwrap();
     stage.ends(id, AwaitingApproval).await;
-    assert_refused(
-        stage.sites.plans.act(id, Approve, step).await,
-        "is not at step",
-    );
+    assert_refused(stage.sites.plans.act(id, Approve, step).await, "is not at step");
     assert_refused(stage.act(id, Resume).await, "not possible");
     stage.act(id, Reject).await.unwrap();
     assert_refused(stage.act(id, Approve).await, "state failed");
@@ -164,13 +117,8 @@ async fn an_approval_counts_for_one_step_and_can_be_denied_or_expire() {
     stage.act(id, Approve).await.unwrap();
     stage.ends(id, Done).await;
 
-    let expired = stage
-        .until(stage.start(Return).await, |it| it.state == Failed)
-        .await;
-    assert_eq!(
-        expired.reason.unwrap(),
-        "d has failed: nobody has approved it in time"
-    );
+    let expired = stage.until(stage.start(Return).await, |it| it.state == Failed).await;
+    assert_eq!(expired.reason.unwrap(), "d has failed: nobody has approved it in time");
 }
 
 #[tokio::test]
@@ -181,32 +129,14 @@ async fn a_wrong_hook_or_credential_names_its_field() {
         (json!({}), "call: give either"),
         (json!({"name": "a/b", "approval": "?"}), "name: "),
         (json!({"approval": "\u{1b}[2J"}), "approval: "),
-        (
-            json!({"approval": "?", "site": "eats"}),
-            "site: there is no site",
-        ),
+        (json!({"approval": "?", "site": "eats"}), "site: there is no site"),
         (json!({"call": {"url": "db.example.test:80"}}), "call.url: "),
-        (
-            json!({"call": {"url": "https://a:b@db.example.test"}}),
-            "call.url: has a user",
-        ),
-        (
-            json!({"call": {"url": url, "method": "TRACE"}}),
-            "call.method: ",
-        ),
+        (json!({"call": {"url": "https://a:b@db.example.test"}}), "call.url: has a user"),
+        (json!({"call": {"url": url, "method": "TRACE"}}), "call.method: "),
         (json!({"call": {"url": url, "body": "{"}}), "call.body: "),
-        (
-            json!({"call": {"url": url, "attempts": 0}}),
-            "call.attempts: ",
-        ),
-        (
-            json!({"call": {"url": url, "credential": "none"}}),
-            "call.credential: there is no",
-        ),
-        (
-            json!({"call": {"url": url}, "timeout_ms": u64::MAX}),
-            "timeout_ms: ",
-        ),
+        (json!({"call": {"url": url, "attempts": 0}}), "call.attempts: "),
+        (json!({"call": {"url": url, "credential": "none"}}), "call.credential: there is no"),
+        (json!({"call": {"url": url}, "timeout_ms": u64::MAX}), "timeout_ms: "),
     ] {
         assert_refused(set_hook(&stage, hook).await, message);
     }
@@ -217,9 +147,6 @@ async fn a_wrong_hook_or_credential_names_its_field() {
     ] {
         let mut credential = json!({"name": "db", "origin": url, "value": "secret"});
         credential[field] = value.into();
-        assert_refused(
-            parsed::<Credential>(credential).check(),
-            &format!("{field}: "),
-        );
+        assert_refused(parsed::<Credential>(credential).check(), &format!("{field}: "));
     }
 }

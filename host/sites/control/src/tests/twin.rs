@@ -43,16 +43,9 @@ impl Traffic for Twin {
         _: &DataForecast,
         _: Effort,
     ) -> Result<TrafficForecast, SitesError> {
-        let risks = if scenario.site == "east" {
-            self.risks.lock().clone()
-        } else {
-            vec![]
-        };
+        let risks = if scenario.site == "east" { self.risks.lock().clone() } else { vec![] };
         Ok(TrafficForecast {
-            lines: vec![LineMove {
-                line: "CT".into(),
-                ..Default::default()
-            }],
+            lines: vec![LineMove { line: "CT".into(), ..Default::default() }],
             risks,
             ..Default::default()
         })
@@ -75,9 +68,7 @@ impl Traffic for Twin {
     }
 
     async fn move_lines(&self, scenario: &Scenario) -> Result<(), SitesError> {
-        self.moves
-            .lock()
-            .push(format!("lines: {}", scenario.change));
+        self.moves.lock().push(format!("lines: {}", scenario.change));
         Ok(())
     }
 
@@ -86,10 +77,7 @@ impl Traffic for Twin {
     }
 
     async fn differences(&self, expected: &[LineMove]) -> Result<Vec<String>, SitesError> {
-        Ok(expected
-            .iter()
-            .map(|it| format!("{} differs", it.line))
-            .collect())
+        Ok(expected.iter().map(|it| format!("{} differs", it.line)).collect())
     }
 
     async fn followers(&self) -> Result<BTreeMap<ClusterName, Followers>, SitesError> {
@@ -128,28 +116,18 @@ impl Data for Twin {
     }
 
     async fn move_masters(&self, scenario: &Scenario, _: bool, _: &CancellationToken) -> Handovers {
-        if let Some(obstacle) = self
-            .obstacle
-            .lock()
-            .filter(|_| scenario.change != SiteChange::Return)
+        if let Some(obstacle) =
+            self.obstacle.lock().filter(|_| scenario.change != SiteChange::Return)
         {
-            return Handovers {
-                stalls: vec![],
-                errors: vec![obstacle()],
-            };
+            return Handovers { stalls: vec![], errors: vec![obstacle()] };
         }
-        self.moves
-            .lock()
-            .push(format!("masters: {}", scenario.change));
+        self.moves.lock().push(format!("masters: {}", scenario.change));
         let stalls = [(0, 40), (1, 70), (2, 10)].map(|(shard, duration_ms)| Stall {
             cluster: "ns/c".into(),
             shard,
             duration_ms,
         });
-        Handovers {
-            stalls: stalls.into(),
-            errors: vec![],
-        }
+        Handovers { stalls: stalls.into(), errors: vec![] }
     }
 
     async fn verify(&self, _: &Scenario, _: bool) -> Result<(), SitesError> {

@@ -11,26 +11,16 @@ use crate::store::SPACE;
 fn window(fields: Value) -> Window {
     let mut window =
         json!({"name": "night", "site": "east", "action": "drill", "time_zone": "Europe/Berlin"});
-    window
-        .as_object_mut()
-        .unwrap()
-        .extend(fields.as_object().unwrap().clone());
+    window.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
     parsed(window)
 }
 
 /// Stores a window as if it had been set long ago, and had become due so many seconds ago.
 async fn due(stage: &Stage, ago_s: i64, fields: Value) {
     let at = DateTime::from_timestamp(now_ms() as i64 / 1_000 - ago_s, 0).unwrap();
-    let window = Window {
-        at: Some(at.naive_utc().to_string()),
-        time_zone: "UTC".into(),
-        ..window(fields)
-    };
-    let scheduled = ScheduledWindow {
-        window,
-        after_ms: 0,
-        last_plan: None,
-    };
+    let window =
+        Window { at: Some(at.naive_utc().to_string()), time_zone: "UTC".into(), ..window(fields) };
+    let scheduled = ScheduledWindow { window, after_ms: 0, last_plan: None };
     let txn = Txn::new().put(SPACE, ScheduledWindow::key("night"), encode(&scheduled));
     stage.sites.store.commit(txn).await.unwrap();
 }
@@ -66,36 +56,15 @@ async fn a_drill_that_fails_returns_its_site_at_once_and_is_reported() {
 async fn a_window_neither_opens_hours_late_nor_returns_what_an_operator_has_taken_out() {
     let stage = Stage::new().await;
     due(&stage, 7_200, json!({})).await;
-    assert!(
-        stage
-            .ends(1, Refused)
-            .await
-            .reason
-            .unwrap()
-            .contains("no leader")
-    );
-    let drain = stage.create(
-        "east",
-        Direction::Evacuate,
-        json!({"apply": true, "traffic_only": true}),
-    );
+    assert!(stage.ends(1, Refused).await.reason.unwrap().contains("no leader"));
+    let drain =
+        stage.create("east", Direction::Evacuate, json!({"apply": true, "traffic_only": true}));
     stage.ends(drain.await.unwrap(), Done).await;
     due(&stage, 0, json!({})).await;
-    assert!(
-        stage
-            .ends(3, Refused)
-            .await
-            .reason
-            .unwrap()
-            .contains("already")
-    );
+    assert!(stage.ends(3, Refused).await.reason.unwrap().contains("already"));
     assert_eq!(stage.twin.moves(), ["lines: drain"]);
     assert_refused(
-        stage
-            .sites
-            .windows
-            .set(window(json!({"at": "2020-01-01 00:00"})), None)
-            .await,
+        stage.sites.windows.set(window(json!({"at": "2020-01-01 00:00"})), None).await,
         "has passed",
     );
 }
@@ -104,20 +73,14 @@ async fn a_window_neither_opens_hours_late_nor_returns_what_an_operator_has_take
 fn a_daily_window_opens_once_on_the_days_when_clocks_change() {
     let daily = window(json!({"cron": "30 2 * * *"}));
     let ms = |utc: &str| {
-        DateTime::parse_from_rfc3339(&format!("2031-{utc}:00Z"))
-            .unwrap()
-            .timestamp_millis() as u64
+        DateTime::parse_from_rfc3339(&format!("2031-{utc}:00Z")).unwrap().timestamp_millis() as u64
     };
     for openings in [
         ["03-29T01:30", "03-30T01:00", "03-31T00:30"],
         ["10-25T00:30", "10-26T00:30", "10-27T01:30"],
     ] {
         for pair in openings.windows(2) {
-            assert_eq!(
-                daily.next_after(ms(pair[0]) + 7).unwrap(),
-                Some(ms(pair[1])),
-                "{pair:?}"
-            );
+            assert_eq!(daily.next_after(ms(pair[0]) + 7).unwrap(), Some(ms(pair[1])), "{pair:?}");
         }
     }
     // Within the hour that comes twice.
@@ -130,22 +93,13 @@ fn a_wrong_window_names_its_field() {
         (json!({}), "at: give either"),
         (json!({"at": "tomorrow"}), "at: is not a date"),
         (json!({"at": "2031-03-30 02:30"}), "skip this time"),
-        (
-            json!({"at": "2031-03-09 02:00", "time_zone": "Beijing"}),
-            "time_zone: ",
-        ),
+        (json!({"at": "2031-03-09 02:00", "time_zone": "Beijing"}), "time_zone: "),
         (json!({"cron": "* * * * * *"}), "five fields"),
         (json!({"cron": "0 25 * * *"}), "cron: "),
         (json!({"cron": "*/0 2 * * *"}), "cron: "),
         (json!({"cron": "0 2 30 2 *"}), "no day that exists"),
-        (
-            json!({"cron": "0 2 * * SUN", "action": "drain"}),
-            "has to close",
-        ),
-        (
-            json!({"cron": "0 2 * * SUN", "to": "East"}),
-            "to: is the site itself",
-        ),
+        (json!({"cron": "0 2 * * SUN", "action": "drain"}), "has to close"),
+        (json!({"cron": "0 2 * * SUN", "to": "East"}), "to: is the site itself"),
     ] {
         assert_refused(window(fields).check(), message);
     }

@@ -59,9 +59,7 @@ async fn sites_by_type(
         let own = all.filter(|(line, family, _)| {
             line.as_str() == moved.line && family.record_type() == rtype
         });
-        own.flat_map(|(_, _, owner)| &owner.sites)
-            .map(ToString::to_string)
-            .collect()
+        own.flat_map(|(_, _, owner)| &owner.sites).map(ToString::to_string).collect()
     };
     moved.types.iter().map(sites).collect()
 }

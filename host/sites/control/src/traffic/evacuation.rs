@@ -22,10 +22,7 @@ pub(crate) fn document(snapshot: &SteeringSnapshot, scenario: &Scenario) -> Opti
         SiteChange::Loss => None,
         SiteChange::Return => {
             let own = current.filter(|it| is_same_site(it.site.as_str(), &scenario.site))?;
-            Some(EvacuatedSite {
-                has_returned: true,
-                ..own.clone()
-            })
+            Some(EvacuatedSite { has_returned: true, ..own.clone() })
         }
         SiteChange::Evacuation | SiteChange::Drain => {
             let after = EvacuatedSite {
@@ -45,9 +42,7 @@ pub(crate) async fn move_lines(
     if let Some(revision) = until_settled(|| store_document(&steering.store, scenario)).await? {
         steering.store.snapshots.at(revision).await;
     }
-    settled(steering, &scenario.site, Instant::now() + PATIENCE)
-        .await
-        .map(drop)
+    settled(steering, &scenario.site, Instant::now() + PATIENCE).await.map(drop)
 }
 
 async fn store_document(
@@ -71,20 +66,12 @@ async fn store_document(
         (false, Some(to)) => format!("the site {site} is evacuated to {to}"),
         (false, None) => format!("the site {site} is evacuated"),
     };
-    let read = snapshot
-        .evacuation
-        .get("")
-        .map_or(Revision::ZERO, |it| it.modified);
+    let read = snapshot.evacuation.get("").map_or(Revision::ZERO, |it| it.modified);
     let mut txn = put_if(keys::EVACUATION.to_owned(), read, &after);
     if let Some(stored) = snapshot.sites.get(&scenario.site.to_ascii_lowercase()) {
         txn = txn.guard(Space::Steering, keys::site(site), stored.modified);
     }
-    Ok(Some(
-        store
-            .events()
-            .commit(txn, &[(EventKind::Site, text)])
-            .await?,
-    ))
+    Ok(Some(store.events().commit(txn, &[(EventKind::Site, text)]).await?))
 }
 
 async fn readable(store: &SteeringStore) -> Result<SteeringSnapshot, SteeringError> {
@@ -127,10 +114,8 @@ fn first_unsettled<'a>(
     site: &str,
 ) -> Option<&'a Service> {
     let (sites, addresses) = (snapshot.all_sites(), snapshot.addresses());
-    let (health, advices) = (
-        SnapshotHealth::new(snapshot, &addresses, now_ms()),
-        steering.policies.advices(),
-    );
+    let (health, advices) =
+        (SnapshotHealth::new(snapshot, &addresses, now_ms()), steering.policies.advices());
     // The evaluator stores the last services last.
     snapshot.owners.iter().rev().find_map(|(name, before)| {
         let service = &snapshot.services.get(name)?.document;

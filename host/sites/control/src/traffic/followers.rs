@@ -44,10 +44,7 @@ fn all(snapshot: &SteeringSnapshot) -> AllFollowers {
     let mut services: BTreeMap<ClusterName, Vec<&Service>> = BTreeMap::new();
     for service in snapshot.services.values().map(|it| &it.document) {
         if let Some(cluster) = &service.follow {
-            services
-                .entry(cluster.to_string())
-                .or_default()
-                .push(service);
+            services.entry(cluster.to_string()).or_default().push(service);
         }
     }
     let (sites, addresses) = (snapshot.all_sites(), snapshot.addresses());
@@ -105,13 +102,11 @@ fn of_cluster(services: &[&Service], sites: &[Site], view: &SnapshotHealth<'_>) 
 /// The health of a service at a site, in the better of its families.
 fn health_at(service: &Service, site: &Site, view: &SnapshotHealth<'_>) -> Health {
     let families = service.types.iter().map(|it| it.family());
-    let each = families
-        .filter(|it| view.has_address(site, *it))
-        .map(|family| match site.intent {
-            Intent::ForcedUp => Health::Up,
-            Intent::ForcedDown => Health::Down,
-            Intent::Auto | Intent::Draining => view.health(service, site, family),
-        });
+    let each = families.filter(|it| view.has_address(site, *it)).map(|family| match site.intent {
+        Intent::ForcedUp => Health::Up,
+        Intent::ForcedDown => Health::Down,
+        Intent::Auto | Intent::Draining => view.health(service, site, family),
+    });
     each.min().unwrap_or(Health::Unknown)
 }
 
@@ -134,20 +129,12 @@ async fn store_batch(
     sites: &DataSites,
 ) -> Result<Option<Revision>, SteeringError> {
     let (snapshot, mut txn, mut count) = (store.snapshot(), Txn::new(), 0);
-    let gone = snapshot
-        .masters
-        .keys()
-        .filter(|it| !sites.contains_key(*it));
+    let gone = snapshot.masters.keys().filter(|it| !sites.contains_key(*it));
     for cluster in Vec::from_iter(sites.keys().chain(gone)) {
         let key = keys::masters(cluster);
-        let stored = store
-            .load_or_copy(&key, snapshot.masters.get(cluster), Stale)
-            .await?;
+        let stored = store.load_or_copy(&key, snapshot.masters.get(cluster), Stale).await?;
         let before = stored.as_ref().map(|it| &it.document);
-        txn = match sites
-            .get(cluster)
-            .map(|now| MasterSites::moved(before, now, now_ms()))
-        {
+        txn = match sites.get(cluster).map(|now| MasterSites::moved(before, now, now_ms())) {
             Some(Some(after)) => txn.put_if(Space::Steering, &key, revision_of(&stored), &after),
             None if before.is_some() => txn
                 .guard(Space::Steering, key.as_str(), revision_of(&stored))
@@ -159,9 +146,5 @@ async fn store_batch(
             break;
         }
     }
-    Ok(if count == 0 {
-        None
-    } else {
-        Some(store.commit(txn).await?)
-    })
+    Ok(if count == 0 { None } else { Some(store.commit(txn).await?) })
 }

@@ -39,10 +39,7 @@ pub(crate) struct TrafficForecaster {
 
 impl TrafficForecaster {
     pub(crate) fn new(steering: Arc<Steering>) -> Self {
-        Self {
-            steering,
-            last: Mutex::default(),
-        }
+        Self { steering, last: Mutex::default() }
     }
 
     pub(crate) async fn forecast(
@@ -55,15 +52,8 @@ impl TrafficForecaster {
         let steering = &*self.steering;
         let snapshot = steering.store.current_snapshot().await?;
         if let Err(error) = snapshot.check_readable() {
-            let risks = vec![Risk::new(
-                RiskKind::Unknown,
-                &scenario.site,
-                error.to_string(),
-            )];
-            return Ok(TrafficForecast {
-                risks,
-                ..TrafficForecast::default()
-            });
+            let risks = vec![Risk::new(RiskKind::Unknown, &scenario.site, error.to_string())];
+            return Ok(TrafficForecast { risks, ..TrafficForecast::default() });
         }
         let providers = Providers::load(steering, &snapshot).await?;
         let assumed = Assumptions {
@@ -90,12 +80,12 @@ impl TrafficForecaster {
             {
                 published.extend(service.cluster());
                 let nodes = steering.planner.clusters.placement(target).await;
-                NodeService {
-                    service,
-                    target,
-                    nodes,
-                }
-                .forecast(scenario, quorum, data, &mut outcome);
+                NodeService { service, target, nodes }.forecast(
+                    scenario,
+                    quorum,
+                    data,
+                    &mut outcome,
+                );
             }
         }
         let (site, change) = (scenario.site.as_str(), scenario.change);
@@ -103,19 +93,13 @@ impl TrafficForecaster {
         let lines = providers
             .line_moves(&outcome, (change != SiteChange::Return).then_some(&values))
             .await?;
-        let mut evidence = Evidence {
-            needs: spares::needs(&snapshot, &lines),
-            ..Evidence::default()
-        };
+        let mut evidence =
+            Evidence { needs: spares::needs(&snapshot, &lines), ..Evidence::default() };
         let mut risks = providers.risks(&outcome, scenario, &mut evidence).await?;
         risks.append(&mut outcome.risks);
         if change == SiteChange::Loss {
-            evidence
-                .decided
-                .extend(providers.name_servers(&quorum.lost, effort).await?);
-            evidence
-                .decided
-                .extend(objectives::dependencies(&snapshot, &lines, &data.masters));
+            evidence.decided.extend(providers.name_servers(&quorum.lost, effort).await?);
+            evidence.decided.extend(objectives::dependencies(&snapshot, &lines, &data.masters));
             let detection_ms = lines.iter().map(|it| it.detection_ms).max();
             if let Some(ms) =
                 detection_ms.filter(|_| risks.iter().all(|it| it.kind != RiskKind::Undetected))
@@ -133,9 +117,7 @@ impl TrafficForecaster {
             .site(site)
             .filter(|_| matches!(change, SiteChange::Loss | SiteChange::Evacuation))
         {
-            evidence
-                .decided
-                .extend(records::dependencies(steering, site, &values).await?);
+            evidence.decided.extend(records::dependencies(steering, site, &values).await?);
         }
         if !lines.is_empty() {
             evidence.unknowable.extend([
@@ -143,12 +125,7 @@ impl TrafficForecaster {
                 "whether resolvers and clients honour the TTL, and which records exist outside of Portolan".to_owned(),
             ]);
         }
-        Ok(TrafficForecast {
-            published,
-            lines,
-            risks,
-            evidence,
-        })
+        Ok(TrafficForecast { published, lines, risks, evidence })
     }
 
     async fn of_lines(
@@ -193,40 +170,22 @@ impl NodeService<'_> {
         let cluster = format!("{}/{}", target.namespace, target.cluster);
         let moves = Vec::from_iter(data.masters.iter().filter(|it| it.cluster == cluster));
         let (changed, obstacle) = match quorum.is_kept {
-            true => (
-                nodes::after(&self.nodes, scenario, &moves),
-                Obstacle::NoNode,
-            ),
+            true => (nodes::after(&self.nodes, scenario, &moves), Obstacle::NoNode),
             false => (self.nodes.clone(), Obstacle::NoQuorum),
         };
         let [before, after] = [&self.nodes, &changed].map(|it| nodes::answered(it, target.role));
-        let lines = service
-            .lines
-            .clone()
-            .unwrap_or_else(|| [LineCode::default_line()].into());
+        let lines = service.lines.clone().unwrap_or_else(|| [LineCode::default_line()].into());
         if scenario.change != SiteChange::Return
             && after.iter().any(|it| nodes::stands_at(it, &scenario.site))
         {
-            outcome
-                .risks
-                .push(obstacle.risk(service, &scenario.site, lines.iter()));
+            outcome.risks.push(obstacle.risk(service, &scenario.site, lines.iter()));
         }
-        if before
-            .iter()
-            .map(|it| &it.addr)
-            .eq(after.iter().map(|it| &it.addr))
-        {
+        if before.iter().map(|it| &it.addr).eq(after.iter().map(|it| &it.addr)) {
             return;
         }
-        let in_use = after
-            .iter()
-            .filter_map(|it| it.addr.parse::<SocketAddr>().ok());
+        let in_use = after.iter().filter_map(|it| it.addr.parse::<SocketAddr>().ok());
         let in_use = Vec::from_iter(in_use.map(|it| Family::of(it.ip())));
-        let families = service
-            .types
-            .iter()
-            .map(|it| it.family())
-            .filter(|it| in_use.contains(it));
+        let families = service.types.iter().map(|it| it.family()).filter(|it| in_use.contains(it));
         for line in lines {
             let kind = MoveKind {
                 zone: service.zone.clone(),

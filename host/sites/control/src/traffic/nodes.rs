@@ -14,18 +14,10 @@ pub(crate) fn stands_at(node: &PlacedNode, site: &str) -> bool {
 pub(crate) fn answered(nodes: &[PlacedNode], role: NodeRole) -> Vec<&PlacedNode> {
     let is_read =
         move |it: &PlacedNode| role == NodeRole::Replica && it.is_readable && !it.is_drained;
-    let each = nodes
-        .chunk_by(|one, other| one.shard == other.shard)
-        .flat_map(|shard| {
-            let has_readers = shard.iter().any(is_read);
-            shard.iter().filter(move |it| {
-                if has_readers {
-                    is_read(it)
-                } else {
-                    it.is_master
-                }
-            })
-        });
+    let each = nodes.chunk_by(|one, other| one.shard == other.shard).flat_map(|shard| {
+        let has_readers = shard.iter().any(is_read);
+        shard.iter().filter(move |it| if has_readers { is_read(it) } else { it.is_master })
+    });
     each.collect()
 }
 

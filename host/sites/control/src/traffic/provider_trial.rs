@@ -61,10 +61,7 @@ pub(crate) async fn run(
         Ok(Err(ProviderError::Throttled { .. })) => return no_room(),
         Ok(Err(error)) => return fails(error.to_string()),
         Err(_) => {
-            return fails(format!(
-                "it does not answer within {} s",
-                WITHIN.0.as_secs()
-            ));
+            return fails(format!("it does not answer within {} s", WITHIN.0.as_secs()));
         }
     }
     let id = steering.member().id();
@@ -100,9 +97,7 @@ async fn connect(
         return Ok(None);
     };
     let stored = steering.store.load_binding(&name, Stale).await?;
-    stored
-        .map(|it| steering.connections.connect(&name, &it))
-        .transpose()
+    stored.map(|it| steering.connections.connect(&name, &it)).transpose()
 }
 
 /// Creates the record, unless a trial that was cut off has left it, and deletes it.
@@ -119,29 +114,14 @@ async fn write(
     };
     let apply = async |before, after| {
         provider.wait_to_write(1).await?;
-        let change = Change {
-            key: key.clone(),
-            before,
-            after,
-        };
+        let change = Change { key: key.clone(), before, after };
         provider.apply(zone, &[change]).await?.pop().transpose()
     };
     let values = vec![RecordValue::plain("\"portolan\"".to_owned())];
-    apply(
-        None,
-        Some(RecordSet::desired(
-            key.clone(),
-            RecordData { ttl: TTL, values },
-        )),
-    )
-    .await?;
-    let mut read = provider
-        .observe(zone, &Scope::Names([name.clone()].into()))
-        .await?;
+    apply(None, Some(RecordSet::desired(key.clone(), RecordData { ttl: TTL, values }))).await?;
+    let mut read = provider.observe(zone, &Scope::Names([name.clone()].into())).await?;
     match apply(read.sets.remove(&key), None).await? {
         Some(Outcome::Applied) => Ok(()),
-        _ => Err(ProviderError::Transient(
-            "it does not show what it was sent".to_owned(),
-        )),
+        _ => Err(ProviderError::Transient("it does not show what it was sent".to_owned())),
     }
 }

@@ -38,10 +38,7 @@ impl SiteTraffic {
 impl Traffic for SiteTraffic {
     async fn sites(&self) -> Result<Vec<TrafficSite>, SitesError> {
         let snapshot = self.steering.store.current_snapshot().await;
-        Ok(sites::all(
-            &snapshot.map_err(sites_error)?,
-            self.steering.member().addresses(),
-        ))
+        Ok(sites::all(&snapshot.map_err(sites_error)?, self.steering.member().addresses()))
     }
 
     async fn addresses(&self) -> Result<AddressBook, SitesError> {
@@ -52,14 +49,7 @@ impl Traffic for SiteTraffic {
     async fn try_out(&self, trials: &[&Trial], effort: Effort) -> Vec<Finding> {
         match trials {
             [] => Vec::new(),
-            [
-                Trial::Provider {
-                    binding,
-                    zone,
-                    name,
-                    ..
-                },
-            ] => {
+            [Trial::Provider { binding, zone, name, .. }] => {
                 vec![
                     Box::pin(provider_trial::run(
                         &self.steering,
@@ -71,13 +61,7 @@ impl Traffic for SiteTraffic {
             }
             checks => {
                 let snapshot = self.steering.store.current_snapshot().await;
-                spares::try_out(
-                    &self.steering,
-                    &snapshot.unwrap_or_default(),
-                    checks,
-                    effort,
-                )
-                .await
+                spares::try_out(&self.steering, &snapshot.unwrap_or_default(), checks, effort).await
             }
         }
     }
@@ -88,9 +72,7 @@ impl Traffic for SiteTraffic {
     }
 
     async fn lingering(&self, site: &str) -> Result<Duration, SitesError> {
-        verify::lingering(&self.steering, site)
-            .await
-            .map_err(sites_error)
+        verify::lingering(&self.steering, site).await.map_err(sites_error)
     }
 
     async fn forecast(
@@ -105,9 +87,7 @@ impl Traffic for SiteTraffic {
     }
 
     async fn move_lines(&self, scenario: &Scenario) -> Result<(), SitesError> {
-        evacuation::move_lines(&self.steering, scenario)
-            .await
-            .map_err(sites_error)
+        evacuation::move_lines(&self.steering, scenario).await.map_err(sites_error)
     }
 
     async fn verify(
@@ -116,28 +96,19 @@ impl Traffic for SiteTraffic {
         services: Services,
         force: bool,
     ) -> Result<Duration, SitesError> {
-        verify::verify(&self.steering, scenario, services, force)
-            .await
-            .map_err(sites_error)
+        verify::verify(&self.steering, scenario, services, force).await.map_err(sites_error)
     }
 
     async fn differences(&self, expected: &[LineMove]) -> Result<Vec<String>, SitesError> {
-        differences::find(&self.steering, expected)
-            .await
-            .map_err(sites_error)
+        differences::find(&self.steering, expected).await.map_err(sites_error)
     }
 
     async fn followers(&self) -> Result<BTreeMap<ClusterName, Followers>, SitesError> {
-        self.followers
-            .get(&self.steering.store)
-            .await
-            .map_err(sites_error)
+        self.followers.get(&self.steering.store).await.map_err(sites_error)
     }
 
     async fn follow(&self, sites: &DataSites) -> Result<(), SitesError> {
-        followers::store_masters(&self.steering, sites)
-            .await
-            .map_err(sites_error)
+        followers::store_masters(&self.steering, sites).await.map_err(sites_error)
     }
 }
 

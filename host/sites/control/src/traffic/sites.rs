@@ -28,17 +28,10 @@ impl PlaceValues {
     pub(crate) fn of(snapshot: &SteeringSnapshot, code: &str) -> Self {
         let [mut here, mut elsewhere] = [(); 2].map(|()| BTreeSet::new());
         for site in snapshot.sites.values().map(|it| &it.document) {
-            let values = if is_same_site(site.code.as_str(), code) {
-                &mut here
-            } else {
-                &mut elsewhere
-            };
+            let values =
+                if is_same_site(site.code.as_str(), code) { &mut here } else { &mut elsewhere };
             values.extend(
-                snapshot
-                    .addresses_at([site])
-                    .into_values()
-                    .flatten()
-                    .map(|it| it.to_string()),
+                snapshot.addresses_at([site]).into_values().flatten().map(|it| it.to_string()),
             );
             values.extend(site.host.as_ref().map(|it| it.name.to_string()));
         }
@@ -76,19 +69,10 @@ pub(crate) fn all(
 ) -> Vec<TrafficSite> {
     let named =
         |site: &Site| BTreeSet::from_iter(site.other_members.iter().copied().chain(site.member));
-    members.retain(|id, _| {
-        snapshot
-            .sites
-            .values()
-            .all(|it| !named(&it.document).contains(id))
-    });
+    members.retain(|id, _| snapshot.sites.values().all(|it| !named(&it.document).contains(id)));
     let book = address_book(snapshot);
     let mut served: BTreeMap<&SiteCode, BTreeMap<&LineCode, usize>> = BTreeMap::new();
-    for (line, families) in snapshot
-        .owners
-        .values()
-        .flat_map(|it| it.document.lines.iter())
-    {
+    for (line, families) in snapshot.owners.values().flat_map(|it| it.document.lines.iter()) {
         let mut codes = Vec::from_iter(families.values().flat_map(|owner| &owner.sites));
         codes.sort();
         codes.dedup();
@@ -100,9 +84,7 @@ pub(crate) fn all(
     let health = SnapshotHealth::new(snapshot, &addresses, now_ms());
     let sites = snapshot.sites.values().map(|it| &it.document).map(|site| {
         let lines = served.remove(&site.code).into_iter().flatten();
-        let found = members
-            .iter()
-            .filter(|(_, address)| book.is_at(address, site.code.as_str()));
+        let found = members.iter().filter(|(_, address)| book.is_at(address, site.code.as_str()));
         TrafficSite {
             name: site.code.to_string(),
             is_healthy: match site.intent {
@@ -111,10 +93,7 @@ pub(crate) fn all(
             },
             members: found.map(|(id, _)| *id).chain(named(site)).collect(),
             lines: lines
-                .map(|(line, services)| ServedLine {
-                    line: line.to_string(),
-                    services,
-                })
+                .map(|(line, services)| ServedLine { line: line.to_string(), services })
                 .collect(),
         }
     });

@@ -23,10 +23,7 @@ pub(crate) fn needs(snapshot: &SteeringSnapshot, moves: &[LineMove]) -> Vec<Need
     let (mut needs, mut known) = (Vec::new(), BTreeSet::new());
     let mut checked: BTreeMap<TargetId, (&Site, Target)> = BTreeMap::new();
     for moved in moves {
-        let all = moved
-            .services
-            .iter()
-            .filter_map(|it| Some(&snapshot.services.get(it)?.document));
+        let all = moved.services.iter().filter_map(|it| Some(&snapshot.services.get(it)?.document));
         let services =
             Vec::from_iter(all.filter(|it| matches!(it.target, portolan_lines::Target::Sites(_))));
         let families = Family::ALL
@@ -39,13 +36,10 @@ pub(crate) fn needs(snapshot: &SteeringSnapshot, moves: &[LineMove]) -> Vec<Need
             let plain = services.iter().find(|it| !is_checked(it));
             for service in services.iter().filter(|it| is_checked(it)).chain(plain) {
                 for address in served(&health, service, site, family) {
-                    let own = site
-                        .check
-                        .as_ref()
-                        .and_then(|_| targets::of_site_at(site, Some(address)));
+                    let own =
+                        site.check.as_ref().and_then(|_| targets::of_site_at(site, Some(address)));
                     let all = Vec::from_iter(
-                        own.into_iter()
-                            .chain(targets::of_service_at(service, site, address)),
+                        own.into_iter().chain(targets::of_service_at(service, site, address)),
                     );
                     if all.is_empty() && known.insert((&site.code, address)) {
                         needs.push(unchecked(snapshot, moved, site, address));
@@ -84,11 +78,8 @@ fn served(
 fn unchecked(snapshot: &SteeringSnapshot, moved: &LineMove, site: &Site, address: IpAddr) -> Need {
     let checks_its_clients_address =
         |it: &&Site| it.check.is_some() && it.check_address.is_none() && it.host.is_none();
-    let like = moved
-        .from
-        .iter()
-        .filter_map(|it| snapshot.site(it))
-        .find(checks_its_clients_address);
+    let like =
+        moved.from.iter().filter_map(|it| snapshot.site(it)).find(checks_its_clients_address);
     Need {
         kind: DependencyKind::Spare,
         subject: site.code.to_string(),
@@ -96,9 +87,7 @@ fn unchecked(snapshot: &SteeringSnapshot, moved: &LineMove, site: &Site, address
         trial: Trial::Unchecked {
             site: site.code.to_string(),
             address,
-            like: like
-                .filter(|_| site.host.is_none())
-                .map(|it| it.code.to_string()),
+            like: like.filter(|_| site.host.is_none()).map(|it| it.code.to_string()),
         },
     }
 }
@@ -119,11 +108,7 @@ pub(crate) async fn try_out(
     };
     let due = trials.iter().enumerate().filter(|(_, it)| is_due(it));
     let due = Vec::from_iter(due.take(CHECKS_AT_ONCE));
-    let all = &if due.is_empty() {
-        BTreeMap::new()
-    } else {
-        snapshot.purposes()
-    };
+    let all = &if due.is_empty() { BTreeMap::new() } else { snapshot.purposes() };
     let tried = due.into_iter().map(|(index, trial)| async move {
         let finding = match trial {
             Trial::Check(id) => run(steering, &all.get(&TargetId(id.clone()))?.0).await,
@@ -136,11 +121,8 @@ pub(crate) async fn try_out(
         };
         Some((index, finding))
     });
-    let mut tried: HashMap<_, _> = join_all(Vec::from_iter(tried))
-        .await
-        .into_iter()
-        .flatten()
-        .collect();
+    let mut tried: HashMap<_, _> =
+        join_all(Vec::from_iter(tried)).await.into_iter().flatten().collect();
     let earlier = |trial: &Trial| match trial {
         Trial::Check(id) => match last(id) {
             Some(Ok(at_ms)) => Finding::proven().aged(now_ms().saturating_sub(at_ms)),

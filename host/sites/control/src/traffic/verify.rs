@@ -30,16 +30,8 @@ pub(crate) async fn verify(
 ) -> Result<Duration, SteeringError> {
     let deadline = Instant::now() + PATIENCE;
     let snapshot = &settled(steering, &scenario.site, deadline).await?;
-    let without_lines = &Providers::load(steering, snapshot)
-        .await?
-        .zones_without_lines();
-    let selection = Selection {
-        snapshot,
-        scenario,
-        services,
-        force,
-        without_lines,
-    };
+    let without_lines = &Providers::load(steering, snapshot).await?.zones_without_lines();
+    let selection = Selection { snapshot, scenario, services, force, without_lines };
     let written = match (scenario.change, services) {
         (SiteChange::Return, _) | (_, Services::Following) => BTreeSet::new(),
         _ => still_written(steering, &PlaceValues::of(snapshot, &scenario.site)).await?,
@@ -50,9 +42,7 @@ pub(crate) async fn verify(
         !written.is_empty()
             && service.domain().is_ok_and(|it| written.contains(&it))
             && !owners.is_some_and(|it| {
-                it.document
-                    .each()
-                    .any(|(_, _, owner)| is_at(owner, &scenario.site))
+                it.document.each().any(|(_, _, owner)| is_at(owner, &scenario.site))
             })
     };
     let mut zones: BTreeMap<&ZoneName, BTreeSet<DomainName>> = BTreeMap::new();
@@ -62,27 +52,17 @@ pub(crate) async fn verify(
             Target::Cluster(_) if services == Services::Independent => false,
             Target::Cluster(target) => {
                 let all = steering.planner.clusters.placement(target).await;
-                all.iter()
-                    .any(|node| nodes::stands_at(node, &scenario.site))
+                all.iter().any(|node| nodes::stands_at(node, &scenario.site))
             }
         };
         if is_touched {
-            zones
-                .entry(&service.zone)
-                .or_default()
-                .extend(service.domain());
+            zones.entry(&service.zone).or_default().extend(service.domain());
         }
     }
-    let copies = steering
-        .store
-        .copies(Stale)
-        .await?
-        .select(zones.keys().copied(), None);
-    let each = copies.iter().map(|it| {
-        steering
-            .verifier
-            .confirm(&it.copy, &zones[&it.copy.zone], force, deadline)
-    });
+    let copies = steering.store.copies(Stale).await?.select(zones.keys().copied(), None);
+    let each = copies
+        .iter()
+        .map(|it| steering.verifier.confirm(&it.copy, &zones[&it.copy.zone], force, deadline));
     let mut ttls = stream::iter(Vec::from_iter(each)).buffer_unordered(COPIES_AT_ONCE);
     let mut longest = Duration::ZERO;
     while let Some(ttl) = ttls.next().await {
@@ -104,9 +84,7 @@ async fn still_written(
             for (key, set) in owned.at(&origin) {
                 let mut written = set.last.iter().flat_map(|it| &it.values);
                 names.extend(
-                    written
-                        .any(|it| it.enabled && values.is_here(&it.content))
-                        .then_some(key.name),
+                    written.any(|it| it.enabled && values.is_here(&it.content)).then_some(key.name),
                 );
             }
         }
@@ -137,15 +115,12 @@ impl Selection<'_> {
     /// Whether the answers of a service may have changed. It fails for a line that should have left, and has not.
     fn is_touched(&self, service: &Service) -> Result<bool, SteeringError> {
         let (name, site) = (&service.name, self.scenario.site.as_str());
-        let masters = service
-            .follow
-            .as_ref()
-            .and_then(|it| self.snapshot.masters.get(&it.to_string()));
+        let masters =
+            service.follow.as_ref().and_then(|it| self.snapshot.masters.get(&it.to_string()));
         let masters = masters.map(|it| &it.document);
         let has_site = |sites: &BTreeSet<String>| sites.contains(&site.to_ascii_lowercase());
-        let (has_masters, had_masters) = masters.map_or((false, false), |it| {
-            (has_site(&it.sites), has_site(&it.former))
-        });
+        let (has_masters, had_masters) =
+            masters.map_or((false, false), |it| (has_site(&it.sites), has_site(&it.former)));
 
         let has_lines = !self.without_lines.contains(&service.zone);
         let owners = self.snapshot.owners.get(name.as_str());
@@ -157,10 +132,7 @@ impl Selection<'_> {
         };
         let here = served().find(|(_, _, owner)| is_at(owner, site));
         let has_left = |owner: &Owner| {
-            owner
-                .before_evacuation
-                .as_ref()
-                .is_some_and(|it| is_same_site(it.site.as_str(), site))
+            owner.before_evacuation.as_ref().is_some_and(|it| is_same_site(it.site.as_str(), site))
         };
         let is_following = self.services == Services::Following;
         if self.scenario.change == SiteChange::Return {

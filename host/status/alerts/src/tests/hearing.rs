@@ -7,10 +7,7 @@ use proptest::prelude::*;
 
 use crate::{AlarmOptions, Alarms, Condition, Delivery, Message, MessageState};
 
-const OPTIONS: AlarmOptions = AlarmOptions {
-    hold_ms: 0,
-    repeat_ms: 10_000_000,
-};
+const OPTIONS: AlarmOptions = AlarmOptions { hold_ms: 0, repeat_ms: 10_000_000 };
 
 fn condition(subject: &str, since_ms: u64) -> Condition {
     Condition {
@@ -23,11 +20,7 @@ fn condition(subject: &str, since_ms: u64) -> Condition {
 
 fn words(messages: &[Message]) -> Vec<String> {
     let word = |message: &Message| {
-        format!(
-            "{} {}",
-            message.state.as_str(),
-            message.condition.subject.as_str()
-        )
+        format!("{} {}", message.state.as_str(), message.condition.subject.as_str())
     };
     messages.iter().map(word).collect()
 }
@@ -70,10 +63,7 @@ fn a_new_leader_goes_on_from_the_store() {
 
 #[test]
 fn a_short_condition_is_not_told() {
-    let options = AlarmOptions {
-        hold_ms: 100,
-        ..OPTIONS
-    };
+    let options = AlarmOptions { hold_ms: 100, ..OPTIONS };
     let mut alarms = Alarms::default();
     let down = [condition("sh", 1_000)];
     assert!(round(&mut alarms, &down, &options, 1_099).is_empty());
@@ -84,26 +74,15 @@ fn a_short_condition_is_not_told() {
 
 #[test]
 fn an_alarm_that_lasts_is_told_again() {
-    let options = AlarmOptions {
-        repeat_ms: 100,
-        ..OPTIONS
-    };
+    let options = AlarmOptions { repeat_ms: 100, ..OPTIONS };
     let mut alarms = Alarms::default();
     let down = [condition("sh", 0)];
     let told = |alarms: &mut Alarms, options: &AlarmOptions, times: &[u64]| -> Vec<usize> {
         let rounds = times.iter();
-        rounds
-            .map(|now| round(alarms, &down, options, *now).len())
-            .collect()
+        rounds.map(|now| round(alarms, &down, options, *now).len()).collect()
     };
-    assert_eq!(
-        told(&mut alarms, &options, &[0, 99, 100, 199, 200]),
-        [1, 0, 1, 0, 1]
-    );
-    let never = AlarmOptions {
-        repeat_ms: 0,
-        ..OPTIONS
-    };
+    assert_eq!(told(&mut alarms, &options, &[0, 99, 100, 199, 200]), [1, 0, 1, 0, 1]);
+    let never = AlarmOptions { repeat_ms: 0, ..OPTIONS };
     let mut alarms = Alarms::default();
     assert_eq!(told(&mut alarms, &never, &[0, 1_000_000_000]), [1, 0]);
 }
@@ -117,15 +96,9 @@ fn what_does_not_arrive_is_told_later() {
     assert!(alarms.step(&down, &OPTIONS, 29_999).is_empty(), "it pauses");
     let due = alarms.step(&down, &OPTIONS, 30_000);
     alarms.record(&due[0], Delivery::NotDelivered, 30_000);
-    assert!(
-        alarms.step(&down, &OPTIONS, 89_999).is_empty(),
-        "for twice as long"
-    );
+    assert!(alarms.step(&down, &OPTIONS, 89_999).is_empty(), "for twice as long");
     assert_eq!(words(&alarms.step(&down, &OPTIONS, 90_000)), ["firing sh"]);
-    assert!(
-        alarms.step(&[], &OPTIONS, 90_000).is_empty(),
-        "nobody heard of it"
-    );
+    assert!(alarms.step(&[], &OPTIONS, 90_000).is_empty(), "nobody heard of it");
 }
 
 #[test]
@@ -178,11 +151,8 @@ enum Fate {
 fn rounds(fates: Vec<Fate>) -> impl Strategy<Value = Vec<Round>> {
     let fate = prop::sample::select(fates);
     let round = (any::<[bool; 3]>(), vec(fate, 3), 1_u64..100_000);
-    let round = round.prop_map(|(open, deliveries, passes_ms)| Round {
-        open,
-        deliveries,
-        passes_ms,
-    });
+    let round =
+        round.prop_map(|(open, deliveries, passes_ms)| Round { open, deliveries, passes_ms });
     vec(round, 1..60)
 }
 

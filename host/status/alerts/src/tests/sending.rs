@@ -63,10 +63,7 @@ async fn a_generic_webhook_gets_json() {
     assert_eq!(asked.len(), 1);
     assert_eq!(asked[0].line, format!("POST /{TOKEN}?key={TOKEN} HTTP/1.1"));
     let headers = asked[0].headers.to_ascii_lowercase();
-    assert!(
-        headers.contains("content-type: application/json"),
-        "{headers}"
-    );
+    assert!(headers.contains("content-type: application/json"), "{headers}");
     assert!(headers.contains("user-agent: portolan/"), "{headers}");
     assert_eq!(
         asked[0].json(),
@@ -113,10 +110,7 @@ async fn signatures_fit_what_is_sent() {
     let target = line.split(' ').nth(1).unwrap();
     let url = url::Url::parse(&format!("http://host{target}")).unwrap();
     let query: BTreeMap<String, String> = url.query_pairs().into_owned().collect();
-    let expected = python_hmac(
-        "SEC0123456789",
-        &format!("{}\nSEC0123456789", query["timestamp"]),
-    );
+    let expected = python_hmac("SEC0123456789", &format!("{}\nSEC0123456789", query["timestamp"]));
     assert_eq!(query["key"], TOKEN, "what the url held stays");
     assert_eq!(query["sign"], expected);
 

@@ -24,11 +24,8 @@ fn open_at(second: u64) -> Vec<Condition> {
 
 #[test]
 fn every_alarm_of_a_storm_is_told_within_the_limits_of_the_service() {
-    let limits: [(&str, &[(usize, u64)]); 3] = [
-        ("dingtalk", &[(20, 60)]),
-        ("feishu", &[(5, 1), (100, 60)]),
-        ("slack", &[(1, 1)]),
-    ];
+    let limits: [(&str, &[(usize, u64)]); 3] =
+        [("dingtalk", &[(20, 60)]), ("feishu", &[(5, 1), (100, 60)]), ("slack", &[(1, 1)])];
     for (format, limits) in limits {
         let webhook = json!({"url": "https://chat.example.com/hook", "format": format});
         let robot = Pace::of(&Webhook::parse("ops", webhook, None).unwrap());
@@ -53,9 +50,7 @@ fn every_alarm_of_a_storm_is_told_within_the_limits_of_the_service() {
         let all = open_at(60).len();
         assert_eq!((firing, resolved), (all, all), "{format}");
         for (most, seconds) in limits {
-            let is_kept = sent
-                .windows(most + 1)
-                .all(|it| it[*most] - it[0] >= *seconds);
+            let is_kept = sent.windows(most + 1).all(|it| it[*most] - it[0] >= *seconds);
             assert!(is_kept, "{format}: {sent:?}");
         }
     }

@@ -29,7 +29,7 @@ pub(super) fn check_url(text: &str, allow_private: bool) -> Result<(), String> {
     };
     if literal.is_some_and(|address| !allow_private && !is_global(address)) {
         return Err(
-            "leads to a private address; set `allow_private` if that is intended".to_owned(),
+            "leads to a private address; set `allow_private` if that is intended".to_owned()
         );
     }
     Ok(())
@@ -55,10 +55,9 @@ pub(super) fn kept_url(
     match existing {
         _ if !is_masked => Ok(given.clone()),
         Some(existing) if is_meant(existing) => Ok(existing.url.clone()),
-        _ if text == SET => Err(WebhookError::new(
-            "url",
-            "there is none stored to keep; give it in full",
-        )),
+        _ if text == SET => {
+            Err(WebhookError::new("url", "there is none stored to keep; give it in full"))
+        }
         _ => Err(WebhookError::new(
             "url",
             "is masked, as answers show it, and this webhook has no such URL to keep; give it in full \

@@ -48,10 +48,8 @@ fn troubles(cluster: &ClusterStatus, now_s: u64) -> Vec<Trouble> {
         let found = found.into_iter().flatten();
         found.map(move |found| (format!("shard {index}"), found))
     });
-    let nodes = view
-        .shards
-        .iter()
-        .flat_map(|shard| shard.nodes.iter().map(move |node| (shard, node)));
+    let nodes =
+        view.shards.iter().flat_map(|shard| shard.nodes.iter().map(move |node| (shard, node)));
     let nodes = nodes.flat_map(|(shard, node)| {
         let is_reported = node.role == Role::Master && shard.unwritable.is_some();
         let faults = [
@@ -61,10 +59,7 @@ fn troubles(cluster: &ClusterStatus, now_s: u64) -> Vec<Trouble> {
             blocked(node),
         ];
         let faults = faults.into_iter().filter(|_| !is_out_of_service(node));
-        let others = [
-            ahead(node, view.version),
-            node.drained.then(|| drained(name, node)),
-        ];
+        let others = [ahead(node, view.version), node.drained.then(|| drained(name, node))];
         let found = faults.chain(others).flatten();
         found.map(|found| (node.addr.to_string(), found))
     });
@@ -284,11 +279,7 @@ mod tests {
     }
 
     fn found(node: NodeView, jobs: Vec<JobView>) -> Vec<TroubleKind> {
-        let cluster = ClusterStatus {
-            name: "ns/c".into(),
-            view: view(node),
-            jobs,
-        };
+        let cluster = ClusterStatus { name: "ns/c".into(), view: view(node), jobs };
         let troubles = troubles(&cluster, 0).into_iter();
         troubles
             .inspect(|it| {
@@ -307,32 +298,16 @@ mod tests {
         assert_eq!(found(node(None), vec![]), [], "nobody asked it");
         assert_eq!(found(node(up(5)), vec![]), [TroubleKind::VersionConflict]);
         let reason = "no answer".to_owned();
-        let down = || {
-            node(Some(NodeStatus::Down {
-                reason: reason.clone(),
-            }))
-        };
+        let down = || node(Some(NodeStatus::Down { reason: reason.clone() }));
         assert_eq!(found(down(), vec![]), [TroubleKind::NodeDown]);
-        assert_eq!(
-            found(node(Some(NodeStatus::Loading)), vec![]),
-            [TroubleKind::NodeDown]
-        );
+        assert_eq!(found(node(Some(NodeStatus::Loading)), vec![]), [TroubleKind::NodeDown]);
         let behind = NodeStatus::Behind(report(4));
-        assert_eq!(
-            found(node(Some(behind)), vec![]),
-            [TroubleKind::ReplicaBehind]
-        );
+        assert_eq!(found(node(Some(behind)), vec![]), [TroubleKind::ReplicaBehind]);
         let reason = "BUSY".to_owned();
         let refusing = NodeStatus::Refusing { reason };
         assert_eq!(found(node(Some(refusing)), vec![]), [TroubleKind::NodeDown]);
-        let stale = NodeView {
-            needs_resync: true,
-            ..down()
-        };
-        assert_eq!(
-            found(stale, vec![]),
-            [TroubleKind::NodeDown, TroubleKind::NeedsResync]
-        );
+        let stale = NodeView { needs_resync: true, ..down() };
+        assert_eq!(found(stale, vec![]), [TroubleKind::NodeDown, TroubleKind::NeedsResync]);
     }
 
     #[test]
@@ -341,21 +316,15 @@ mod tests {
         node.drained = true;
         assert_eq!(found(node.clone(), vec![]), [TroubleKind::NodeDrained]);
         node.role = Role::Master;
-        assert_eq!(
-            found(node, vec![]),
-            [TroubleKind::NodeDown, TroubleKind::NodeDrained]
-        );
+        assert_eq!(found(node, vec![]), [TroubleKind::NodeDown, TroubleKind::NodeDrained]);
     }
 
     #[test]
     fn a_linked_replica_is_behind_while_it_lags_too_far() {
         let with = |lag, outage| {
             let mut report = report(4);
-            report.replication = Some(Replication {
-                link: LinkState::Up,
-                lag: Some(lag),
-                last_contact_s: None,
-            });
+            report.replication =
+                Some(Replication { link: LinkState::Up, lag: Some(lag), last_contact_s: None });
             let mut node = node(Some(NodeStatus::Up(report)));
             node.outage = outage;
             found(node, vec![])
@@ -369,26 +338,18 @@ mod tests {
     fn a_migration_is_trouble_once_it_was_given_up() {
         let under_way = ["queued", "running", "paused", "done", "cancelled"].map(job);
         assert_eq!(found(node(up(4)), under_way.into()), []);
-        assert_eq!(
-            found(node(up(4)), vec![job("failed")]),
-            [TroubleKind::MigrationFailed]
-        );
+        assert_eq!(found(node(up(4)), vec![job("failed")]), [TroubleKind::MigrationFailed]);
     }
 
     #[test]
     fn a_migration_that_says_for_minutes_why_it_does_not_advance_is_stalled() {
-        let for_minutes = |minutes: u64| JobView {
-            elapsed_ms: Some(minutes * 60_000),
-            ..job("running")
-        };
+        let for_minutes =
+            |minutes: u64| JobView { elapsed_ms: Some(minutes * 60_000), ..job("running") };
         let stalled = for_minutes(STALLED_MINUTES);
         let mut advances = stalled.clone();
         advances.job.reason = None;
         let young = for_minutes(STALLED_MINUTES - 1);
-        assert_eq!(
-            found(node(up(4)), vec![stalled]),
-            [TroubleKind::MigrationStalled]
-        );
+        assert_eq!(found(node(up(4)), vec![stalled]), [TroubleKind::MigrationStalled]);
         assert_eq!(found(node(up(4)), vec![young, advances]), []);
     }
 }

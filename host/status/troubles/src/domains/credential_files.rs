@@ -22,11 +22,7 @@ impl ConditionSource for CredentialFiles<'_> {
             let text = format!(
                 "the provider {binding} gets no new credentials on member {member}: {fault}"
             );
-            Trouble::new(
-                TroubleKind::CredentialsFile,
-                format!("{binding}/{member}"),
-                text,
-            )
+            Trouble::new(TroubleKind::CredentialsFile, format!("{binding}/{member}"), text)
         });
         Ok(((), troubles.collect()))
     }

@@ -53,11 +53,7 @@ impl ConditionSource for Option<LinesView> {
         let faults = lines.faults.iter().map(here);
         let unserved = self.iter().flat_map(LinesView::unserved);
         let unserved = unserved.map(|(zone, why)| {
-            Trouble::new(
-                TroubleKind::ZoneFailing,
-                format!("{zone} at member {member}"),
-                here(&why),
-            )
+            Trouble::new(TroubleKind::ZoneFailing, format!("{zone} at member {member}"), here(&why))
         });
         let conditions = Conditions {
             troubles: faults

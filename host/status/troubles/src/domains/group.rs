@@ -84,11 +84,7 @@ pub(crate) fn troubles(asked: &Report, reports: &Reports) -> Vec<Trouble> {
             answer if !is_heard(view, member) => {
                 let reason = answer.and_then(|answer| answer.as_ref().err());
                 let reason = reason.map(|it| format!(": {it}")).unwrap_or_default();
-                let who = if view.is_leaders() {
-                    "the leader"
-                } else {
-                    "this member"
-                };
+                let who = if view.is_leaders() { "the leader" } else { "this member" };
                 let text = format!("{who} does not hear member {id} at {address}{reason}");
                 troubles.push(Trouble::new(TroubleKind::MemberSilent, id, text));
             }
@@ -298,16 +294,10 @@ mod tests {
         reports.insert(2, Err("no answer".into()));
         reports.insert(3, Err("no answer".into()));
         let asked = leads([Some(90), Some(10_001), Some(50)]);
-        assert_eq!(
-            found(&asked, &reports),
-            [(TroubleKind::MemberSilent, "3".into())]
-        );
+        assert_eq!(found(&asked, &reports), [(TroubleKind::MemberSilent, "3".into())]);
         let text = &troubles(&asked, &reports)[0].message;
         assert_eq!(text, "the leader does not hear member 3 at m3:1: no answer");
-        let states: Vec<_> = members(&asked, &reports)
-            .into_iter()
-            .map(|row| row.state)
-            .collect();
+        let states: Vec<_> = members(&asked, &reports).into_iter().map(|row| row.state).collect();
         let silent = "does not answer here: no answer";
         assert_eq!(states, ["ready", silent, silent, "ready"]);
     }
@@ -324,10 +314,7 @@ mod tests {
         };
         assert_eq!(lags(100, 29_000), []);
         assert_eq!(lags(100, 31_000), [(TroubleKind::MemberBehind, "3".into())]);
-        assert_eq!(
-            lags(31_000, 31_000),
-            [(TroubleKind::MemberSilent, "3".into())]
-        );
+        assert_eq!(lags(31_000, 31_000), [(TroubleKind::MemberSilent, "3".into())]);
     }
 
     #[test]
@@ -364,10 +351,7 @@ mod tests {
         let disk = Trouble::new(TroubleKind::Disk, 2, "its directory is gone");
         faulty.troubles = vec![disk];
         reports.insert(2, Ok(faulty));
-        assert_eq!(
-            found(&leads(FINE), &reports),
-            [(TroubleKind::Disk, "2".into())]
-        );
+        assert_eq!(found(&leads(FINE), &reports), [(TroubleKind::Disk, "2".into())]);
     }
 
     #[test]

@@ -27,10 +27,7 @@ impl ConditionSource for Member {
             None => workers::failing(id, &self.workers(), now_ms()),
             Some(_) => Vec::new(),
         };
-        let troubles = mix_ups
-            .chain(certificate::trouble(self))
-            .chain(disk)
-            .chain(failing);
+        let troubles = mix_ups.chain(certificate::trouble(self)).chain(disk).chain(failing);
         Ok((not_ready, troubles.collect()))
     }
 }

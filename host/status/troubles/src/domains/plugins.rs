@@ -19,10 +19,11 @@ impl ConditionSource for PluginTrust {
     type Error = Infallible;
 
     async fn conditions(&self, member: MemberId) -> Result<(Self::View, Conditions), Self::Error> {
-        let facts = self.list().await.into_iter().map(|status| PluginFact {
-            is_spare: self.is_spare(&status),
-            ..status.into()
-        });
+        let facts = self
+            .list()
+            .await
+            .into_iter()
+            .map(|status| PluginFact { is_spare: self.is_spare(&status), ..status.into() });
         // An older member would take spare ones for a difference.
         let are_spares_known = self.is_included_everywhere();
         let facts = facts.filter(|fact| are_spares_known || !fact.is_spare);
@@ -71,9 +72,7 @@ impl From<PluginStatus> for PluginFact {
             PluginState::Awaited => status.error.is_none(),
             PluginState::Outdated | PluginState::Failed => false,
         };
-        let error = status
-            .error
-            .unwrap_or_else(|| "it was not loaded".to_owned());
+        let error = status.error.unwrap_or_else(|| "it was not loaded".to_owned());
         Self {
             name: status.name,
             version: status.version,
@@ -265,18 +264,12 @@ mod tests {
             text.starts_with("version 1.0.0 of the plugin a waits on member 1, 2 until"),
             "{text}"
         );
-        assert!(
-            text.ends_with("`portolan plugin accept a --digest aa`"),
-            "{text}"
-        );
+        assert!(text.ends_with("`portolan plugin accept a --digest aa`"), "{text}");
     }
 
     #[test]
     fn unused_included_plugins_differ_only_from_files() {
-        let spare = |digest| PluginFact {
-            is_spare: true,
-            ..plugin("a", Some(digest), None)
-        };
+        let spare = |digest| PluginFact { is_spare: true, ..plugin("a", Some(digest), None) };
         let included = [spare("aa")];
         let troubles = |other: &[PluginFact]| {
             differing(&BTreeMap::from([(1, &included[..]), (2, other)])).len()

@@ -19,9 +19,7 @@ pub(crate) fn troubles(asked: &Report, reports: &Reports) -> Vec<Trouble> {
     }
     let too_far = too_far(best_report(asked, reports));
     let texts = too_far.into_iter().chain(differing(asked, reports));
-    texts
-        .map(|text| Trouble::new(TroubleKind::RaftProfile, "group", text))
-        .collect()
+    texts.map(|text| Trouble::new(TroubleKind::RaftProfile, "group", text)).collect()
 }
 
 /// What to do if the member that is farthest from the leader is too far away for the timing.
@@ -34,10 +32,7 @@ fn too_far(leader: &Report) -> Option<String> {
     if needed_ms <= heartbeat_ms {
         return None;
     }
-    let wan = RaftOptions {
-        profile: Profile::Wan,
-        ..RaftOptions::default()
-    };
+    let wan = RaftOptions { profile: Profile::Wan, ..RaftOptions::default() };
     let options = match wan.timing() {
         (wan_ms, _) if needed_ms <= wan_ms => {
             "raft.profile = \"wan\", and neither raft.heartbeat_ms nor raft.election_ms,".to_owned()
@@ -91,11 +86,7 @@ mod tests {
 
     /// A leader whose farthest member is this far away.
     fn leads(timing: (u64, (u64, u64)), round_trip_us: u64) -> Report {
-        let member = |id, round_trip_us| MemberView {
-            id,
-            round_trip_us,
-            ..MemberView::default()
-        };
+        let member = |id, round_trip_us| MemberView { id, round_trip_us, ..MemberView::default() };
         Report {
             timing: Some(timing),
             group: GroupView {
@@ -131,15 +122,9 @@ mod tests {
             assert_eq!(found(&near, &nobody), Vec::<String>::new());
         }
         for (far, part) in [
-            (
-                leads(LAN, 62_500),
-                "member 3 takes 62 ms, and a heartbeat interval of 100 ms",
-            ),
+            (leads(LAN, 62_500), "member 3 takes 62 ms, and a heartbeat interval of 100 ms"),
             (leads(LAN, 62_500), "set raft.profile = \"wan\""),
-            (
-                leads(WAN, 160_000),
-                "raft.heartbeat_ms = 700 and raft.election_ms = [2800, 3500]",
-            ),
+            (leads(WAN, 160_000), "raft.heartbeat_ms = 700 and raft.election_ms = [2800, 3500]"),
         ] {
             let found = found(&far, &nobody);
             assert!(found.len() == 1 && found[0].contains(part), "{found:?}");
@@ -156,9 +141,6 @@ mod tests {
         assert_eq!(found(&leads(LAN, 300), &reports), Vec::<String>::new());
         reports.insert(3, Ok(follows(3, WAN)));
         let found = found(&leads(LAN, 300), &reports);
-        assert!(
-            found[0].contains("100 ms on member 2 and 1, 500 ms on member 3"),
-            "{found:?}"
-        );
+        assert!(found[0].contains("100 ms on member 2 and 1, 500 ms on member 3"), "{found:?}");
     }
 }

@@ -101,20 +101,16 @@ fn halted(plan: &Plan) -> Option<Trouble> {
         _ => return None,
     };
     // With the step in its subject, each of two approvals in a row is an alarm of its own.
-    let step = plan
-        .current()
-        .map(|(_, step)| step.name())
-        .filter(|_| plan.state != PlanState::Paused);
+    let step =
+        plan.current().map(|(_, step)| step.name()).filter(|_| plan.state != PlanState::Paused);
     let words = Vec::from_iter([subject(plan)].into_iter().chain(step));
     Some(Trouble::new(kind, words.join(" "), text).since(last_change_ms(plan)))
 }
 
 fn failed_run(plan: &Plan) -> Option<Trouble> {
     let (id, window) = (plan.id, plan.window.as_ref()?);
-    let text = format!(
-        "the last run of window {window}, plan {id}, has not succeeded: {}",
-        reason(plan)
-    );
+    let text =
+        format!("the last run of window {window}, plan {id}, has not succeeded: {}", reason(plan));
     Some(Trouble::new(TroubleKind::SiteWindowFailed, window, text).since(last_change_ms(plan)))
 }
 
@@ -127,10 +123,7 @@ fn reason(plan: &Plan) -> &str {
 }
 
 fn last_change_ms(plan: &Plan) -> u64 {
-    plan.report
-        .timeline
-        .last()
-        .map_or(plan.created_ms, |it| it.at_ms)
+    plan.report.timeline.last().map_or(plan.created_ms, |it| it.at_ms)
 }
 
 #[cfg(test)]
@@ -142,34 +135,22 @@ mod tests {
     use super::*;
 
     fn found(plan: Option<Plan>, failed_runs: Vec<Plan>) -> Vec<String> {
-        let status = SitesStatus {
-            plan,
-            failed_runs,
-            ..SitesStatus::default()
-        };
+        let status = SitesStatus { plan, failed_runs, ..SitesStatus::default() };
         let troubles = troubles(&status).filter(|it| !it.kind.is_notice());
-        troubles
-            .map(|it| format!("{} {}", it.kind.name(), it.subject))
-            .collect()
+        troubles.map(|it| format!("{} {}", it.kind.name(), it.subject)).collect()
     }
 
     #[test]
     fn only_a_plan_that_needs_a_person_is_a_trouble() {
         let open = |state| found(Some(plan(state)), vec![]);
         assert!(open(PlanState::Running).is_empty() && open(PlanState::Paused).is_empty());
-        assert_eq!(
-            open(PlanState::AwaitingApproval),
-            ["site-approval sh plan 7 dba"]
-        );
+        assert_eq!(open(PlanState::AwaitingApproval), ["site-approval sh plan 7 dba"]);
     }
 
     #[test]
     fn a_failed_run_names_its_step_and_after_its_end_its_window() {
         let run = plan(PlanState::Failed);
         assert_eq!(found(Some(run), vec![]), ["site-plan-failed sh plan 7 dba"]);
-        assert_eq!(
-            found(None, vec![plan(PlanState::RolledBack)]),
-            ["site-window-failed sunday"]
-        );
+        assert_eq!(found(None, vec![plan(PlanState::RolledBack)]), ["site-window-failed sunday"]);
     }
 }

@@ -36,14 +36,8 @@ mod tests {
             error,
             progress: None,
         };
-        let error = WorkerFailure {
-            reason: "no answer".into(),
-            since_ms: 1_000,
-        };
-        let workers = [
-            worker("steering/health", None),
-            worker("steering/zones", Some(error)),
-        ];
+        let error = WorkerFailure { reason: "no answer".into(), since_ms: 1_000 };
+        let workers = [worker("steering/health", None), worker("steering/zones", Some(error))];
         assert_eq!(failing(2, &workers, 1_000 + LASTS_MS - 1), []);
         let text = "the worker steering/zones of the leader, member 2, keeps failing: no answer";
         let expected = Trouble {

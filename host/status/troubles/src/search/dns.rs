@@ -78,10 +78,7 @@ impl Searcher<'_> {
             }
             hits = self.first_of(HitKind::Record, total, hits).hits;
         }
-        Ok(HitGroup {
-            incomplete,
-            ..self.first_of(HitKind::Record, total, hits)
-        })
+        Ok(HitGroup { incomplete, ..self.first_of(HitKind::Record, total, hits) })
     }
 }
 
@@ -97,8 +94,5 @@ fn hit_of(zone: &ZoneName, set: &RecordSetView) -> Option<Hit> {
     let values = values.map(|value| value.0.content.clone());
     let rest = (set.values.len() > SHOWN_VALUES).then(|| "…".to_owned());
     let hit = Hit::new(&key.name, [head].into_iter().chain(values).chain(rest));
-    Some(Hit {
-        set: Some(key),
-        ..hit.within(zone)
-    })
+    Some(Hit { set: Some(key), ..hit.within(zone) })
 }

@@ -71,12 +71,7 @@ mod tests {
 
     #[test]
     fn no_key_is_looked_at_for_two_prefixes() {
-        let rules = [
-            "keys:read:ab*",
-            "keys:read:a*",
-            "keys:read:b",
-            "keys:write:c*",
-        ];
+        let rules = ["keys:read:ab*", "keys:read:a*", "keys:read:b", "keys:write:c*"];
         let role = Role {
             description: String::new(),
             rules: rules.map(|rule| rule.parse().unwrap()).into(),

@@ -64,12 +64,7 @@ impl Hit {
     /// `details` are joined by spaces.
     pub(crate) fn new(name: impl ToString, details: impl IntoIterator<Item = String>) -> Self {
         let details: Vec<String> = details.into_iter().filter(|it| !it.is_empty()).collect();
-        Self {
-            name: name.to_string(),
-            parent: None,
-            set: None,
-            detail: details.join(" "),
-        }
+        Self { name: name.to_string(), parent: None, set: None, detail: details.join(" ") }
     }
 
     pub(crate) fn within(self, parent: impl ToString) -> Self {
@@ -80,11 +75,6 @@ impl Hit {
 
 impl HitGroup {
     pub(crate) fn empty(kind: HitKind) -> Self {
-        Self {
-            kind,
-            total: 0,
-            hits: Vec::new(),
-            incomplete: None,
-        }
+        Self { kind, total: 0, hits: Vec::new(), incomplete: None }
     }
 }

@@ -131,11 +131,7 @@ impl Searcher<'_> {
     pub(crate) fn first_of(&self, kind: HitKind, total: usize, mut hits: Vec<Hit>) -> HitGroup {
         hits.sort_by_key(|hit| !hit.name.eq_ignore_ascii_case(self.text));
         hits.truncate(self.limit);
-        HitGroup {
-            total,
-            hits,
-            ..HitGroup::empty(kind)
-        }
+        HitGroup { total, hits, ..HitGroup::empty(kind) }
     }
 
     async fn clusters_or_nodes(&self, kind: HitKind) -> Result<Vec<Hit>, Unreadable> {

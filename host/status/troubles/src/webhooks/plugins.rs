@@ -27,9 +27,7 @@ impl Webhooks {
     ) -> Result<Vec<(String, String)>, WebhooksError> {
         let mut broken = Vec::new();
         for webhook in self.load_readable().await? {
-            let is_user = webhook
-                .binding()
-                .is_some_and(|it| it.plugin == version.manifest().name);
+            let is_user = webhook.binding().is_some_and(|it| it.plugin == version.manifest().name);
             if is_user && let Err(error) = self.sender.check(&webhook, Some(version)).await {
                 broken.push((user(&webhook), error.to_string()));
             }
@@ -63,12 +61,8 @@ impl Webhooks {
     /// A webhook that was sealed with another key sends nothing, so it must not stand in the way of a plugin.
     async fn load_readable(&self) -> Result<Vec<Webhook>, WebhooksError> {
         let stored = self.documents.list(PREFIX, Consistency::Stale).await?;
-        let opened = stored
-            .into_iter()
-            .map(|(name, it)| self.open(&name, &it?.document));
-        opened
-            .filter(|it| !matches!(it, Err(WebhooksError::OtherKey(_))))
-            .collect()
+        let opened = stored.into_iter().map(|(name, it)| self.open(&name, &it?.document));
+        opened.filter(|it| !matches!(it, Err(WebhooksError::OtherKey(_)))).collect()
     }
 }
 

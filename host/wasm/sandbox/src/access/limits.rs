@@ -52,12 +52,7 @@ impl BindingLimits {
             ("requests", self.requests.map(u64::from), 1, MOST_REQUESTS),
             ("sent_bytes", bytes(self.sent_bytes), 1, MOST_BYTES),
             ("received_bytes", bytes(self.received_bytes), 1, MOST_BYTES),
-            (
-                "memory_bytes",
-                bytes(self.memory_bytes),
-                LEAST_MEMORY,
-                MOST_BYTES,
-            ),
+            ("memory_bytes", bytes(self.memory_bytes), LEAST_MEMORY, MOST_BYTES),
         ];
         for (name, value, least, most) in ranges {
             if value.is_some_and(|value| !(least..=most).contains(&value)) {
@@ -92,10 +87,7 @@ mod tests {
 
     #[test]
     fn a_binding_raises_time_and_requests_but_not_bytes_and_not_above_the_manifest() {
-        let asks = LimitAsks {
-            requests: Some(700),
-            ..LimitAsks::default()
-        };
+        let asks = LimitAsks { requests: Some(700), ..LimitAsks::default() };
         let usual = SandboxOptions::default().limits(&asks);
         let own = BindingLimits {
             deadline_ms: Some(90_000),
@@ -104,12 +96,8 @@ mod tests {
             memory_bytes: Some(1 << 30),
             ..BindingLimits::default()
         };
-        let expected = Limits {
-            deadline_ms: 90_000,
-            requests: 700,
-            sent_bytes: 10,
-            ..usual.clone()
-        };
+        let expected =
+            Limits { deadline_ms: 90_000, requests: 700, sent_bytes: 10, ..usual.clone() };
         assert_eq!(own.apply(&usual, &asks), expected);
     }
 }

@@ -79,11 +79,9 @@ impl FromStr for ProxyUrl {
     /// The error does not quote the text, which may have a password in it.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         if text.contains('@') {
-            return Err(
-                "has a login, which would be shown; give that as `proxy_login`, or with \
+            return Err("has a login, which would be shown; give that as `proxy_login`, or with \
                         --proxy-login-file"
-                    .to_owned(),
-            );
+                .to_owned());
         }
         let (scheme, rest) = text.split_once("://").unwrap_or_default();
         let mut protocols = Protocol::ALL.into_iter();
@@ -95,11 +93,7 @@ impl FromStr for ProxyUrl {
         let server = rest.parse::<DnsServer>().ok().filter(|_| has_port);
         let DnsServer { host, port } =
             server.ok_or("must have a host, a port and nothing else: http://proxy.example:3128")?;
-        Ok(Self {
-            protocol,
-            host,
-            port,
-        })
+        Ok(Self { protocol, host, port })
     }
 }
 
@@ -119,13 +113,7 @@ impl From<ProxyUrl> for String {
 
 impl fmt::Display for ProxyUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{}://{}:{}",
-            self.protocol.scheme(),
-            self.host,
-            self.port
-        )
+        write!(f, "{}://{}:{}", self.protocol.scheme(), self.host, self.port)
     }
 }
 
@@ -153,10 +141,7 @@ impl Login {
         if proxy.url.protocol.is_socks() && user.len().max(password.len()) > LONGEST_SOCKS_WORD {
             return wrong("SOCKS takes at most 255 bytes for the user, and 255 for the password");
         }
-        Ok(Some(Self {
-            user: user.into(),
-            password: password.into(),
-        }))
+        Ok(Some(Self { user: user.into(), password: password.into() }))
     }
 }
 

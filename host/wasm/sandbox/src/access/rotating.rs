@@ -27,10 +27,7 @@ pub struct RotatingCredentials {
 impl RotatingCredentials {
     pub(super) fn check(&self, manifest: &Manifest, grants: &Grants) -> Result<(), AccessError> {
         let wrong = |at: &str, reason: &str| {
-            Err(AccessError::new(
-                format!("rotating_credentials.{at}"),
-                reason,
-            ))
+            Err(AccessError::new(format!("rotating_credentials.{at}"), reason))
         };
         let is_below = |part| matches!(part, Component::Normal(_) | Component::CurDir);
         if !is_name(&self.file) || !Path::new(&self.file).components().all(is_below) {

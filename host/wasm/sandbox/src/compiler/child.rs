@@ -67,10 +67,7 @@ fn limit_itself() {
 fn limit(resource: Resource, most: u64) {
     let before = getrlimit(resource);
     let current = before.current.unwrap_or(u64::MAX).min(most);
-    let lowered = Rlimit {
-        current: Some(current),
-        ..before
-    };
+    let lowered = Rlimit { current: Some(current), ..before };
     let _ = setrlimit(resource, lowered);
 }
 

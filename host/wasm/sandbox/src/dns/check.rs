@@ -32,10 +32,7 @@ pub(super) fn page(
     let mut seen = BTreeSet::new();
     for RecordSet { key, .. } in &page.sets {
         if name.is_some_and(|name| name != key.name) {
-            return Err(format!(
-                "it was asked for one name and also returned `{}`",
-                key.name
-            ));
+            return Err(format!("it was asked for one name and also returned `{}`", key.name));
         }
         if !seen.insert([&key.name, &key.rtype, &key.line, &key.set_id]) {
             return Err(format!("record set {key} appears twice"));

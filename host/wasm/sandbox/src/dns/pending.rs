@@ -38,10 +38,9 @@ pub(super) async fn settled<F: Future<Output = Result<Each<Progress>, CallError>
             // That says nothing about the changes.
             Err(error) => {
                 at_least = match error.provider() {
-                    Some(ProviderError::Throttled {
-                        retry_after: Some(wait),
-                        ..
-                    }) => at_least.max(*wait),
+                    Some(ProviderError::Throttled { retry_after: Some(wait), .. }) => {
+                        at_least.max(*wait)
+                    }
                     _ => 2 * at_least,
                 };
                 failure = format!("; {error}");
@@ -57,10 +56,7 @@ pub(super) async fn settled<F: Future<Output = Result<Each<Progress>, CallError>
             quoted(&job.id)
         ))),
     };
-    results
-        .into_iter()
-        .map(|result| result.and_then(outcome))
-        .collect()
+    results.into_iter().map(|result| result.and_then(outcome)).collect()
 }
 
 fn jobs(results: &[Result<Progress, ProviderError>]) -> impl Iterator<Item = &Job> {

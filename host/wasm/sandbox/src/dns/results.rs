@@ -44,10 +44,7 @@ pub(super) fn each<T>(
         return Err(format!("{} results for {count} items", results.len()).into());
     }
     let error = |error| ProviderError::from(error).with_denial(denial);
-    Ok(results
-        .into_iter()
-        .map(|result| result.map_err(error))
-        .collect())
+    Ok(results.into_iter().map(|result| result.map_err(error)).collect())
 }
 
 impl From<Error> for Rejection {
@@ -70,9 +67,7 @@ impl From<Error> for ProviderError {
             Error::UnknownOutcome(text) => Self::UnknownOutcome(quoted(&text)),
             Error::Throttled(throttle) => Self::Throttled {
                 message: quoted(&throttle.message),
-                retry_after: throttle
-                    .retry_after_ms
-                    .map(|ms| Duration::from_millis(ms.into())),
+                retry_after: throttle.retry_after_ms.map(|ms| Duration::from_millis(ms.into())),
             },
         }
     }

@@ -15,10 +15,9 @@ impl CallError {
                 let error = error.with_denial(denial);
                 CallError::Provider { at, error }
             }
-            (error, Some(denial)) if !error.to_string().contains(denial) => CallError::Denied {
-                error: Box::new(error),
-                denial: denial.to_owned(),
-            },
+            (error, Some(denial)) if !error.to_string().contains(denial) => {
+                CallError::Denied { error: Box::new(error), denial: denial.to_owned() }
+            }
             (error, _) => error,
         }
     }

@@ -68,9 +68,7 @@ pub enum ProviderError {
 }
 
 fn retry(after: &Option<Duration>) -> String {
-    after
-        .map(|after| format!(" (try again in {after:?})"))
-        .unwrap_or_default()
+    after.map(|after| format!(" (try again in {after:?})")).unwrap_or_default()
 }
 
 impl ProviderError {

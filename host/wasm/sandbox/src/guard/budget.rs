@@ -79,10 +79,7 @@ impl Budget {
     pub(crate) fn request(&self, bytes: usize) -> Result<(), HttpError> {
         let mut spent = self.spent.lock();
         if spent.requests >= self.requests {
-            let text = format!(
-                "this call has used up its {} requests (`requests`)",
-                self.requests
-            );
+            let text = format!("this call has used up its {} requests (`requests`)", self.requests);
             return Err(HttpError::Limit(text));
         }
         if spent.sent.saturating_add(bytes) > self.sent {

@@ -83,10 +83,7 @@ impl Client {
             let client = TunnelClient::new(tunnels, tls, setup.connect);
             return Ok(Self::Tunnelled(Box::new(client)));
         }
-        let resolver = GuardedResolver {
-            grants: grants.clone(),
-            lookup: setup.lookup.clone(),
-        };
+        let resolver = GuardedResolver { grants: grants.clone(), lookup: setup.lookup.clone() };
         reqwest::Client::builder()
             .tls_backend_preconfigured(tls)
             .dns_resolver(Arc::new(resolver))
@@ -102,11 +99,8 @@ impl Client {
     }
 
     pub(super) async fn send(&self, hop: &Hop) -> Result<reqwest::Response, SendError> {
-        let headers: HeaderMap = hop
-            .headers
-            .iter()
-            .map(|header| (header.name.clone(), header.value.clone()))
-            .collect();
+        let headers: HeaderMap =
+            hop.headers.iter().map(|header| (header.name.clone(), header.value.clone())).collect();
         match self {
             Self::Tunnelled(client) => client.send(hop, headers).await,
             Self::Direct(client) => {

@@ -61,10 +61,7 @@ pub(crate) struct FileState {
 
 impl CredentialFiles {
     pub(super) fn new(dir: Option<PathBuf>) -> Self {
-        Self {
-            dir,
-            files: Mutex::default(),
-        }
+        Self { dir, files: Mutex::default() }
     }
 
     pub(crate) fn get(&self, wanted: &RotatingCredentials) -> Arc<CredentialFile> {
@@ -173,10 +170,7 @@ fn open_below(dir: &Path, name: &str) -> io::Result<File> {
     }
     // Opening a named pipe would wait for its writer.
     let flags = (OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed();
-    let file = OpenOptions::new()
-        .read(true)
-        .custom_flags(flags)
-        .open(path)?;
+    let file = OpenOptions::new().read(true).custom_flags(flags).open(path)?;
     match file.metadata()?.is_file() {
         true => Ok(file),
         false => Err(io::Error::other("it is not a regular file")),

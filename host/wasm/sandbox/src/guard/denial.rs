@@ -20,9 +20,7 @@ impl Guard {
     pub(super) fn check(&self, url: &Url) -> Result<(), HttpError> {
         match self.is_granted(url) {
             true => Ok(()),
-            false => Err(HttpError::Denied(
-                self.not_granted("asked for", &origin(url)),
-            )),
+            false => Err(HttpError::Denied(self.not_granted("asked for", &origin(url)))),
         }
     }
 
@@ -36,10 +34,7 @@ impl Guard {
             true => self.not_granted(&how, &origin(to)),
             false => {
                 let target = quoted(shown.trim_end_matches('/'));
-                format!(
-                    "plugin `{}` {how} {target}, which is not granted",
-                    self.plugin
-                )
+                format!("plugin `{}` {how} {target}, which is not granted", self.plugin)
             }
         })
     }
@@ -128,11 +123,7 @@ impl Guard {
     fn only_private(&self, origin: &str, refused: &NotPublic) -> String {
         self.denial(
             &format!("asked for {origin}, but {refused}: this is granted only as private"),
-            &format!(
-                "grant {} --private {}",
-                self.grants.binding,
-                for_shell(origin)
-            ),
+            &format!("grant {} --private {}", self.grants.binding, for_shell(origin)),
         )
     }
 }

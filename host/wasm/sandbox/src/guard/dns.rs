@@ -128,15 +128,11 @@ impl Guard {
     ) -> Result<Vec<Vec<u8>>, DnsError> {
         budget.check()?;
         if self.setup.tape.get().is_some() {
-            return Err(DnsError::Invalid(
-                "only HTTP can be recorded and replayed".to_owned(),
-            ));
+            return Err(DnsError::Invalid("only HTTP can be recorded and replayed".to_owned()));
         }
         let given = &request.server;
         let server: DnsServer = given.parse().map_err(|reason| {
-            DnsError::Invalid(format!(
-                "`{given}` is not of the form `host:port`: {reason}"
-            ))
+            DnsError::Invalid(format!("`{given}` is not of the form `host:port`: {reason}"))
         })?;
         self.check_server(&server)?;
         let key = request.key.map(|key| self.key(budget, &key)).transpose()?;

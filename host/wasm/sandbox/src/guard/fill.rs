@@ -18,16 +18,8 @@ use super::{
 };
 
 /// Headers that only the host sets.
-const OWN_HEADERS: [HeaderName; 8] = [
-    HOST,
-    CONTENT_LENGTH,
-    TRANSFER_ENCODING,
-    CONNECTION,
-    TE,
-    TRAILER,
-    UPGRADE,
-    EXPECT,
-];
+const OWN_HEADERS: [HeaderName; 8] =
+    [HOST, CONTENT_LENGTH, TRANSFER_ENCODING, CONNECTION, TE, TRAILER, UPGRADE, EXPECT];
 
 /// The most bytes of a header value, with its credentials.
 const LONGEST_HEADER: usize = 64 << 10;
@@ -48,9 +40,7 @@ impl Guard {
 
     fn join(&self, held: &Credentials, parts: &[Part], place: Use) -> Result<Bytes, HttpError> {
         let joined = held.join(parts, place);
-        Ok(Bytes::from_owner(
-            joined.map_err(|error| self.explain(&error))?,
-        ))
+        Ok(Bytes::from_owner(joined.map_err(|error| self.explain(&error))?))
     }
 
     /// What precedes the first credential decides where the request goes, and only that is quoted in errors.
@@ -99,12 +89,7 @@ impl Guard {
             // Credentials could not be masked in a compressed response, or in a part of one. Servers are free to
             // ignore both headers, so clients do not depend on them.
             let is_range = header.name == RANGE
-                && header
-                    .value
-                    .as_bytes()
-                    .trim_ascii()
-                    .to_ascii_lowercase()
-                    .starts_with(b"bytes");
+                && header.value.as_bytes().trim_ascii().to_ascii_lowercase().starts_with(b"bytes");
             if header.name != ACCEPT_ENCODING && !is_range {
                 filled.push(header);
             }
@@ -132,11 +117,7 @@ impl Guard {
             })?;
         let secret = parts.iter().any(is_secret) || [AUTHORIZATION, COOKIE].contains(&name);
         value.set_sensitive(secret);
-        Ok(Header {
-            name,
-            value,
-            secret,
-        })
+        Ok(Header { name, value, secret })
     }
 }
 

@@ -32,10 +32,7 @@ impl Request {
             method,
             url: vec![Part::Plain(url.into())],
             // One too many is enough for the guard to refuse them.
-            headers: headers
-                .take(MOST_HEADERS + 1)
-                .map(header)
-                .collect::<Result<_, _>>()?,
+            headers: headers.take(MOST_HEADERS + 1).map(header).collect::<Result<_, _>>()?,
             body: vec![Part::Plain(body)],
         })
     }
@@ -43,10 +40,7 @@ impl Request {
     /// The names of the credentials in it.
     pub(super) fn credentials(&self) -> impl Iterator<Item = &str> {
         let headers = self.headers.iter().flat_map(|(_, value)| value);
-        headers
-            .chain(&self.url)
-            .chain(&self.body)
-            .flat_map(Part::credentials)
+        headers.chain(&self.url).chain(&self.body).flat_map(Part::credentials)
     }
 }
 

@@ -62,11 +62,6 @@ impl Guard {
                 origin(&url)
             )));
         }
-        Ok(Hop {
-            url,
-            shown,
-            headers,
-            ..hop
-        })
+        Ok(Hop { url, shown, headers, ..hop })
     }
 }

@@ -49,19 +49,12 @@ struct TapeState {
 impl Tape {
     /// A tape that answers requests in place of the service. The default one records.
     pub fn replaying(exchanges: Vec<Exchange>) -> Self {
-        Self(Mutex::new(TapeState {
-            exchanges,
-            position: Some(0),
-            ..TapeState::default()
-        }))
+        Self(Mutex::new(TapeState { exchanges, position: Some(0), ..TapeState::default() }))
     }
 
     /// A tape that records until it has so many bytes.
     pub fn of_bytes(bytes: usize) -> Self {
-        Self(Mutex::new(TapeState {
-            room: Some(bytes),
-            ..TapeState::default()
-        }))
+        Self(Mutex::new(TapeState { room: Some(bytes), ..TapeState::default() }))
     }
 
     /// Whether it has left out an exchange for lack of room.
@@ -117,9 +110,7 @@ impl Tape {
         let asked = state.mask().text(&outline(request));
         let (played, rest) = state.exchanges.split_at(from);
         let is_new = |next: &Exchange| played.iter().all(|it| it.request != next.request);
-        let found = rest
-            .iter()
-            .position(|next| fits(&next.request, &asked) || is_new(next));
+        let found = rest.iter().position(|next| fits(&next.request, &asked) || is_new(next));
         let Some(skipped) = found.filter(|at| fits(&rest[*at].request, &asked)) else {
             let recorded = rest.first().map_or("nothing more", |next| &next.request);
             return Some(Err(HttpError::Invalid(format!(
@@ -128,19 +119,11 @@ impl Tape {
                 from + 1
             ))));
         };
-        let Exchange {
-            status,
-            headers,
-            body,
-            ..
-        } = rest[skipped].clone();
+        let Exchange { status, headers, body, .. } = rest[skipped].clone();
         state.position = Some(from + skipped + 1);
         Some(Ok(Response {
             status: StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_GATEWAY),
-            headers: headers
-                .into_iter()
-                .map(|(name, value)| (name, value.into()))
-                .collect(),
+            headers: headers.into_iter().map(|(name, value)| (name, value.into())).collect(),
             body: body.into(),
         }))
     }
@@ -154,9 +137,7 @@ impl TapeState {
 
 fn outline(request: &Request) -> String {
     let (url, body) = (Part::outline(&request.url), Part::outline(&request.body));
-    format!("{} {url} {body}", request.method)
-        .trim_end()
-        .to_owned()
+    format!("{} {url} {body}", request.method).trim_end().to_owned()
 }
 
 /// Whether a text is like a pattern in which `…` stands for anything.
@@ -165,9 +146,7 @@ fn fits(pattern: &str, text: &str) -> bool {
     let (Some(first), Some(last)) = (pieces.next(), pieces.next_back()) else {
         return pattern == text;
     };
-    let middle = text
-        .strip_prefix(first)
-        .and_then(|rest| rest.strip_suffix(last));
+    let middle = text.strip_prefix(first).and_then(|rest| rest.strip_suffix(last));
     middle
         .and_then(|middle| pieces.try_fold(middle, |rest, piece| Some(rest.split_once(piece)?.1)))
         .is_some()

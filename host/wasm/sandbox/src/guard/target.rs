@@ -26,14 +26,10 @@ pub(super) fn exact_url(text: &str) -> Result<Url, HttpError> {
     }
     check_host(&url).map_err(|reason| invalid(&format!("is malformed: {reason}")))?;
     if !url.username().is_empty() || url.password().is_some() {
-        return Err(invalid(
-            "carries a user name or password: use a header and a credential",
-        ));
+        return Err(invalid("carries a user name or password: use a header and a credential"));
     }
     let after_scheme = text.split_once("://").map_or("", |(_, rest)| rest);
-    let given = after_scheme
-        .find(['/', '?', '#'])
-        .map_or("", |at| &after_scheme[at..]);
+    let given = after_scheme.find(['/', '?', '#']).map_or("", |at| &after_scheme[at..]);
     let sent = &url[url::Position::BeforePath..];
     if given.contains('#') {
         return Err(invalid("has a fragment, which is never sent"));

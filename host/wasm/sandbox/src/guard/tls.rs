@@ -32,12 +32,8 @@ impl ClientSetup {
             let verifier = verifier.build().map_err(|it| AccessError::new("ca", it))?;
             tls.dangerous().set_certificate_verifier(verifier);
         }
-        let missing = |at| {
-            AccessError::new(
-                at,
-                "is missing; a client certificate and its key go together",
-            )
-        };
+        let missing =
+            |at| AccessError::new(at, "is missing; a client certificate and its key go together");
         match (&grants.access.client_certificate, &grants.client_key) {
             (Some(chain), Some(key)) => {
                 let identity = SingleCertAndKey::from(identity(chain, key)?);

@@ -41,11 +41,7 @@ struct Tunnel {
 
 impl TunnelClient {
     pub(super) fn new(tunnels: Tunnels, tls: ClientConfig, handshake: Duration) -> Self {
-        let connector = Connector {
-            tunnels: Arc::new(tunnels),
-            tls: Arc::new(tls),
-            handshake,
-        };
+        let connector = Connector { tunnels: Arc::new(tunnels), tls: Arc::new(tls), handshake };
         let mut client = Client::builder(TokioExecutor::new());
         Self(client.pool_timer(TokioTimer::new()).build(connector))
     }

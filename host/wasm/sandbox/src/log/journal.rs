@@ -34,9 +34,7 @@ pub(crate) struct Journal(Mutex<HashMap<String, VecDeque<LogLine>>>);
 
 impl Journal {
     pub(crate) fn add(&self, at: &CallSite, level: &str, text: &str) {
-        let now = SystemTime::now()
-            .duration_since(UNIX_EPOCH)
-            .unwrap_or_default();
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let mut plugins = self.0.lock();
         let lines = plugins.entry(at.plugin.clone()).or_default();
         let earliest = lines.back().map_or(0, |last| last.at_us + 1);
@@ -48,18 +46,13 @@ impl Journal {
             level: level.to_owned(),
             binding: at.binding.clone(),
             function: at.function.to_owned(),
-            text: text[..text.floor_char_boundary(LONGEST)]
-                .trim_end()
-                .to_owned(),
+            text: text[..text.floor_char_boundary(LONGEST)].trim_end().to_owned(),
         });
     }
 
     pub(crate) fn lines(&self, plugin: &str, after_us: u64) -> Vec<LogLine> {
         let plugins = self.0.lock();
         let lines = plugins.get(plugin).into_iter().flatten();
-        lines
-            .filter(|line| line.at_us > after_us)
-            .cloned()
-            .collect()
+        lines.filter(|line| line.at_us > after_us).cloned().collect()
     }
 }

@@ -28,9 +28,7 @@ pub(super) fn plan(plan: &Plan, snapshot: &Snapshot, budget: &Budget) -> Result<
     if plan.moves.is_empty() == plan.nothing_to_do.is_empty() {
         let moves = plan.moves.len();
         let reasons = plan.nothing_to_do.len();
-        return Err(format!(
-            "{moves} moves and {reasons} reasons for having none"
-        ));
+        return Err(format!("{moves} moves and {reasons} reasons for having none"));
     }
     for reason in &plan.nothing_to_do {
         text("a reason for no moves", reason)?;
@@ -39,9 +37,7 @@ pub(super) fn plan(plan: &Plan, snapshot: &Snapshot, budget: &Budget) -> Result<
     let mut owners = Owners::of(snapshot);
     for proposed in &plan.moves {
         let at = format!("the move of {}", proposed.range);
-        owners
-            .take(proposed, snapshot)
-            .map_err(|reason| format!("{at}: {reason}"))?;
+        owners.take(proposed, snapshot).map_err(|reason| format!("{at}: {reason}"))?;
         code(&at, &proposed.reason)?;
         text(&at, &proposed.text)?;
         finite(&format!("{at}: `expected-gain`"), proposed.expected_gain)?;
@@ -74,9 +70,7 @@ pub(super) fn plan(plan: &Plan, snapshot: &Snapshot, budget: &Budget) -> Result<
         }
     }
     if after > before + ROUNDING * before.max(1.0) {
-        return Err(format!(
-            "it makes the score worse: from {before} to {after}"
-        ));
+        return Err(format!("it makes the score worse: from {before} to {after}"));
     }
     Ok(())
 }
@@ -135,10 +129,7 @@ fn valid(range: SlotRange) -> Result<(), String> {
         return Ok(());
     }
     let SlotRange { first, last } = range;
-    Err(format!(
-        "{first}-{last} is no range within 0 to {}",
-        SLOTS - 1
-    ))
+    Err(format!("{first}-{last} is no range within 0 to {}", SLOTS - 1))
 }
 
 fn count(range: SlotRange) -> usize {
@@ -221,11 +212,7 @@ mod tests {
                 started_at_ms: 0,
             }],
             recent: Vec::new(),
-            limits: Limits {
-                cool_down_ms: 0,
-                max_slots_per_move: None,
-                max_fill_percent: None,
-            },
+            limits: Limits { cool_down_ms: 0, max_slots_per_move: None, max_fill_percent: None },
             excluded: vec![range(10, 19)],
             trigger: Trigger::Manual,
             seed: 0,
@@ -261,20 +248,13 @@ mod tests {
         }
     }
 
-    const BUDGET: Budget = Budget {
-        max_moves: 2,
-        max_slots: 10,
-        max_bytes: Some(20),
-    };
+    const BUDGET: Budget = Budget { max_moves: 2, max_slots: 10, max_bytes: Some(20) };
 
     #[test]
     fn a_plan_that_can_be_true_passes() {
         assert_eq!(plan(&good(), &snapshot(), &BUDGET), Ok(()));
-        let nothing = Plan {
-            moves: Vec::new(),
-            nothing_to_do: vec!["all is well".into()],
-            ..good()
-        };
+        let nothing =
+            Plan { moves: Vec::new(), nothing_to_do: vec!["all is well".into()], ..good() };
         assert_eq!(plan(&nothing, &snapshot(), &BUDGET), Ok(()));
     }
 
@@ -293,28 +273,16 @@ mod tests {
             (|p| p.moves[1].to_shard = 7, "to itself"),
             (|p| p.moves[1].to_shard = 9, "no shard 9"),
             (|p| p.moves[1] = moved(30, 35), "11 moved slots"),
-            (
-                |p| p.moves[1].estimated_bytes = Some(u64::MAX),
-                "moved bytes, and the budget is 20",
-            ),
-            (
-                |p| p.moves[1].expected_gain = f64::NAN,
-                "`expected-gain` is NaN",
-            ),
-            (
-                |p| p.moves[1].reason = "Too Hot".into(),
-                "`Too Hot` is no reason code",
-            ),
+            (|p| p.moves[1].estimated_bytes = Some(u64::MAX), "moved bytes, and the budget is 20"),
+            (|p| p.moves[1].expected_gain = f64::NAN, "`expected-gain` is NaN"),
+            (|p| p.moves[1].reason = "Too Hot".into(), "`Too Hot` is no reason code"),
             (|p| p.moves[1].text.clear(), "it has no text"),
             (|p| p.moves[1].text = "x".repeat(2_001), "2001 bytes"),
             (|p| p.score_after = f64::INFINITY, "`score-after` is inf"),
             (|p| p.score_after = 2.1, "worse: from 2 to 2.1"),
             (|p| p.moves.clear(), "0 moves and 0 reasons for having none"),
             (|p| p.rejected[0].to_shard = Some(1), "no shard 1"),
-            (
-                |p| p.rejected = vec![p.rejected[0].clone(); 101],
-                "101 rejected moves",
-            ),
+            (|p| p.rejected = vec![p.rejected[0].clone(); 101], "101 rejected moves"),
         ];
         for (change, expected) in cases {
             let mut bad = good();

@@ -34,10 +34,7 @@ async fn no_window_has_more_than_the_quota_wherever_it_begins() {
 
 #[tokio::test(start_paused = true)]
 async fn a_quota_with_a_burst_returns_one_request_at_a_time() {
-    let bucket = Rate {
-        burst: NonZeroU32::new(3),
-        ..rate(60, 60)
-    };
+    let bucket = Rate { burst: NonZeroU32::new(3), ..rate(60, 60) };
     let sent = departures(&[bucket], &[0, 0, 0, 0, 0, 9_000, 9_000, 9_000, 9_000]).await;
     assert_eq!(sent, [0, 0, 0, 1_000, 2_000, 9_000, 9_000, 9_000, 10_000]);
 }
@@ -58,10 +55,7 @@ async fn the_operators_own_number_takes_the_place_of_what_is_declared() {
 #[tokio::test(start_paused = true)]
 async fn routine_requests_leave_a_reserve_and_what_would_wait_too_long_takes_nothing() {
     let (quotas, rates) = (Arc::<Quotas>::default(), [rate(10, 60)]);
-    let used_up = Err(QuotaExhausted {
-        rate: rates[0],
-        wait: 60 * SECOND,
-    });
+    let used_up = Err(QuotaExhausted { rate: rates[0], wait: 60 * SECOND });
     for (priority, room) in [(Priority::Change, 8), (Priority::Failover, 2)] {
         let account = quotas.account(priority, 0);
         for _ in 0..room {
@@ -89,10 +83,7 @@ async fn prepaid_requests_count_once_and_unused_ones_return() {
 #[tokio::test(start_paused = true)]
 async fn a_failover_waits_as_long_as_was_foretold() {
     for (burst, requests) in [(0, 3), (0, 4), (0, 11), (4, 2), (4, 11)] {
-        let rates = [Rate {
-            burst: NonZeroU32::new(burst),
-            ..rate(5, 10)
-        }];
+        let rates = [Rate { burst: NonZeroU32::new(burst), ..rate(5, 10) }];
         let quotas = Arc::<Quotas>::default();
         let account = quotas.account(Priority::Failover, 0);
         for _ in 0..2 {
@@ -110,27 +101,13 @@ async fn a_failover_waits_as_long_as_was_foretold() {
 #[tokio::test(start_paused = true)]
 async fn plans_leave_lists_for_a_failover_and_hold_no_other_request_back() {
     let (quotas, rates) = (Arc::<Quotas>::default(), [rate(1_000, 300)]);
-    let lists = KindRate {
-        method: None,
-        url_has: "/list".into(),
-        rate: rate(60, 60),
-    };
+    let lists = KindRate { method: None, url_has: "/list".into(), rate: rate(60, 60) };
     for (priority, room) in [(Priority::Plan, 48), (Priority::Failover, 12)] {
         let account = quotas.account(priority, 0);
         for _ in 0..room {
-            assert_eq!(
-                account.take_of(&rates, &[&lists], SECOND).await,
-                Ok(Duration::ZERO)
-            );
+            assert_eq!(account.take_of(&rates, &[&lists], SECOND).await, Ok(Duration::ZERO));
         }
-        assert_eq!(
-            account
-                .take_of(&rates, &[&lists], SECOND)
-                .await
-                .unwrap_err()
-                .rate,
-            lists.rate
-        );
+        assert_eq!(account.take_of(&rates, &[&lists], SECOND).await.unwrap_err().rate, lists.rate);
         assert_eq!(account.take(&rates, SECOND).await, Ok(Duration::ZERO));
     }
 }

@@ -138,10 +138,8 @@ pub(super) fn found(dir: &Path) -> io::Result<BTreeMap<String, Fingerprint>> {
             && let Some(name) = path.file_name()
         {
             let signature = fs::metadata(Package::signature_file(&path)).ok();
-            let fingerprint = Fingerprint {
-                component: metadata.into(),
-                signature: signature.map(Stamp::from),
-            };
+            let fingerprint =
+                Fingerprint { component: metadata.into(), signature: signature.map(Stamp::from) };
             found.insert(name.to_string_lossy().into_owned(), fingerprint);
         }
     }
@@ -176,10 +174,7 @@ pub(super) fn holders(files: &BTreeMap<String, File>) -> BTreeMap<&str, &str> {
             *holder = (*holder).min((claim, file_name));
         }
     }
-    holders
-        .into_iter()
-        .map(|(name, (_, file))| (name, file))
-        .collect()
+    holders.into_iter().map(|(name, (_, file))| (name, file)).collect()
 }
 
 /// Whether a file provides a plugin, or is named after it and broken: nothing else may stand in for it then.

@@ -91,10 +91,7 @@ impl Plugins {
     /// The included component with this digest.
     pub fn included_package(&self, digest: &str) -> Option<Package> {
         let component = self.shared.included_with(digest)?.component.bytes().ok()?;
-        Some(Package {
-            component,
-            signature: None,
-        })
+        Some(Package { component, signature: None })
     }
 
     /// As [`Plugins::get`], but waits a while for an included plugin that is used for the first time.
@@ -148,8 +145,7 @@ impl Shared {
         files: &BTreeMap<String, File>,
         name: &str,
     ) -> Option<&Included> {
-        self.included_as(name)
-            .filter(|_| !files::provide(files, name))
+        self.included_as(name).filter(|_| !files::provide(files, name))
     }
 
     /// The included plugins that are loaded, and whose place no file takes.

@@ -144,13 +144,8 @@ impl PluginStatus {
 
     /// The state of a chosen version that no file has.
     pub(super) fn without_file(plugin: &Plugin) -> Self {
-        let file = File {
-            loaded: Some(Loaded {
-                plugin: plugin.clone(),
-                claim: 0,
-            }),
-            ..File::default()
-        };
+        let file =
+            File { loaded: Some(Loaded { plugin: plugin.clone(), claim: 0 }), ..File::default() };
         Self::of("", &file, &BTreeMap::new(), |_| None)
     }
 
@@ -163,9 +158,7 @@ impl PluginStatus {
     ) -> Self {
         let plugin = file.loaded.as_ref().map(|loaded| &loaded.plugin);
         let compiling = file.compiling.as_ref();
-        let known = plugin
-            .map(Plugin::inspected)
-            .or(compiling.map(|it| &*it.inspected));
+        let known = plugin.map(Plugin::inspected).or(compiling.map(|it| &*it.inspected));
         let manifest = known.map(|known| &known.manifest);
         let trusted = manifest.and_then(|manifest| trusted(&manifest.name));
         let decided_by_files = manifest.filter(|_| trusted.is_none());
@@ -187,18 +180,13 @@ impl PluginStatus {
             (None, _, Some(_)) => PluginState::Compiling,
             (None, _, None) => PluginState::Failed,
         };
-        let stem = Path::new(file_name)
-            .file_stem()
-            .map(|stem| stem.to_string_lossy().into_owned());
+        let stem = Path::new(file_name).file_stem().map(|stem| stem.to_string_lossy().into_owned());
         let (calls, failures) = plugin.map(|plugin| plugin.counts()).unwrap_or_default();
         let last_failures = plugin.map(|plugin| plugin.inner.failures.last());
         let open_breakers = plugin.map(|plugin| plugin.inner.breakers.open(Instant::now()));
         let error = file.error.as_ref().or(lost_to.as_ref());
         Self {
-            name: manifest
-                .map(|m| m.name.clone())
-                .or(stem)
-                .unwrap_or_default(),
+            name: manifest.map(|m| m.name.clone()).or(stem).unwrap_or_default(),
             version: manifest.map(|m| m.version.clone()),
             description: manifest.map(|m| m.description.clone()),
             provenance: manifest.map(|m| m.provenance()).unwrap_or_default(),
@@ -239,7 +227,5 @@ pub(super) fn millis(time: Duration) -> u64 {
 }
 
 fn seconds(time: SystemTime) -> u64 {
-    time.duration_since(SystemTime::UNIX_EPOCH)
-        .unwrap_or_default()
-        .as_secs()
+    time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs()
 }

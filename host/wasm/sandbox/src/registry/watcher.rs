@@ -45,10 +45,7 @@ impl Watcher {
         let watcher = watcher.inspect_err(|error| {
             tracing::warn!(dir = %dir.display(), %error, every = ?RESCAN, "cannot watch the plugin directory; reading it periodically");
         });
-        Self {
-            stirred,
-            _watcher: watcher.ok(),
-        }
+        Self { stirred, _watcher: watcher.ok() }
     }
 
     /// Waits until it is time to read the directory.
@@ -89,14 +86,8 @@ mod tests {
             (at(written, "/plugins/a.wasm.minisig"), true),
             (at(written, "/plugins/a.log"), false),
             (at(written, "/plugins/.a.wasm"), false),
-            (
-                at(EventKind::Create(CreateKind::File), "/plugins/notes"),
-                false,
-            ),
-            (
-                at(EventKind::Access(AccessKind::Any), "/plugins/a.wasm"),
-                false,
-            ),
+            (at(EventKind::Create(CreateKind::File), "/plugins/notes"), false),
+            (at(EventKind::Access(AccessKind::Any), "/plugins/a.wasm"), false),
             (at(renamed, "/plugins/..data"), true),
             (Event::new(written), true),
             (Event::new(EventKind::Other).set_flag(Flag::Rescan), true),
@@ -107,10 +98,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_busy_directory_is_read_all_the_same() {
-        let watcher = Watcher {
-            stirred: Arc::default(),
-            _watcher: None,
-        };
+        let watcher = Watcher { stirred: Arc::default(), _watcher: None };
         let stirred = watcher.stirred.clone();
         let busy = tokio::spawn(async move {
             loop {

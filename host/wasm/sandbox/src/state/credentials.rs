@@ -42,18 +42,15 @@ impl wit::Host for State {
         key: Vec<wit::Part>,
         steps: Vec<wit::HmacStep>,
     ) -> Result<Vec<u8>, wit::Error> {
-        self.hooks
-            .sign(|held| held.hmac(&chain(Hash::Md5, key, steps)))
+        self.hooks.sign(|held| held.hmac(&chain(Hash::Md5, key, steps)))
     }
 
     fn md5(&mut self, message: Vec<wit::Part>) -> Result<Vec<u8>, wit::Error> {
-        self.hooks
-            .sign(|held| held.digest(Hash::Md5, &parts(message)))
+        self.hooks.sign(|held| held.digest(Hash::Md5, &parts(message)))
     }
 
     fn digest(&mut self, kind: wit::Hash, message: Vec<wit::Part>) -> Result<Vec<u8>, wit::Error> {
-        self.hooks
-            .sign(|held| held.digest(hash(kind), &parts(message)))
+        self.hooks.sign(|held| held.digest(hash(kind), &parts(message)))
     }
 
     fn sign(
@@ -62,8 +59,7 @@ impl wit::Host for State {
         kind: wit::Algorithm,
         data: Vec<u8>,
     ) -> Result<Vec<u8>, wit::Error> {
-        self.hooks
-            .sign(|held| held.sign(&credential, algorithm(kind), &data))
+        self.hooks.sign(|held| held.sign(&credential, algorithm(kind), &data))
     }
 }
 
@@ -83,11 +79,7 @@ pub(super) fn parts(parts: Vec<wit::Part>) -> Vec<Part> {
 
 fn chain(hash: Hash, key: Vec<wit::Part>, steps: Vec<wit::HmacStep>) -> HmacChain {
     let step = |step: wit::HmacStep| (parts(step.message), encoding(step.encoding));
-    HmacChain {
-        hash,
-        key: parts(key),
-        steps: steps.into_iter().map(step).collect(),
-    }
+    HmacChain { hash, key: parts(key), steps: steps.into_iter().map(step).collect() }
 }
 
 fn encoding(encoding: wit::Encoding) -> Encoding {

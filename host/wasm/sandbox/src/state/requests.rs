@@ -30,10 +30,7 @@ impl wit_http::Host for State {
         &mut self,
         request: wit_http::Request,
     ) -> Result<wit_http::Response, wit_http::Error> {
-        let headers = request
-            .headers
-            .iter()
-            .map(|(name, value)| (name.as_str(), value.as_bytes()));
+        let headers = request.headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
         let request = Request::plain(method(request.method), request.url, headers, request.body)?;
         self.hooks.send(request).await
     }
@@ -133,16 +130,11 @@ fn refused(budget: &Budget, text: String) -> WasiHttpError {
 }
 
 fn whole(response: Response) -> http::Response<WasiBody> {
-    let body = Full::new(Bytes::from(response.body))
-        .map_err(|never| match never {})
-        .boxed_unsync();
+    let body = Full::new(Bytes::from(response.body)).map_err(|never| match never {}).boxed_unsync();
     let mut whole = http::Response::new(body);
     *whole.status_mut() = response.status;
-    let header = |(name, value)| {
-        HeaderName::try_from(name)
-            .ok()
-            .zip(HeaderValue::try_from(value).ok())
-    };
+    let header =
+        |(name, value)| HeaderName::try_from(name).ok().zip(HeaderValue::try_from(value).ok());
     *whole.headers_mut() = response.headers.into_iter().filter_map(header).collect();
     whole
 }

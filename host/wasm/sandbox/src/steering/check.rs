@@ -63,9 +63,7 @@ fn owners(assignment: &Assignment, line: &Line, spread: bool) -> Result<(), Stri
 
 fn text(what: &str, text: &str) -> Result<String, String> {
     match text.trim().is_empty() || text.chars().count() > LONGEST_TEXT {
-        true => Err(format!(
-            "{what} is empty, or has more than {LONGEST_TEXT} characters"
-        )),
+        true => Err(format!("{what} is empty, or has more than {LONGEST_TEXT} characters")),
         false => Ok(quoted(text)),
     }
 }
@@ -100,21 +98,9 @@ mod tests {
             ("/assignments/1/line", json!("CU"), "assigned twice"),
             ("/assignments/0/owners", json!([]), "CU gets no site"),
             ("/assignments/0/owners/0/site", json!("x"), "gets x, which"),
-            (
-                "/assignments/0/owners/0/site",
-                json!("hk"),
-                "gets hk, which",
-            ),
-            (
-                "/assignments/0/owners/0/site",
-                json!("sh"),
-                "gets sh, which",
-            ),
-            (
-                "/assignments/0/owners",
-                json!([share("bj"), share("bj")]),
-                "twice",
-            ),
+            ("/assignments/0/owners/0/site", json!("hk"), "gets hk, which"),
+            ("/assignments/0/owners/0/site", json!("sh"), "gets sh, which"),
+            ("/assignments/0/owners", json!([share("bj"), share("bj")]), "twice"),
             ("/assignments/0/owners/0/weight", json!(0), "weight 0"),
             ("/assignments/0/owners/0/weight", json!(101), "weight 101"),
             ("/assignments/0/reason", json!(" "), "reason for CU"),

@@ -23,25 +23,15 @@ fn parts(template: &str) -> Vec<Part> {
 
 fn chain(hash: Hash, steps: &[&str], encoding: Encoding) -> HmacChain {
     let steps = steps.iter().map(|step| (parts(step), encoding)).collect();
-    HmacChain {
-        hash,
-        key: parts("{{key}}"),
-        steps,
-    }
+    HmacChain { hash, key: parts("{{key}}"), steps }
 }
 
 fn signed(hash: Hash, key: &str, steps: &[&str]) -> Vec<u8> {
-    holding(key)
-        .hmac(&chain(hash, steps, Encoding::Raw))
-        .unwrap()
+    holding(key).hmac(&chain(hash, steps, Encoding::Raw)).unwrap()
 }
 
 fn shell(folder: &Path, line: &str) -> Vec<u8> {
-    let output = Command::new("sh")
-        .args(["-c", line])
-        .current_dir(folder)
-        .output()
-        .unwrap();
+    let output = Command::new("sh").args(["-c", line]).current_dir(folder).output().unwrap();
     assert!(output.status.success(), "{line}: {output:?}");
     output.stdout
 }
@@ -52,11 +42,7 @@ fn md5_of_rfc_1321() {
     for (secret, template, expected) in [
         ("", "", "d41d8cd98f00b204e9800998ecf8427e"),
         ("b", "a{{key}}c", "900150983cd24fb0d6963f7d28e17f72"),
-        (
-            "digest",
-            "message {{key}}",
-            "f96b697d7cb7938d525a2f31aaf161d0",
-        ),
+        ("digest", "message {{key}}", "f96b697d7cb7938d525a2f31aaf161d0"),
         (&digits, "{{key}}", "57edf4a22be3c955ac49da2e2107b67a"),
     ] {
         let digest = holding(secret).digest(Hash::Md5, &parts(template));
@@ -75,10 +61,7 @@ fn hmac_md5_of_rfc_2202() {
         key: vec![Part::Plain(vec![0xaa; 80])],
         ..chain(Hash::Md5, &[message], Encoding::Hex)
     };
-    assert_eq!(
-        holding("").hmac(&long).unwrap(),
-        b"6b1ab7fe4bd7bf8f0b62e6ce61b9d0cd"
-    );
+    assert_eq!(holding("").hmac(&long).unwrap(), b"6b1ab7fe4bd7bf8f0b62e6ce61b9d0cd");
 }
 
 #[test]
@@ -89,10 +72,7 @@ fn md5_takes_a_credential_behind_chosen_blocks_only_with_the_use_digest() {
     assert_eq!(usual.digest(Hash::Md5, &parts("{{key}}")), refused);
 
     let behind = |bytes| parts(&("x".repeat(bytes) + "{{key}}"));
-    let in_key = |hash, key| HmacChain {
-        key,
-        ..chain(hash, &["text"], Encoding::Raw)
-    };
+    let in_key = |hash, key| HmacChain { key, ..chain(hash, &["text"], Encoding::Raw) };
     let in_message = |hash, message| HmacChain {
         hash,
         key: parts("known"),
@@ -104,11 +84,7 @@ fn md5_takes_a_credential_behind_chosen_blocks_only_with_the_use_digest() {
         assert_eq!(usual.hmac(&place(Hash::Md5, behind(33))), refused);
         assert_eq!(usual.hmac(&place(Hash::Md5, vec![pair.clone()])), refused);
         assert!(usual.hmac(&place(Hash::Sha256, behind(33))).is_ok());
-        assert!(
-            holding("sesame")
-                .hmac(&place(Hash::Md5, behind(33)))
-                .is_ok()
-        );
+        assert!(holding("sesame").hmac(&place(Hash::Md5, behind(33))).is_ok());
     }
 }
 
@@ -135,11 +111,7 @@ fn published_signatures() {
             %26SignatureNonce%3Df59ed6a9-83fc-473b-9cc6-99c95df3856e%26SignatureVersion%3D1.0\
             %26Timestamp%3D2016-03-24T16%253A41%253A54Z%26Version%3D2015-01-09";
     let signature = signed(Sha1, "testsecret&", &[rpc]);
-    assert_eq!(
-        STANDARD.encode(signature),
-        "uRpHwaSEt3J+6KQD//svCh/x+pI=",
-        "Alibaba RPC v1"
-    );
+    assert_eq!(STANDARD.encode(signature), "uRpHwaSEt3J+6KQD//svCh/x+pI=", "Alibaba RPC v1");
 
     let examples: [(&str, &str, &[&str], &str); 4] = [
         (
@@ -199,10 +171,7 @@ fn hashes_and_encoded_steps_are_those_of_openssl() {
         let step =
             |text, key: &str| format!("printf {text} | {dgst} -hmac {key} | openssl base64 -A");
         let expected = run(step("two", &format!("$({})", step("one", "sesame"))));
-        assert_eq!(
-            credentials.hmac(&chain(hash, &["one", "two"], Encoding::Base64)),
-            Ok(expected)
-        );
+        assert_eq!(credentials.hmac(&chain(hash, &["one", "two"], Encoding::Base64)), Ok(expected));
     }
 }
 
@@ -213,26 +182,10 @@ fn openssl_accepts_the_signatures_of_its_keys() {
     fs::write(folder.join("data"), "claims").unwrap();
     for (algorithm, generate, options) in [
         (Algorithm::Rs256, "genrsa 2048", "-digest sha256"),
-        (
-            Algorithm::Rs512,
-            "genrsa -traditional 2048",
-            "-digest sha512",
-        ),
-        (
-            Algorithm::Ps256,
-            "genrsa 2048",
-            "-digest sha256 -pkeyopt rsa_padding_mode:pss",
-        ),
-        (
-            Algorithm::Es256,
-            "genpkey -algorithm ec -pkeyopt group:P-256",
-            "-digest sha256",
-        ),
-        (
-            Algorithm::Es384,
-            "genpkey -algorithm ec -pkeyopt group:P-384",
-            "-digest sha384",
-        ),
+        (Algorithm::Rs512, "genrsa -traditional 2048", "-digest sha512"),
+        (Algorithm::Ps256, "genrsa 2048", "-digest sha256 -pkeyopt rsa_padding_mode:pss"),
+        (Algorithm::Es256, "genpkey -algorithm ec -pkeyopt group:P-256", "-digest sha256"),
+        (Algorithm::Es384, "genpkey -algorithm ec -pkeyopt group:P-384", "-digest sha384"),
         (Algorithm::Ed25519, "genpkey -algorithm ed25519", ""),
     ] {
         let key =
@@ -250,8 +203,6 @@ fn openssl_accepts_the_signatures_of_its_keys() {
         let verify = "openssl pkeyutl -verify -rawin -inkey key -in data -sigfile signature";
         shell(folder, &format!("{verify} {options}"));
     }
-    let wrong = holding("sesame")
-        .sign("key", Algorithm::Rs256, b"")
-        .unwrap_err();
+    let wrong = holding("sesame").sign("key", Algorithm::Rs256, b"").unwrap_err();
     assert!(wrong.to_string().contains("no private key"), "{wrong}");
 }

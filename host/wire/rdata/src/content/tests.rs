@@ -9,12 +9,7 @@ fn read(rtype: &str, text: &str) -> Result<String, String> {
 /// What people write, its canonical form, and its octets as BIND's `named-rrchecker -u` prints them.
 const CONTENTS: &[(&str, &str, &str, &str)] = &[
     ("A", " 192.0.2.1 ", "192.0.2.1", "c0000201"),
-    (
-        "AAAA",
-        "2001:DB8:0:0::1",
-        "2001:db8::1",
-        "20010db8000000000000000000000001",
-    ),
+    ("AAAA", "2001:DB8:0:0::1", "2001:db8::1", "20010db8000000000000000000000001"),
     ("AFSDB", "1 a.", "1 a", "0001016100"),
     (
         "CAA",
@@ -32,26 +27,11 @@ const CONTENTS: &[(&str, &str, &str, &str)] = &[
         "66 3 A NS AAAA TYPE1234",
         "000000420003000460000008041b000000000000000000000000000000000000000000000000000020",
     ),
-    (
-        "DNSKEY",
-        "257 3 13 Zm9v YmFy",
-        "257 3 13 Zm9vYmFy",
-        "0101030d666f6f626172",
-    ),
+    ("DNSKEY", "257 3 13 Zm9v YmFy", "257 3 13 Zm9vYmFy", "0101030d666f6f626172"),
     ("DS", "60485 RSASHA256 2 AB", "60485 8 2 ab", "ec450802ab"),
-    (
-        "HINFO",
-        "PC \"Linux 6\"",
-        r#""PC" "Linux 6""#,
-        "025043074c696e75782036",
-    ),
+    ("HINFO", "PC \"Linux 6\"", r#""PC" "Linux 6""#, "025043074c696e75782036"),
     ("HTTPS", "0 A.b.", "0 a.b", "00000161016200"),
-    (
-        "HTTPS",
-        "1 . alpn=\"h2,h3\"",
-        "1 . alpn=h2,h3",
-        "00010000010006026832026833",
-    ),
+    ("HTTPS", "1 . alpn=\"h2,h3\"", "1 . alpn=h2,h3", "00010000010006026832026833"),
     (
         "LOC",
         "42 21 54 N 71 6 18 W -24m 30m",
@@ -72,18 +52,8 @@ const CONTENTS: &[(&str, &str, &str, &str)] = &[
         "0064000a0175074532552b7369700e215e2e2a24217369703a6140622100",
     ),
     ("OPENPGPKEY", "Zg==", "Zg==", "66"),
-    (
-        "RP",
-        r"first\.last.a. .",
-        r"first\.last.a .",
-        "0a66697273742e6c61737401610000",
-    ),
-    (
-        "SRV",
-        "1 2  443 a.b",
-        "1 2 443 a.b",
-        "0001000201bb0161016200",
-    ),
+    ("RP", r"first\.last.a. .", r"first\.last.a .", "0a66697273742e6c61737401610000"),
+    ("SRV", "1 2  443 a.b", "1 2 443 a.b", "0001000201bb0161016200"),
     ("SSHFP", "4 2 00FF", "4 2 00ff", "040200ff"),
     (
         "SVCB",
@@ -127,22 +97,14 @@ fn a_content_has_one_spelling_and_the_octets_of_other_servers() {
 #[test]
 fn what_is_wrong_is_told_with_the_word_and_the_form() {
     for (rtype, written, reason) in [
-        (
-            "MX",
-            "mail.example.com",
-            "the preference `mail.example.com` is not a number",
-        ),
+        ("MX", "mail.example.com", "the preference `mail.example.com` is not a number"),
         ("MX", "70000 a", "0 to 65535"),
         ("A", "192.0.2", "`192.0.2` is not an IPv4 address"),
         ("SRV", "1 2 3", "priority weight port host"),
         ("CAA", "0 issue", "the value is missing"),
         ("HTTPS", "1 . alpn=h2 alpn=h3", "twice"),
         ("HTTPS", "1 . mandatory=port alpn=h2", "`port` is mandatory"),
-        (
-            "HTTPS",
-            "1 . colour=blue",
-            "the parameter `colour` is not known",
-        ),
+        ("HTTPS", "1 . colour=blue", "the parameter `colour` is not known"),
         ("HTTPS", "1 . port=http", "0 to 65535"),
         ("HTTPS", "1 . no-default-alpn=1", "takes no value"),
         ("TLSA", "3 1 1 abc", "pairs of hexadecimal digits"),

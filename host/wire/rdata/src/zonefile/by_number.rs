@@ -45,10 +45,7 @@ fn prefixes(words: &[&str]) -> Option<Vec<u8>> {
             ("2", IpAddr::V6(address)) => (2, address.octets().to_vec()),
             _ => return None,
         };
-        let length = length
-            .parse::<u8>()
-            .ok()
-            .filter(|it| usize::from(*it) <= 8 * octets.len())?;
+        let length = length.parse::<u8>().ok().filter(|it| usize::from(*it) <= 8 * octets.len())?;
         while octets.pop_if(|it| *it == 0).is_some() {}
         data.extend([0, family, length, negation | octets.len() as u8]);
         data.extend(octets);
@@ -61,11 +58,7 @@ fn ipsec_key(words: &[&str], names: &Names<'_>) -> Option<Vec<u8>> {
     let [precedence, kind, algorithm, gateway, key @ ..] = words else {
         return None;
     };
-    let mut data = vec![
-        precedence.parse().ok()?,
-        kind.parse().ok()?,
-        algorithm.parse().ok()?,
-    ];
+    let mut data = vec![precedence.parse().ok()?, kind.parse().ok()?, algorithm.parse().ok()?];
     match data[1] {
         0 if *gateway == "." => {}
         1 => data.extend(gateway.parse::<Ipv4Addr>().ok()?.octets()),

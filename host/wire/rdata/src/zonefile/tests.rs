@@ -4,13 +4,7 @@ fn read(text: &str) -> Vec<String> {
     let (records, problems) = parse(text, "example.com");
     assert_eq!(problems, [], "{text}");
     let show = |record: &Record| {
-        let Record {
-            line,
-            name,
-            rtype,
-            ttl,
-            content,
-        } = record;
+        let Record { line, name, rtype, ttl, content } = record;
         format!("{line}: {name} {ttl} {rtype} {content}")
     };
     records.iter().map(show).collect()
@@ -116,11 +110,7 @@ fn a_written_line_reads_as_what_was_written() {
         ("notexample.com", "A", "192.0.2.1"),
     ] {
         let line = line("example.com", name, 0, rtype, content);
-        assert_eq!(
-            read(&line),
-            [format!("1: {name} 0 {rtype} {content}")],
-            "{line}"
-        );
+        assert_eq!(read(&line), [format!("1: {name} 0 {rtype} {content}")], "{line}");
     }
 }
 

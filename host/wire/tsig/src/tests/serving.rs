@@ -49,10 +49,7 @@ fn a_client_learns_why_its_signature_is_rejected() {
         let mut refusal = answer(9, &[]);
         signer.sign(&mut refusal, NOW);
         let fault = dialogue.hear(&refusal, now).unwrap_err();
-        assert!(
-            matches!(&fault, Fault::KeyRefused(text) if text.contains(words)),
-            "{fault}"
-        );
+        assert!(matches!(&fault, Fault::KeyRefused(text) if text.contains(words)), "{fault}");
     }
 }
 

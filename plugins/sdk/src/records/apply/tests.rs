@@ -116,9 +116,7 @@ impl Records for List {
 
     fn delete(&self, _: &dyn Host, _: &str, record: &Record) -> Result<(), Failure> {
         self.note(format!("delete {}", record.id))?;
-        self.records
-            .borrow_mut()
-            .retain(|known| known.id != record.id);
+        self.records.borrow_mut().retain(|known| known.id != record.id);
         Ok(())
     }
 }
@@ -141,10 +139,7 @@ fn www(contents: &[&str]) -> RecordSet {
 #[test]
 fn a_set_comes_changes_and_goes() {
     let list = List::default();
-    let (one, two) = (
-        www(&["192.0.2.1", "192.0.2.2"]),
-        www(&["192.0.2.2", "192.0.2.3"]),
-    );
+    let (one, two) = (www(&["192.0.2.1", "192.0.2.2"]), www(&["192.0.2.2", "192.0.2.3"]));
     let came = || change(None, Some(one.clone()));
     assert_eq!(list.apply(vec![came()]), [Ok(Outcome::Applied)]);
     assert_eq!(list.apply(vec![came()]), [Ok(Outcome::Already)]);
@@ -156,13 +151,7 @@ fn a_set_comes_changes_and_goes() {
     assert_eq!(list.apply(vec![gone]), [Ok(Outcome::Applied)]);
     assert_eq!(
         *list.writes.borrow(),
-        [
-            "add 192.0.2.1",
-            "add 192.0.2.2",
-            "update 0 192.0.2.3",
-            "delete 0",
-            "delete 1"
-        ]
+        ["add 192.0.2.1", "add 192.0.2.2", "update 0 192.0.2.3", "delete 0", "delete 1"]
     );
 }
 
@@ -196,26 +185,17 @@ fn a_locked_record_is_refused_before_anything_is_written() {
 fn a_failure_is_told_by_what_was_done_before_it() {
     let error = Error::Transient("no connection".to_owned());
     let both = || change(None, Some(www(&["192.0.2.1", "192.0.2.2"])));
-    let failing = |at, failure| List {
-        failure: Some((at, failure)),
-        ..List::default()
-    };
+    let failing = |at, failure| List { failure: Some((at, failure)), ..List::default() };
     let list = failing(0, Failure::Other(error.clone()));
     assert_eq!(list.apply(vec![both()]), [Err(error.clone())]);
     let list = failing(1, Failure::Other(error.clone()));
     let text = "after 1 of 2 steps: no connection".to_owned();
-    assert_eq!(
-        list.apply(vec![both()]),
-        [Err(Error::UnknownOutcome(text.clone()))]
-    );
+    assert_eq!(list.apply(vec![both()]), [Err(Error::UnknownOutcome(text.clone()))]);
 
     let list = failing(0, Failure::Gone(error.clone()));
     assert_eq!(list.apply(vec![both()]), [Ok(Outcome::Stale)]);
     let list = failing(1, Failure::Gone(error.clone()));
-    assert_eq!(
-        list.apply(vec![both()]),
-        [Err(Error::UnknownOutcome(text.clone()))]
-    );
+    assert_eq!(list.apply(vec![both()]), [Err(Error::UnknownOutcome(text.clone()))]);
 
     // Checking whether the duplicate is what was wanted fails, too.
     let list = List {
@@ -228,47 +208,30 @@ fn a_failure_is_told_by_what_was_done_before_it() {
 #[test]
 fn a_duplicate_is_an_error_unless_all_stands_as_wanted() {
     let conflict = Error::Conflict("it is there".to_owned());
-    let list = List {
-        failure: Some((0, Failure::Duplicate(conflict.clone()))),
-        ..List::default()
-    };
+    let list = List { failure: Some((0, Failure::Duplicate(conflict.clone()))), ..List::default() };
     let wanted = || change(None, Some(www(&["192.0.2.1"])));
     assert_eq!(list.apply(vec![wanted()]), [Err(conflict)]);
 }
 
 #[test]
 fn throttling_stops_the_calls() {
-    let throttled = Error::Throttled(Throttle {
-        message: "slow".to_owned(),
-        retry_after_ms: Some(3000),
-    });
-    let list = List {
-        failure: Some((1, Failure::Other(throttled.clone()))),
-        ..List::default()
-    };
+    let throttled =
+        Error::Throttled(Throttle { message: "slow".to_owned(), retry_after_ms: Some(3000) });
+    let list = List { failure: Some((1, Failure::Other(throttled.clone()))), ..List::default() };
     let wanted = |n: u32| {
         let name = format!("n{n}.example.com");
         change(None, Some(set(&name, "A", "default", &["192.0.2.1"])))
     };
     assert_eq!(
         list.apply((0..4).map(wanted).collect()),
-        [
-            Ok(Outcome::Applied),
-            Err(throttled.clone()),
-            Err(throttled.clone()),
-            Err(throttled)
-        ]
+        [Ok(Outcome::Applied), Err(throttled.clone()), Err(throttled.clone()), Err(throttled)]
     );
     assert_eq!(list.writes.borrow().len(), 2);
 }
 
 fn alone(name: &str, rtype: &str, line: &str, wanted: bool) -> Change {
     let set = set(name, rtype, line, &["192.0.2.1"]);
-    if wanted {
-        change(None, Some(set))
-    } else {
-        change(Some(set), None)
-    }
+    if wanted { change(None, Some(set)) } else { change(Some(set), None) }
 }
 
 #[test]

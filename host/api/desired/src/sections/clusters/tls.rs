@@ -32,16 +32,10 @@ pub(super) fn normal(given: &Value) -> Result<Value, InvalidField> {
         Value::Bool(true) => TlsSettings::default(),
         Value::Object(_) => parse(given).map_err(|error| error.within("tls."))?,
         _ => {
-            return Err(InvalidField::new(
-                "tls",
-                "expected true, false or its fields",
-            ));
+            return Err(InvalidField::new("tls", "expected true, false or its fields"));
         }
     };
-    for (at, text) in [
-        ("tls.ca", &mut tls.ca),
-        ("tls.certificate", &mut tls.certificate),
-    ] {
+    for (at, text) in [("tls.ca", &mut tls.ca), ("tls.certificate", &mut tls.certificate)] {
         if let Some(text) = text {
             let found = read_certificates(text.as_bytes());
             let found = found.map_err(|error| InvalidField::new(at, error.to_string()))?;

@@ -25,20 +25,13 @@ const MAX_PAGE: usize = 64;
 
 pub(super) async fn run(line: IspLine, ports: Ports, clients: Arc<Clients>) {
     let servers = LOCATIONS.map(|it| ports.at(it, Port::Dns));
-    let mut resolver = Resolver {
-        line,
-        servers,
-        cached: None,
-    };
+    let mut resolver = Resolver { line, servers, cached: None };
     // The demo begins when the name exists.
     while resolver.resolve().await.is_none() {
         sleep(PAUSE).await;
     }
     loop {
-        let site = timeout(TIMEOUT, visit(&mut resolver, ports))
-            .await
-            .ok()
-            .and_then(Result::ok);
+        let site = timeout(TIMEOUT, visit(&mut resolver, ports)).await.ok().and_then(Result::ok);
         {
             let mut counts = clients.counts.lock();
             counts.requests += 1;
@@ -51,13 +44,8 @@ pub(super) async fn run(line: IspLine, ports: Ports, clients: Arc<Clients>) {
 
 /// Returns the site that the page names.
 async fn visit(resolver: &mut Resolver, ports: Ports) -> anyhow::Result<Location> {
-    let ip = resolver
-        .resolve()
-        .await
-        .context("the name does not resolve")?;
-    let request = Request::get("/")
-        .header(header::HOST, DOMAIN)
-        .body(Body::empty())?;
+    let ip = resolver.resolve().await.context("the name does not resolve")?;
+    let request = Request::get("/").header(header::HOST, DOMAIN).body(Body::empty())?;
     let response = web::send((ip, ports.number(Port::Web)).into(), request).await?;
     let page = to_bytes(response.into_body(), MAX_PAGE).await?;
     Location::site(str::from_utf8(&page)?.trim()).context("the page names no site")
@@ -92,19 +80,14 @@ impl Resolver {
         edns.options_mut().insert(EdnsOption::Subnet(subnet.into()));
         let name = Name::from_ascii(format!("{DOMAIN}."))?;
         let mut query = Message::query();
-        query
-            .add_query(Query::query(name, RecordType::A))
-            .set_edns(edns);
+        query.add_query(Query::query(name, RecordType::A)).set_edns(edns);
         let response = portolan_outbound::exchange(server, &query, DNS_TIMEOUT)
             .await
             .map_err(|reason| anyhow!(reason))?;
-        let answer = response
-            .answers
-            .iter()
-            .find_map(|record| match &record.data {
-                RData::A(address) => Some((address.0, Duration::from_secs(record.ttl.into()))),
-                _ => None,
-            });
+        let answer = response.answers.iter().find_map(|record| match &record.data {
+            RData::A(address) => Some((address.0, Duration::from_secs(record.ttl.into()))),
+            _ => None,
+        });
         answer.context("the answer has no address")
     }
 }

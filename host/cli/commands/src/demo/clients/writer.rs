@@ -23,13 +23,8 @@ const RETRY_QUIETLY: Duration = Duration::from_secs(1);
 const AUDIT_EVERY: usize = 25;
 
 pub(super) async fn run(ports: Ports, clients: Arc<Clients>) {
-    let mut writer = Writer {
-        ports,
-        clients,
-        next: 0,
-        expected: Vec::new(),
-        last_write: Instant::now(),
-    };
+    let mut writer =
+        Writer { ports, clients, next: 0, expected: Vec::new(), last_write: Instant::now() };
     for sentinel in LOCATIONS.into_iter().cycle() {
         let has_failed = writer.write_through(sentinel).await.is_err();
         if has_failed && writer.last_write.elapsed() > RETRY_QUIETLY {
@@ -58,9 +53,7 @@ impl Writer {
             .query_async(&mut connect(self.ports.at(sentinel, Port::Sentinel)).await?)
             .await?;
         let address = SocketAddr::new(host.parse()?, port);
-        let site = SITES
-            .into_iter()
-            .find(|it| self.ports.at(*it, Port::Database) == address);
+        let site = SITES.into_iter().find(|it| self.ports.at(*it, Port::Database) == address);
         let site = site.context("the master is no server of the demo")?;
         let mut master = connect(address).await?;
         loop {
@@ -77,12 +70,7 @@ impl Writer {
     }
 
     async fn write(&mut self, master: &mut MultiplexedConnection) -> anyhow::Result<()> {
-        cmd("SETBIT")
-            .arg(KEY)
-            .arg(self.next)
-            .arg(1)
-            .exec_async(master)
-            .await?;
+        cmd("SETBIT").arg(KEY).arg(self.next).arg(1).exec_async(master).await?;
         let (byte, bit) = (self.next / 8, self.next % 8);
         self.expected.resize(byte + 1, 0);
         self.expected[byte] |= 0x80 >> bit;
@@ -102,10 +90,8 @@ impl Writer {
         }
         if lost > 0 {
             self.clients.counts.lock().lost += lost;
-            self.clients.report(
-                Tone::Bad,
-                format!("the master lacks {lost} of the acknowledged writes"),
-            );
+            self.clients
+                .report(Tone::Bad, format!("the master lacks {lost} of the acknowledged writes"));
         }
         Ok(())
     }

@@ -74,9 +74,7 @@ impl Run for DiscoverZones {
                 rows.trim_end()
             )
         };
-        session
-            .query(adoption::account(&self.provider, &filter), text)
-            .await
+        session.query(adoption::account(&self.provider, &filter), text).await
     }
 }
 
@@ -129,9 +127,7 @@ impl Run for ScanZone {
             limit: self.page.limit,
         };
         let text = |list: ExistingSets| {
-            let header = [
-                "NAME", "TYPE", "LINE", "SET", "TTL", "VALUES", "MANAGED", "EXTRAS",
-            ];
+            let header = ["NAME", "TYPE", "LINE", "SET", "TTL", "VALUES", "MANAGED", "EXTRAS"];
             format!(
                 "{} at {} as of {}: {} managed, {} unmanaged\n{}{}",
                 list.zone,
@@ -143,9 +139,7 @@ impl Run for ScanZone {
                 self.page.next(list.sets.len(), list.total),
             )
         };
-        session
-            .query(adoption::existing(&self.zone, &filter), text)
-            .await
+        session.query(adoption::existing(&self.zone, &filter), text).await
     }
 }
 
@@ -156,9 +150,7 @@ fn row(set: &ExistingSet) -> [String; 8] {
         format!("{}{}{paused}", value.content, weight.unwrap_or_default())
     });
     [
-        set.unicode_name
-            .clone()
-            .unwrap_or_else(|| set.key.name.to_string()),
+        set.unicode_name.clone().unwrap_or_else(|| set.key.name.to_string()),
         set.key.rtype.to_string(),
         set.key.line.to_string(),
         set.key.set_id.to_string(),

@@ -43,9 +43,8 @@ pub struct Propose {
 }
 
 fn renaming(text: &str) -> Result<(SiteCode, SiteCode), String> {
-    let (proposed, code) = text
-        .split_once('=')
-        .ok_or("write PROPOSED=CODE, such as ip-192-0-2-1=sh")?;
+    let (proposed, code) =
+        text.split_once('=').ok_or("write PROPOSED=CODE, such as ip-192-0-2-1=sh")?;
     Ok((SiteCode::parse(proposed)?, SiteCode::parse(code)?))
 }
 
@@ -60,31 +59,22 @@ impl Run for Propose {
             choices.insert("no_default_check".to_owned(), true.into());
         }
         let sites = Fields::from_iter(
-            self.sites
-                .iter()
-                .map(|(proposed, code)| (proposed.to_string(), json!(code))),
+            self.sites.iter().map(|(proposed, code)| (proposed.to_string(), json!(code))),
         );
         let others = [
             ("service", self.service.map(|it| json!(it))),
             ("ttl", self.ttl.map(Value::from)),
             ("sites", (!sites.is_empty()).then_some(Value::Object(sites))),
-            (
-                "allow_changes",
-                self.allow_changes.then_some(Value::Bool(true)),
-            ),
+            ("allow_changes", self.allow_changes.then_some(Value::Bool(true))),
         ];
         choices.extend(
-            others
-                .into_iter()
-                .filter_map(|(field, value)| Some((field.to_owned(), value?))),
+            others.into_iter().filter_map(|(field, value)| Some((field.to_owned(), value?))),
         );
         let call = match choices.is_empty() && !self.accept {
             true => adoption::preview(&self.zone, name),
             false => adoption::convert(&self.zone, name, &choices, !self.accept),
         };
-        session
-            .query(call, |it| text(&it, self.accept, session.width()))
-            .await
+        session.query(call, |it| text(&it, self.accept, session.width())).await
     }
 }
 
@@ -99,9 +89,7 @@ async fn list(session: &Session, zone: &ZoneName, page: &PageFlags) -> Result<()
         true => format!("nothing to propose in {zone}; any name with addresses can still be given"),
         false => format!("{found}{}", page.next(found.proposals.len(), found.total)),
     };
-    session
-        .query(adoption::proposals(zone, &filter), text)
-        .await
+    session.query(adoption::proposals(zone, &filter), text).await
 }
 
 fn text(
@@ -112,25 +100,15 @@ fn text(
     let (name, service) = (&proposal.name, &proposal.service.name);
     let sites = proposal.sites.iter().map(|site| {
         let state = if site.new.is_some() { "new" } else { "exists" };
-        [
-            site.code.to_string(),
-            state.to_owned(),
-            joined(&site.addresses),
-            joined(&site.lines),
-        ]
+        [site.code.to_string(), state.to_owned(), joined(&site.addresses), joined(&site.lines)]
     });
     let mut lines = vec![
         match is_accepted {
             true => format!("{name} is now the service {service}"),
             false => format!("{name} would become the service {service}"),
         },
-        table(["SITE", "STATE", "ADDRESSES", "LINES"], sites, width)
-            .trim_end()
-            .to_owned(),
-        format!(
-            "health check: {}",
-            proposal.check.as_deref().unwrap_or("none of its own")
-        ),
+        table(["SITE", "STATE", "ADDRESSES", "LINES"], sites, width).trim_end().to_owned(),
+        format!("health check: {}", proposal.check.as_deref().unwrap_or("none of its own")),
     ];
     lines.extend(
         changes
@@ -147,11 +125,7 @@ fn text(
     }
     lines.extend(proposal.notes.iter().map(|note| format!("note: {note}")));
     if !is_accepted {
-        let allow = if changes.is_empty() {
-            ""
-        } else {
-            " --allow-changes"
-        };
+        let allow = if changes.is_empty() { "" } else { " --allow-changes" };
         lines.push(format!("To do this, repeat with --accept{allow}"));
     }
     lines.join("\n")

@@ -28,9 +28,7 @@ pub(super) fn entries(list: &ChangeList, width: Option<u16>) -> String {
             ("NOTE", note(entry).to_owned()),
         ]
     });
-    let older = list
-        .next
-        .map(|next| format!("\nolder entries: --before {next}"));
+    let older = list.next.map(|next| format!("\nolder entries: --before {next}"));
     labelled_table(rows, width) + &or_empty(older)
 }
 
@@ -38,10 +36,7 @@ pub(super) fn entries(list: &ChangeList, width: Option<u16>) -> String {
 pub(super) fn entry(diff: &ChangeDiff, offset: usize) -> String {
     let entry = &diff.entry;
     let (id, at, author, how) = (entry.id, time(entry.at_ms), &entry.author, through(entry));
-    let mut lines = vec![format!(
-        "entry {id} of {}: {how} by {author} at {at}",
-        diff.zone
-    )];
+    let mut lines = vec![format!("entry {id} of {}: {how} by {author} at {at}", diff.zone)];
     if entry.revertible {
         lines.extend(page(&diff.changes, offset, entry.counts, "--offset"));
     }
@@ -59,18 +54,10 @@ pub(super) fn preview(preview: &RevertPreview, offset: usize, is_dry_run: bool) 
         return format!("reverting {what} changes nothing");
     }
     let mut lines = vec![format!("reverting {what}:")];
-    lines.extend(page(
-        &preview.changes,
-        offset,
-        preview.counts,
-        "--dry-run --offset",
-    ));
+    lines.extend(page(&preview.changes, offset, preview.counts, "--dry-run --offset"));
     lines.push(counts(preview.counts));
     if preview.conflicts > 0 {
-        lines.push(format!(
-            "{} changed since, which only --force overwrites",
-            preview.conflicts
-        ));
+        lines.push(format!("{} changed since, which only --force overwrites", preview.conflicts));
     }
     if is_dry_run {
         lines.push(match &preview.obstacle {
@@ -126,11 +113,7 @@ fn change(delta: &DeltaView) -> String {
         ChangeAction::Delete => format!("- {what}: {before}"),
         ChangeAction::Release => format!("- {what}: {before} (stays at the provider, unmanaged)"),
     };
-    line + if delta.conflict {
-        " [changed since]"
-    } else {
-        ""
-    }
+    line + if delta.conflict { " [changed since]" } else { "" }
 }
 
 fn through(entry: &ChangeSummary) -> String {

@@ -47,13 +47,7 @@ impl ImportStep {
         if is_new && !resource.secrets.is_empty() {
             after.insert("credentials".to_owned(), resource.secrets.clone().into());
         }
-        Self {
-            resource,
-            document: after.into(),
-            changes,
-            is_new,
-            precondition,
-        }
+        Self { resource, document: after.into(), changes, is_new, precondition }
     }
 
     pub(super) fn changes(&self) -> bool {
@@ -246,9 +240,6 @@ mod tests {
         assert_eq!(other.note(), None);
         let mut unknown = site(json!(["CT"]));
         unknown.initial.clear();
-        assert_eq!(
-            ImportStep::new(unknown, None, None).note().unwrap(),
-            "it has none"
-        );
+        assert_eq!(ImportStep::new(unknown, None, None).note().unwrap(), "it has none");
     }
 }

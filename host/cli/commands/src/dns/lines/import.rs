@@ -61,10 +61,7 @@ impl Run for ImportLines {
     async fn run(self, session: &Session) -> Result<(), ClientError> {
         match (&self.url, &self.url_file) {
             (Some(url), _) => self.subscribe(session, url).await,
-            (_, Some(file)) => {
-                self.subscribe(session, from_file(file)?.expose_secret())
-                    .await
-            }
+            (_, Some(file)) => self.subscribe(session, from_file(file)?.expose_secret()).await,
             (None, None) if self.dry_run => Ok(print(counts(&self.read()?, session))?),
             (None, None) => self.upload(session).await,
         }
@@ -73,24 +70,16 @@ impl Run for ImportLines {
 
 impl ImportLines {
     async fn upload(&self, session: &Session) -> Result<(), ClientError> {
-        let options = LineImport {
-            priority: self.priority,
-            force: self.force,
-            ..LineImport::default()
-        };
-        let (call, body) = (
-            line_sources::import(&self.name, &options),
-            self.read()?.bytes().to_vec(),
-        );
+        let options =
+            LineImport { priority: self.priority, force: self.force, ..LineImport::default() };
+        let (call, body) =
+            (line_sources::import(&self.name, &options), self.read()?.bytes().to_vec());
         let reply = session.api.upload(call, body, None).await?;
         session.print(&reply, |source| text::summary(&source))
     }
 
     fn read(&self) -> Result<PackedNetworks, ClientError> {
-        let options = ReadOptions {
-            line: self.line.clone(),
-            invert: self.invert,
-        };
+        let options = ReadOptions { line: self.line.clone(), invert: self.invert };
         let mut networks = Networks::default();
         for file in &self.files {
             let wrong =
@@ -119,18 +108,12 @@ impl ImportLines {
             ("priority", self.priority.map(Into::into)),
             (
                 "interval_ms",
-                self.every
-                    .map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX).into()),
+                self.every.map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX).into()),
             ),
         ]);
         resource::apply(&mut source, changes);
         let put = LineSourceResource::put(&self.name, &source.into(), NoOptions {});
-        match session
-            .fetch(put.only_if(precondition))
-            .await?
-            .status
-            .downloading
-        {
+        match session.fetch(put.only_if(precondition)).await?.status.downloading {
             true => await_download(session, &self.name).await,
             false => download(session, &self.name).await,
         }
@@ -140,9 +123,7 @@ impl ImportLines {
 /// One byte more than the limit is enough for the reader to refuse it.
 fn content(file: &Path) -> Result<Vec<u8>, ClientError> {
     let mut bytes = Vec::new();
-    let read = input::open(file)?
-        .take(MAX_FILE_BYTES as u64 + 1)
-        .read_to_end(&mut bytes);
+    let read = input::open(file)?.take(MAX_FILE_BYTES as u64 + 1).read_to_end(&mut bytes);
     read.map(|_| bytes).map_err(input::unreadable(file))
 }
 
@@ -151,12 +132,7 @@ fn counts(networks: &PackedNetworks, session: &Session) -> String {
     if session.json() {
         return json!({"format": networks.format(), "lines": lines}).to_string();
     }
-    let rows = lines
-        .iter()
-        .map(|(line, count)| [line.to_string(), count.to_string()]);
+    let rows = lines.iter().map(|(line, count)| [line.to_string(), count.to_string()]);
     let table = table(["LINE", "NETWORKS"], rows, session.width());
-    format!(
-        "{table}\nread as {}; nothing is imported",
-        networks.format()
-    )
+    format!("{table}\nread as {}; nothing is imported", networks.format())
 }

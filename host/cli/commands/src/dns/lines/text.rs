@@ -28,16 +28,8 @@ pub(super) fn sources_table(list: &LineSourceList, width: Option<u16>) -> String
             state.to_owned(),
         ]
     });
-    let header = [
-        "NAME",
-        "PRIORITY",
-        "FORMAT",
-        "LINES",
-        "NETWORKS",
-        "OVERRULED",
-        "IMPORTED",
-        "STATE",
-    ];
+    let header =
+        ["NAME", "PRIORITY", "FORMAT", "LINES", "NETWORKS", "OVERRULED", "IMPORTED", "STATE"];
     table(header, rows, width)
 }
 
@@ -86,11 +78,7 @@ pub(super) fn explanation(lookup: &LineLookup, width: Option<u16>) -> String {
     });
     parts.push(match lookup.matches.is_empty() {
         true => "no line source or lines file has it".to_owned(),
-        false => table(
-            ["SOURCE", "PRIORITY", "NETWORK", "LINE", "DECIDES"],
-            rows,
-            width,
-        ),
+        false => table(["SOURCE", "PRIORITY", "NETWORK", "LINE", "DECIDES"], rows, width),
     });
     parts.join("\n")
 }

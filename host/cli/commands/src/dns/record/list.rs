@@ -72,14 +72,10 @@ impl Run for RecordList {
         };
         let most = self.limit.map_or(usize::MAX, NonZeroUsize::get);
         let reply = pages(session, &self.zone, filter, most).await?;
-        session.print(&reply, |page| {
-            text::table(&page.sets, false, session.width())
-        })?;
+        session.print(&reply, |page| text::table(&page.sets, false, session.width()))?;
         if let Some(next) = reply.json()["next"].as_str().filter(|_| !session.json()) {
             let total = &reply.json()["total"];
-            session.note(&format!(
-                "{total} in all; for the next ones, add --after {next}"
-            ));
+            session.note(&format!("{total} in all; for the next ones, add --after {next}"));
         }
         Ok(())
     }
@@ -102,9 +98,7 @@ impl Run for RecordShow {
             );
             return Err(ClientError::refused(404, message));
         }
-        session.print(&reply, |page| {
-            text::table(&page.sets, true, session.width())
-        })
+        session.print(&reply, |page| text::table(&page.sets, true, session.width()))
     }
 }
 
@@ -119,13 +113,7 @@ async fn pages(
     loop {
         filter.limit = Some(SetFilter::MAX_LIMIT.min(most - sets.len()));
         let reply = session.api.call(record_sets::list(zone, &filter)).await?;
-        sets.extend(
-            reply.json()["sets"]
-                .as_array()
-                .into_iter()
-                .flatten()
-                .cloned(),
-        );
+        sets.extend(reply.json()["sets"].as_array().into_iter().flatten().cloned());
         filter.after = reply.json()["next"].as_str().map(str::to_owned);
         if filter.after.is_none() || sets.len() >= most {
             return Ok(reply.map(|last| {

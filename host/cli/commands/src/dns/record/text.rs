@@ -7,9 +7,7 @@ use crate::table::{labelled_table, or_empty};
 
 /// A row for each value, so that each line of the output stands for itself. Troubles follow.
 pub(super) fn table(sets: &[RecordSetView], has_tags: bool, width: Option<u16>) -> String {
-    let values = sets
-        .iter()
-        .flat_map(|set| set.values.iter().map(move |value| (set, value)));
+    let values = sets.iter().flat_map(|set| set.values.iter().map(move |value| (set, value)));
     let rows = values.map(|(set, ValueSpec(value))| {
         [
             ("NAME", name(set).to_owned()),
@@ -27,11 +25,7 @@ pub(super) fn table(sets: &[RecordSetView], has_tags: bool, width: Option<u16>) 
     let mut lines = vec![labelled_table(rows, width)];
     for set in sets {
         let (name, rtype, line) = (name(set), &set.rtype, &set.line);
-        lines.extend(
-            set.trouble
-                .iter()
-                .map(|why| format!("{name} {rtype} {line}: {why}")),
-        );
+        lines.extend(set.trouble.iter().map(|why| format!("{name} {rtype} {line}: {why}")));
     }
     lines.join("\n")
 }

@@ -59,9 +59,7 @@ async fn own_servers(
 ) -> Result<Vec<DomainName>, ClientError> {
     // Without the provider, the file says how to add the servers.
     let binding = binding(session, Some(provider)).await?;
-    Ok(binding.map_or_else(Vec::new, |it| {
-        name_servers(zone, &it.plugin, it.settings.get("ns"))
-    }))
+    Ok(binding.map_or_else(Vec::new, |it| name_servers(zone, &it.plugin, it.settings.get("ns"))))
 }
 
 /// None without a provider, and for a role that is limited to the zone and may not read that.
@@ -72,10 +70,7 @@ pub(super) async fn binding(
     let Some(provider) = provider else {
         return Ok(None);
     };
-    match session
-        .fetch(ProviderResource::get(provider.as_str()))
-        .await
-    {
+    match session.fetch(ProviderResource::get(provider.as_str())).await {
         Ok(binding) => Ok(Some(binding)),
         Err(error) if error.status() == Some(403) => Ok(None),
         Err(error) => Err(error.into()),

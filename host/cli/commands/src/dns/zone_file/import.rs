@@ -67,13 +67,8 @@ pub(in crate::dns) async fn adopt_file(
     dry_run: bool,
     skip: bool,
 ) -> Result<(), ClientError> {
-    let flags = ImportFlags {
-        file: file.to_owned(),
-        adopt: true,
-        dry_run,
-        skip,
-        ..ImportFlags::default()
-    };
+    let flags =
+        ImportFlags { file: file.to_owned(), adopt: true, dry_run, skip, ..ImportFlags::default() };
     flags.import_names(session, zone, names).await
 }
 
@@ -133,14 +128,9 @@ impl ImportFlags {
             return Ok(());
         }
         let changes = count(report.diff.changes.len(), "record set");
-        session.line(&format!(
-            "{changes} changed; see `portolan dns plan {zone}`"
-        ))?;
+        session.line(&format!("{changes} changed; see `portolan dns plan {zone}`"))?;
         // The import has succeeded, also if the server is too old to propose anything.
-        match session
-            .fetch(adoption::proposals(zone, &Default::default()))
-            .await
-        {
+        match session.fetch(adoption::proposals(zone, &Default::default())).await {
             Ok(proposals) if !proposals.is_empty() => session.line(&proposals.to_string()),
             _ => Ok(()),
         }
@@ -163,10 +153,8 @@ impl ImportFlags {
             line: self.line.clone(),
         };
         let included = IncludedFiles::beside(&self.file);
-        let context = ImportContext {
-            lacks_name_servers,
-            include: Some(&|file| included.read(file)),
-        };
+        let context =
+            ImportContext { lacks_name_servers, include: Some(&|file| included.read(file)) };
         let file = FileImport::read_in(context, zone, &bytes, &options).and_then(|mut file| {
             file.keep_names(names)?;
             Ok(file)

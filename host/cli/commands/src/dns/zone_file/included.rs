@@ -20,10 +20,7 @@ pub(super) struct IncludedFiles<'a> {
 impl<'a> IncludedFiles<'a> {
     pub(super) fn beside(zone_file: &'a Path) -> Self {
         let folder = zone_file.parent().unwrap_or(zone_file);
-        Self {
-            folder,
-            read: Cell::default(),
-        }
+        Self { folder, read: Cell::default() }
     }
 
     /// The text stays in memory until the command ends.
@@ -36,8 +33,7 @@ impl<'a> IncludedFiles<'a> {
             ));
         }
         let text = text_of(&path);
-        self.read
-            .set((files + 1, bytes + text.as_ref().map_or(0, String::len)));
+        self.read.set((files + 1, bytes + text.as_ref().map_or(0, String::len)));
         let text = text.map_err(|error| format!("cannot read {}: {error}", path.display()))?;
         Ok(portolan_rdata::plain_spaces(&text).into_owned().leak())
     }

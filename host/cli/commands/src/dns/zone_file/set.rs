@@ -54,14 +54,9 @@ pub(in crate::dns) async fn set(
         }
         session.note(&diff.counts.to_string());
     } else if flags.dry_run {
-        return Err(ClientError::Failed(
-            "nothing was checked or changed".to_owned(),
-        ));
+        return Err(ClientError::Failed("nothing was checked or changed".to_owned()));
     }
-    let options = RecordsOptions {
-        allow_empty: flags.allow_empty,
-        dry_run: false,
-    };
+    let options = RecordsOptions { allow_empty: flags.allow_empty, dry_run: false };
     let put = dns::put_records(zone, &body, options);
     session.print(&session.api.call(put).await?, |view| {
         let sets = count(view.records.len(), "record set");

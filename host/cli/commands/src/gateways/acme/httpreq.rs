@@ -17,10 +17,7 @@ use crate::gateways::log::log;
 use crate::gateways::server::{Protocol, content_type, parse};
 
 #[derive(Deserialize)]
-#[serde(
-    untagged,
-    expecting = "it needs `fqdn` and `value`, or `domain` and `keyAuth`"
-)]
+#[serde(untagged, expecting = "it needs `fqdn` and `value`, or `domain` and `keyAuth`")]
 enum Message {
     Default {
         fqdn: String,
@@ -34,9 +31,8 @@ enum Message {
 }
 
 pub(super) fn protocol<D: Daemon>(solver: Solver<D>) -> Protocol {
-    let routes = Router::new()
-        .route("/present", post(present::<D>))
-        .route("/cleanup", post(cleanup::<D>));
+    let routes =
+        Router::new().route("/present", post(present::<D>)).route("/cleanup", post(cleanup::<D>));
     Protocol {
         routes: routes.with_state(Arc::new(solver)),
         not_found: "the routes are POST /present and POST /cleanup",
@@ -51,10 +47,7 @@ async fn present<D: Daemon>(
 ) -> Result<String, GatewayError> {
     let challenge = challenge(&headers, &body)?;
     solver.present(&challenge).await?;
-    Ok(logged(
-        &format!("challenge presented at {}", challenge.name),
-        &challenge,
-    ))
+    Ok(logged(&format!("challenge presented at {}", challenge.name), &challenge))
 }
 
 async fn cleanup<D: Daemon>(
@@ -64,10 +57,7 @@ async fn cleanup<D: Daemon>(
 ) -> Result<String, GatewayError> {
     let challenge = challenge(&headers, &body)?;
     solver.cleanup(&challenge).await?;
-    Ok(logged(
-        &format!("challenge removed from {}", challenge.name),
-        &challenge,
-    ))
+    Ok(logged(&format!("challenge removed from {}", challenge.name), &challenge))
 }
 
 /// Logs what was done, and returns it as the body of the answer. acme.sh looks for the quoted value in that.

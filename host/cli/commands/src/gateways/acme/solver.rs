@@ -51,11 +51,7 @@ enum Progress {
 
 impl<D: Daemon> Solver<D> {
     pub(super) fn new(daemon: D, zones: Vec<ZoneName>, options: SolverOptions) -> Self {
-        Self {
-            editor: Editor::new(daemon),
-            zones,
-            options,
-        }
+        Self { editor: Editor::new(daemon), zones, options }
     }
 
     /// Returns when the provider has the value. A value that does not get there is removed again.
@@ -80,10 +76,7 @@ impl<D: Daemon> Solver<D> {
         };
         if let Err(error) = arrived {
             if let Err(error) = self.cleanup(challenge).await {
-                log(&format!(
-                    "the value stays desired at {}: {error}",
-                    challenge.name
-                ));
+                log(&format!("the value stays desired at {}: {error}", challenge.name));
             }
             return Err(error);
         }
@@ -95,10 +88,7 @@ impl<D: Daemon> Solver<D> {
     pub(super) async fn cleanup(&self, challenge: &Challenge) -> Result<(), GatewayError> {
         let zone = zone_of(&challenge.name, &self.zones)?;
         let keys = self.keys(challenge);
-        let patch = SetPatch {
-            remove: vec![challenge.content.clone()],
-            ..SetPatch::default()
-        };
+        let patch = SetPatch { remove: vec![challenge.content.clone()], ..SetPatch::default() };
         let remove = self.editor.patch(zone, &keys, &patch, |records| {
             for key in &keys {
                 records.retain(key, |content| content != challenge.content);
@@ -156,12 +146,7 @@ impl<D: Daemon> Solver<D> {
         let mut progress = Progress::Arrived;
         for key in self.keys(challenge) {
             // Read after the plan: a set that is as desired has the value only if the value was still desired.
-            if !self
-                .editor
-                .daemon
-                .has_value(zone, &key, &challenge.content)
-                .await?
-            {
+            if !self.editor.daemon.has_value(zone, &key, &challenge.content).await? {
                 return Ok(Progress::Removed);
             }
             let mut refused = plans.iter().flat_map(|plan| &plan.refused);

@@ -18,10 +18,7 @@ struct Cli {
 
 async fn run(twin: &Twin, arguments: &[&str]) -> Result<(), String> {
     let cli = Cli::try_parse_from([&["acme"], arguments].concat()).unwrap();
-    cli.command
-        .run(twin.clone())
-        .await
-        .map_err(|it| it.to_string())
+    cli.command.run(twin.clone()).await.map_err(|it| it.to_string())
 }
 
 async fn present(twin: &Twin, plans: &[Value]) -> Result<(), String> {
@@ -106,9 +103,7 @@ async fn the_delay_follows_the_arrival() {
     let twin = Twin::default();
     twin.state().plans.push_back(in_sync());
     let start = tokio::time::Instant::now();
-    run(&twin, &["present", NAME, VALUE, "--delay", "5m"])
-        .await
-        .unwrap();
+    run(&twin, &["present", NAME, VALUE, "--delay", "5m"]).await.unwrap();
     assert_eq!(start.elapsed().as_secs(), 300);
 }
 
@@ -117,9 +112,7 @@ async fn a_value_may_look_like_an_option() {
     for start in ["-h", "--", "-_"] {
         let value = format!("{start}{}", &VALUE[2..]);
         let twin = Twin::with(&[&record(&value)]);
-        run(&twin, &["cleanup", NAME, &value, "--zone", "example.com"])
-            .await
-            .unwrap();
+        run(&twin, &["cleanup", NAME, &value, "--zone", "example.com"]).await.unwrap();
         assert!(twin.values().is_empty(), "{value}");
     }
 }
@@ -127,9 +120,7 @@ async fn a_value_may_look_like_an_option() {
 #[tokio::test]
 async fn a_key_authorization_is_hashed() {
     let twin = Twin::with(&[&record(VALUE)]);
-    run(&twin, &["cleanup", "--", "*.Example.com", "-token", "abc"])
-        .await
-        .unwrap();
+    run(&twin, &["cleanup", "--", "*.Example.com", "-token", "abc"]).await.unwrap();
     assert!(twin.values().is_empty());
 }
 

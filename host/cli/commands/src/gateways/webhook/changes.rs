@@ -146,12 +146,10 @@ fn parse(
     zone: &ZoneName,
     zones: &[ZoneName],
 ) -> Result<(RecordKey, SetState), String> {
-    let key = endpoint
-        .key()
-        .and_then(|key| match zone_of(&key.name, zones) {
-            Ok(its_zone) if its_zone == zone => Ok(key),
-            _ => Err(format!("{} is not in the zone {zone}", key.name)),
-        });
+    let key = endpoint.key().and_then(|key| match zone_of(&key.name, zones) {
+        Ok(its_zone) if its_zone == zone => Ok(key),
+        _ => Err(format!("{} is not in the zone {zone}", key.name)),
+    });
     let key = key.map_err(|reason| match endpoint.is_ownership() {
         true => format!("its ownership record is invalid: {reason}; {OWNERSHIP_HINT}"),
         false => reason,
@@ -188,9 +186,7 @@ impl SetChange {
         if is_repair || self.before.matches(current) {
             return Ok(());
         }
-        Err(format!(
-            "{key} is not as external-dns expects it: another writer has set it"
-        ))
+        Err(format!("{key} is not as external-dns expects it: another writer has set it"))
     }
 }
 

@@ -94,10 +94,7 @@ impl Endpoint {
         if self.targets.is_empty() {
             return Err("the endpoint has no targets".to_owned());
         }
-        self.targets
-            .iter()
-            .map(|it| Ok(canonical(rtype, it)?))
-            .collect()
+        self.targets.iter().map(|it| Ok(canonical(rtype, it)?)).collect()
     }
 
     /// Whether it is a TXT record in which external-dns claims another endpoint.

@@ -23,11 +23,7 @@ pub(super) fn stored(key: &RecordKey) -> RecordKey {
         line => hex::encode(line),
     };
     match DomainName::parse(&format!("{PREFIX}{label}.{}", key.name)) {
-        Ok(name) => RecordKey {
-            name,
-            line: LineCode::default_line(),
-            ..key.clone()
-        },
+        Ok(name) => RecordKey { name, line: LineCode::default_line(), ..key.clone() },
         Err(_) => key.clone(),
     }
 }
@@ -62,8 +58,6 @@ fn without_owner(content: &str) -> Option<String> {
         let labels = text.split_inclusive(',');
         return Some(labels.filter(|label| !label.starts_with(OWNER)).collect());
     }
-    let is_base64 = text
-        .bytes()
-        .all(|byte| byte.is_ascii_alphanumeric() || b"+/=".contains(&byte));
+    let is_base64 = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+/=".contains(&byte));
     text.get(..NONCE).filter(|_| is_base64).map(str::to_owned)
 }

@@ -79,18 +79,13 @@ async fn negotiate(request: Request, next: Next) -> Result<Response, GatewayErro
     if let Some(accept) = request.headers().get(header::ACCEPT) {
         let mut ranges = accept.to_str().unwrap_or_default().split(',');
         if !ranges.any(|range| is_media_type(range) || range.trim().starts_with("*/*")) {
-            return Err(GatewayError::Rejected(
-                StatusCode::NOT_ACCEPTABLE,
-                WRONG_MEDIA_TYPE,
-            ));
+            return Err(GatewayError::Rejected(StatusCode::NOT_ACCEPTABLE, WRONG_MEDIA_TYPE));
         }
     }
     let mut response = next.run(request).await;
     if response.status().is_success() {
         let media_type = HeaderValue::from_static(MEDIA_TYPE);
-        response
-            .headers_mut()
-            .insert(header::CONTENT_TYPE, media_type);
+        response.headers_mut().insert(header::CONTENT_TYPE, media_type);
     }
     Ok(response)
 }
@@ -101,10 +96,7 @@ fn read<T: DeserializeOwned + Default>(
     body: &[u8],
 ) -> Result<T, GatewayError> {
     if !is_media_type(content_type(headers)) {
-        return Err(GatewayError::Rejected(
-            StatusCode::UNSUPPORTED_MEDIA_TYPE,
-            WRONG_MEDIA_TYPE,
-        ));
+        return Err(GatewayError::Rejected(StatusCode::UNSUPPORTED_MEDIA_TYPE, WRONG_MEDIA_TYPE));
     }
     parse(body).map(Option::unwrap_or_default)
 }

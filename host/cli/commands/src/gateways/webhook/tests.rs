@@ -48,11 +48,7 @@ async fn a_set_that_has_changed_since_it_was_read_stays() {
     for old in [www("192.0.2.1"), other_ttl] {
         let update = json!({"updateOld": [old], "updateNew": [www("192.0.2.2")]});
         assert!(apply(&twin, update).await.is_err());
-        assert!(
-            apply(&twin, json!({"delete": [old, owner()]}))
-                .await
-                .is_err()
-        );
+        assert!(apply(&twin, json!({"delete": [old, owner()]})).await.is_err());
     }
     assert_eq!(twin.revision(), 0);
 }
@@ -61,9 +57,7 @@ async fn a_set_that_has_changed_since_it_was_read_stays() {
 async fn a_change_does_not_conflict_with_itself_after_a_lost_answer() {
     let twin = Twin::default();
     twin.suffer([Fault::AnswerLost]);
-    apply(&twin, json!({"create": [www("192.0.2.1"), owner()]}))
-        .await
-        .unwrap();
+    apply(&twin, json!({"create": [www("192.0.2.1"), owner()]})).await.unwrap();
     assert_eq!(twin.values(), [OWNER, "www A 192.0.2.1"]);
 }
 
@@ -72,11 +66,7 @@ async fn ownership_records_may_be_missing_or_left_over() {
     let both = json!([www("192.0.2.1"), owner()]);
     let record = "www A 192.0.2.1";
     for (before, changes, after) in [
-        (
-            record,
-            json!({"updateOld": both, "updateNew": both}),
-            vec![OWNER, record],
-        ),
+        (record, json!({"updateOld": both, "updateNew": both}), vec![OWNER, record]),
         (OWNER, json!({"create": both}), vec![OWNER, record]),
         (record, json!({"delete": both}), vec![]),
     ] {
@@ -89,11 +79,7 @@ async fn ownership_records_may_be_missing_or_left_over() {
 #[tokio::test]
 async fn an_ownership_record_replaces_no_other_text() {
     let twin = Twin::with(&["a-www TXT \"v=spf1 -all\""]);
-    assert!(
-        apply(&twin, json!({"create": [www("192.0.2.1"), owner()]}))
-            .await
-            .is_err()
-    );
+    assert!(apply(&twin, json!({"create": [www("192.0.2.1"), owner()]})).await.is_err());
     assert_eq!(twin.revision(), 0);
 }
 
@@ -167,25 +153,12 @@ async fn an_ownership_record_that_is_on_its_line_moves_with_its_next_change() {
 
 #[tokio::test]
 async fn a_new_owner_takes_over_what_it_has_read_and_nothing_else() {
-    let plain = [
-        owned_by("old", "web"),
-        owned_by("new", "web"),
-        owned_by("new", "shop"),
-    ];
-    let encrypted = [
-        "0123456789abcdefOLD=",
-        "0123456789abcdefNEW=",
-        "fedcba9876543210NEW=",
-    ];
+    let plain = [owned_by("old", "web"), owned_by("new", "web"), owned_by("new", "shop")];
+    let encrypted = ["0123456789abcdefOLD=", "0123456789abcdefNEW=", "fedcba9876543210NEW="];
     for [old, new, other] in [plain, encrypted.map(str::to_owned)] {
         let both = |text: &str| json!([www("192.0.2.1"), claim(text, "")]);
         let update = |text: &str| json!({"updateOld": both(text), "updateNew": both(text)});
-        let stored = |text: &str| {
-            [
-                format!("a-www TXT \"{text}\""),
-                "www A 192.0.2.1".to_owned(),
-            ]
-        };
+        let stored = |text: &str| [format!("a-www TXT \"{text}\""), "www A 192.0.2.1".to_owned()];
         let twin = Twin::default();
         apply(&twin, json!({"create": both(&old)})).await.unwrap();
         for refused in [update(&other), json!({"create": both(&new)})] {

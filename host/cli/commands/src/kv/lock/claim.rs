@@ -35,13 +35,7 @@ pub(super) struct Claim<'a> {
 
 impl<'a> Claim<'a> {
     pub(super) fn new(session: &'a Session, key: &'a str, lease: LeaseId, value: &'a str) -> Self {
-        Self {
-            session,
-            key,
-            lease,
-            value,
-            may_watch: Cell::new(true),
-        }
+        Self { session, key, lease, value, may_watch: Cell::new(true) }
     }
 
     /// Takes the lock, and returns its revision.
@@ -57,9 +51,7 @@ impl<'a> Claim<'a> {
                     continue;
                 }
                 // The role has only the lock's own key, or the second one is too long.
-                Err(CallError::Refused {
-                    status: 403 | 413, ..
-                }) if keys.len() > 1 => {
+                Err(CallError::Refused { status: 403 | 413, .. }) if keys.len() > 1 => {
                     keys.pop();
                     continue;
                 }
@@ -75,10 +67,7 @@ impl<'a> Claim<'a> {
                     return Ok(held.revision);
                 }
                 None => {
-                    return refused(format!(
-                        "the key {:?} is no lock: it has no lease",
-                        held.key
-                    ));
+                    return refused(format!("the key {:?} is no lock: it has no lease", held.key));
                 }
                 Some(holder) if !waits => {
                     return refused(format!("the lease {holder} holds the lock {key:?}"));
@@ -99,15 +88,8 @@ impl<'a> Claim<'a> {
         let mut known = put_at;
         loop {
             let _ = timeout(READ_AGAIN_AFTER, self.change_of(self.key, known)).await;
-            let read = steps(vec![TxnStep::Get {
-                key: self.key.into(),
-            }]);
-            let found = self
-                .session
-                .api
-                .call(read)
-                .await
-                .and_then(|reply| reply.read());
+            let read = steps(vec![TxnStep::Get { key: self.key.into() }]);
+            let found = self.session.api.call(read).await.and_then(|reply| reply.read());
             let found = found.map(|mut outcome| (outcome.revision, outcome.items.pop().flatten()));
             let what = match found {
                 Ok((revision, Some(item))) if item.revision == put_at => {
@@ -134,11 +116,7 @@ impl<'a> Claim<'a> {
                 exists: Some(false),
                 ..TxnComparison::default()
             });
-            txn.then.push(TxnStep::put(
-                key.into(),
-                self.value.as_bytes(),
-                Some(self.lease),
-            ));
+            txn.then.push(TxnStep::put(key.into(), self.value.as_bytes(), Some(self.lease)));
             txn.otherwise.push(TxnStep::Get { key: key.into() });
         }
         self.session.fetch(kv::transact(&txn).about(self.key)).await

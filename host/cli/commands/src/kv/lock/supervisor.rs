@@ -67,9 +67,7 @@ impl Supervisor {
             .and_then(|()| set_pdeathsig(LOST))
             .map_err(|error| failed(io::Error::from(error)))?;
         if getppid().as_raw() != self.holder {
-            return Err(ClientError::Failed(
-                "the lock's holder has ended".to_owned(),
-            ));
+            return Err(ClientError::Failed("the lock's holder has ended".to_owned()));
         }
         let mut family = Family::start(&self.command).map_err(failed)?;
         let grace = loop {
@@ -172,11 +170,7 @@ impl Family {
             }
             for child in children() {
                 if is_late || asked.insert(child) {
-                    let signal = if is_late {
-                        Signal::SIGKILL
-                    } else {
-                        Signal::SIGTERM
-                    };
+                    let signal = if is_late { Signal::SIGKILL } else { Signal::SIGTERM };
                     // One that has become another user's cannot be signalled, and is waited for.
                     let _: nix::Result<()> = kill(child, signal);
                 }

@@ -65,11 +65,7 @@ impl Login {
     }
 
     fn new(user: &str, password: &str, origin: &str) -> Self {
-        Self {
-            user: user.to_owned(),
-            password: password.into(),
-            origin: origin.to_owned(),
-        }
+        Self { user: user.to_owned(), password: password.into(), origin: origin.to_owned() }
     }
 
     pub(super) fn auth(&self) -> RegistryAuth {
@@ -88,30 +84,20 @@ impl Login {
 
 /// Docker's file, then those of Podman, which `containers-auth.json(5)` names.
 fn files() -> Vec<PathBuf> {
-    let given = |name| {
-        env::var_os(name)
-            .filter(|it| !it.is_empty())
-            .map(PathBuf::from)
-    };
+    let given = |name| env::var_os(name).filter(|it| !it.is_empty()).map(PathBuf::from);
     let at_home = |folder| given("HOME").map(|home| home.join(folder));
     let podman = |folder: PathBuf| folder.join("containers/auth.json");
     let docker = given("DOCKER_CONFIG").or_else(|| at_home(".docker"));
     let files = [
         docker.map(|folder| folder.join("config.json")),
         given("REGISTRY_AUTH_FILE").or_else(|| given("XDG_RUNTIME_DIR").map(podman)),
-        given("XDG_CONFIG_HOME")
-            .or_else(|| at_home(".config"))
-            .map(podman),
+        given("XDG_CONFIG_HOME").or_else(|| at_home(".config")).map(podman),
     ];
     files.into_iter().flatten().collect()
 }
 
 fn canonical(registry: &str) -> &str {
-    if HUB.contains(&registry) {
-        HUB[0]
-    } else {
-        registry
-    }
+    if HUB.contains(&registry) { HUB[0] } else { registry }
 }
 
 async fn stored(file: &Path, registry: &str, repository: &str) -> Result<Option<Login>, String> {
@@ -180,11 +166,7 @@ async fn ask_helper(helper: &str, registry: &str, origin: &str) -> Result<Option
         return Err("the name of its credential helper is a path".to_owned());
     }
     let program = format!("docker-credential-{helper}");
-    let key = if registry == HUB[0] {
-        HUB_KEY
-    } else {
-        registry
-    };
+    let key = if registry == HUB[0] { HUB_KEY } else { registry };
     let (is_done, printed) = match tokio::time::timeout(HELPER_TIME, run(&program, key)).await {
         Ok(ran) => ran.map_err(|error| format!("cannot run {program}: {error}"))?,
         Err(_) => return Err(format!("{program} has not answered in {HELPER_TIME:?}")),
@@ -195,9 +177,7 @@ async fn ask_helper(helper: &str, registry: &str, origin: &str) -> Result<Option
         (_, Some("")) => Ok(None),
         (Some(user), Some(secret)) if is_done => Ok(Some(Login::new(user, secret, origin))),
         _ if printed.contains("credentials not found") => Ok(None),
-        _ => Err(format!(
-            "{program} has failed; `echo {key} | {program} get` shows why"
-        )),
+        _ => Err(format!("{program} has failed; `echo {key} | {program} get` shows why")),
     }
 }
 

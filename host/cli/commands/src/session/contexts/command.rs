@@ -53,9 +53,9 @@ fn new_name(text: &str) -> Result<String, String> {
     let is_allowed = |it: char| it.is_alphanumeric() || matches!(it, '-' | '_' | '.');
     match (1..=MAX_NAME).contains(&text.chars().count()) && text.chars().all(is_allowed) {
         true => Ok(text.to_owned()),
-        false => Err(format!(
-            "write 1 to {MAX_NAME} letters, digits, hyphens, dots and underscores"
-        )),
+        false => {
+            Err(format!("write 1 to {MAX_NAME} letters, digits, hyphens, dots and underscores"))
+        }
     }
 }
 
@@ -95,10 +95,7 @@ impl ContextCommand {
                     all.current.take_if(|current| *current == name);
                     Ok(())
                 })?;
-                (
-                    format!("context {name} is deleted"),
-                    json!({"deleted": name}),
-                )
+                (format!("context {name} is deleted"), json!({"deleted": name}))
             }
         };
         Ok(connection.print(&text, &json)?)
@@ -158,10 +155,7 @@ fn list(all: &Contexts, named: Option<&str>) -> (String, Value) {
         let token_file = context.token_file.as_deref().map(Path::display);
         let row = [
             ("NAME", name.clone()),
-            (
-                "CURRENT",
-                or_empty((current == Some(name.as_str())).then_some("yes")),
-            ),
+            ("CURRENT", or_empty((current == Some(name.as_str())).then_some("yes"))),
             ("SERVERS", context.servers.join(",")),
             ("TOKEN FILE", or_empty(token_file)),
         ];
@@ -171,10 +165,7 @@ fn list(all: &Contexts, named: Option<&str>) -> (String, Value) {
         true => "there is no context; `portolan context set` makes one".to_owned(),
         false => labelled_table(rows, None),
     };
-    let each = all
-        .contexts
-        .iter()
-        .map(|(name, it)| it.to_json(name, current));
+    let each = all.contexts.iter().map(|(name, it)| it.to_json(name, current));
     (text, json!({"contexts": Vec::from_iter(each)}))
 }
 

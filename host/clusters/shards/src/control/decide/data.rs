@@ -38,15 +38,10 @@ enum DataFinding {
 }
 
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
-    let RoundInputs {
-        cluster, health, ..
-    } = inputs;
+    let RoundInputs { cluster, health, .. } = inputs;
     let before = |id: &NodeId| health.sequence_before(id);
     let master = shard.master().and_then(|(master, seen)| {
-        let probe = seen
-            .as_ref()
-            .ok()
-            .filter(|it| health.is_trusted(&master.id, it))?;
+        let probe = seen.as_ref().ok().filter(|it| health.is_trusted(&master.id, it))?;
         Some((master, probe.sequence))
     });
     let goal = master.map(|(master, at)| health.goal(&master.id).unwrap_or(at).min(at));
@@ -58,13 +53,10 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         } else {
             finding(cluster.version, shard, (node, seen), before(&node.id), goal)
         };
-        if seen
-            .as_ref()
-            .is_ok_and(|probe| shard.shard.is_followed_by(probe))
+        if seen.as_ref().is_ok_and(|probe| shard.shard.is_followed_by(probe))
             && !deposed::is_undecided(inputs, shard)
         {
-            plan.cluster
-                .change_node(&node.id, |node| node.shared_up_to = None);
+            plan.cluster.change_node(&node.id, |node| node.shared_up_to = None);
         }
         let Some(finding) = finding else {
             continue;
@@ -101,10 +93,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             }
         }
         if node.needs_resync && matches!(finding, DataFinding::Fresh | DataFinding::Copied) {
-            let text = format!(
-                "{} was resynchronised, and can become the master again",
-                node.addr
-            );
+            let text = format!("{} was resynchronised, and can become the master again", node.addr);
             plan.events.push((EventKind::Resynced, text));
         }
     }
@@ -201,15 +190,10 @@ mod tests {
     ) -> Vec<(&'a Node, DataFinding)> {
         let shard = cluster.probed(seen).next().unwrap();
         let (master, now) = shard.master().unwrap();
-        let goal = now
-            .as_ref()
-            .ok()
-            .map(|now| before(&master.id).unwrap_or(u64::MAX).min(now.sequence));
+        let goal =
+            now.as_ref().ok().map(|now| before(&master.id).unwrap_or(u64::MAX).min(now.sequence));
         let about = |(node, seen): (&'a Node, _)| {
-            Some((
-                node,
-                finding(cluster.version, shard, (node, seen), before(&node.id), goal)?,
-            ))
+            Some((node, finding(cluster.version, shard, (node, seen), before(&node.id), goal)?))
         };
         shard.nodes().filter_map(about).collect()
     }
@@ -235,22 +219,12 @@ mod tests {
             (node.needs_resync, node.strayed_at) = (true, 130);
         });
         let follows = |sequence| says(ClusterState::At(2), Role::Slave, sequence);
-        assert_eq!(
-            found(&cluster, follows(150), None),
-            None,
-            "that is the trap"
-        );
+        assert_eq!(found(&cluster, follows(150), None), None, "that is the trap");
         assert_eq!(found(&cluster, follows(130), None), None);
-        assert_eq!(
-            found(&cluster, follows(120), None),
-            Some(DataFinding::Copied)
-        );
+        assert_eq!(found(&cluster, follows(120), None), Some(DataFinding::Copied));
         let outside = |sequence| says(ClusterState::Outside, Role::Master, sequence);
         for emptied in [0, 1] {
-            assert_eq!(
-                found(&cluster, outside(emptied), None),
-                Some(DataFinding::Fresh)
-            );
+            assert_eq!(found(&cluster, outside(emptied), None), Some(DataFinding::Fresh));
         }
         let forgot = found(&cluster, outside(140), None);
         assert_eq!(forgot, None, "it has lost its topology, not its data");
@@ -271,10 +245,7 @@ mod tests {
         let id = cluster.shards[0].nodes[0].id.clone();
         cluster.change_node(&id, |node| node.has_synced = true);
         let outside = |sequence| says(ClusterState::Outside, Role::Master, sequence);
-        assert_eq!(
-            found(&cluster, outside(1), Some(150)),
-            Some(DataFinding::Fresh)
-        );
+        assert_eq!(found(&cluster, outside(1), Some(150)), Some(DataFinding::Fresh));
         assert_eq!(found(&cluster, outside(150), Some(150)), None);
         let follows = says(ClusterState::At(2), Role::Slave, 150);
         assert_eq!(
@@ -298,11 +269,7 @@ mod tests {
         assert_eq!(found(stranger(), 14), Some(DataFinding::Overwritten));
         assert_eq!(found(stranger(), 4_411), None, "it still has its own");
         let master = says(ClusterState::Gossip, Role::Master, 14);
-        assert_eq!(
-            found(master, 14),
-            Some(DataFinding::CaughtUp),
-            "it follows who it should"
-        );
+        assert_eq!(found(master, 14), Some(DataFinding::CaughtUp), "it follows who it should");
     }
 
     #[test]

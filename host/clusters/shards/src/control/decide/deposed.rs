@@ -57,10 +57,8 @@ fn own_writes(
     shared: u64,
 ) -> Option<String> {
     let own = probe.lineage.as_ref()?;
-    let successor = inputs
-        .health
-        .reading(&shard.shard.master()?.id)
-        .and_then(|it| it.lineage.as_ref());
+    let successor =
+        inputs.health.reading(&shard.shard.master()?.id).and_then(|it| it.lineage.as_ref());
     let has_joined =
         probe.is_linked || successor.is_some_and(|it| it.id == own.id && it.parent.is_some());
     if has_joined {

@@ -26,11 +26,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     };
     let health = inputs.health;
     let has_refused = health.refusals(&master.id) >= inputs.options.failover_after;
-    let mut nodes = shard
-        .shard
-        .nodes
-        .iter()
-        .zip(&plan.cluster.shards[shard.index].nodes);
+    let mut nodes = shard.shard.nodes.iter().zip(&plan.cluster.shards[shard.index].nodes);
     if nodes.any(|(was, is)| was.has_synced && !is.has_synced) {
         // A replica has just turned out to lack data. The next round does not count on it.
         return;
@@ -42,16 +38,12 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             plan.is_urgent = true;
             return;
         }
-        Err(_) if health.is_down(&master.id) => (
-            "is down".to_owned(),
-            replace_absent(inputs, shard, master, plan),
-        ),
-        Ok(
-            probe @ Probe {
-                write_refusal: Some(error),
-                ..
-            },
-        ) if has_refused && shard.shard.handover.is_none() => {
+        Err(_) if health.is_down(&master.id) => {
+            ("is down".to_owned(), replace_absent(inputs, shard, master, plan))
+        }
+        Ok(probe @ Probe { write_refusal: Some(error), .. })
+            if has_refused && shard.shard.handover.is_none() =>
+        {
             let replaced = replace_refusing(inputs, shard, (master, probe), error, plan);
             ("refuses writes".to_owned(), replaced)
         }
@@ -82,12 +74,7 @@ fn replace_absent(
     master: &Node,
     plan: &mut RoundPlan,
 ) -> Result<(), String> {
-    let RoundInputs {
-        cluster,
-        health,
-        options,
-        ..
-    } = inputs;
+    let RoundInputs { cluster, health, options, .. } = inputs;
     let (index, evidence) = (shard.index, inputs.evidence(shard));
     if !options.automatic_failover {
         return Err(SWITCHED_OFF.into());
@@ -113,10 +100,7 @@ fn replace_absent(
         return Ok(());
     };
     if !votes.is_majority() {
-        return Err(format!(
-            "only {} of {} voters cannot reach it",
-            votes.down, votes.voters
-        ));
+        return Err(format!("only {} of {} voters cannot reach it", votes.down, votes.voters));
     }
     if let Some(objection) = objection::against_failover(inputs, shard) {
         return Err(objection);
@@ -126,11 +110,7 @@ fn replace_absent(
     let unit = cluster.engine.unit_of_lag();
     let accept =
         "bring the old master back, or accept the loss with POST …/failover {\"force\": true}";
-    if let Some(most) = options
-        .failover_max_lag
-        .of(cluster.engine)
-        .filter(|most| lag > *most)
-    {
+    if let Some(most) = options.failover_max_lag.of(cluster.engine).filter(|most| lag > *most) {
         return Err(format!(
             "{}, the replica with the most data, is {lag} {unit} behind it, and failover_max_lag allows \
              {most}: {accept}",
@@ -155,11 +135,8 @@ fn replace_absent(
     if shortfall.is_some() {
         given_up = format!("; {lag} {unit} have not reached it yet (sequence {sequence})");
     }
-    plan.cluster.shards[index].shortfall = shortfall.map(|had| Shortfall {
-        of: master.id.clone(),
-        had,
-        got: sequence,
-    });
+    plan.cluster.shards[index].shortfall =
+        shortfall.map(|had| Shortfall { of: master.id.clone(), had, got: sequence });
     let text = format!(
         "{} takes over shard {index} from {}, which {} of {} voters cannot reach{given_up}",
         replica.addr, master.addr, votes.down, votes.voters
@@ -177,12 +154,7 @@ fn unexplained_outages(inputs: &RoundInputs<'_>, master: &Node) -> (usize, usize
     let is_beside = |node: &Node| master.site().is_some_and(|site| node.is_at(site));
     let is_site_lost = nodes().all(|node| !is_beside(node) || inputs.health.misses(&node.id) > 0);
     let counted = || nodes().filter(|node| !(node.is_drained || is_site_lost && is_beside(node)));
-    (
-        counted().count(),
-        counted()
-            .filter(|node| inputs.health.is_down(&node.id))
-            .count(),
-    )
+    (counted().count(), counted().filter(|node| inputs.health.is_down(&node.id)).count())
 }
 
 /// A master that answers hands over, so nothing is lost. The error is the reason why it stays.
@@ -197,10 +169,7 @@ fn replace_refusing(
         return Err(SWITCHED_OFF.into());
     }
     if !error.is_storage {
-        return Err(format!(
-            "a replica would refuse them, too: {}",
-            error.reason
-        ));
+        return Err(format!("a replica would refuse them, too: {}", error.reason));
     }
     let uses_gossip = inputs.cluster.uses_gossip();
     let views = &inputs.evidence(shard).views;
@@ -216,15 +185,12 @@ fn replace_refusing(
     let (replica, theirs) = fit.ok_or("no replica has all of its data and can write")?;
     let reason = format!("which refuses writes: {}", error.reason);
     if !uses_gossip && inputs.is_upgraded {
-        plan.cluster
-            .begin_handover(shard.index, &replica.id, CATCH_UP_MS, reason);
+        plan.cluster.begin_handover(shard.index, &replica.id, CATCH_UP_MS, reason);
         plan.is_urgent = true;
         return Ok(());
     }
-    let text = format!(
-        "{} takes over shard {} from {}, {reason}",
-        replica.addr, shard.index, master.addr
-    );
+    let text =
+        format!("{} takes over shard {} from {}, {reason}", replica.addr, shard.index, master.addr);
     plan.promote(shard.index, replica, theirs.sequence, text);
     Ok(())
 }
@@ -236,9 +202,7 @@ pub(super) fn master_had<'a>(
     successor: &Probe,
     replicas: impl Iterator<Item = &'a Probe>,
 ) -> Option<u64> {
-    let ahead = replicas
-        .map(Probe::written)
-        .filter(|theirs| *theirs > successor.sequence);
+    let ahead = replicas.map(Probe::written).filter(|theirs| *theirs > successor.sequence);
     known.and_then(|it| it.goal_for(successor)).max(ahead.max())
 }
 
@@ -251,14 +215,9 @@ pub(crate) fn given_up(
     sequence: u64,
 ) -> (String, Option<NewEvent>) {
     let unit = kind.unit_of_lag();
-    let least = if kind == EngineKind::Redis {
-        SHORTEST_WRITE
-    } else {
-        1
-    };
-    let lost = had
-        .map(|had| had.saturating_sub(sequence))
-        .map(|it| if it < least { 0 } else { it });
+    let least = if kind == EngineKind::Redis { SHORTEST_WRITE } else { 1 };
+    let lost =
+        had.map(|had| had.saturating_sub(sequence)).map(|it| if it < least { 0 } else { it });
     let text = match lost {
         Some(0) => format!("; it has all that was seen there (sequence {sequence})"),
         Some(lost) => format!("; {lost} {unit} at least are given up (sequence {sequence})"),
@@ -357,19 +316,11 @@ mod tests {
         let others = || [at(99), at(99), at(99)];
         let with = |a, b| [vec![gone(), a, b], others().into()].concat();
         assert_eq!(chosen(&with(at(5), at(7)), 7).unwrap(), 3);
-        assert_eq!(
-            chosen(&with(at(7), at(7)), 9).unwrap(),
-            2,
-            "the first of equals"
-        );
+        assert_eq!(chosen(&with(at(7), at(7)), 9).unwrap(), 2, "the first of equals");
         assert_eq!(chosen(&with(at(5), gone()), 9).unwrap(), 2);
         assert!(chosen(&with(gone(), gone()), 9).is_err());
         assert!(chosen(&with(at(0), at(0)), 9).is_err(), "without any data");
-        assert_eq!(
-            chosen(&with(at(0), at(0)), 0).unwrap(),
-            2,
-            "there never was any"
-        );
+        assert_eq!(chosen(&with(at(0), at(0)), 0).unwrap(), 2, "there never was any");
         let unknown = most_advanced(&cluster, &with(at(0), at(0)), None);
         assert!(unknown.is_ok(), "both had what the master had");
         let mut cluster = cluster.clone();

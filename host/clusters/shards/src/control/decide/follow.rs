@@ -28,12 +28,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     plan.events.push((EventKind::Failover, text));
     // An old master that answers has handed over, or has gone on with a history of its own.
     let is_gone = shard.master().is_some_and(|(_, seen)| seen.is_err());
-    let had = old
-        .filter(|_| is_gone)
-        .and_then(|old| inputs.health.reading(&old.id));
-    let lineage = shard
-        .node(&new.id)
-        .and_then(|(_, seen)| seen.as_ref().ok()?.lineage.as_ref());
+    let had = old.filter(|_| is_gone).and_then(|old| inputs.health.reading(&old.id));
+    let lineage = shard.node(&new.id).and_then(|(_, seen)| seen.as_ref().ok()?.lineage.as_ref());
     if let Some((_, sequence)) = lineage.and_then(|lineage| lineage.parent.as_ref()) {
         let had = had.map(|had| had.written);
         deposed::expect(inputs, shard, *sequence, plan);
@@ -42,8 +38,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             && probe.role == Role::Slave
             && (probe.is_linked || probe.sequence == *sequence)
         {
-            plan.cluster
-                .change_node(&old.id, |node| node.has_synced = true);
+            plan.cluster.change_node(&old.id, |node| node.has_synced = true);
         }
         let (_, lost) = given_up(inputs.cluster.engine, shard.index, had, *sequence);
         plan.events.extend(lost);
@@ -77,10 +72,7 @@ fn master_by_nodes<'a>(shard: ProbedShard<'a>, views: &Views) -> Option<&'a Node
     });
     let masters: Vec<&Node> = masters.collect();
     let claims = masters.iter().filter_map(|node| {
-        let own = views
-            .get(&node.id)?
-            .iter()
-            .find(|peer| peer.id == node.id)?;
+        let own = views.get(&node.id)?.iter().find(|peer| peer.id == node.id)?;
         (!own.slots.common(slots).is_empty()).then_some((*node, own.epoch))
     });
     if let Some((node, _)) = claims.max_by_key(|(_, epoch)| *epoch) {
@@ -144,10 +136,7 @@ mod tests {
             let (after, is_news) = followed(&cluster, &seen, &by_new).unwrap();
             assert_eq!(after.shards[0].master().unwrap().addr.port(), 2);
             assert_eq!((after.version, is_news), (2, true));
-            assert!(
-                followed(&after, &seen, &by_new).is_none(),
-                "and that is all"
-            );
+            assert!(followed(&after, &seen, &by_new).is_none(), "and that is all");
             after.check().unwrap();
         }
         let usual = [says(Role::Master), says(Role::Slave)];
@@ -166,10 +155,7 @@ mod tests {
         let newer = claims(&cluster, [(0, 1), (1, 2)]);
         let (after, _) = followed(&cluster, &both, &newer).unwrap();
         assert_eq!(after.shards[0].master().unwrap().addr.port(), 2);
-        assert!(
-            followed(&after, &both, &newer).is_none(),
-            "the old one has not heard of it yet"
-        );
+        assert!(followed(&after, &both, &newer).is_none(), "the old one has not heard of it yet");
     }
 
     #[test]
@@ -198,13 +184,7 @@ mod tests {
         let there = [says(Role::Slave), says(Role::Master), says(Role::Slave)];
         let (after, is_news) = followed(&cluster, &there, &Views::new()).unwrap();
         assert!(!after.shards[0].is_switching && !is_news);
-        assert_eq!(
-            after.version, cluster.version,
-            "the nodes need not hear of it"
-        );
-        assert!(
-            followed(&after, &not_yet, &by_old).is_some(),
-            "from now on they decide"
-        );
+        assert_eq!(after.version, cluster.version, "the nodes need not hear of it");
+        assert!(followed(&after, &not_yet, &by_old).is_some(), "from now on they decide");
     }
 }

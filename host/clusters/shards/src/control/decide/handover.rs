@@ -18,13 +18,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         return;
     };
     plan.is_urgent = true;
-    let fenced = seen
-        .as_ref()
-        .ok()
-        .filter(|it| inputs.health.is_trusted(&master.id, it));
-    let successor = shard
-        .node(&handover.to)
-        .and_then(|(_, seen)| seen.as_ref().ok());
+    let fenced = seen.as_ref().ok().filter(|it| inputs.health.is_trusted(&master.id, it));
+    let successor = shard.node(&handover.to).and_then(|(_, seen)| seen.as_ref().ok());
     if let Some((fenced, successor)) = fenced.zip(successor)
         && let Some(event) = complete_handover(&mut plan.cluster, shard.index, fenced, successor)
     {
@@ -63,13 +58,9 @@ pub(crate) fn complete_handover(
     if !is_fenced || !has_all || new.needs_resync {
         return None;
     }
-    let text = format!(
-        "{} takes over shard {index} from {}, {}",
-        new.addr, old.addr, handover.reason
-    );
-    cluster
-        .promote(index, &handover.to, Some(successor.sequence))
-        .ok()?;
+    let text =
+        format!("{} takes over shard {index} from {}, {}", new.addr, old.addr, handover.reason);
+    cluster.promote(index, &handover.to, Some(successor.sequence)).ok()?;
     // It has all that the new master has, so it can replace that one from the first moment.
     cluster.change_node(&old.id, |node| node.has_synced = true);
     Some((EventKind::Failover, text))

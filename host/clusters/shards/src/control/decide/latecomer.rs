@@ -24,8 +24,7 @@ pub(super) fn expect(
     for (node, _) in shard.replicas().filter(|_| inputs.is_at_level_3) {
         if !comparisons.contains_key(&node.id) {
             let from = node.compare_from.map_or(known, |from| from.min(known));
-            plan.cluster
-                .change_node(&node.id, |node| node.compare_from = Some(from));
+            plan.cluster.change_node(&node.id, |node| node.compare_from = Some(from));
         }
     }
 }
@@ -48,8 +47,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             }
             continue;
         }
-        plan.cluster
-            .change_node(&node.id, |node| node.compare_from = None);
+        plan.cluster.change_node(&node.id, |node| node.compare_from = None);
         if let Some(Some(LogComparison::Diverged { missing, .. })) = compared.filter(|_| !is_moot) {
             plan.cluster.change_node(&node.id, Node::require_resync);
             let reason = format!(

@@ -25,9 +25,7 @@ const STREAMING_S: u64 = 1;
 
 /// Why a master that is down must not be replaced yet.
 pub(super) fn against_failover(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) -> Option<String> {
-    let RoundInputs {
-        cluster, health, ..
-    } = inputs;
+    let RoundInputs { cluster, health, .. } = inputs;
     let (master, seen) = shard.master()?;
     let evidence = inputs.evidence(shard);
     if let Some(objection) = peers_object(cluster, shard, &evidence.views, evidence.has_ended) {
@@ -47,9 +45,7 @@ pub(super) fn against_failover(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>)
     let is_taking_over =
         cluster.mode.is_sharded() && !cluster.uses_gossip() && health.was_replica(&master.id);
     if is_taking_over && silence.as_secs() < SILENT_S && may_be_busy {
-        return Some(format!(
-            "it may be busy with taking over, for which it gets {SILENT_S} s"
-        ));
+        return Some(format!("it may be busy with taking over, for which it gets {SILENT_S} s"));
     }
     let (replica, _) = shard
         .copies()
@@ -64,17 +60,12 @@ pub(super) fn against_failover(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>)
 
 /// Whether the answer at a master's address shows that it serves nobody, whatever the other nodes hear of it.
 fn is_certain(seen: &ProbeResult) -> bool {
-    seen.as_ref()
-        .is_err_and(|error| matches!(error, NodeError::Stranger(_)) || error.is_stuck())
+    seen.as_ref().is_err_and(|error| matches!(error, NodeError::Stranger(_)) || error.is_stuck())
 }
 
 /// For how many whole seconds after their last contact a replica counts as hearing its master.
 pub(in crate::control) fn heard_for_s(replica: &Probe) -> u64 {
-    if replica.lineage.is_some() {
-        STREAMING_S
-    } else {
-        SILENT_S
-    }
+    if replica.lineage.is_some() { STREAMING_S } else { SILENT_S }
 }
 
 /// Whether a replica hears its master, where nodes do not watch one another.
@@ -111,9 +102,8 @@ fn objection(
 ) -> Option<String> {
     let slots = &cluster.shards[index].slots;
     let is_known = |peer: &Peer| cluster.nodes().any(|(_, node)| node.id == peer.id);
-    let successor = peers
-        .iter()
-        .find(|peer| !is_known(peer) && !peer.slots.common(slots).is_empty());
+    let successor =
+        peers.iter().find(|peer| !is_known(peer) && !peer.slots.common(slots).is_empty());
     if let Some(successor) = successor {
         return Some(format!(
             "the nodes have made {} the master, which nobody added here: adopt that with POST \

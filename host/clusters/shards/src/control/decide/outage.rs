@@ -37,9 +37,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
 fn fit_fences(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
     let (before, cluster) = (inputs.cluster, &mut plan.cluster);
     let is_lifted = before.min_replicas == Some(0)
-        && before
-            .nodes()
-            .all(|(_, node)| inputs.health.was_pushed(&node.id, before.version));
+        && before.nodes().all(|(_, node)| inputs.health.was_pushed(&node.id, before.version));
     if is_lifted && cluster.settings.min_replicas_to_write.is_none() {
         cluster.min_replicas = None;
         return;
@@ -57,11 +55,7 @@ fn outage(
     seen: &ProbeResult,
 ) -> Option<Outage> {
     let is_master = node.role == Role::Master;
-    let is_agreed = !is_master
-        || inputs
-            .evidence(shard)
-            .votes
-            .is_some_and(|it| it.is_majority());
+    let is_agreed = !is_master || inputs.evidence(shard).votes.is_some_and(|it| it.is_majority());
     let has_taken_over =
         matches!(seen, Ok(probe) if probe.role == Role::Master && !probe.is_fenced);
     match seen {
@@ -89,16 +83,9 @@ fn is_behind(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, node: &Node, prob
         return was_out;
     };
     // The two probes are not simultaneous, so the replica is compared with the master's probe before.
-    let goal = health
-        .sequence_before(&master.id)
-        .unwrap_or(u64::MAX)
-        .min(theirs.sequence);
-    let limit = inputs
-        .cluster
-        .settings
-        .replica_max_lag
-        .unwrap_or_default()
-        .of(inputs.cluster.engine);
+    let goal = health.sequence_before(&master.id).unwrap_or(u64::MAX).min(theirs.sequence);
+    let limit =
+        inputs.cluster.settings.replica_max_lag.unwrap_or_default().of(inputs.cluster.engine);
     // One that is near the limit does not come and go.
     limit.is_some_and(|limit| {
         goal.saturating_sub(probe.sequence) > if was_out { limit / 2 } else { limit }

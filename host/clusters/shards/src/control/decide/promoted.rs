@@ -7,9 +7,7 @@ use super::{RoundInputs, RoundPlan, given_up};
 use crate::probed::ProbedShard;
 
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
-    let RoundInputs {
-        cluster, health, ..
-    } = inputs;
+    let RoundInputs { cluster, health, .. } = inputs;
     let Some((old, seen)) = shard.master().filter(|_| !cluster.mode.is_sharded()) else {
         return;
     };
@@ -21,16 +19,12 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         probe.role == Role::Master
             && matches!(probe.cluster_state, ClusterState::At(at) if (shard.shard.forks.newest()..=cluster.version).contains(&at))
     };
-    let copies = shard
-        .replicas()
-        .filter(|(node, _)| node.has_synced && !node.needs_resync);
+    let copies = shard.replicas().filter(|(node, _)| node.has_synced && !node.needs_resync);
     let mut answers = copies.filter_map(|(node, seen)| Some((node, seen.as_ref().ok()?)));
     let Some((new, probe)) = answers.find(|(_, probe)| is_promoted(probe)) else {
         return;
     };
-    let is_watched = shard
-        .nodes()
-        .any(|(_, seen)| seen.as_ref().is_ok_and(|it| it.sentinels > 0));
+    let is_watched = shard.nodes().any(|(_, seen)| seen.as_ref().is_ok_and(|it| it.sentinels > 0));
     match seen {
         _ if is_watched || health.is_down(&old.id) => {}
         Ok(theirs) if theirs.follows.is_some() => {}
@@ -38,10 +32,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         Err(_) => return plan.undecided.push(new.id.clone()),
     }
     let parent = probe.lineage.as_ref().and_then(|it| it.parent.as_ref());
-    let shared = parent
-        .map(|(_, sequence)| *sequence)
-        .or(health.sequence_before(&new.id))
-        .unwrap_or(0);
+    let shared =
+        parent.map(|(_, sequence)| *sequence).or(health.sequence_before(&new.id)).unwrap_or(0);
     let text = format!(
         "{} has taken over shard {} from {}, as a Sentinel or an operator decided",
         new.addr, shard.index, old.addr
@@ -49,10 +41,6 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     plan.promote(shard.index, new, shared, text);
     plan.cluster.confirm_master(&new.id);
     // What an old master that answers has beyond that is counted as it is demoted.
-    let had = health
-        .reading(&old.id)
-        .filter(|_| seen.is_err())
-        .map(|it| it.written);
-    plan.events
-        .extend(given_up(cluster.engine, shard.index, had, shared).1);
+    let had = health.reading(&old.id).filter(|_| seen.is_err()).map(|it| it.written);
+    plan.events.extend(given_up(cluster.engine, shard.index, had, shared).1);
 }

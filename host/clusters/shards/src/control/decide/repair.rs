@@ -61,11 +61,7 @@ enum MasterState {
 }
 
 pub(super) fn decide(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
-    let RoundInputs {
-        observation,
-        health,
-        ..
-    } = inputs;
+    let RoundInputs { observation, health, .. } = inputs;
     if !inputs.differing.is_empty() && plan.cluster.version == inputs.cluster.version {
         // Nodes ignore a version that they already have. Forcing it could undo a failover: by the time it arrives,
         // the node may have a newer version and writes of its own.
@@ -118,9 +114,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
             let withholds = observation.holds.withholding.get(&node.id);
             let may_overwrite = node.role == Role::Master
                 && master_state == MasterState::Suspect
-                && shard
-                    .replicas()
-                    .any(|(it, seen)| it.has_synced && seen.is_err());
+                && shard.replicas().any(|(it, seen)| it.has_synced && seen.is_err());
             if may_overwrite
                 && probe.is_some_and(|it| it.lineage.is_some() && withholds != Some(&it.process))
             {
@@ -210,9 +204,7 @@ fn is_due_for_resync(
         && shard.shard.loss.is_none()
         && shard.shard.handover.is_none();
     let is_near = probe.is_linked && theirs.sequence.saturating_sub(probe.sequence) < NEAR;
-    let is_time = health
-        .resync(&node.id)
-        .is_none_or(|(ago, _)| ago >= RESYNC_AGAIN);
+    let is_time = health.resync(&node.id).is_none_or(|(ago, _)| ago >= RESYNC_AGAIN);
     node.needs_resync && is_safe && is_near && is_time && !was_replaced(node, probe)
 }
 
@@ -275,26 +267,17 @@ mod tests {
         cluster.version = 7;
         let node = cluster.shards[0].nodes[0].clone();
         let probe = |cluster_state, role| {
-            Ok(Probe {
-                id: Some(node.id.clone()),
-                ..Probe::new(cluster_state, role, 0)
-            })
+            Ok(Probe { id: Some(node.id.clone()), ..Probe::new(cluster_state, role, 0) })
         };
         let need_of = |seen: &ProbeResult| need(&cluster, &node, seen, false, true);
         let at = |version, role| probe(ClusterState::At(version), role);
-        assert_eq!(
-            need_of(&probe(ClusterState::Outside, Role::Master)),
-            Need::Push
-        );
+        assert_eq!(need_of(&probe(ClusterState::Outside, Role::Master)), Need::Push);
         assert_eq!(need_of(&at(6, Role::Master)), Need::Push);
         assert_eq!(need_of(&at(8, Role::Master)), Need::Explain);
         assert_eq!(need_of(&at(7, Role::Master)), Need::Nothing);
         assert_eq!(need_of(&at(7, Role::Slave)), Need::Compare);
         assert_eq!(need_of(&Err(NodeError::Loading)), Need::Nothing);
-        assert_eq!(
-            need(&cluster, &node, &at(7, Role::Master), true, true),
-            Need::Compare
-        );
+        assert_eq!(need(&cluster, &node, &at(7, Role::Master), true, true), Need::Compare);
 
         let gossip = probe(ClusterState::Gossip, Role::Master);
         assert_eq!(need_of(&gossip), Need::Nothing);
@@ -304,9 +287,6 @@ mod tests {
             "it was not told this version"
         );
         assert_eq!(need(&cluster, &node, &gossip, true, true), Need::Push);
-        assert_eq!(
-            need_of(&probe(ClusterState::Gossip, Role::Slave)),
-            Need::Push
-        );
+        assert_eq!(need_of(&probe(ClusterState::Gossip, Role::Slave)), Need::Push);
     }
 }

@@ -33,11 +33,7 @@ struct ReplicaAhead<'a> {
 }
 
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
-    let is_accepted = shard
-        .shard
-        .loss
-        .as_ref()
-        .is_some_and(|loss| loss.is_accepted);
+    let is_accepted = shard.shard.loss.as_ref().is_some_and(|loss| loss.is_accepted);
     let Some((master, Ok(probe))) = shard.master() else {
         return;
     };
@@ -66,11 +62,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     let strayed = shard
         .answering()
         .filter(|(node, _)| is_news && node.needs_resync && has_its_writes(inputs, shard, node));
-    late.extend(
-        strayed
-            .filter_map(replica_ahead)
-            .filter(|it| it.missing.0 < PADDING),
-    );
+    late.extend(strayed.filter_map(replica_ahead).filter(|it| it.missing.0 < PADDING));
     if !is_accepted
         && known.is_some()
         && (inputs.is_holding(shard) || awaits_replica(inputs, shard))
@@ -85,11 +77,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         return replace(inputs, shard, (master, probe), &in_time, plan);
     }
     // What was found while a replica was down stands, whatever new writes have hidden since.
-    let earlier = shard
-        .shard
-        .loss
-        .as_ref()
-        .filter(|it| it.kept_by.is_some() && probe.lineage.is_some());
+    let earlier =
+        shard.shard.loss.as_ref().filter(|it| it.kept_by.is_some() && probe.lineage.is_some());
     let earlier = earlier.map(|it| (it.count, if it.unit == "keys" { "keys" } else { "bytes" }));
     let most = earlier.or(late.iter().map(|it| it.missing).chain(lost).max());
     if let Some(amount) =
@@ -98,39 +87,24 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             .replicas()
             .find(|(it, seen)| it.has_synced && matches!(seen, Err(NodeError::Unreachable(_))))
     {
-        let what = format!(
-            "came back with less data, and {} may have the rest",
-            keeper.addr
-        );
-        return refuse(
-            inputs,
-            shard,
-            (keeper, amount),
-            &what,
-            "that replica is down",
-            plan,
-        );
+        let what = format!("came back with less data, and {} may have the rest", keeper.addr);
+        return refuse(inputs, shard, (keeper, amount), &what, "that replica is down", plan);
     }
     plan.trusted.push((master.id.clone(), probe.into()));
     let diverged = late.iter().chain(&in_time).map(|it| it.node);
-    let silent = shard
-        .replicas()
-        .filter(|(node, seen)| most.is_some() && node.has_synced && seen.is_err());
+    let silent =
+        shard.replicas().filter(|(node, seen)| most.is_some() && node.has_synced && seen.is_err());
     let silent: Vec<&Node> = silent.map(|(node, _)| node).collect();
     if probe.lineage.is_none() {
         // Such a replica may go on from its own sequence number, with other contents than its master.
         let doubtful =
-            shard.replicas().filter(
-                |(node, seen)| match inputs.evidence(shard).comparison(node) {
-                    Some(compared) => compared != LogComparison::Contained,
-                    None => {
-                        most.is_some()
-                            && !seen
-                                .as_ref()
-                                .is_ok_and(|it| it.is_linked || it.sequence == 0)
-                    }
-                },
-            );
+            shard.replicas().filter(|(node, seen)| match inputs.evidence(shard).comparison(node) {
+                Some(compared) => compared != LogComparison::Contained,
+                None => {
+                    most.is_some()
+                        && !seen.as_ref().is_ok_and(|it| it.is_linked || it.sequence == 0)
+                }
+            });
         for node in diverged.chain(doubtful.map(|(node, _)| node)) {
             plan.cluster.change_node(&node.id, Node::require_resync);
         }
@@ -138,14 +112,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             latecomer::expect(inputs, shard, known.sequence, plan);
         }
     }
-    if let Some(loss) = shard
-        .shard
-        .loss
-        .as_ref()
-        .filter(|_| is_accepted && earlier.is_some())
-    {
-        plan.events
-            .push(writes_lost(shard.index, &loss.amount(), &loss.reason));
+    if let Some(loss) = shard.shard.loss.as_ref().filter(|_| is_accepted && earlier.is_some()) {
+        plan.events.push(writes_lost(shard.index, &loss.amount(), &loss.reason));
     }
     if most.is_none() && known.is_some() && !is_accepted {
         // Nobody can count what it has lost of its last instant, so its operator has to know that there was one.
@@ -159,19 +127,15 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         return;
     };
     let rest = match (late.first(), silent.first()) {
-        (Some(it), _) => format!(
-            "{} still has them, but has gone on with the master's new writes",
-            it.node.addr
-        ),
-        (_, Some(node)) => format!(
-            "copy the data of {} before you start it: it may have them",
-            node.addr
-        ),
+        (Some(it), _) => {
+            format!("{} still has them, but has gone on with the master's new writes", it.node.addr)
+        }
+        (_, Some(node)) => {
+            format!("copy the data of {} before you start it: it may have them", node.addr)
+        }
         _ => "no replica has them".to_owned(),
     };
-    let keys = known
-        .and_then(|it| it.lineage.as_ref())
-        .zip(probe.lineage.as_ref());
+    let keys = known.and_then(|it| it.lineage.as_ref()).zip(probe.lineage.as_ref());
     let keys = keys.map(|(was, is)| format!(" ({} keys, before {})", is.keys, was.keys));
     let reason = format!(
         "its master {} came back with less data{}; {rest}",
@@ -192,8 +156,7 @@ fn has_its_writes(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, node: &Node)
 
 /// Reports a loss that no failover can undo. It is trouble until an operator accepts it.
 pub(super) fn record(inputs: &RoundInputs<'_>, index: usize, loss: Loss, plan: &mut RoundPlan) {
-    plan.events
-        .push(writes_lost(index, &loss.amount(), &loss.reason));
+    plan.events.push(writes_lost(index, &loss.amount(), &loss.reason));
     if inputs.is_upgraded {
         plan.cluster.shards[index].loss = Some(loss);
     }
@@ -219,9 +182,7 @@ fn replace(
     ahead: &[ReplicaAhead<'_>],
     plan: &mut RoundPlan,
 ) {
-    let RoundInputs {
-        cluster, options, ..
-    } = inputs;
+    let RoundInputs { cluster, options, .. } = inputs;
     let (index, views) = (shard.index, &inputs.evidence(shard).views);
     let is_fit = |it: &ReplicaAhead<'_>| !is_barred(it.node, it.probe, views);
     let Some(best) = ahead.iter().rev().max_by_key(|it| {
@@ -237,14 +198,10 @@ fn replace(
         return;
     };
     let what = match best.missing {
-        (0, _) => format!(
-            "came back, and cannot show that it has all that {} has",
-            best.node.addr
-        ),
-        (count, unit) => format!(
-            "came back without at least {count} {unit} that {} has",
-            best.node.addr
-        ),
+        (0, _) => format!("came back, and cannot show that it has all that {} has", best.node.addr),
+        (count, unit) => {
+            format!("came back without at least {count} {unit} that {} has", best.node.addr)
+        }
     };
     let lead = match restarted(inputs, shard) {
         Some(restarted) => restarted.taken(),
@@ -256,28 +213,13 @@ fn replace(
         Some("that replica is drained")
     } else if !is_fit(best) {
         Some("that replica has the priority 0 or `cluster-replica-no-failover`")
-    } else if options
-        .failover_max_lag
-        .of(cluster.engine)
-        .is_some_and(|most| lead > most)
-    {
+    } else if options.failover_max_lag.of(cluster.engine).is_some_and(|most| lead > most) {
         Some("it has taken more writes since than failover_max_lag allows to give up")
     } else {
-        inputs
-            .evidence(shard)
-            .blockers
-            .get(&best.node.id)
-            .map(String::as_str)
+        inputs.evidence(shard).blockers.get(&best.node.id).map(String::as_str)
     };
     if let Some(refusal) = refusal {
-        return refuse(
-            inputs,
-            shard,
-            (best.node, best.missing),
-            &what,
-            refusal,
-            plan,
-        );
+        return refuse(inputs, shard, (best.node, best.missing), &what, refusal, plan);
     }
     let known = inputs.health.reading(&master.id);
     let had = master_had(known, best.probe, ahead.iter().map(|it| it.probe));
@@ -296,8 +238,7 @@ fn replace(
     match &probe.lineage {
         // What it has taken since its start is counted when it learns whom to follow.
         None => {
-            plan.cluster
-                .doubt_history(&master.id, best.shared, inputs.is_upgraded);
+            plan.cluster.doubt_history(&master.id, best.shared, inputs.is_upgraded);
             // A replica that was not kept from it may have copied those writes.
             for (node, seen) in shard.replicas() {
                 let is_witness = ahead.iter().any(|it| it.node.id == node.id);
@@ -312,8 +253,7 @@ fn replace(
             let writes = inputs.evidence(shard).since_start.map_or(0, |it| it.writes);
             let cause = format!("{} took them after it came back", master.addr);
             let amount = format!("at least {writes} writes");
-            plan.events
-                .extend((writes > 0).then(|| writes_lost(index, &amount, &cause)));
+            plan.events.extend((writes > 0).then(|| writes_lost(index, &amount, &cause)));
         }
     }
 }
@@ -330,24 +270,13 @@ fn refuse(
     let (Some(master), index) = (shard.shard.master(), shard.index) else {
         return;
     };
-    if inputs.is_upgraded
-        && shard
-            .shard
-            .loss
-            .as_ref()
-            .is_none_or(|it| it.kept_by.is_none())
-    {
+    if inputs.is_upgraded && shard.shard.loss.as_ref().is_none_or(|it| it.kept_by.is_none()) {
         let reason = match count {
-            0 => format!(
-                "its master {} came back and cannot prove its data",
-                master.addr
-            ),
+            0 => format!("its master {} came back and cannot prove its data", master.addr),
             _ => format!("its master {} came back with less data", master.addr),
         };
-        plan.cluster.shards[index].loss = Some(Loss {
-            kept_by: Some(keeper.addr.clone()),
-            ..Loss::new(count, unit, reason)
-        });
+        plan.cluster.shards[index].loss =
+            Some(Loss { kept_by: Some(keeper.addr.clone()), ..Loss::new(count, unit, reason) });
     }
     let text = format!(
         "{}, the master of shard {index}, {what}, and is not replaced: {refusal}",
@@ -378,10 +307,7 @@ fn restarted<'a>(inputs: &'a RoundInputs<'_>, shard: ProbedShard<'a>) -> Option<
         now: seen.as_ref().ok()?.lineage.as_ref()?,
         known: inputs.health.reading(&master.id),
         since_start: inputs.evidence(shard).since_start,
-        has_migrated: is_moving
-            || inputs
-                .health
-                .had_other_slots(&master.id, &shard.shard.slots),
+        has_migrated: is_moving || inputs.health.had_other_slots(&master.id, &shard.shard.slots),
     })
 }
 

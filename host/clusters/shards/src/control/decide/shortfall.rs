@@ -17,9 +17,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     plan.cluster.shards[shard.index].shortfall = None;
     // A failover that was taken back has given up nothing.
     if master.id != shortfall.of {
-        let forked_at = lineage
-            .and_then(|it| it.parent.as_ref())
-            .map_or(0, |it| it.1);
+        let forked_at = lineage.and_then(|it| it.parent.as_ref()).map_or(0, |it| it.1);
         let got = shortfall.got.max(forked_at);
         plan.events
             .extend(given_up(inputs.cluster.engine, shard.index, Some(shortfall.had), got).1);

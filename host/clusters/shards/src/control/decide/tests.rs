@@ -56,23 +56,16 @@ impl Leader {
         self.now += Duration::from_secs(1);
         let mut seen = seen.to_vec();
         for ((_, node), seen) in self.cluster.nodes().zip(&mut seen) {
-            seen.iter_mut()
-                .for_each(|probe| probe.id = Some(node.id.clone()));
+            seen.iter_mut().for_each(|probe| probe.id = Some(node.id.clone()));
         }
-        self.health
-            .record_probes(&self.cluster, &seen, |_| false, &self.options, self.now);
+        self.health.record_probes(&self.cluster, &seen, |_| false, &self.options, self.now);
         let evidence = self.cluster.probed(&seen).map(|shard| {
             let (master, seen) = shard.master().unwrap();
-            let compared = shard
-                .answering()
-                .map(|(it, _)| (it.id.clone(), self.comparison));
+            let compared = shard.answering().map(|(it, _)| (it.id.clone(), self.comparison));
             let down = if self.is_reached_by_others { 1 } else { 2 };
             Evidence {
                 has_ended: seen.is_err() && !self.is_reached_by_others,
-                votes: self
-                    .health
-                    .is_down(&master.id)
-                    .then_some(DownVotes { down, voters: 3 }),
+                votes: self.health.is_down(&master.id).then_some(DownVotes { down, voters: 3 }),
                 comparisons: compared.collect(),
                 since_start: Some(self.since_start),
                 ..Evidence::default()
@@ -100,10 +93,7 @@ impl Leader {
     }
 
     fn rounds(&mut self, count: usize, seen: &[ProbeResult]) -> RoundPlan {
-        (0..count)
-            .map(|_| self.round(seen))
-            .reduce(|_, last| last)
-            .unwrap()
+        (0..count).map(|_| self.round(seen)).reduce(|_, last| last).unwrap()
     }
 
     /// The port of the first shard's master: 1 at the beginning.
@@ -120,10 +110,7 @@ fn master(process: &str, sequence: u64) -> ProbeResult {
 }
 
 fn replica(is_linked: bool, sequence: u64) -> ProbeResult {
-    Ok(Probe {
-        is_linked,
-        ..Probe::new(ClusterState::At(1), Role::Slave, sequence)
-    })
+    Ok(Probe { is_linked, ..Probe::new(ClusterState::At(1), Role::Slave, sequence) })
 }
 
 fn with(mut seen: ProbeResult, change: impl FnOnce(&mut Probe)) -> ProbeResult {
@@ -145,9 +132,7 @@ fn kinds(events: &[NewEvent]) -> Vec<EventKind> {
 
 fn repairs(plan: &RoundPlan) -> Vec<(u16, Repair)> {
     let repairs = plan.repairs.iter();
-    repairs
-        .map(|(node, repair)| (node.addr.port(), *repair))
-        .collect()
+    repairs.map(|(node, repair)| (node.addr.port(), *repair)).collect()
 }
 
 #[test]
@@ -171,10 +156,7 @@ fn a_replica_is_held_until_its_master_is_back_with_all_data() {
 
 #[test]
 fn a_replica_that_was_silent_is_released_only_after_a_comparison() {
-    let diverged = LogComparison::Diverged {
-        shared: Some(100),
-        missing: 1,
-    };
+    let diverged = LogComparison::Diverged { shared: Some(100), missing: 1 };
     for (compared, lost) in [(LogComparison::Contained, None), (diverged, Some(1))] {
         let mut leader = Leader::of(1);
         leader.rounds(4, &[master("second", 103), gone()]);
@@ -191,10 +173,7 @@ fn a_replica_that_was_silent_is_released_only_after_a_comparison() {
 #[test]
 fn a_replica_that_misses_one_probe_is_waited_for() {
     let mut leader = Leader::new(cluster(1, 3));
-    leader.rounds(
-        2,
-        &[master("first", 100), replica(true, 100), replica(true, 100)],
-    );
+    leader.rounds(2, &[master("first", 100), replica(true, 100), replica(true, 100)]);
     leader.rounds(2, &[gone(), replica(true, 100), replica(true, 106)]);
     leader.round(&[gone(), replica(true, 100), gone()]);
     assert_eq!(leader.master(), 1);
@@ -228,13 +207,10 @@ fn what_a_successor_has_got_before_it_took_over_is_no_loss_of_the_former_master(
         cluster.doubt_history(&old, 100, true);
         let mut leader = Leader::new(cluster);
         let former = node(Role::Slave, 9_000, "old", None);
-        let mut events = leader
-            .round(&[former.clone(), node(Role::Slave, 5_000, "old", None)])
-            .events;
+        let mut events =
+            leader.round(&[former.clone(), node(Role::Slave, 5_000, "old", None)]).events;
         events.extend(
-            leader
-                .round(&[former, node(Role::Master, 9_000, "new", Some(forked_at))])
-                .events,
+            leader.round(&[former, node(Role::Master, 9_000, "new", Some(forked_at))]).events,
         );
         events.retain(|(kind, _)| *kind == EventKind::WritesLost);
         assert_eq!(events.len(), usize::from(told.is_some()), "{events:?}");
@@ -261,9 +237,7 @@ fn what_a_linked_successor_lacks_is_counted_when_it_has_taken_over() {
     let chosen = leader.rounds(3, &[gone(), with_history(replica(true, 100), None)]);
     assert_eq!(kinds(&chosen.events), [EventKind::Failover]);
     let forked = Some(("old".to_owned(), 300));
-    let events = leader
-        .round(&[gone(), with_history(master("replica", 320), forked)])
-        .events;
+    let events = leader.round(&[gone(), with_history(master("replica", 320), forked)]).events;
     assert!(events[0].1.contains("at least 200 "), "{events:?}");
 }
 
@@ -306,10 +280,7 @@ fn a_takeover_that_has_failed_in_an_earlier_outage_costs_no_write() {
 #[test]
 fn new_writes_do_not_hide_that_a_master_has_lost_old_ones() {
     let mut leader = Leader::of(1);
-    leader.comparison = Some(LogComparison::Diverged {
-        shared: Some(60),
-        missing: 40,
-    });
+    leader.comparison = Some(LogComparison::Diverged { shared: Some(60), missing: 40 });
     leader.round(&[master("second", 130), held(100)]);
     assert_eq!(leader.master(), 2);
     assert_eq!(leader.cluster.shards[0].nodes[0].shared_up_to, Some(60));
@@ -351,9 +322,7 @@ fn a_redis_master_is_judged_by_what_it_has_loaded() {
         unsaved: 0,
     };
     let says = |seen, lineage| {
-        with(seen, |it| {
-            (it.cluster_state, it.lineage) = (ClusterState::Gossip, Some(lineage))
-        })
+        with(seen, |it| (it.cluster_state, it.lineage) = (ClusterState::Gossip, Some(lineage)))
     };
     let is_replaced_after = |log_bytes, loaded: Lineage, streamed: u64, writes| {
         let mut cluster = cluster(1, 2);
@@ -361,21 +330,13 @@ fn a_redis_master_is_judged_by_what_it_has_loaded() {
         let mut leader = Leader::new(cluster);
         leader.since_start.writes = writes;
         let old = || lineage("old", 50, log_bytes);
-        leader.round(&[
-            says(master("first", 900), old()),
-            says(replica(true, 900), old()),
-        ]);
-        leader.round(&[
-            says(master("second", 0), loaded),
-            says(held(900 + streamed), old()),
-        ]);
+        leader.round(&[says(master("first", 900), old()), says(replica(true, 900), old())]);
+        leader.round(&[says(master("second", 0), loaded), says(held(900 + streamed), old())]);
         leader.master() == 2
     };
     let is_replaced = |log_bytes, loaded| is_replaced_after(log_bytes, loaded, 0, 0);
-    let snapshot = |up_to| Lineage {
-        parent: Some(("old".into(), up_to)),
-        ..lineage("new", 50, None)
-    };
+    let snapshot =
+        |up_to| Lineage { parent: Some(("old".into(), up_to)), ..lineage("new", 50, None) };
     assert!(is_replaced(None, lineage("new", 0, None)));
     assert!(is_replaced(None, snapshot(700)));
     assert!(!is_replaced(None, snapshot(900)));
@@ -385,12 +346,7 @@ fn a_redis_master_is_judged_by_what_it_has_loaded() {
 
     // The replica has got 100 bytes since the last probe.
     let stays = |grown: u64, writes| {
-        !is_replaced_after(
-            Some(999),
-            lineage("new", 50, Some(999 + grown)),
-            100,
-            writes,
-        )
+        !is_replaced_after(Some(999), lineage("new", 50, Some(999 + grown)), 100, writes)
     };
     assert!(stays(100, 0) && stays(130, 0));
     assert!(stays(86, 0), "one ping is not logged");
@@ -401,12 +357,8 @@ fn a_redis_master_is_judged_by_what_it_has_loaded() {
 #[test]
 fn a_master_that_its_replica_hears_stays_until_its_writes_have_long_ended() {
     let mut leader = Leader::of(1);
-    let hears = |sequence| {
-        [
-            gone(),
-            with(replica(true, sequence), |it| it.last_contact_s = Some(1)),
-        ]
-    };
+    let hears =
+        |sequence| [gone(), with(replica(true, sequence), |it| it.last_contact_s = Some(1))];
     for sequence in 101..200 {
         leader.round(&hears(sequence));
     }
@@ -427,27 +379,16 @@ fn a_replica_with_the_priority_0_is_not_promoted() {
 #[test]
 fn a_master_whose_disk_refuses_writes_is_fenced_and_then_replaced() {
     let refusing = |is_storage| {
-        let error = WriteRefusal {
-            reason: "no space".into(),
-            is_storage,
-        };
-        [
-            with(master("first", 100), |it| it.write_refusal = Some(error)),
-            replica(true, 100),
-        ]
+        let error = WriteRefusal { reason: "no space".into(), is_storage };
+        [with(master("first", 100), |it| it.write_refusal = Some(error)), replica(true, 100)]
     };
     let mut leader = Leader::of(1);
     leader.rounds(5, &refusing(false));
-    assert_eq!(
-        leader.cluster.shards[0].handover, None,
-        "a replica has the same limit"
-    );
+    assert_eq!(leader.cluster.shards[0].handover, None, "a replica has the same limit");
     leader.rounds(2, &refusing(true));
     assert_eq!(leader.master(), 1, "it is not fenced yet");
     leader.round(&[
-        with(master("first", 100), |it| {
-            it.cluster_state = ClusterState::At(2)
-        }),
+        with(master("first", 100), |it| it.cluster_state = ClusterState::At(2)),
         replica(true, 100),
     ]);
     assert_eq!(leader.master(), 2);
@@ -459,9 +400,7 @@ fn a_fenced_master_gets_its_slots_back_if_its_replica_stays_behind() {
     let to = leader.cluster.shards[0].nodes[1].id.clone();
     leader.cluster.begin_handover(0, &to, 1_000, String::new());
     let seen = [
-        with(master("first", 120), |it| {
-            it.cluster_state = ClusterState::At(2)
-        }),
+        with(master("first", 120), |it| it.cluster_state = ClusterState::At(2)),
         replica(true, 110),
     ];
     leader.rounds(3, &seen);

@@ -57,16 +57,9 @@ impl Migrator<'_> {
         };
         // Nodes that gossip have moved the slots already.
         let source_has_keys = !cluster.uses_gossip();
-        if source_has_keys
-            && shard
-                .loss
-                .as_ref()
-                .is_some_and(|loss| loss.kept_by.is_some())
-        {
-            let reason = format!(
-                "its target {} has lost data, and the source keeps the keys",
-                master.addr
-            );
+        if source_has_keys && shard.loss.as_ref().is_some_and(|loss| loss.kept_by.is_some()) {
+            let reason =
+                format!("its target {} has lost data, and the source keeps the keys", master.addr);
             return (NextStep::Wait(reason), vec![]);
         }
         if source_has_keys && let Some(reason) = self.unchecked(cluster, to).await {
@@ -87,9 +80,7 @@ impl Migrator<'_> {
             }
             Err(_) => return (next, vec![]),
         };
-        let reached = replicas
-            .iter()
-            .map(|node| self.reaches(cluster, shard, node, goal));
+        let reached = replicas.iter().map(|node| self.reaches(cluster, shard, node, goal));
         let reached = join_all(reached).await;
         let ids = replicas.iter().map(|node| node.id.clone());
         (next, ids.zip(reached).collect())
@@ -114,9 +105,5 @@ impl Migrator<'_> {
 }
 
 fn replicas(shard: &Shard) -> Vec<&Node> {
-    shard
-        .nodes
-        .iter()
-        .filter(|node| node.role == Role::Slave)
-        .collect()
+    shard.nodes.iter().filter(|node| node.role == Role::Slave).collect()
 }

@@ -35,12 +35,7 @@ pub(super) enum NextStep {
     Progress(Migration),
     /// Move slots from one shard to another in the topology. The job is done when all of its slots are at its
     /// target.
-    Move {
-        slots: SlotSet,
-        from: usize,
-        to: usize,
-        keys: Option<u64>,
-    },
+    Move { slots: SlotSet, from: usize, to: usize, keys: Option<u64> },
     /// So many keys existed at both ends with different values.
     Conflicts(u64),
     /// This attempt has failed.
@@ -51,12 +46,7 @@ pub(super) enum NextStep {
 
 impl NextStep {
     fn moving(slots: SlotSet, from: usize, to: usize) -> Self {
-        Self::Move {
-            slots,
-            from,
-            to,
-            keys: None,
-        }
+        Self::Move { slots, from, to, keys: None }
     }
 }
 
@@ -148,9 +138,8 @@ impl Migrator<'_> {
             Ok(Arrived::Not { was_there }) => was_there,
             Err(reason) => return NextStep::Retry(reason),
         };
-        if let Some(index) = [from, to]
-            .into_iter()
-            .find(|at| cluster.shards[**at].handover.is_some())
+        if let Some(index) =
+            [from, to].into_iter().find(|at| cluster.shards[**at].handover.is_some())
         {
             return NextStep::Wait(format!("shard {index} is changing its master"));
         }
@@ -197,14 +186,10 @@ impl Migrator<'_> {
             return NextStep::Wait(reason);
         }
         let source = &ends.transfer.source.addr;
-        let is_volatile = cluster.shards[ends.from]
-            .master()
-            .is_some_and(|it| it.is_volatile);
+        let is_volatile = cluster.shards[ends.from].master().is_some_and(|it| it.is_volatile);
         let asked = async {
             if is_volatile {
-                engine
-                    .persist_topology(&ends.transfer.source, false)
-                    .await?;
+                engine.persist_topology(&ends.transfer.source, false).await?;
             }
             if engine.forgets_open_slots(&ends.transfer.source).await? {
                 self.keep_replicas_from_elections(cluster, ends.from).await;
@@ -228,10 +213,7 @@ impl Migrator<'_> {
             Err(error) => return NextStep::Wait(format!("{source} {error}")),
         };
         let is_ours = match &status {
-            Some(status) => {
-                self.is_at_target(cluster, job, ends, &status.destination)
-                    .await
-            }
+            Some(status) => self.is_at_target(cluster, job, ends, &status.destination).await,
             None => false,
         };
         match (started, status) {
@@ -263,11 +245,8 @@ impl Migrator<'_> {
         if let (Some(at), Some(master)) = (at, master)
             && let Ok(access) = self.nodes.secrets.access(cluster, master)
         {
-            let transfer = Transfer {
-                target: access,
-                target_id: master.id.clone(),
-                ..ends.transfer.clone()
-            };
+            let transfer =
+                Transfer { target: access, target_id: master.id.clone(), ..ends.transfer.clone() };
             match engine.arrival(&transfer).await {
                 // They can continue only from there.
                 Ok(Arrival::Served) => {
@@ -299,16 +278,9 @@ impl Migrator<'_> {
             Err(error) => (None, Some(error)),
         };
         // A replica that has replaced the source may remember an earlier migration of the same slots.
-        let is_same = job
-            .source
-            .as_ref()
-            .is_none_or(|id| *id == ends.transfer.source_id);
+        let is_same = job.source.as_ref().is_none_or(|id| *id == ends.transfer.source_id);
         let ours = match status.filter(|status| is_same && status.slots == ends.transfer.slots) {
-            Some(status)
-                if self
-                    .is_at_target(cluster, job, ends, &status.destination)
-                    .await =>
-            {
+            Some(status) if self.is_at_target(cluster, job, ends, &status.destination).await => {
                 Some(status)
             }
             _ => None,
@@ -421,9 +393,7 @@ async fn arrived(engine: &dyn Engine, job: &Job, ends: &Endpoints) -> Result<Arr
     Ok(match arrival {
         Arrival::Served => Arrived::Now(ends.all()),
         Arrival::Remembered if was_started && !job.was_there => Arrived::Now(ends.all()),
-        arrival => Arrived::Not {
-            was_there: arrival == Arrival::Remembered,
-        },
+        arrival => Arrived::Not { was_there: arrival == Arrival::Remembered },
     })
 }
 
@@ -442,11 +412,7 @@ async fn stop(engine: &dyn Engine, ends: &Endpoints, then: JobState) -> NextStep
         Ok(moved) => moved,
         Err(reason) => return NextStep::Wait(reason),
     };
-    if moved.is_empty() {
-        NextStep::State(then)
-    } else {
-        NextStep::moving(moved, *from, *to)
-    }
+    if moved.is_empty() { NextStep::State(then) } else { NextStep::moving(moved, *from, *to) }
 }
 
 /// The slots of a transfer that its target serves; an error if it does not say.

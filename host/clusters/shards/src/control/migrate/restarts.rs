@@ -28,13 +28,9 @@ impl Migrator<'_> {
 
     /// The reason to wait if the master of a shard serves no client yet, as in the first seconds of a new shard.
     pub(super) async fn unready(&self, cluster: &Cluster, index: usize) -> Option<String> {
-        let master = cluster.shards[index]
-            .master()
-            .filter(|_| cluster.uses_gossip())?;
+        let master = cluster.shards[index].master().filter(|_| cluster.uses_gossip())?;
         let probe = self.nodes.probe(cluster, master).await.ok()?;
-        probe
-            .is_cluster_down
-            .then(|| format!("its target {} answers CLUSTERDOWN", master.addr))
+        probe.is_cluster_down.then(|| format!("its target {} answers CLUSTERDOWN", master.addr))
     }
 
     /// A replica that the nodes elected would serve a half-moved slot as if it had all of its keys. Portolan tells it
@@ -43,10 +39,7 @@ impl Migrator<'_> {
         let nodes = cluster.shards[index].nodes.iter();
         for replica in nodes.filter(|it| it.role == Role::Slave && self.store.is_upgraded()) {
             // If it is elected all the same, the keys that clients write anew are counted.
-            let _ = self
-                .nodes
-                .keep_from_elections(self.cluster_ref, cluster, replica, true)
-                .await;
+            let _ = self.nodes.keep_from_elections(self.cluster_ref, cluster, replica, true).await;
         }
     }
 
@@ -72,10 +65,7 @@ impl Migrator<'_> {
         let has_failed = async {
             let (from, to) = job.ends(cluster).filter(|_| job.state.is_under_way())?;
             let (source, target) = (cluster.shards[from].master()?, cluster.shards[to].master()?);
-            let transfer = self
-                .nodes
-                .transfer(cluster, job, job.slots, source, target)
-                .ok()?;
+            let transfer = self.nodes.transfer(cluster, job, job.slots, source, target).ok()?;
             let engine = self.nodes.engine(cluster);
             let last = engine.poll_migration(&transfer);
             let last = self.nodes.in_time(cluster, last).await.ok()??;
@@ -98,11 +88,7 @@ impl Migrator<'_> {
         stored: &Stored<Migrations>,
     ) -> Result<bool, ShardsError> {
         let (mut queue, mut events) = (stored.document.clone(), vec![]);
-        for job in queue
-            .jobs
-            .iter_mut()
-            .filter(|job| !job.state.is_under_way())
-        {
+        for job in queue.jobs.iter_mut().filter(|job| !job.state.is_under_way()) {
             let (Some(was), Some(to)) = (&job.receiver, cluster.index_of(job.target)) else {
                 job.receiver = None;
                 continue;
@@ -126,9 +112,7 @@ impl Migrator<'_> {
         }
         let key = keys::migrations(self.cluster_ref);
         let txn = Txn::new().put_guarded(&key, stored.modified, &queue);
-        self.store
-            .commit_with(self.cluster_ref, txn, &events)
-            .await?;
+        self.store.commit_with(self.cluster_ref, txn, &events).await?;
         Ok(true)
     }
 }

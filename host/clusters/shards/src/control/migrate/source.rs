@@ -52,9 +52,8 @@ impl Migrator<'_> {
         };
         let mut unanswered = self.unanswered.lock();
         let key = (job.id, job.started_at_ms);
-        let since = unanswered
-            .filter(|(of, _)| *of == key)
-            .map_or_else(Instant::now, |(_, since)| since);
+        let since =
+            unanswered.filter(|(of, _)| *of == key).map_or_else(Instant::now, |(_, since)| since);
         *unanswered = Some((key, since));
         (since.elapsed() < PATIENCE).then_some(reason)
     }
@@ -65,11 +64,7 @@ impl Migrator<'_> {
         let Some(source) = source(cluster, job) else {
             return false;
         };
-        if job
-            .source
-            .as_ref()
-            .is_some_and(|sender| *sender != source.id)
-        {
+        if job.source.as_ref().is_some_and(|sender| *sender != source.id) {
             return true;
         }
         match self.nodes.probe(cluster, source).await {
@@ -90,10 +85,8 @@ impl Migrator<'_> {
             return None;
         }
         let target = cluster.shards[cluster.index_of(job.target)?].master()?;
-        let transfer = self
-            .nodes
-            .transfer(cluster, job, job.slots, source(cluster, job)?, target)
-            .ok()?;
+        let transfer =
+            self.nodes.transfer(cluster, job, job.slots, source(cluster, job)?, target).ok()?;
         let was_sent = self.nodes.engine(cluster).was_sent(&transfer);
         if self.nodes.in_time(cluster, was_sent).await == Ok(true)
             || self.is_withheld(cluster, job).await
@@ -142,10 +135,7 @@ impl Migrator<'_> {
     ) -> Result<bool, ShardsError> {
         let cluster = &stored.document;
         let under_way = || queue.jobs.iter().filter(|job| job.state.is_under_way());
-        let volatile = cluster
-            .nodes()
-            .map(|(_, node)| node)
-            .filter(|node| node.is_volatile);
+        let volatile = cluster.nodes().map(|(_, node)| node).filter(|node| node.is_volatile);
         let volatile: Vec<&Node> = volatile.collect();
         *self.restored_at.lock() = volatile.is_empty().then_some(stored.modified);
         let mut after = None;
@@ -157,11 +147,9 @@ impl Migrator<'_> {
             }
         }
         match after {
-            Some(after) => self
-                .store
-                .amend(self.cluster_ref, stored, after, &[])
-                .await
-                .map(|_| true),
+            Some(after) => {
+                self.store.amend(self.cluster_ref, stored, after, &[]).await.map(|_| true)
+            }
             None => Ok(false),
         }
     }

@@ -24,20 +24,10 @@ pub(super) fn detour(cluster: &Cluster, job: &Job, forbidden: SlotRange) -> Opti
     let back = &cluster.shards[cluster.index_of(job.target)?];
     let is_ready = |traits: &ShardTraits| !traits.draining;
     let others = cluster.shards.iter().filter(|shard| shard.id != back.id);
-    let there = others
-        .clone()
-        .find(|shard| is_ready(&shard.traits))
-        .or(others.clone().next())?;
-    let free = back
-        .slots
-        .without(&forbidden.into())
-        .without(&job.slots.into());
+    let there = others.clone().find(|shard| is_ready(&shard.traits)).or(others.clone().next())?;
+    let free = back.slots.without(&forbidden.into()).without(&job.slots.into());
     let slot = free.iter().next().and_then(SlotRange::single)?;
-    Some(Detour {
-        slot,
-        there: there.id,
-        back: back.id,
-    })
+    Some(Detour { slot, there: there.id, back: back.id })
 }
 
 pub(super) fn write_forbidden_text(job: &Job, detour: Option<&Detour>) -> String {

@@ -115,11 +115,7 @@ impl Driver {
     }
 
     fn witnesses(&self, cluster: &Cluster, shard: usize) -> Witnesses {
-        let is_older = |what, time| {
-            self.disturbed
-                .get(&what)
-                .is_none_or(|at| at.elapsed() > time)
-        };
+        let is_older = |what, time| self.disturbed.get(&what).is_none_or(|at| at.elapsed() > time);
         let nodes = &cluster.shards[shard].nodes;
         let has_leader = is_older(None, Duration::ZERO);
         let reachable = nodes.iter().filter(|node| {
@@ -129,9 +125,8 @@ impl Driver {
         let is_calm = is_older(None, SETTLED)
             && is_older(Some(cluster.shards[shard].id), SETTLED)
             && !nodes.iter().any(|node| self.is_faulty(&node.addr));
-        let settled = reachable
-            .clone()
-            .filter(|node| is_calm && self.stage.twin.is_linked(&node.addr));
+        let settled =
+            reachable.clone().filter(|node| is_calm && self.stage.twin.is_linked(&node.addr));
         Witnesses {
             settled: settled.map(|node| node.addr.clone()).collect(),
             reachable: reachable.map(|node| node.addr.clone()).collect(),
@@ -140,9 +135,7 @@ impl Driver {
 
     pub(super) fn kill_leader(&mut self) {
         let election = self.up_to_ms(1_500);
-        self.note(format!(
-            "the leader dies; the next one leads after {election:?}"
-        ));
+        self.note(format!("the leader dies; the next one leads after {election:?}"));
         let history = &self.stage.history;
         history.ledger().disturbed(&history.cluster(), None, true);
         self.disturbed.insert(None, Instant::now() + election);
@@ -154,9 +147,7 @@ impl Driver {
     /// A fault or a request is about to happen to the shard with this id.
     pub(super) fn disturb(&mut self, shard: u64, is_fault: bool) {
         let history = &self.stage.history;
-        history
-            .ledger()
-            .disturbed(&history.cluster(), Some(shard), is_fault);
+        history.ledger().disturbed(&history.cluster(), Some(shard), is_fault);
         self.disturbed.insert(Some(shard), Instant::now());
     }
 

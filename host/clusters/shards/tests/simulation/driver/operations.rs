@@ -135,20 +135,14 @@ impl Operation {
             }
             Self::AddNode(shard, ref node) => {
                 let node = stage.new_nodes(std::slice::from_ref(node));
-                shards
-                    .create_node(ns, name, shard, node, Role::Slave)
-                    .await?;
+                shards.create_node(ns, name, shard, node, Role::Slave).await?;
             }
             Self::DeleteNode(shard, ref addr) => {
                 let (_, node) = cluster.nodes().find(|(_, it)| it.addr == *addr).unwrap();
-                shards
-                    .delete_node(ns, name, shard, node.id.as_str())
-                    .await?;
+                shards.delete_node(ns, name, shard, node.id.as_str()).await?;
             }
             Self::AddShard(ref nodes) => {
-                shards
-                    .create_shard(ns, name, stage.new_nodes(nodes))
-                    .await?;
+                shards.create_shard(ns, name, stage.new_nodes(nodes)).await?;
             }
             Self::DeleteShard(shard) => drop(shards.delete_shard(ns, name, shard).await?),
             Self::Sync { force } => drop(shards.sync(ns, name, force).await?),
@@ -166,10 +160,7 @@ pub(crate) async fn fail_over(
     force: bool,
 ) -> Result<(), ShardsError> {
     let reasons = &stage.history.reasons;
-    let request = FailoverRequest {
-        force,
-        ..FailoverRequest::default()
-    };
+    let request = FailoverRequest { force, ..FailoverRequest::default() };
     reasons.lock().asked.push(id);
     let answer = stage.shards.fail_over(NAMESPACE, CLUSTER, shard, &request);
     let answer = answer.await;

@@ -31,30 +31,19 @@ fn example() -> Value {
 }
 
 fn converted(deployment: Value, only: &[&str]) -> Conversion {
-    let only: Vec<ZoneName> = only
-        .iter()
-        .map(|zone| ZoneName::parse(zone).unwrap())
-        .collect();
+    let only: Vec<ZoneName> = only.iter().map(|zone| ZoneName::parse(zone).unwrap()).collect();
     import(from_value(deployment).unwrap(), &only, false)
 }
 
 fn names(conversion: &Conversion) -> Vec<String> {
     let resources = conversion.resources.iter();
-    resources
-        .map(|resource| format!("{} {}", resource.kind.word(), resource.name))
-        .collect()
+    resources.map(|resource| format!("{} {}", resource.kind.word(), resource.name)).collect()
 }
 
 #[test]
 fn the_contracts_example_becomes_an_account_sites_and_services() {
     let conversion = converted(example(), &[]);
-    let expected = [
-        "provider ali",
-        "site bj",
-        "site sh",
-        "service 测试",
-        "service 测试2",
-    ];
+    let expected = ["provider ali", "site bj", "site sh", "service 测试", "service 测试2"];
     assert_eq!(names(&conversion), expected);
     let [ali, bj, sh, one, two] = &conversion.resources[..] else {
         panic!("{conversion:?}");
@@ -65,10 +54,7 @@ fn the_contracts_example_becomes_an_account_sites_and_services() {
     assert_eq!(Value::from(ali.secrets.clone()), secrets);
     let lines = json!({"name": "node bj", "lines": ["CU", "CMCC", "CNEdu"]});
     assert_eq!(Value::from(bj.fields.clone()), lines);
-    assert!(
-        bj.initial.is_empty(),
-        "a loopback address is nobody's record"
-    );
+    assert!(bj.initial.is_empty(), "a loopback address is nobody's record");
     assert_eq!(sh.initial["addresses"], json!({"ipv4": ["8.8.4.4"]}));
     let everywhere = json!({"zone": "luckykeeper.site", "record": "test",
                             "target": {"sites": "all"}});
@@ -85,17 +71,12 @@ fn the_contracts_example_becomes_an_account_sites_and_services() {
 fn only_the_zones_that_were_named_are_taken_over() {
     let mut deployment = example();
     let services = deployment["cocoaManagedService"].as_array_mut().unwrap();
-    services.push(
-        json!({"serviceName": "other", "domain": "other.example", "record": "@",
-                         "platformProvider": "Ali"}),
-    );
+    services.push(json!({"serviceName": "other", "domain": "other.example", "record": "@",
+                         "platformProvider": "Ali"}));
     let conversion = converted(deployment, &["other.example"]);
     let expected = ["provider ali", "site bj", "site sh", "service other"];
     assert_eq!(names(&conversion), expected);
-    assert_eq!(
-        conversion.resources[0].fields["zones"],
-        json!(["other.example"])
-    );
+    assert_eq!(conversion.resources[0].fields["zones"], json!(["other.example"]));
     assert_eq!(
         conversion.resources[3].fields["target"],
         json!({"sites": "all"}),
@@ -118,11 +99,7 @@ fn what_cannot_be_taken_over_is_told_without_secrets() {
     let conversion = converted(deployment, &[]);
     assert_eq!(names(&conversion), ["site sh", "service 测试2"]);
     let notes = conversion.notes.join("\n");
-    for part in [
-        "account at Huawei",
-        "service 测试 is left out",
-        "node bj is left out",
-    ] {
+    for part in ["account at Huawei", "service 测试 is left out", "node bj is left out"] {
         assert!(notes.contains(part), "no {part:?} in {notes}");
     }
     assert!(!notes.contains("the-secret") && !notes.contains("s3cret"));

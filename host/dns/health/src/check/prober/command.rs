@@ -35,9 +35,7 @@ pub(super) async fn run(
     match (status.success(), status.code()) {
         (true, _) => Ok(()),
         (false, Some(code)) => Err(ProbeFailure::Down(sentence(name, code, &said))),
-        (false, None) => Err(ProbeFailure::Unable(format!(
-            "the command {name} ended by {status}"
-        ))),
+        (false, None) => Err(ProbeFailure::Unable(format!("the command {name} ended by {status}"))),
     }
 }
 

@@ -12,9 +12,8 @@ const ROUTE_PORT: u16 = 9;
 
 /// Opens a new connection.
 pub(super) async fn connect(address: IpAddr, port: u16) -> Result<TcpStream, ProbeFailure> {
-    let stream = TcpStream::connect((address, port))
-        .await
-        .map_err(|error| unreachable(address, &error))?;
+    let stream =
+        TcpStream::connect((address, port)).await.map_err(|error| unreachable(address, &error))?;
     match is_self_connected(&stream) {
         true => Err(ProbeFailure::Down("connection refused".to_owned())),
         false => Ok(stream),
@@ -52,9 +51,7 @@ fn has_route(address: IpAddr) -> bool {
         IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
         IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
     };
-    UdpSocket::bind((any, 0))
-        .and_then(|socket| socket.connect((address, ROUTE_PORT)))
-        .is_ok()
+    UdpSocket::bind((any, 0)).and_then(|socket| socket.connect((address, ROUTE_PORT))).is_ok()
 }
 
 /// A connection error in few words.

@@ -25,17 +25,12 @@ const BUFFER: usize = 256;
 pub(super) async fn echo(address: IpAddr) -> Result<(), ProbeFailure> {
     let socket = connected(address)?;
     let token: Token = rand::random();
-    socket
-        .send(&request(address, &token))
-        .await
-        .map_err(|error| unreachable(address, &error))?;
+    socket.send(&request(address, &token)).await.map_err(|error| unreachable(address, &error))?;
     let mut buffer = [0; BUFFER];
     loop {
         // An error that arrives here is an ICMP message from a router or the host.
-        let length = socket
-            .recv(&mut buffer)
-            .await
-            .map_err(|error| ProbeFailure::Down(words(&error)))?;
+        let length =
+            socket.recv(&mut buffer).await.map_err(|error| ProbeFailure::Down(words(&error)))?;
         if is_reply(address, &buffer[..length], &token) {
             return Ok(());
         }
@@ -116,9 +111,9 @@ fn is_reply(address: IpAddr, packet: &[u8], token: &Token) -> bool {
 /// words of four bytes (RFC 791 §3.1). No ICMP message in use begins with 0x4_.
 fn without_ip_header(packet: &[u8]) -> &[u8] {
     match packet.first() {
-        Some(first) if first >> 4 == 4 => packet
-            .get(usize::from(first & 0xf) * 4..)
-            .unwrap_or_default(),
+        Some(first) if first >> 4 == 4 => {
+            packet.get(usize::from(first & 0xf) * 4..).unwrap_or_default()
+        }
         _ => packet,
     }
 }
@@ -135,11 +130,7 @@ mod tests {
         let bytes = [0x00, 0x01, 0xf2, 0x03, 0xf4, 0xf5, 0xf6, 0xf7];
         assert_eq!(checksum(&bytes), !0xddf2);
         let request = request(IpAddr::from([127, 0, 0, 1]), &TOKEN);
-        assert_eq!(
-            checksum(&request),
-            0,
-            "a packet with its checksum sums to 0"
-        );
+        assert_eq!(checksum(&request), 0, "a packet with its checksum sums to 0");
     }
 
     #[test]

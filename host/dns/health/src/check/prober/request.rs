@@ -35,9 +35,8 @@ pub(super) async fn ask(
         None => exchange(stream, request, check).await,
         Some(tls) => {
             let host = check.host.as_deref().and_then(bare_host);
-            let stream = trust
-                .handshake(stream, address, tls, host.as_deref(), &[b"http/1.1"])
-                .await?;
+            let stream =
+                trust.handshake(stream, address, tls, host.as_deref(), &[b"http/1.1"]).await?;
             exchange(stream, request, check).await
         }
     }
@@ -48,10 +47,7 @@ fn request(address: IpAddr, check: &HttpCheck) -> Result<Request<Empty<Bytes>>, 
         Method::Get => http::Method::GET,
         Method::Head => http::Method::HEAD,
     };
-    let host = check
-        .host
-        .clone()
-        .unwrap_or_else(|| authority(address, check));
+    let host = check.host.clone().unwrap_or_else(|| authority(address, check));
     Request::builder()
         .method(method)
         .uri(&check.path)
@@ -93,10 +89,7 @@ async fn exchange<S: AsyncRead + AsyncWrite + Unpin>(
         .await
         .map_err(|error| broken(&error))?;
     let answer = async {
-        let response = sender
-            .send_request(request)
-            .await
-            .map_err(|error| broken(&error))?;
+        let response = sender.send_request(request).await.map_err(|error| broken(&error))?;
         judge(response, check).await
     };
     tokio::pin!(answer);
@@ -112,15 +105,13 @@ async fn judge(response: http::Response<Incoming>, check: &HttpCheck) -> Result<
     let Some(wanted) = &check.body else {
         return Ok(());
     };
-    let found = holds(response.into_body(), wanted.as_bytes())
-        .await
-        .map_err(|error| broken(&error))?;
+    let found =
+        holds(response.into_body(), wanted.as_bytes()).await.map_err(|error| broken(&error))?;
     match found {
         true => Ok(()),
-        false => Err(ProbeFailure::Down(format!(
-            "the body does not hold `{}`",
-            wanted.escape_debug()
-        ))),
+        false => {
+            Err(ProbeFailure::Down(format!("the body does not hold `{}`", wanted.escape_debug())))
+        }
     }
 }
 
@@ -130,11 +121,7 @@ fn check_status(status: StatusCode, check: &HttpCheck) -> Result<(), ProbeFailur
         return Ok(());
     }
     let wanted: Vec<String> = wanted.iter().map(ToString::to_string).collect();
-    Err(ProbeFailure::Down(format!(
-        "status {}, wanted {}",
-        status.as_u16(),
-        wanted.join(", ")
-    )))
+    Err(ProbeFailure::Down(format!("status {}, wanted {}", status.as_u16(), wanted.join(", "))))
 }
 
 /// Whether the part of `body` that is read contains `wanted`. Does not wait for the rest.
@@ -148,10 +135,7 @@ async fn holds(mut body: Incoming, wanted: &[u8]) -> Result<bool, hyper::Error> 
         let new_from = read.len().saturating_sub(wanted.len().saturating_sub(1));
         let room = MAX_BODY - read.len();
         read.extend_from_slice(&data[..data.len().min(room)]);
-        if read[new_from..]
-            .windows(wanted.len().max(1))
-            .any(|part| part == wanted)
-        {
+        if read[new_from..].windows(wanted.len().max(1)).any(|part| part == wanted) {
             return Ok(true);
         }
         if read.len() == MAX_BODY {

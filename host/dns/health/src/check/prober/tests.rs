@@ -58,11 +58,7 @@ fn options_that_cannot_be_are_refused_at_the_start() {
     let empty = dir.path().join("empty.pem");
     std::fs::write(&empty, "no certificate").unwrap();
     let command = |name: &str, line: &[&str]| ProbeOptions {
-        commands: [(
-            name.to_owned(),
-            line.iter().map(ToString::to_string).collect(),
-        )]
-        .into(),
+        commands: [(name.to_owned(), line.iter().map(ToString::to_string).collect())].into(),
         ..ProbeOptions::default()
     };
     let authority = |file: &std::path::Path| ProbeOptions {

@@ -90,14 +90,9 @@ fn config(
 ) -> Result<ClientConfig, ProbeSetupError> {
     let builder = ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()
-        .map_err(|error| ProbeSetupError {
-            option: "tls".to_owned(),
-            reason: error.to_string(),
-        })?;
-    let mut config = builder
-        .dangerous()
-        .with_custom_certificate_verifier(verifier)
-        .with_no_client_auth();
+        .map_err(|error| ProbeSetupError { option: "tls".to_owned(), reason: error.to_string() })?;
+    let mut config =
+        builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth();
     // A resumed session shows no certificate, so one that has expired since would be accepted.
     config.resumption = Resumption::disabled();
     Ok(config)
@@ -114,9 +109,7 @@ fn server_name(address: IpAddr, name: Option<&str>) -> Result<ServerName<'static
 
 /// Why a handshake failed.
 fn refusal(error: &io::Error) -> String {
-    let tls = error
-        .get_ref()
-        .and_then(|inner| inner.downcast_ref::<rustls::Error>());
+    let tls = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
     match tls {
         Some(rustls::Error::InvalidCertificate(CertificateError::ExpiredContext {
             time,
@@ -157,9 +150,7 @@ fn lasts(left_s: i64, min_days: u32) -> Result<(), String> {
     if left_s < 0 {
         Err(expired(left_s))
     } else if days < i64::from(min_days) {
-        Err(format!(
-            "certificate expires in {days} days, wanted at least {min_days}"
-        ))
+        Err(format!("certificate expires in {days} days, wanted at least {min_days}"))
     } else {
         Ok(())
     }
@@ -216,11 +207,7 @@ mod tests {
         let cases = [
             (7 * DAY_S, 7, Ok(())),
             (0, 0, Ok(())),
-            (
-                7 * DAY_S - 1,
-                7,
-                Err("certificate expires in 6 days, wanted at least 7"),
-            ),
+            (7 * DAY_S - 1, 7, Err("certificate expires in 6 days, wanted at least 7")),
             (-1, 0, Err("certificate expired 0 days ago")),
             (-3 * DAY_S, 0, Err("certificate expired 3 days ago")),
         ];
@@ -239,10 +226,7 @@ mod tests {
         trust.verified = Err("no certificates found".to_owned());
         let (strict, lax) = (
             TlsCheck::default(),
-            TlsCheck {
-                danger_accept_any_certificate: true,
-                ..TlsCheck::default()
-            },
+            TlsCheck { danger_accept_any_certificate: true, ..TlsCheck::default() },
         );
         let failure = trust.config(&strict).unwrap_err();
         assert!(matches!(failure, ProbeFailure::Unable(_)), "{failure}");

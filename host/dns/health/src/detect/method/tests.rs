@@ -51,39 +51,18 @@ fn what_is_wrong_is_named_with_its_path() {
     let (a, b) = ("https://a.example.com/1", "https://b.example.com");
     let cases = [
         (json!({"method": "magic"}), "unknown variant `magic`"),
-        (
-            json!({"method": "sources", "url": []}),
-            "unknown field `url`",
-        ),
-        (
-            json!({"method": "dns", "via": "192.0.2.1"}),
-            "[0].via: 192.0.2.1 cannot be",
-        ),
-        (
-            json!({"method": "dns", "via": "::"}),
-            "[0].via: :: cannot be",
-        ),
+        (json!({"method": "sources", "url": []}), "unknown field `url`"),
+        (json!({"method": "dns", "via": "192.0.2.1"}), "[0].via: 192.0.2.1 cannot be"),
+        (json!({"method": "dns", "via": "::"}), "[0].via: :: cannot be"),
         (interface("name", json!("")), "[0].name"),
-        (
-            interface("name", json!("a-very-long-interface")),
-            "[0].name",
-        ),
+        (interface("name", json!("a-very-long-interface")), "[0].name"),
         (interface("suffix", json!("::")), "[0].suffix: is all zeros"),
-        (
-            interface("suffix", json!("::1:0:0:0:1")),
-            "[0].suffix: reaches into the first 64 bits",
-        ),
-        (
-            interface("prefix_length", json!(64)),
-            "[0].prefix_length: goes with",
-        ),
+        (interface("suffix", json!("::1:0:0:0:1")), "[0].suffix: reaches into the first 64 bits"),
+        (interface("prefix_length", json!(64)), "[0].prefix_length: goes with"),
         (sources(json!([])), "[0].urls: holds 0"),
         (sources(json!([a])), "[0].urls: holds 1; give 2 to 16"),
         (sources(json!([a, "x"])), "[0].urls[1]: is not a URL"),
-        (
-            sources(json!([a, "ftp://x.example.com"])),
-            "[0].urls[1]: is neither http",
-        ),
+        (sources(json!([a, "ftp://x.example.com"])), "[0].urls[1]: is neither http"),
         (
             sources(json!([a, b, "https://a.example.com/2"])),
             "[0].urls[2]: has the same server as urls[0]",
@@ -91,14 +70,8 @@ fn what_is_wrong_is_named_with_its_path() {
         (server("a b"), "[0].resolvers[0].server"),
         (server("a:port"), "[0].resolvers[0].server"),
         (server("[::1"), "[0].resolvers[0].server"),
-        (
-            server("B:53"),
-            "[0].resolvers[1].server: is the same as in resolvers[0]",
-        ),
-        (
-            json!({"method": "command", "command": ""}),
-            "[0].command: is empty",
-        ),
+        (server("B:53"), "[0].resolvers[1].server: is the same as in resolvers[0]"),
+        (json!({"method": "command", "command": ""}), "[0].command: is empty"),
     ];
     for (method, expected) in cases {
         let error = checked(Family::Ipv6, method.clone()).unwrap_err();
@@ -113,36 +86,23 @@ fn no_method_leaves_through_another_uplink_than_the_others() {
     let check = |second: Value| {
         let methods = json!([{"method": "sources", "via": "ppp0"}, second]);
         let methods: Vec<Detection> = serde_json::from_value(methods).unwrap();
-        validate_methods(Family::Ipv4, &methods)
-            .err()
-            .map(|it| it.at)
+        validate_methods(Family::Ipv4, &methods).err().map(|it| it.at)
     };
     assert_eq!(check(json!({"method": "dns", "via": "ppp0"})), None);
     assert_eq!(check(json!({"method": "interface", "name": "ppp0"})), None);
     assert_eq!(check(json!({"method": "dns"})).unwrap(), "[1].via");
-    assert_eq!(
-        check(json!({"method": "dns", "via": "ppp1"})).unwrap(),
-        "[1].via"
-    );
+    assert_eq!(check(json!({"method": "dns", "via": "ppp1"})).unwrap(), "[1].via");
     assert_eq!(check(json!({"method": "push"})).unwrap(), "[1].method");
 }
 
 #[test]
 fn the_well_known_ones_pass_their_own_check() {
     for family in Family::ALL {
-        let by = BySources {
-            urls: None,
-            via: None,
-            allow_private: false,
-        };
+        let by = BySources { urls: None, via: None, allow_private: false };
         let urls = Some(by.urls_for(family));
         assert_eq!(BySources { urls, ..by }.validate(), Ok(()));
     }
-    let by = ByDns {
-        resolvers: None,
-        via: None,
-        allow_private: false,
-    };
+    let by = ByDns { resolvers: None, via: None, allow_private: false };
     let resolvers = Some(by.reflectors());
     assert_eq!(ByDns { resolvers, ..by }.validate(), Ok(()));
 }

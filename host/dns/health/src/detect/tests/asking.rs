@@ -51,20 +51,13 @@ async fn disagreement_is_no_answer_and_names_who_said_what() {
         text.starts_with("no ipv4 address found: sources: they disagree: http://127.0.0.1:"),
         "{text}"
     );
-    assert!(
-        text.contains("/ says 8.8.8.8, ") && text.ends_with("says 9.9.9.9"),
-        "{text}"
-    );
+    assert!(text.contains("/ says 8.8.8.8, ") && text.ends_with("says 9.9.9.9"), "{text}");
 }
 
 #[tokio::test]
 async fn what_is_no_answer_is_told_for_each_source() {
     let long = "8.8.8.8 ".repeat(1000);
-    let redirect = Answer::Page(
-        302,
-        "location: http://127.0.0.1/\r\n".into(),
-        "8.8.8.8".into(),
-    );
+    let redirect = Answer::Page(302, "location: http://127.0.0.1/\r\n".into(), "8.8.8.8".into());
     let error = asked(vec![
         Answer::ok("8.8.8.8"),
         Answer::ok("8.8.8.8 or 9.9.9.9"),
@@ -93,22 +86,14 @@ async fn what_is_no_answer_is_told_for_each_source() {
 
 #[tokio::test]
 async fn private_sources_and_answers_take_a_choice() {
-    let (one, two) = (
-        Stub::new([Answer::ok("10.0.0.1")]).await,
-        Stub::new([Answer::ok("10.0.0.1")]).await,
-    );
+    let (one, two) =
+        (Stub::new([Answer::ok("10.0.0.1")]).await, Stub::new([Answer::ok("10.0.0.1")]).await);
     let urls = [one.url(), two.url()];
     let error = v4(json!([{"method": "sources", "urls": urls}])).await;
     let error = error.unwrap_err().to_string();
-    assert!(
-        error.contains("127.0.0.1 is not a global address; set `allow_private`"),
-        "{error}"
-    );
+    assert!(error.contains("127.0.0.1 is not a global address; set `allow_private`"), "{error}");
     assert!(one.asked().is_empty(), "it was not even asked");
-    assert_eq!(
-        v4(private_sources(&urls)).await.unwrap(),
-        addresses(&["10.0.0.1"])
-    );
+    assert_eq!(v4(private_sources(&urls)).await.unwrap(), addresses(&["10.0.0.1"]));
 }
 
 #[tokio::test]
@@ -152,10 +137,8 @@ async fn a_certificate_that_is_not_trusted_is_no_source() {
     let both = directory.path().join("both.pem");
     let pem = files.map(|file| std::fs::read_to_string(file).unwrap());
     std::fs::write(&both, pem.concat()).unwrap();
-    let trusting = Detector::new(DetectOptions {
-        extra_ca_file: Some(both),
-        ..DetectOptions::default()
-    });
+    let trusting =
+        Detector::new(DetectOptions { extra_ca_file: Some(both), ..DetectOptions::default() });
     let methods = methods(private_sources(&urls));
     let found = trusting.unwrap().detect(Family::Ipv4, &methods).await;
     assert_eq!(found.unwrap(), addresses(&["8.8.8.8"]));
@@ -174,12 +157,7 @@ async fn the_loopback_interface_has_its_address() {
          address"
     );
     let absent = v4(json!([{"method": "interface", "name": "none0"}])).await;
-    assert!(
-        absent
-            .unwrap_err()
-            .to_string()
-            .contains("there is no such interface")
-    );
+    assert!(absent.unwrap_err().to_string().contains("there is no such interface"));
 }
 
 #[tokio::test]
@@ -239,10 +217,7 @@ fn wrong_options_are_named() {
     for (options, at) in [
         (json!({"commands": {"x": []}}), "commands.x"),
         (json!({"timeout_ms": 0}), "timeout_ms"),
-        (
-            json!({"extra_ca_file": "/nonexistent/ca.pem"}),
-            "extra_ca_file",
-        ),
+        (json!({"extra_ca_file": "/nonexistent/ca.pem"}), "extra_ca_file"),
     ] {
         let options: DetectOptions = serde_json::from_value(options).unwrap();
         let error = Detector::new(options).err().unwrap();

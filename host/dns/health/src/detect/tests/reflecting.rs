@@ -47,11 +47,7 @@ fn response(query: &Message, answers: Vec<RData>) -> Message {
     let mut response = Message::new(query.metadata.id, MessageType::Response, OpCode::Query);
     response.queries = query.queries.clone();
     let name = query.queries[0].name().clone();
-    response.add_answers(
-        answers
-            .into_iter()
-            .map(|data| Record::from_rdata(name.clone(), 0, data)),
-    );
+    response.add_answers(answers.into_iter().map(|data| Record::from_rdata(name.clone(), 0, data)));
     response
 }
 
@@ -170,9 +166,6 @@ async fn private_name_servers_take_a_choice() {
     ];
     let error = v4(json!([{"method": "dns", "resolvers": resolvers}])).await;
     let error = error.unwrap_err().to_string();
-    assert!(
-        error.contains("127.0.0.1 is not a global address"),
-        "{error}"
-    );
+    assert!(error.contains("127.0.0.1 is not a global address"), "{error}");
     assert!(error.contains("10.255.255.1 is not a global"), "{error}");
 }

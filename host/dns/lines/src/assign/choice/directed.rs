@@ -17,9 +17,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
         let cluster = self.service.follow.as_ref()?;
         let masters = self.view.masters(cluster)?;
         // A line goes with masters that move. But it waits for a site that flaps under masters that stay.
-        let have_moved = self
-            .standing()
-            .is_none_or(|it| it.since_ms < masters.since_ms);
+        let have_moved = self.standing().is_none_or(|it| it.since_ms < masters.since_ms);
         // The operator's own intent counts here: an evacuated site keeps the line until the masters leave.
         let is_fit = |site: &Site| match self.fitness_with(site.intent, site) {
             Some(Fitness::Returning) => have_moved,
@@ -31,8 +29,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
         });
         let first = there.first()?.rank.code;
         let why = |_: &[SiteCode]| format!("the masters of {cluster} are at {first}");
-        self.by_evacuation(&there)
-            .or_else(|| Some(self.directed(self.best(&there), why)))
+        self.by_evacuation(&there).or_else(|| Some(self.directed(self.best(&there), why)))
     }
 
     /// The owner with the site that takes over from the evacuated one. None if that cannot serve the line.
@@ -54,18 +51,13 @@ impl<'a, S: HealthView> Choice<'a, S> {
         });
         chosen.sort_by_key(|it| it.rank);
         let sites = Vec::from_iter(chosen.iter().map(|it| it.rank.code.clone()));
-        sites
-            .contains(to)
-            .then(|| self.directed(sites, |sites| self.why(sites, false)))
+        sites.contains(to).then(|| self.directed(sites, |sites| self.why(sites, false)))
     }
 
     /// The site that was named to take over, if the evacuated site has or had this line.
     pub(super) fn successor(&self) -> Option<&'a SiteCode> {
         let evacuated = self.view.evacuated()?;
-        evacuated
-            .to
-            .as_ref()
-            .filter(|_| self.owns(&evacuated.site) || self.former().is_some())
+        evacuated.to.as_ref().filter(|_| self.owns(&evacuated.site) || self.former().is_some())
     }
 
     fn directed(&self, sites: Vec<SiteCode>, why: impl FnOnce(&[SiteCode]) -> String) -> Owner {
@@ -73,12 +65,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
             Some(standing) => (standing.since_ms, standing.why.clone()),
             None => (self.now_ms, why(&sites)),
         };
-        Owner {
-            sites,
-            since_ms,
-            why,
-            ..Owner::default()
-        }
+        Owner { sites, since_ms, why, ..Owner::default() }
     }
 
     /// What the line remembers of the present evacuation.
@@ -112,10 +99,8 @@ impl<'a, S: HealthView> Choice<'a, S> {
             (Intent::Auto, Health::Returning { .. }) => site.code == former.site,
             _ => false,
         };
-        let is_fit = |code: &SiteCode| {
-            self.able()
-                .any(|(rank, site)| rank.code == code && works(site))
-        };
+        let is_fit =
+            |code: &SiteCode| self.able().any(|(rank, site)| rank.code == code && works(site));
         if self.view.is_evacuated(&former.site) || !is_fit(&former.site) {
             return None;
         }

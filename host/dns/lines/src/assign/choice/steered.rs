@@ -71,9 +71,7 @@ impl<S: HealthView> Choice<'_, S> {
             && is_intact
             && sites.len() == standing.sites.len()
             && sites.iter().all(|code| self.owns(code))
-            && standing
-                .policy_weights()
-                .map_or(weights.is_empty(), |it| *it == weights)
+            && standing.policy_weights().map_or(weights.is_empty(), |it| *it == weights)
         {
             let mut confirmed = standing.clone();
             confirmed.steered.get_or_insert_default();
@@ -127,9 +125,8 @@ impl<S: HealthView> Choice<'_, S> {
     /// The weights that the built-in rule gives these sites, scaled to the range of a policy's.
     fn own_shares(&self, codes: &[SiteCode]) -> Shares {
         let sites = self.sites.iter();
-        let of_sites: BTreeMap<_, _> = sites
-            .filter_map(|it| Some((it.code.clone(), it.weight?)))
-            .collect();
+        let of_sites: BTreeMap<_, _> =
+            sites.filter_map(|it| Some((it.code.clone(), it.weight?))).collect();
         let weight = |code| match codes.len() {
             1 => u64::from(FULL_WEIGHT),
             _ => self.service.weight(code, &of_sites).unwrap_or(1).into(),
@@ -137,9 +134,6 @@ impl<S: HealthView> Choice<'_, S> {
         let full = u64::from(FULL_WEIGHT);
         let largest = codes.iter().map(weight).fold(full, u64::max);
         let scaled = |code| (weight(code) * full / largest).max(1) as u32;
-        codes
-            .iter()
-            .map(|code| (code.clone(), scaled(code)))
-            .collect()
+        codes.iter().map(|code| (code.clone(), scaled(code))).collect()
     }
 }

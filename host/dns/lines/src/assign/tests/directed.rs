@@ -59,14 +59,7 @@ impl Line {
 
     fn decide(&mut self) -> String {
         let decide = |before| {
-            assign_with(
-                &self.service,
-                &self.sites,
-                self,
-                before,
-                &self.advice,
-                self.now_ms,
-            )
+            assign_with(&self.service, &self.sites, self, before, &self.advice, self.now_ms)
         };
         let after = decide(&self.owners);
         assert_eq!(decide(&after), after, "a second decision changes nothing");
@@ -81,11 +74,8 @@ impl Line {
 
     fn evacuate(&mut self, site: &str, to: Option<&str>) -> String {
         let code = |it| SiteCode::parse(it).unwrap();
-        self.evacuated = Some(EvacuatedSite {
-            site: code(site),
-            to: to.map(code),
-            has_returned: false,
-        });
+        self.evacuated =
+            Some(EvacuatedSite { site: code(site), to: to.map(code), has_returned: false });
         self.decide()
     }
 
@@ -95,11 +85,8 @@ impl Line {
     }
 
     fn masters_at(&mut self, sites: &[&str]) -> String {
-        self.masters = MasterSites::moved(
-            None,
-            &sites.iter().map(ToString::to_string).collect(),
-            self.now_ms,
-        );
+        self.masters =
+            MasterSites::moved(None, &sites.iter().map(ToString::to_string).collect(), self.now_ms);
         self.decide()
     }
 }
@@ -111,35 +98,11 @@ fn the_named_site_takes_over_where_it_can_and_a_return_restores_the_line() {
         (json!({}), "sh", None, "hk", "sh"),
         (json!({}), "hk", Some("bj"), "sh", "sh"),
         (json!({"fail_back": "manual"}), "sh", Some("bj"), "bj", "sh"),
-        (
-            json!({"fail_back": "02:00-03:00 UTC"}),
-            "sh",
-            None,
-            "hk",
-            "sh",
-        ),
-        (
-            json!({"primary": "sh", "spares": ["hk"]}),
-            "sh",
-            Some("bj"),
-            "hk",
-            "sh",
-        ),
-        (
-            json!({"primary": "sh", "last_resort": "bj"}),
-            "sh",
-            Some("bj"),
-            "sh",
-            "sh",
-        ),
+        (json!({"fail_back": "02:00-03:00 UTC"}), "sh", None, "hk", "sh"),
+        (json!({"primary": "sh", "spares": ["hk"]}), "sh", Some("bj"), "hk", "sh"),
+        (json!({"primary": "sh", "last_resort": "bj"}), "sh", Some("bj"), "sh", "sh"),
         (json!({"fastest": {}}), "bj", Some("hk"), "hk", "bj"),
-        (
-            json!({"policy": {"plugin": "p"}}),
-            "sh",
-            Some("bj"),
-            "bj",
-            "sh",
-        ),
+        (json!({"policy": {"plugin": "p"}}), "sh", Some("bj"), "bj", "sh"),
         (shared.clone(), "sh", None, "hk", "sh+hk"),
         (shared, "sh", Some("bj"), "hk+bj", "sh+hk"),
     ] {
@@ -148,11 +111,7 @@ fn the_named_site_takes_over_where_it_can_and_a_return_restores_the_line() {
         line.set(site, Health::Down);
         line.set(site, RETURNING);
         assert_eq!(line.end(), home, "{fields}");
-        assert!(
-            line.owners
-                .each()
-                .all(|it| it.2.before_evacuation.is_none())
-        );
+        assert!(line.owners.each().all(|it| it.2.before_evacuation.is_none()));
     }
 }
 
@@ -170,22 +129,14 @@ fn a_forced_site_is_evacuated_and_still_serves_if_all_others_die() {
     let mut line = Line::of(json!({"fail_back": "manual"}));
     line.sites[2].intent = Intent::ForcedUp;
     assert_eq!(line.evacuate("sh", Some("bj")), "bj");
-    assert_eq!(
-        [line.set("bj", Health::Down), line.set("bj", Health::Up)],
-        ["hk", "hk"]
-    );
-    assert_eq!(
-        [line.set("hk", Health::Down), line.set("bj", Health::Down)],
-        ["bj", "sh"]
-    );
+    assert_eq!([line.set("bj", Health::Down), line.set("bj", Health::Up)], ["hk", "hk"]);
+    assert_eq!([line.set("hk", Health::Down), line.set("bj", Health::Down)], ["bj", "sh"]);
 }
 
 #[test]
 fn advice_from_the_time_of_an_evacuation_does_not_undo_the_return() {
-    let (mut line, ct) = (
-        Line::of(json!({"policy": {"plugin": "p"}})),
-        LineCode::parse("CT").unwrap(),
-    );
+    let (mut line, ct) =
+        (Line::of(json!({"policy": {"plugin": "p"}})), LineCode::parse("CT").unwrap());
     line.evacuate("sh", None);
     let offer = &offers(&line.service, &line.sites, &line, &line.owners, 0)[&ct];
     assert_eq!(offer.candidates.len(), 2);
@@ -198,17 +149,10 @@ fn survivor_mode_has_the_named_site_as_the_home_of_the_lines_that_have_left() {
     let mut line = Line::of(json!({}));
     line.evacuate("sh", Some("bj"));
     for (code, expected) in [("CT", ["bj", "hk"]), ("default", ["hk", "bj"])] {
-        let mut order = in_order(
-            &line.service,
-            &line.sites,
-            &LineCode::parse(code).unwrap(),
-            |_| true,
-        );
+        let mut order =
+            in_order(&line.service, &line.sites, &LineCode::parse(code).unwrap(), |_| true);
         line.evacuated().unwrap().reorder(&mut order);
-        assert_eq!(
-            Vec::from_iter(order.iter().map(|it| it.code.as_str())),
-            expected
-        );
+        assert_eq!(Vec::from_iter(order.iter().map(|it| it.code.as_str())), expected);
     }
 }
 
@@ -216,25 +160,12 @@ fn survivor_mode_has_the_named_site_as_the_home_of_the_lines_that_have_left() {
 fn a_follower_goes_with_masters_that_move_and_waits_for_a_site_that_flaps() {
     let mut line = Line::of(json!({"follow": {"namespace": "shop", "cluster": "cart"}}));
     assert_eq!(
-        [
-            line.masters_at(&["bj", "hk"]),
-            line.evacuate("hk", None),
-            line.end()
-        ],
+        [line.masters_at(&["bj", "hk"]), line.evacuate("hk", None), line.end()],
         ["hk", "bj", "hk"]
     );
-    assert_eq!(
-        [line.masters_at(&["elsewhere"]), line.masters_at(&["BJ"])],
-        ["sh", "bj"]
-    );
-    assert_eq!(
-        [line.set("bj", Health::Down), line.set("bj", RETURNING)],
-        ["sh", "sh"]
-    );
-    assert_eq!(
-        [line.masters_at(&["sh"]), line.masters_at(&["bj"])],
-        ["sh", "bj"]
-    );
+    assert_eq!([line.masters_at(&["elsewhere"]), line.masters_at(&["BJ"])], ["sh", "bj"]);
+    assert_eq!([line.set("bj", Health::Down), line.set("bj", RETURNING)], ["sh", "sh"]);
+    assert_eq!([line.masters_at(&["sh"]), line.masters_at(&["bj"])], ["sh", "bj"]);
     assert_eq!(line.evacuate("bj", Some("hk")), "bj");
 }
 
@@ -249,9 +180,7 @@ fn follow_needs_a_cluster_and_goes_with_nothing_else_that_moves_lines() {
         ("target", cart.clone()),
         ("follow", json!({"namespace": "a/b", "cluster": "c"})),
     ] {
-        let error = service(json!({"follow": cart, field: value}))
-            .check()
-            .unwrap_err();
+        let error = service(json!({"follow": cart, field: value})).check().unwrap_err();
         assert!(error.at.starts_with("follow"), "{field}");
     }
 }

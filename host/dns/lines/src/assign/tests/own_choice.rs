@@ -29,10 +29,7 @@ impl HealthView for Story {
     }
 
     fn health_on(&self, line: &LineCode, service: &Service, site: &Site, family: Family) -> Health {
-        match self
-            .down
-            .contains(&format!("{} {line}", site.code).as_str())
-        {
+        match self.down.contains(&format!("{} {line}", site.code).as_str()) {
             true => Health::Down,
             false => self.health(service, site, family),
         }
@@ -112,11 +109,7 @@ fn overrides_replace_the_fields_that_they_have() {
     assert_eq!(story.owner_of("default", &[]), "hk");
     assert_eq!(story.ct(&["bj"]), "sh");
     assert_eq!(story.ct(&["bj", "sh"]), "sh");
-    let own = story
-        .sites
-        .iter()
-        .map(|site| (site.code.clone(), 2))
-        .collect();
+    let own = story.sites.iter().map(|site| (site.code.clone(), 2)).collect();
     let weight = |index: usize| story.service.weight(&story.sites[index].code, &own);
     assert_eq!([weight(0), weight(1)], [Some(7), Some(2)]);
 }
@@ -169,11 +162,7 @@ fn a_site_rejoins_a_spread_line_in_the_window() {
 #[test]
 fn the_last_resort_serves_only_while_nothing_else_does_and_that_is_trouble() {
     let mut story = Story::of(json!({"last_resort": "hk", "fail_back": "manual"}));
-    assert_eq!(
-        story.owner_of("default", &[]),
-        "bj",
-        "its own lines do not count"
-    );
+    assert_eq!(story.owner_of("default", &[]), "bj", "its own lines do not count");
     assert_eq!(story.ct(&["sh"]), "bj");
     assert_eq!(story.trouble(), "");
     assert_eq!(story.ct(&["sh", "bj", "hk"]), "bj");
@@ -202,12 +191,7 @@ fn the_last_resort_gets_no_family_while_another_one_works() {
         service_families(&story.service, &story.sites, &FixedHealth(BTreeMap::new())).len()
     };
     assert_eq!([with_ipv6(1), with_ipv6(2)], [1, 2]);
-    for (down, expected) in [
-        ("", "sh"),
-        ("sh ipv6", "sh"),
-        ("sh", "hk"),
-        ("sh ipv6", "sh"),
-    ] {
+    for (down, expected) in [("", "sh"), ("sh ipv6", "sh"), ("sh", "hk"), ("sh ipv6", "sh")] {
         assert_eq!(story.ct(&[down]), expected);
         assert_eq!(json!(story.stored(Family::Ipv6).sites), json!([expected]));
     }
@@ -257,11 +241,7 @@ fn a_province_goes_to_the_sites_of_its_isp_and_then_to_those_of_default() {
     assert_eq!(story.owner_of("CT-gd", &[]), "bj");
     assert_eq!(story.owner_of("CT-gd", &["bj"]), "sh");
     assert_eq!(story.owner_of("CT-gd", &["bj", "sh"]), "hk");
-    assert_eq!(
-        story.ct(&["bj", "sh"]),
-        "sh",
-        "for an ISP, `fallback` decides"
-    );
+    assert_eq!(story.ct(&["bj", "sh"]), "sh", "for an ISP, `fallback` decides");
     let line = LineCode::parse("CT-gd").unwrap();
     let order = in_order(&story.service, &story.sites, &line, |_| true);
     let order: Vec<&str> = order.iter().map(|site| site.code.as_str()).collect();

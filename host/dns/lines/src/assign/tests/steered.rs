@@ -29,29 +29,17 @@ impl Shop {
             advice: Advice::Pending,
             now_ms: 1,
         };
-        assert_eq!(
-            shop.decide(),
-            "sh: first served",
-            "no line waits for a policy"
-        );
+        assert_eq!(shop.decide(), "sh: first served", "no line waits for a policy");
         shop
     }
 
     fn offer(&self) -> Offer {
-        let mut all = offers(
-            &self.service,
-            &self.sites,
-            &self.health,
-            &self.owners,
-            self.now_ms,
-        );
+        let mut all = offers(&self.service, &self.sites, &self.health, &self.owners, self.now_ms);
         all.remove(&ct()).unwrap()
     }
 
     fn advise(&mut self, chosen: Value) -> String {
-        let proposed = self
-            .offer()
-            .resolve(&serde_json::from_value(chosen).unwrap(), "full");
+        let proposed = self.offer().resolve(&serde_json::from_value(chosen).unwrap(), "full");
         self.advice = Advice::Given([(ct(), proposed)].into());
         self.decide()
     }
@@ -69,16 +57,8 @@ impl Shop {
     /// The sites with their weights, and why. A second decision must change nothing.
     fn decide(&mut self) -> String {
         let (health, advice) = (&self.health, &self.advice);
-        let decide = |before| {
-            assign_with(
-                &self.service,
-                &self.sites,
-                health,
-                before,
-                advice,
-                self.now_ms,
-            )
-        };
+        let decide =
+            |before| assign_with(&self.service, &self.sites, health, before, advice, self.now_ms);
         let after = decide(&self.owners);
         assert_eq!(decide(&after), after);
         self.owners = after;
@@ -110,23 +90,12 @@ fn a_failover_waits_neither_for_the_policy_nor_for_its_hold_time() {
     let mut shop = Shop::new(json!({}));
     shop.advise(json!({"bj": 1}));
     assert_eq!(shop.set("bj", Health::Down), "sh: bj is down");
-    assert_eq!(
-        shop.after_the_hold(),
-        "sh: bj is down",
-        "the advice is for older health"
-    );
-    assert_eq!(
-        shop.set("bj", Health::Returning { at_ms: 9 }),
-        "sh: bj is down"
-    );
+    assert_eq!(shop.after_the_hold(), "sh: bj is down", "the advice is for older health");
+    assert_eq!(shop.set("bj", Health::Returning { at_ms: 9 }), "sh: bj is down");
     assert_eq!(shop.set("bj", Health::Up), "bj: the policy p: full");
     shop.sites[0].intent = Intent::Draining;
     assert_eq!(shop.decide(), "sh: bj is draining");
-    let offered = shop
-        .offer()
-        .candidates
-        .into_iter()
-        .map(|it| it.code.to_string());
+    let offered = shop.offer().candidates.into_iter().map(|it| it.code.to_string());
     assert_eq!(Vec::from_iter(offered), ["sh", "hk"]);
     assert_eq!(
         shop.advise(json!({"hk": 1})),
@@ -160,10 +129,7 @@ fn weights_are_damped_and_a_dead_site_leaves_them() {
     let shared = r#"sh+hk+bj {"bj":10,"hk":20,"sh":70}: the policy p: full"#;
     assert_eq!(shop.advise(json!({"sh": 70, "hk": 20, "bj": 10})), shared);
     assert_eq!(shop.advise(json!({"sh": 60, "hk": 30, "bj": 10})), shared);
-    assert_eq!(
-        shop.set("hk", Health::Down),
-        r#"sh+bj {"bj":10,"sh":60}: hk is down"#
-    );
+    assert_eq!(shop.set("hk", Health::Down), r#"sh+bj {"bj":10,"sh":60}: hk is down"#);
     shop.service.spread = false;
     assert!(shop.decide().starts_with("sh: "));
 }

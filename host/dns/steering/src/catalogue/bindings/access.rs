@@ -46,10 +46,9 @@ pub(super) fn check_access(
     let login = binding.proxy_login.as_ref().map(|_| "proxy_login");
     let key = binding.client_key.as_ref().map(|_| "client_key");
     match fields.map(String::as_str).chain(login).chain(key).next() {
-        Some(field) if is_local => Err(SteeringError::invalid(
-            field,
-            "the provider local sends no requests; leave it out",
-        )),
+        Some(field) if is_local => {
+            Err(SteeringError::invalid(field, "the provider local sends no requests; leave it out"))
+        }
         Some(field) => check_level(member, field, true),
         None => Ok(()),
     }
@@ -67,28 +66,16 @@ mod tests {
             "rotating_credentials": {"file": "aws.json", "fields": {"key": "Key"}},
         });
         for (patch, expected) in [
-            (
-                json!({"zones": ["example.com"], "proxy_login": "a:b"}),
-                None,
-            ),
+            (json!({"zones": ["example.com"], "proxy_login": "a:b"}), None),
             (json!({"client_certificate": "new", "limits": {}}), None),
-            (
-                json!({"proxy": {"url": "HTTP://proxy.example:3128/", "private": false}}),
-                None,
-            ),
-            (
-                json!({"proxy": {"url": "http://evil.example:3128"}}),
-                Some("proxy"),
-            ),
+            (json!({"proxy": {"url": "HTTP://proxy.example:3128/", "private": false}}), None),
+            (json!({"proxy": {"url": "http://evil.example:3128"}}), Some("proxy")),
             (json!({"proxy": {"resolves": true}}), Some("proxy")),
             (json!({"proxy": {"url": 7}}), Some("proxy")),
             (json!({"proxy": null}), Some("proxy")),
             (json!({"ca": "mine"}), Some("ca")),
             (json!({"limits": {"requests": 9000}}), Some("limits")),
-            (
-                json!({"rotating_credentials": {"file": "other.json"}}),
-                Some("rotating_credentials"),
-            ),
+            (json!({"rotating_credentials": {"file": "other.json"}}), Some("rotating_credentials")),
             (json!({"plugin": "alidns"}), Some("plugin")),
         ] {
             let after = input::patched(&before, &patch).unwrap();

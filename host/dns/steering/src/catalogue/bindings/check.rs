@@ -29,10 +29,7 @@ impl Bindings {
     /// The provider's, if the service cannot be reached or refuses the credentials.
     pub async fn check(&self, name: &str) -> Result<AccountZones, SteeringError> {
         let name = binding_name(name)?;
-        let binding = self
-            .store
-            .load_binding(&name, Consistency::Linearizable)
-            .await?;
+        let binding = self.store.load_binding(&name, Consistency::Linearizable).await?;
         let binding = binding.ok_or_else(|| no_binding(&name))?;
         let provider = self.connections.connect(&name, &binding)?;
         let compared = compare(&provider, binding.document.zones);
@@ -54,18 +51,12 @@ async fn compare(
         listed => listed.map_err(|error| provider.failed("zones", error))?,
     };
     let others = listed.into_iter().map(|zone| zone.name).collect();
-    let mut zones = AccountZones {
-        others,
-        ..AccountZones::default()
-    };
+    let mut zones = AccountZones { others, ..AccountZones::default() };
     for zone in bound {
         // Not every service lists all zones that it has: a DNS server lists none.
         let found = match zones.others.remove(&zone) {
             true => Ok(()),
-            false => provider
-                .in_time(provider.read(&zone, None, None))
-                .await
-                .map(drop),
+            false => provider.in_time(provider.read(&zone, None, None)).await.map(drop),
         };
         match found {
             Ok(()) => zones.served.push(zone),

@@ -99,10 +99,7 @@ fn seal_or_keep(
     match given.map(|it| it.expose_secret()) {
         None => Ok(None),
         Some(SET) if stored.is_some() => Ok(stored.cloned()),
-        Some(SET) => Err(SteeringError::invalid(
-            at,
-            "there is no stored value to keep; give one",
-        )),
+        Some(SET) => Err(SteeringError::invalid(at, "there is no stored value to keep; give one")),
         Some(value) => Ok(Some(seal(&store.cluster_key()?, name, secret, value))),
     }
 }

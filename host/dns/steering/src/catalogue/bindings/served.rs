@@ -58,10 +58,7 @@ pub(super) async fn claim_zone(
         );
         return Err(SteeringError::invalid(format!("zones[{index}]"), message));
     };
-    let joining = CopyHolder {
-        binding: name.clone(),
-        slot: copy.slot,
-    };
+    let joining = CopyHolder { binding: name.clone(), slot: copy.slot };
     let holders = serves.iter().flat_map(Serves::holders).cloned();
     let after = Serves::new(holders.chain([joining]));
     let txn = crate::changes::begin_history(store, txn, zone);
@@ -116,9 +113,7 @@ async fn free_copy(
     }
     let chosen = match serves {
         Some(_) => free.into_iter().min(),
-        None => free
-            .into_iter()
-            .min_by_key(|(written, _)| Reverse(*written)),
+        None => free.into_iter().min_by_key(|(written, _)| Reverse(*written)),
     };
     Ok(chosen.map(|(_, copy)| copy))
 }
@@ -192,8 +187,6 @@ async fn check_complete(
 fn write_serves(txn: Txn, key: String, read: Revision, serves: Option<Serves>) -> Txn {
     match serves {
         Some(serves) => txn.put_if(Space::Steering, &key, read, &serves),
-        None => txn
-            .guard(Space::Steering, key.as_str(), read)
-            .delete(Space::Steering, key),
+        None => txn.guard(Space::Steering, key.as_str(), read).delete(Space::Steering, key),
     }
 }

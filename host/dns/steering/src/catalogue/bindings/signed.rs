@@ -24,10 +24,7 @@ fn others(binding: &Binding) -> Option<String> {
 impl Bindings {
     /// Whether the operator has named another signer of the zone, which may be this provider.
     async fn signs_too(&self, binding: &Binding, zone: &ZoneName) -> Result<bool, SteeringError> {
-        Ok(
-            binding.plugin != "local"
-                && self.store.desired_at_apex(zone, "DNSKEY").await?.is_some(),
-        )
+        Ok(binding.plugin != "local" && self.store.desired_at_apex(zone, "DNSKEY").await?.is_some())
     }
 
     /// Refuses a zone that others than the members answer for.
@@ -52,16 +49,9 @@ impl Bindings {
             return Ok(());
         };
         let scan = Scan::prefix(ZoneKeys::KEYS);
-        let page = self
-            .store
-            .member
-            .scan(Space::Steering, scan, Linearizable)
-            .await?;
-        let signed = Vec::from_iter(
-            page.items
-                .iter()
-                .filter_map(|(key, _)| ZoneKeys::zone_of(key)),
-        );
+        let page = self.store.member.scan(Space::Steering, scan, Linearizable).await?;
+        let signed =
+            Vec::from_iter(page.items.iter().filter_map(|(key, _)| ZoneKeys::zone_of(key)));
         for (index, zone) in binding.zones.iter().enumerate() {
             if signed.contains(zone) && !self.signs_too(binding, zone).await? {
                 let message = format!(

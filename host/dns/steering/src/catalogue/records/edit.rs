@@ -110,9 +110,7 @@ impl Records {
         recorder: &Recorder,
     ) -> Result<Edited, SteeringError> {
         let names = edits.iter().map(|edit| &edit.key.name).chain(beside.keys());
-        let read = self
-            .read(zone, &Scope::Names(names.cloned().collect()))
-            .await?;
+        let read = self.read(zone, &Scope::Names(names.cloned().collect())).await?;
         let attempt = Attempt {
             edits,
             options,
@@ -136,9 +134,7 @@ impl Records {
         if lines.is_empty() {
             return Ok(());
         }
-        let stored = self
-            .store
-            .at_names::<DesiredSets>(zone, scope, Linearizable);
+        let stored = self.store.at_names::<DesiredSets>(zone, scope, Linearizable);
         for record in stored.await?.into_documents().flat_map(|it| it.records) {
             lines.remove(&record.key.line);
         }
@@ -155,11 +151,7 @@ impl Records {
             self.store.load(&keys::zone(zone), Linearizable).await?;
         let (provider, serves) = self.store.served_by(zone, Stale).await?;
         let is_whole = *scope == Scope::Zone;
-        if !is_whole
-            && head
-                .as_ref()
-                .is_some_and(|it| !it.document.records.is_empty())
-        {
+        if !is_whole && head.as_ref().is_some_and(|it| !it.document.records.is_empty()) {
             return Err(SteeringError::Unavailable(format!(
                 "the records of {zone} are being converted from an older format; try again soon"
             )));
@@ -212,11 +204,7 @@ impl Records {
         if count > 0 {
             tracing::info!(%zone, changed = changes.len(), "desired records set");
         }
-        Ok(Edited {
-            changes,
-            revision,
-            provider: read.provider.clone(),
-        })
+        Ok(Edited { changes, revision, provider: read.provider.clone() })
     }
 
     /// Checks the sets that are written at a name against the feature level, and against the services there.
@@ -230,11 +218,7 @@ impl Records {
         let services = read.services.at(&name.write.name);
         for (index, change) in &name.changes {
             let Some(set) = &change.after else { continue };
-            check_level(
-                &self.store.member,
-                "\"enabled\": false for all values",
-                !set.serves(),
-            )?;
+            check_level(&self.store.member, "\"enabled\": false for all values", !set.serves())?;
             check_level(&self.store.member, "name", !set.key.name.is_plain())?;
             if services.is_some() {
                 indices.push(*index);
@@ -245,14 +229,9 @@ impl Records {
             return Ok(());
         };
         let index_key = keys::at_name(ServicesAt::PREFIX, &read.zone, &name.write.name);
-        let beside = attempt
-            .beside
-            .get(&name.write.name)
-            .map_or(&[][..], |txn| &txn.ops[..]);
-        if beside.iter().any(|op| {
-            op.key_in(Space::Steering)
-                .is_some_and(|key| **key == *index_key)
-        }) {
+        let beside = attempt.beside.get(&name.write.name).map_or(&[][..], |txn| &txn.ops[..]);
+        if beside.iter().any(|op| op.key_in(Space::Steering).is_some_and(|key| **key == *index_key))
+        {
             return Ok(());
         }
         for name in &services.services {
@@ -284,11 +263,8 @@ impl ZoneReading {
         for (name, write) in all {
             let key = |prefix| keys::at_name(prefix, &self.zone, name);
             let txn = beside.get(name).cloned().unwrap_or_default();
-            let txn = txn.guard(
-                Space::Steering,
-                key(ServicesAt::PREFIX),
-                self.services.revision(name),
-            );
+            let txn =
+                txn.guard(Space::Steering, key(ServicesAt::PREFIX), self.services.revision(name));
             let txn = match write {
                 Some(write) => per_name::write(txn, &self.zone, write),
                 None => txn.guard(
@@ -337,9 +313,6 @@ impl ZoneReading {
 
 fn size_of_set(set: &Desired) -> usize {
     let [of_set, of_value] = OVERHEAD;
-    let values = set
-        .values
-        .iter()
-        .map(|value| of_value + value.content.len());
+    let values = set.values.iter().map(|value| of_value + value.content.len());
     of_set + values.sum::<usize>()
 }

@@ -57,17 +57,11 @@ async fn check_unmanaged(
     };
     let scope = Scope::Names([key.name.clone()].into());
     // A round may create or delete a set during the read, so ownership counts before it and after it.
-    let before = records
-        .store
-        .at_names::<OwnedSets>(copy, &scope, Stale)
-        .await?;
+    let before = records.store.at_names::<OwnedSets>(copy, &scope, Stale).await?;
     let Ok(observed) = provider.observe(zone, &scope).await else {
         return Ok(());
     };
-    let after = records
-        .store
-        .at_names::<OwnedSets>(copy, &scope, Linearizable)
-        .await?;
+    let after = records.store.at_names::<OwnedSets>(copy, &scope, Linearizable).await?;
     let mut owned = BTreeSet::new();
     for document in before.into_documents().chain(after.into_documents()) {
         let origin = document.origin.clone();
@@ -117,9 +111,7 @@ pub(super) async fn refused_by_all(
         let nothing = Observation::default();
         leave_out_paused(&mut records, &caps.features, &nothing);
         let normalized = match calls_remote || !provider.is_remote() {
-            true => normalize(&provider, zone, &caps, &records, &nothing)
-                .await
-                .unwrap_or_default(),
+            true => normalize(&provider, zone, &caps, &records, &nothing).await.unwrap_or_default(),
             false => BTreeMap::new(),
         };
         // The next provider is asked only about what this one refuses.

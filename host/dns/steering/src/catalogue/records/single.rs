@@ -107,8 +107,7 @@ impl Records {
             && let (before, Some(after)) = attempt(true).await?
         {
             let scope = Scope::Names([key.name.clone()].into());
-            self.check_lines(&zone, "line", [&key.line].into(), &scope)
-                .await?;
+            self.check_lines(&zone, "line", [&key.line].into(), &scope).await?;
             let asking = refusals::check_set(self, &zone, &after, before.is_none());
             timeout(ASKS_WITHIN, asking).await.unwrap_or(Ok(()))?;
         }
@@ -128,13 +127,8 @@ impl Records {
         dry_run: bool,
         recorder: &Recorder,
     ) -> Result<Outcome, SteeringError> {
-        let read = self
-            .read(zone, &Scope::Names([key.name.clone()].into()))
-            .await?;
-        let sets = read
-            .desired
-            .at(&key.name)
-            .map_or(&[][..], |it| &it.records[..]);
+        let read = self.read(zone, &Scope::Names([key.name.clone()].into())).await?;
+        let sets = read.desired.at(&key.name).map_or(&[][..], |it| &it.records[..]);
         let before = sets.iter().find(|set| set.key == *key);
         if before.is_none()
             && let Some(service) = self.find(zone, key).await?.and_then(|set| set.service)
@@ -149,17 +143,10 @@ impl Records {
             check_tag(key, tag, before)?;
         }
         let after = after?;
-        let edit = SetEdit {
-            key: key.clone(),
-            expected: None,
-            after: after.clone(),
-        };
+        let edit = SetEdit { key: key.clone(), expected: None, after: after.clone() };
         let attempt = Attempt {
             edits: &[edit],
-            options: EditOptions {
-                revision: None,
-                dry_run,
-            },
+            options: EditOptions { revision: None, dry_run },
             beside: &BTreeMap::new(),
             place: &|_, field| field.to_owned(),
             recorder,
@@ -175,10 +162,7 @@ impl Records {
         filter: &SetFilter,
     ) -> Result<RecordSetPage, SteeringError> {
         let copies = self.store.copies_of(zone, Stale).await?;
-        let copy = copies
-            .into_iter()
-            .next()
-            .map_or_else(|| ZoneCopy::first(zone), |it| it.copy);
+        let copy = copies.into_iter().next().map_or_else(|| ZoneCopy::first(zone), |it| it.copy);
         let state = self.store.member.state(Stale).await?;
         let snapshot = self.store.snapshot();
         let writes = |name: &ServiceName, rtype: &RecordType| {
@@ -211,11 +195,7 @@ impl Records {
     ) -> Result<RecordSetView, SteeringError> {
         if set.paused || set.values.is_empty() {
             let beside = self.page(zone, &at_name_of(key)).await?.sets;
-            let bindings = self
-                .connections
-                .bindings_of(zone, Stale)
-                .await
-                .unwrap_or_default();
+            let bindings = self.connections.bindings_of(zone, Stale).await.unwrap_or_default();
             let views = bindings.iter().flat_map(|(_, it)| it.document.views());
             set.note = Some(instead_of(key, &beside, &views.collect::<Vec<_>>()));
         }

@@ -17,17 +17,9 @@ fn what_is_accepted_can_be_sent_back_unchanged() {
         let record = json!({"name": "a", "type": rtype, "ttl": 60, "values": [value]});
         check_zone(&zone, vec![input::parse(record).unwrap()])
     };
-    for (rtype, value) in [
-        ("MX", "0 localhost."),
-        ("MX", "0 ."),
-        ("CNAME", "www"),
-        ("TXT", "é"),
-    ] {
+    for (rtype, value) in [("MX", "0 localhost."), ("MX", "0 ."), ("CNAME", "www"), ("TXT", "é")] {
         let desired = accept(rtype, value).unwrap();
-        assert_eq!(
-            check_zone(&zone, vec![desired[0].clone().into()]).unwrap(),
-            desired
-        );
+        assert_eq!(check_zone(&zone, vec![desired[0].clone().into()]).unwrap(), desired);
     }
     assert!(accept("TXT", &"é".repeat(1_500)).is_err());
 }
@@ -42,25 +34,12 @@ fn records_are_read_in_both_spellings_of_values() {
                     {"content": "2001:db8::2", "enabled": false}], "adopt": true},
     ]))
     .unwrap();
-    let keys: Vec<String> = desired
-        .iter()
-        .map(|desired| desired.key.to_string())
-        .collect();
-    assert_eq!(
-        keys,
-        [
-            "example.com MX",
-            "w.example.com AAAA line CT set x",
-            "www.example.com A"
-        ]
-    );
+    let keys: Vec<String> = desired.iter().map(|desired| desired.key.to_string()).collect();
+    assert_eq!(keys, ["example.com MX", "w.example.com AAAA line CT set x", "www.example.com A"]);
     assert_eq!(desired[0].values[0].content, "10 mail.example.com");
     assert_eq!(desired[1].values[0].weight, Some(7));
     assert!(!desired[1].values[1].enabled && desired[1].adopt);
-    assert_eq!(
-        desired[2].values[0].content, "192.0.2.1",
-        "values are sorted"
-    );
+    assert_eq!(desired[2].values[0].content, "192.0.2.1", "values are sorted");
 }
 
 #[test]
@@ -76,28 +55,12 @@ fn what_is_wrong_is_named_with_its_path() {
         (with("ttl", json!(-1)), "records[1].ttl", "0 to 2147483647"),
         (with("ttl", json!("x")), "records[1].ttl", "invalid type"),
         (with("name", json!("a..b")), "records[1].name", "empty"),
-        (
-            with("name", json!("www.example.org.")),
-            "records[1].name",
-            "not within",
-        ),
-        (
-            with("type", json!("A B")),
-            "records[1].type",
-            "not a record type",
-        ),
+        (with("name", json!("www.example.org.")), "records[1].name", "not within"),
+        (with("type", json!("A B")), "records[1].type", "not a record type"),
         (with("line", json!("")), "records[1].line", "line code"),
         (with("values", json!([])), "records[1].values", "empty"),
-        (
-            with("values", json!(["1.2.3"])),
-            "records[1].values[0]",
-            "IPv4",
-        ),
-        (
-            with("values", json!([7])),
-            "records[1].values[0]",
-            "a text, or an object",
-        ),
+        (with("values", json!(["1.2.3"])), "records[1].values[0]", "IPv4"),
+        (with("values", json!([7])), "records[1].values[0]", "a text, or an object"),
         (
             with(
                 "values",
@@ -118,11 +81,7 @@ fn what_is_wrong_is_named_with_its_path() {
             "records[1]",
             "records[0] is www.example.com A",
         ),
-        (
-            json!([cname("@", json!(["a.example.net"]))]),
-            "records[0].type",
-            "SOA",
-        ),
+        (json!([cname("@", json!(["a.example.net"]))]), "records[0].type", "SOA"),
         (
             json!([cname("a", json!(["a.example.net", "b.example.net"]))]),
             "records[0].values",
@@ -132,10 +91,7 @@ fn what_is_wrong_is_named_with_its_path() {
     ];
     for (records, path, words) in cases {
         let error = checked(records.clone()).unwrap_err();
-        assert!(
-            error.at().unwrap_or_default().starts_with(path),
-            "{records}: {error}"
-        );
+        assert!(error.at().unwrap_or_default().starts_with(path), "{records}: {error}");
         assert!(error.message().contains(words), "{records}: {error}");
     }
 }

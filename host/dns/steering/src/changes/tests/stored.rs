@@ -63,40 +63,19 @@ async fn several_transactions_are_one_entry_that_has_what_was_committed() {
     });
     assert_eq!(state().await, [(between.0, 1, true), (id, 400, false)]);
     // It has an entry already, as the drafted writes of `apply` have.
-    recorder
-        .commit(record(&store, hosts(400..500)), true)
-        .await
-        .unwrap();
+    recorder.commit(record(&store, hosts(400..500)), true).await.unwrap();
     assert_eq!(state().await, [(between.0, 1, true), (id, 500, true)]);
 
     let log = log(&store).await;
-    assert_eq!(
-        log.plan(RevertTarget::StoredChange(id))
-            .unwrap()
-            .counts()
-            .deleted,
-        500
-    );
-    let window = DiffWindow {
-        offset: Some(399),
-        limit: Some(2),
-    };
+    assert_eq!(log.plan(RevertTarget::StoredChange(id)).unwrap().counts().deleted, 500);
+    let window = DiffWindow { offset: Some(399), limit: Some(2) };
     let page = log.diff(id, window).unwrap().changes.into_iter();
     let names = Vec::from_iter(page.map(|it| it.name.unwrap().to_string()));
     assert_eq!(names, ["h0399.example.com", "h0400.example.com"]);
-    let at_name = ChangeFilter {
-        name: Some("h0450".to_owned()),
-        ..ChangeFilter::default()
-    };
+    let at_name = ChangeFilter { name: Some("h0450".to_owned()), ..ChangeFilter::default() };
     let found = log.list(&at_name).unwrap().entries;
-    assert_eq!(
-        (found.len(), found[0].id, found[0].changes.len()),
-        (1, id, 1)
-    );
-    let one = ChangeFilter {
-        limit: Some(1),
-        ..ChangeFilter::default()
-    };
+    assert_eq!((found.len(), found[0].id, found[0].changes.len()), (1, id, 1));
+    let one = ChangeFilter { limit: Some(1), ..ChangeFilter::default() };
     let before = log.list(&one).unwrap().next;
     let second = log.list(&ChangeFilter { before, ..one }).unwrap();
     assert_eq!((second.entries[0].id, second.next), (id, None));
@@ -115,39 +94,19 @@ async fn what_exceeds_a_bound_is_never_reverted_in_part() {
     assert_eq!((huge.counts.created, huge.revertible), (1_000, false));
     assert_eq!(stored("change-part/").await, 0);
     let refusal = async |target| log(&store).await.plan(target).unwrap_err();
-    assert_eq!(
-        refusal(RevertTarget::StoredChange(huge.id)).await.kind(),
-        ErrorKind::Conflict
-    );
-    let early = refusal(RevertTarget::Time(huge.at_ms - 1))
-        .await
-        .to_string();
-    assert!(
-        early.ends_with(&crate::changes::time::rfc3339(huge.at_ms)),
-        "{early}"
-    );
+    assert_eq!(refusal(RevertTarget::StoredChange(huge.id)).await.kind(), ErrorKind::Conflict);
+    let early = refusal(RevertTarget::Time(huge.at_ms - 1)).await.to_string();
+    assert!(early.ends_with(&crate::changes::time::rfc3339(huge.at_ms)), "{early}");
 
     for number in 2_000..2_004 {
-        store
-            .commit(record(&store, hosts(number..number + 1)))
-            .await
-            .unwrap();
+        store.commit(record(&store, hosts(number..number + 1))).await.unwrap();
     }
     let all = entries(&store, ChangeFilter::default()).await;
-    let bounds = Bounds {
-        zone_entries: 2,
-        ..Bounds::of(LIMIT)
-    };
+    let bounds = Bounds { zone_entries: 2, ..Bounds::of(LIMIT) };
     sweep(&store, bounds, now_ms()).await.unwrap();
     let list = log(&store).await.list(&ChangeFilter::default()).unwrap();
-    assert_eq!(
-        Vec::from_iter(list.entries.iter().map(|it| it.id)),
-        [all[0].id, all[1].id]
-    );
-    assert_eq!(
-        (list.earliest_ms, stored("change-part/").await),
-        (all[2].at_ms, 2)
-    );
+    assert_eq!(Vec::from_iter(list.entries.iter().map(|it| it.id)), [all[0].id, all[1].id]);
+    assert_eq!((list.earliest_ms, stored("change-part/").await), (all[2].at_ms, 2));
 
     forget_history(&store, &zone()).await.unwrap();
     assert_eq!(stored("change").await, 0);

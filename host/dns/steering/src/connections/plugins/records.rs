@@ -18,9 +18,7 @@ use super::{nonsense, reading, writing};
 
 /// The provider of one binding; none if the plugin is of another world.
 pub(super) fn connect(plugin: &Plugin, grants: &Arc<Grants>) -> Option<Arc<dyn DnsProvider>> {
-    Some(Arc::new(RecordSets::new(PluginRecords {
-        plugin: plugin.records(grants)?,
-    })))
+    Some(Arc::new(RecordSets::new(PluginRecords { plugin: plugin.records(grants)? })))
 }
 
 struct PluginRecords {
@@ -34,10 +32,8 @@ impl RecordService for PluginRecords {
         if service.min_ttl > service.max_ttl {
             return Err(nonsense("`min-ttl` is larger than `max-ttl`"));
         }
-        let weights = service.weights.map(|it| Weights {
-            range: it.min..=it.max,
-            implicit: it.implicit,
-        });
+        let weights =
+            service.weights.map(|it| Weights { range: it.min..=it.max, implicit: it.implicit });
         let is_sound = |it: &Weights| it.range.contains(&it.implicit.unwrap_or(*it.range.start()));
         if !weights.as_ref().is_none_or(is_sound) {
             return Err(nonsense("`weights` needs `min` <= `implicit` <= `max`"));
@@ -71,12 +67,7 @@ impl RecordService for PluginRecords {
         let page = page.await.map_err(reading)?;
         let listed = page.records.len();
         let records: Vec<Record> = page.records.into_iter().filter_map(from_plugin).collect();
-        Ok(Page {
-            foreign: listed - records.len(),
-            records,
-            next: page.next,
-            total: page.total,
-        })
+        Ok(Page { foreign: listed - records.len(), records, next: page.next, total: page.total })
     }
 
     async fn objections(&self, records: &[Record]) -> Result<Vec<Option<String>>, ProviderError> {
@@ -99,10 +90,7 @@ pub(super) fn parse_all<T, All: FromIterator<T>>(
     texts: &[String],
     parse: fn(&str) -> Result<T, InvalidValue>,
 ) -> Result<All, ProviderError> {
-    texts
-        .iter()
-        .map(|text| parse(text).map_err(nonsense))
-        .collect()
+    texts.iter().map(|text| parse(text).map_err(nonsense)).collect()
 }
 
 /// None if its key is not valid. We never write such a record, so it belongs to somebody else.

@@ -141,14 +141,10 @@ fn is_throttled(times: &[Instant], rate: Rate) -> bool {
 }
 
 async fn a_day_at(plugin: &str, per_read: u32, interval: Duration) {
-    let manifest = format!(
-        "{}/../../../plugins/{plugin}/src/manifest.json",
-        env!("CARGO_MANIFEST_DIR")
-    );
+    let manifest =
+        format!("{}/../../../plugins/{plugin}/src/manifest.json", env!("CARGO_MANIFEST_DIR"));
     let vendor = Rc::new(Vendor {
-        rates: Manifest::parse(&std::fs::read(manifest).unwrap())
-            .unwrap()
-            .rates,
+        rates: Manifest::parse(&std::fs::read(manifest).unwrap()).unwrap().rates,
         per_read,
         received: RefCell::default(),
     });
@@ -161,11 +157,7 @@ async fn a_day_at(plugin: &str, per_read: u32, interval: Duration) {
         let queue = BindingQueue::new(&options);
         queue.state.lock().spacing = SECOND / options.calls_per_second;
         let vendor = Rc::clone(&vendor);
-        delays.extend(
-            Rc::new(Leader { vendor, queue })
-                .lead(term, interval, &mut random)
-                .await,
-        );
+        delays.extend(Rc::new(Leader { vendor, queue }).lead(term, interval, &mut random).await);
     }
 
     let slowest = delays.iter().max().unwrap();
@@ -176,28 +168,15 @@ async fn a_day_at(plugin: &str, per_read: u32, interval: Duration) {
         some.map(|(time, _)| *time).collect()
     };
     let (all, regular) = (times(|_| true), times(|it| it == Regular));
-    assert!(
-        times(|it| it == Plan).len() >= 2 * ZONES,
-        "the plans were made"
-    );
-    assert!(
-        times(|it| it == Change).len() >= 2 * 1_600,
-        "and the imports"
-    );
-    assert!(
-        regular.len() > 60 * ZONES * per_read as usize,
-        "{}",
-        regular.len()
-    );
+    assert!(times(|it| it == Plan).len() >= 2 * ZONES, "the plans were made");
+    assert!(times(|it| it == Change).len() >= 2 * 1_600, "and the imports");
+    assert!(regular.len() > 60 * ZONES * per_read as usize, "{}", regular.len());
     for rate in &vendor.rates {
         assert!(!is_throttled(&all, *rate), "{rate:?}");
         // A second is too short to halve calls of several requests.
         let windows = (10 / rate.seconds.get()).max(1);
         let most = most_within(&regular, rate.window() * windows);
-        assert!(
-            most <= (rate.requests.get() * windows / 2) as usize,
-            "{most} of {rate:?}"
-        );
+        assert!(most <= (rate.requests.get() * windows / 2) as usize, "{most} of {rate:?}");
     }
     println!(
         "{plugin}: {} failovers, the slowest after {slowest:?}; a zone is read every {:?}",

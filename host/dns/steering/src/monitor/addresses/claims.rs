@@ -64,10 +64,7 @@ mod tests {
         };
         assert!(claim("ct", 1).is_ok() && claim("cu", 2).is_ok());
         let error = claim("cu", 1).unwrap_err();
-        assert!(
-            error.is_silence() && error.to_string().contains("the site ct"),
-            "{error}"
-        );
+        assert!(error.is_silence() && error.to_string().contains("the site ct"), "{error}");
         assert!(claim("ct", 1).is_ok());
         assert!(claim("ct", 2).is_ok() && claim("cu", 1).is_ok());
 

@@ -60,14 +60,8 @@ impl AddressTracker {
                 let events = change_events(&site.code, &before, &after);
                 self.store.events().commit(txn, &events).await?;
             }
-            let before = pushed
-                .keys()
-                .map(|it| (*it, before.addresses(*it).to_vec()));
-            Ok(PushOutcome {
-                hostnames,
-                before: before.collect(),
-                after: pushed,
-            })
+            let before = pushed.keys().map(|it| (*it, before.addresses(*it).to_vec()));
+            Ok(PushOutcome { hostnames, before: before.collect(), after: pushed })
         })
         .await
     }
@@ -82,14 +76,8 @@ impl AddressTracker {
         let (mut own, others): (Vec<_>, Vec<_>) = names.partition(|it| begins_with(it, code));
         if !others.is_empty() {
             let services = self.store.load_services(Stale).await?;
-            let here = services
-                .iter()
-                .map(|it| &it.document)
-                .filter(|it| it.runs_at(code));
-            own.extend(
-                here.filter_map(|it| it.domain().ok())
-                    .filter(|it| others.contains(it)),
-            );
+            let here = services.iter().map(|it| &it.document).filter(|it| it.runs_at(code));
+            own.extend(here.filter_map(|it| it.domain().ok()).filter(|it| others.contains(it)));
         }
         Ok(own)
     }
@@ -126,10 +114,7 @@ mod tests {
     #[test]
     fn a_name_begins_with_the_code_in_any_case_and_language() {
         let begins = |name: &str, code: &str| {
-            begins_with(
-                &DomainName::parse(name).unwrap(),
-                &SiteCode::parse(code).unwrap(),
-            )
+            begins_with(&DomainName::parse(name).unwrap(), &SiteCode::parse(code).unwrap())
         };
         assert!(begins("home.example.com", "Home") && begins("上海.example.com", "上海"));
         assert!(!begins("home2.example.com", "home"));
@@ -144,10 +129,7 @@ mod tests {
         let noted = |it: DetectedAddresses| it.known[&Family::Ipv4].pushed_ms;
         let first = push(&DetectedAddresses::default(), 1, 1);
         assert_eq!(push(&first, 1, PUSH_NOTED_MS).timeless(), first.timeless());
-        assert_eq!(
-            noted(push(&first, 1, PUSH_NOTED_MS + 1)),
-            Some(PUSH_NOTED_MS + 1)
-        );
+        assert_eq!(noted(push(&first, 1, PUSH_NOTED_MS + 1)), Some(PUSH_NOTED_MS + 1));
         assert_eq!(noted(push(&first, 2, 2)), Some(2));
     }
 }

@@ -118,14 +118,9 @@ impl Round<'_> {
             HashSet::<&DomainName>::from_iter(survey.services.iter().map(|(name, _)| name));
         for (Action { key, before, .. }, _) in results.iter().filter(|it| is_made(&it.1)) {
             let before = before.as_ref().map(|set| &set.data);
-            applied
-                .former_answers
-                .add(key, before, at_ms, steered.contains(&key.name));
+            applied.former_answers.add(key, before, at_ms, steered.contains(&key.name));
         }
-        let newest = results
-            .iter()
-            .rev()
-            .filter(|it| matches!(it.1, Ok(Outcome::Applied)));
+        let newest = results.iter().rev().filter(|it| matches!(it.1, Ok(Outcome::Applied)));
         for (action, _) in newest.take(History::MAX_ENTRIES) {
             applied.entries.push_front(HistoryEntry {
                 at_ms,
@@ -155,10 +150,7 @@ impl Round<'_> {
                     history.push(entry.clone());
                 }
             };
-            let txn = store
-                .histories()
-                .amend(last.clone(), &self.copy.zone, add)
-                .await?;
+            let txn = store.histories().amend(last.clone(), &self.copy.zone, add).await?;
             Ok::<_, SteeringError>(store.commit(txn).await?)
         };
         index.record_written(last_writes, until_settled(commit_with_history).await?);
@@ -172,8 +164,7 @@ pub(super) fn is_made(result: &Result<Outcome, ProviderError>) -> bool {
 
 fn log_made(zone: &ZoneName, binding: &BindingName, action: &Action) {
     let text = |set: &Option<RecordSet>| {
-        set.as_ref()
-            .map_or("nothing".to_owned(), |set| set.data.to_string())
+        set.as_ref().map_or("nothing".to_owned(), |set| set.data.to_string())
     };
     let (before, after) = (text(&action.before), text(&action.after));
     let (key, reason) = (&action.key, &action.reason);

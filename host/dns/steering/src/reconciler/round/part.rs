@@ -118,13 +118,9 @@ impl Round<'_> {
 
         let mut index = std::mem::take(&mut survey.index);
         let moved = self.write_intent(&survey, &mut index, &sorted.due).await?;
-        sorted
-            .due
-            .retain(|action| !moved.contains(&action.key.name));
+        sorted.due.retain(|action| !moved.contains(&action.key.name));
         let asked: Vec<RecordKey> = sorted.due.iter().map(|it| it.key.clone()).collect();
-        let sent = self
-            .send_changes(&survey, sorted.due, memory.one_by_one)
-            .await;
+        let sent = self.send_changes(&survey, sorted.due, memory.one_by_one).await;
         Ok(Box::new(ChangedPart {
             began: part.began,
             survey,
@@ -158,8 +154,7 @@ impl Round<'_> {
         } = *part;
         let (inboxes, is_whole) = (&self.reconciler.inboxes, *scope == Scope::Zone);
         let mut follow_up = self.record_results(&survey, &sent.results, memory, moved);
-        self.write_outcome(&survey, &mut index, &sent.results)
-            .await?;
+        self.write_outcome(&survey, &mut index, &sent.results).await?;
 
         let made = sent.results.iter().filter(|(_, result)| is_made(result));
         let made = made.map(|(action, _)| action);

@@ -63,10 +63,8 @@ impl Round<'_> {
         mut due: Vec<Action>,
         one_by_one: bool,
     ) -> SentChanges {
-        let writes = due
-            .iter()
-            .rposition(|it| it.kind != ActionKind::Delete)
-            .map_or(0, |at| at + 1);
+        let writes =
+            due.iter().rposition(|it| it.kind != ActionKind::Delete).map_or(0, |at| at + 1);
         let deletes = due.split_off(writes);
         let size = match one_by_one {
             true => 1,
@@ -81,10 +79,8 @@ impl Round<'_> {
             .filter(|(_, result)| !is_made(result))
             .map(|(action, _)| action.key.name.clone())
             .collect();
-        let free: Vec<Action> = deletes
-            .into_iter()
-            .filter(|action| !failed.contains(&action.key.name))
-            .collect();
+        let free: Vec<Action> =
+            deletes.into_iter().filter(|action| !failed.contains(&action.key.name)).collect();
         self.send_batches(survey, &free, size, &mut sent).await;
         sent
     }

@@ -25,20 +25,13 @@ impl FailoverDetector {
     pub(super) async fn load(member: &Member) -> Result<Self, SteeringError> {
         let prefixes = [keys::SITES, keys::DETECTED_ADDRESSES, keys::OWNERS];
         let snapshot = SteeringSnapshot::load(member, &prefixes).await?;
-        Ok(Self {
-            snapshot,
-            calm: None,
-        })
+        Ok(Self { snapshot, calm: None })
     }
 
     /// The services whose lines have moved lately.
     pub(super) fn recent(&self, now_ms: u64) -> Vec<String> {
         let is_recent = |owner: &Owner| now_ms.saturating_sub(owner.since_ms) < RECENT_MS;
-        let changed = self
-            .snapshot
-            .owners
-            .iter()
-            .filter(|(_, it)| it.modified != it.created);
+        let changed = self.snapshot.owners.iter().filter(|(_, it)| it.modified != it.created);
         let recent = changed.filter(|(_, it)| all(&it.document).any(is_recent));
         recent.map(|(name, _)| name.clone()).collect()
     }
@@ -61,15 +54,10 @@ impl FailoverDetector {
         };
         let has_moved = before.document.lines.iter().any(|(line, families)| {
             let now = |family| after.document.of(line, family);
-            families
-                .iter()
-                .any(|(family, owner)| now(*family).is_some_and(|now| now != &**owner))
+            families.iter().any(|(family, owner)| now(*family).is_some_and(|now| now != &**owner))
         });
         // Its masters may have failed over, which no check here shows.
-        let follows = now
-            .services
-            .get(service)
-            .is_some_and(|it| it.document.follow.is_some());
+        let follows = now.services.get(service).is_some_and(|it| it.document.follow.is_some());
         // What came before a change that was loaded already is not known.
         match (follows || !is_calm) && (has_moved || before.modified >= event.revision) {
             true => Priority::Failover,
@@ -79,14 +67,9 @@ impl FailoverDetector {
 
     /// Whether a site was only drained, resumed or forced. What follows from that arrives as new owners.
     pub(super) fn is_order(&self, event: &Event) -> bool {
-        let before = event
-            .key
-            .strip_prefix(keys::SITES)
-            .and_then(|code| self.snapshot.sites.get(code));
-        let after = event
-            .record
-            .as_ref()
-            .and_then(|it| decode::<Site>(&event.key, &it.value).ok());
+        let before =
+            event.key.strip_prefix(keys::SITES).and_then(|code| self.snapshot.sites.get(code));
+        let after = event.record.as_ref().and_then(|it| decode::<Site>(&event.key, &it.value).ok());
         before.zip(after).is_some_and(|(before, after)| {
             let intent = before.document.intent;
             before.document == Site { intent, ..after }
@@ -131,10 +114,7 @@ impl FailoverDetector {
             false => Priority::Change,
         };
         let is_there = |owner: &Owner| owner.sites.iter().any(|site| sites.contains(site));
-        let served = snapshot
-            .owners
-            .iter()
-            .filter(|(_, it)| all(&it.document).any(is_there));
+        let served = snapshot.owners.iter().filter(|(_, it)| all(&it.document).any(is_there));
         served.map(|(name, _)| (name.clone(), priority)).collect()
     }
 }
@@ -146,10 +126,7 @@ fn is_calm(snapshot: &SteeringSnapshot) -> bool {
         && sites.all(|site| snapshot.dead_uplinks(&site.document).next().is_none())
         && snapshot.evacuated().is_none()
         && !snapshot.is_down_on_a_line()
-        && snapshot
-            .verdicts
-            .values()
-            .all(|verdict| verdict.document.up)
+        && snapshot.verdicts.values().all(|verdict| verdict.document.up)
 }
 
 fn all(owners: &Owners) -> impl Iterator<Item = &Owner> {

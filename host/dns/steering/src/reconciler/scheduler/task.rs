@@ -128,12 +128,7 @@ impl ZoneTask {
     /// Takes the end of a round, and sets the time of the next.
     pub(super) fn finish(&mut self, memory: Box<ZoneMemory>, next: &NextRound) {
         self.memory = Some(memory);
-        let Some(RunningRound {
-            ticket,
-            scope,
-            is_outdated,
-        }) = self.running.take()
-        else {
+        let Some(RunningRound { ticket, scope, is_outdated }) = self.running.take() else {
             return;
         };
         let is_due = is_outdated || (self.changed.is_some() && !next.is_unfinished);

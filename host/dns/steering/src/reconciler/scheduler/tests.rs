@@ -121,13 +121,8 @@ impl Stage {
         let twin = Twin::of(zones.collect(), 1_000);
         twin.set_caps(|caps| caps.changes_per_call = 5);
         let rig = Rig::start_with(Arc::clone(&twin), SteeringOptions::default()).await;
-        rig.bind(&names.iter().map(String::as_str).collect::<Vec<_>>())
-            .await;
-        let vendor = Metered {
-            twin,
-            is_limited: Arc::default(),
-            requests: Arc::default(),
-        };
+        rig.bind(&names.iter().map(String::as_str).collect::<Vec<_>>()).await;
+        let vendor = Metered { twin, is_limited: Arc::default(), requests: Arc::default() };
         let mut stage = Self { rig, vendor };
         stage.elect();
         for zone in &names {
@@ -136,14 +131,7 @@ impl Stage {
         stage.site("home", HOME, 0).await;
         stage.site("standby", STANDBY, 1).await;
         let service = json!({"zone": "example.com", "record": "www", "types": ["A"], "ttl": 60});
-        stage
-            .rig
-            .steering
-            .catalogue
-            .services
-            .put("shop", service, None)
-            .await
-            .unwrap();
+        stage.rig.steering.catalogue.services.put("shop", service, None).await.unwrap();
         stage
     }
 
@@ -170,13 +158,7 @@ impl Stage {
     async fn site(&self, code: &str, address: &str, priority: u32) {
         let lines = json!([{"line": "default", "priority": priority}]);
         let site = json!({"lines": lines, "addresses": {"ipv4": [address]}});
-        self.rig
-            .steering
-            .catalogue
-            .sites
-            .put(code, site, None)
-            .await
-            .unwrap();
+        self.rig.steering.catalogue.sites.put(code, site, None).await.unwrap();
     }
 
     async fn import(&self, zone: &str, count: usize) {
@@ -194,29 +176,18 @@ impl Stage {
 
     async fn serves(&self, address: &str) {
         eventually(&format!("www is at {address}"), || {
-            self.rig
-                .at("www A")
-                .is_some_and(|data| data.values[0].content == address)
+            self.rig.at("www A").is_some_and(|data| data.values[0].content == address)
         })
         .await;
     }
 
     async fn has_spent(&self, requests: usize) {
-        eventually("the share is spent", || {
-            self.vendor.requests.load(SeqCst) >= requests
-        })
-        .await;
+        eventually("the share is spent", || self.vendor.requests.load(SeqCst) >= requests).await;
     }
 
     async fn home_fails(&self) {
         let down = SiteOrder::Force { up: false };
-        self.rig
-            .steering
-            .catalogue
-            .sites
-            .order("home", down)
-            .await
-            .unwrap();
+        self.rig.steering.catalogue.sites.order("home", down).await.unwrap();
         self.serves(STANDBY).await;
     }
 }
@@ -236,9 +207,8 @@ async fn a_failover_passes_first_reads_plans_site_edits_and_an_import_into_its_z
     stage.import("example.com", 300).await;
     stage.has_spent(20).await;
     let steering = Arc::clone(&stage.rig.steering);
-    let plan = AbortOnDropHandle::new(tokio::spawn(
-        async move { steering.reconciler.plan(None).await },
-    ));
+    let plan =
+        AbortOnDropHandle::new(tokio::spawn(async move { steering.reconciler.plan(None).await }));
     stage.site("third", "192.0.2.3", 2).await;
 
     stage.home_fails().await;

@@ -29,11 +29,7 @@ impl Vendor {
     pub(super) fn new(binding: &'static str, cname_per_line: bool) -> Self {
         let twin = Twin::of(vec![zone()], 100);
         twin.set_caps(|caps| caps.features.cname_per_line = cname_per_line);
-        Self {
-            binding,
-            server: TwinServer::of(&twin),
-            twin,
-        }
+        Self { binding, server: TwinServer::of(&twin), twin }
     }
 
     /// The provider or its name server begins to fail, or both recover. `at` is the record set that a fault may hit.

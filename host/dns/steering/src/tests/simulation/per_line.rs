@@ -170,9 +170,7 @@ impl Run {
         self.owners = after;
         let trouble = why_unserved(&self.service, &self.owners, &self.sites, &self.network);
         let trouble = trouble.unwrap_or_default();
-        self.lines
-            .iter()
-            .try_for_each(|line| self.check(line, &trouble))
+        self.lines.iter().try_for_each(|line| self.check(line, &trouble))
     }
 
     fn check(&self, line: &LineCode, trouble: &str) -> Result<(), String> {

@@ -117,10 +117,7 @@ impl Invitations<'_> {
         let stored = stored.ok_or(TrustError::NotInvited)?;
         let (mut invited, revision) = (stored.document, stored.modified);
         if invited.expires_ms <= now_ms() {
-            return Err(TrustError::Expired {
-                id: self.core.id(),
-                at_ms: invited.expires_ms,
-            });
+            return Err(TrustError::Expired { id: self.core.id(), at_ms: invited.expires_ms });
         }
         if let Some(used) = &invited.used
             && !application.joiner.is(&used.joiner)
@@ -193,13 +190,9 @@ pub(crate) async fn ending_by(member: &Member, at_ms: u64) -> Result<Vec<String>
 
 async fn invitations(member: &Member) -> Result<Vec<(String, StoredInvitation)>, DocumentError> {
     let documents = member.system_documents();
-    let stored = documents
-        .list::<StoredInvitation>(PREFIX, Consistency::Stale)
-        .await?;
+    let stored = documents.list::<StoredInvitation>(PREFIX, Consistency::Stale).await?;
     let readable = stored.into_iter();
-    Ok(readable
-        .filter_map(|(key, it)| Some((key, it.ok()?.document)))
-        .collect())
+    Ok(readable.filter_map(|(key, it)| Some((key, it.ok()?.document))).collect())
 }
 
 #[cfg(test)]
@@ -212,11 +205,7 @@ mod tests {
     /// An invitation that lasts for so many seconds, as soon as the group has an authority.
     async fn invite(member: &Member, seconds: u64) -> Invitation {
         loop {
-            match member
-                .invitations()
-                .invite(false, Duration::from_secs(seconds))
-                .await
-            {
+            match member.invitations().invite(false, Duration::from_secs(seconds)).await {
                 Ok(invitation) => return invitation,
                 Err(TrustError::NoAuthority) => {
                     tokio::time::sleep(Duration::from_millis(5)).await;
@@ -241,33 +230,18 @@ mod tests {
         let here = IpAddr::from([127, 0, 0, 1]);
         let first = application(&invitation.secret);
         for _ in 0..2 {
-            let admission = member
-                .invitations()
-                .accept(&first, here)
-                .await
-                .ok()
-                .unwrap();
+            let admission = member.invitations().accept(&first, here).await.ok().unwrap();
             assert_eq!(admission.id, 2);
         }
-        let second = member
-            .invitations()
-            .accept(&application(&invitation.secret), here)
-            .await;
+        let second = member.invitations().accept(&application(&invitation.secret), here).await;
         let is_used = matches!(second.err(), Some(TrustError::Used { id: 2, .. }));
         assert!(is_used);
 
         let expired = invite(&member, 0).await;
         for secret in [Secret::random(), expired.secret] {
-            let refused = member
-                .invitations()
-                .accept(&application(&secret), here)
-                .await
-                .err();
+            let refused = member.invitations().accept(&application(&secret), here).await.err();
             let said = refused.unwrap().to_string();
-            assert!(
-                said.contains("not valid") && said.contains("clocks"),
-                "{said}"
-            );
+            assert!(said.contains("not valid") && said.contains("clocks"), "{said}");
         }
         member.lifecycle().shutdown().await.unwrap();
     }

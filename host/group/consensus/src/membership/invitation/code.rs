@@ -65,10 +65,7 @@ macro_rules! text {
 
             fn from_str(text: &str) -> Result<Self, BadCode> {
                 let encoded = text.trim().strip_prefix($prefix);
-                encoded.and_then(decode).ok_or(BadCode {
-                    what: $what,
-                    prefix: $prefix,
-                })
+                encoded.and_then(decode).ok_or(BadCode { what: $what, prefix: $prefix })
             }
         }
     };
@@ -107,10 +104,7 @@ mod tests {
         };
         let text = invitation.to_string();
         assert!(text.starts_with("portolan-invite-"));
-        assert!(
-            text.bytes()
-                .all(|it| it.is_ascii_alphanumeric() || b"-_".contains(&it))
-        );
+        assert!(text.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_".contains(&it)));
         assert_eq!(format!("{text}\n").parse(), Ok(invitation));
         for wrong in [&text[..text.len() - 1], &text[..20], &text[8..], ""] {
             let error = wrong.parse::<Invitation>().unwrap_err().to_string();

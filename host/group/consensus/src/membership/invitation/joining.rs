@@ -36,10 +36,7 @@ impl JoinAttempt {
         if let Some(attempt) = known {
             return Ok(attempt);
         }
-        let attempt = Self {
-            incarnation: Incarnation::random(),
-            joiner: Secret::random(),
-        };
+        let attempt = Self { incarnation: Incarnation::random(), joiner: Secret::random() };
         let json = serde_json::to_vec(&attempt)
             .map_err(|error| StartError::io("write", &path)(error.into()))?;
         write(&path, &json, 0o600)?;
@@ -74,16 +71,10 @@ pub(crate) async fn join(
             };
             match error {
                 PostError::Refused { status, message } if is_final(status) => {
-                    return Err(StartError::NotInvited {
-                        addr: addr.clone(),
-                        reason: message,
-                    });
+                    return Err(StartError::NotInvited { addr: addr.clone(), reason: message });
                 }
                 PostError::Untrusted(reason) => {
-                    untrusted = Some(StartError::OtherAuthority {
-                        addr: addr.clone(),
-                        reason,
-                    });
+                    untrusted = Some(StartError::OtherAuthority { addr: addr.clone(), reason });
                 }
                 PostError::Clocks(reason) => {
                     let reason = format!("the member at {addr} is not trusted, because {reason}");

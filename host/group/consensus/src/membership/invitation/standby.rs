@@ -43,11 +43,8 @@ pub(crate) fn offer(group: &Group) -> Result<(), StartError> {
     let certificate = Fingerprint::of(identity.certificate());
     let known = code(group)?.filter(|code| code.certificate == certificate);
     if known.is_none() {
-        let code = StandbyCode {
-            certificate,
-            secret: Secret::random(),
-            incarnation: group.incarnation(),
-        };
+        let code =
+            StandbyCode { certificate, secret: Secret::random(), incarnation: group.incarnation() };
         write(&path, format!("{code}\n").as_bytes(), 0o600)?;
     }
     if !group.tls.is_clear(&group.advertise) {
@@ -106,9 +103,7 @@ impl Invitations<'_> {
         let code = code(group).map_err(failed)?;
         let is_ours = code.is_some_and(|code| code.secret.is(&secret.hash()));
         // The group repeats its call if the answer was lost.
-        let is_free = group
-            .cluster()
-            .is_none_or(|cluster| cluster == admission.cluster);
+        let is_free = group.cluster().is_none_or(|cluster| cluster == admission.cluster);
         let key = ClusterKey::from_text(&admission.key);
         let Some(key) = key.filter(|_| is_ours && is_free && admission.id == group.id) else {
             let error = TrustError::NotStandingBy;

@@ -45,20 +45,15 @@ impl Assumptions {
     }
 
     pub(crate) fn outcome(&self) -> Outcome {
-        let (changed, site) = (
-            self.changed_snapshot(),
-            self.snapshot.site(&self.scenario.site),
-        );
-        let loss = site
-            .filter(|_| self.scenario.change == SiteChange::Loss)
-            .map(|site| SiteLoss {
-                site,
-                lost: &self.quorum.lost,
-                left: &self.quorum.left,
-                has_quorum: self.quorum.is_kept,
-                options: &self.options,
-                now_ms: self.now_ms,
-            });
+        let (changed, site) = (self.changed_snapshot(), self.snapshot.site(&self.scenario.site));
+        let loss = site.filter(|_| self.scenario.change == SiteChange::Loss).map(|site| SiteLoss {
+            site,
+            lost: &self.quorum.lost,
+            left: &self.quorum.left,
+            has_quorum: self.quorum.is_kept,
+            options: &self.options,
+            now_ms: self.now_ms,
+        });
         let verdicts = loss.map(|it| it.verdicts(&changed, &self.reports));
         let (verdicts, addresses) = (verdicts.as_ref(), changed.addresses());
         let health_in = |snapshot| SnapshotHealth::new(snapshot, &addresses, self.now_ms);
@@ -67,9 +62,7 @@ impl Assumptions {
             site,
             sites: changed.all_sites(),
             verdicts,
-            earlier: verdicts
-                .and_then(|it| it.undetected.as_ref())
-                .map(health_in),
+            earlier: verdicts.and_then(|it| it.undetected.as_ref()).map(health_in),
             health: health_in(verdicts.map_or(&changed, |it| &it.detected)),
             later: verdicts.and_then(|it| it.lapsed.as_ref()).map(health_in),
             survivors: (!self.quorum.is_kept).then(|| Survivors::of(&changed, &self.quorum.lost)),
@@ -138,39 +131,21 @@ impl Decision<'_> {
         let added = decided
             .each()
             .filter(|it| owners.lines.contains_key(it.0) && owners.of(it.0, it.1).is_none());
-        for (line, family, _) in owners
-            .each()
-            .chain(added)
-            .filter(|it| has_lines || it.0.is_default())
+        for (line, family, _) in
+            owners.each().chain(added).filter(|it| has_lines || it.0.is_default())
         {
             let [before, after] =
                 [owners, decided].map(|it| it.of(line, family).unwrap_or(&nobody));
-            let transition = Transition {
-                service,
-                line,
-                family,
-                before,
-                after,
-            };
+            let transition = Transition { service, line, family, before, after };
             if before.sites != after.sites {
-                let is_late = first
-                    .of(line, family)
-                    .is_some_and(|it| it.sites != after.sites);
-                let lapse_ms = self
-                    .verdicts
-                    .filter(|_| is_late)
-                    .map_or(0, |it| it.lapse_ms);
-                let key = (
-                    line,
-                    &before.sites,
-                    &after.sites,
-                    self.detection_ms(&transition) + lapse_ms,
-                );
+                let is_late = first.of(line, family).is_some_and(|it| it.sites != after.sites);
+                let lapse_ms = self.verdicts.filter(|_| is_late).map_or(0, |it| it.lapse_ms);
+                let key =
+                    (line, &before.sites, &after.sites, self.detection_ms(&transition) + lapse_ms);
                 moves.entry(key).or_default().push(family);
             }
-            if let Some(obstacle) = self
-                .at_site(&transition)
-                .or_else(|| self.elsewhere(&transition))
+            if let Some(obstacle) =
+                self.at_site(&transition).or_else(|| self.elsewhere(&transition))
             {
                 obstacles.entry(obstacle).or_default().insert(line);
             }
@@ -208,10 +183,7 @@ impl Decision<'_> {
         let earlier = earlier.map(|it| it.assign(service, &self.sites, before, advice));
         let before = earlier.as_ref().unwrap_or(before);
         let first = self.health.assign(service, &self.sites, before, advice);
-        let later = self
-            .later
-            .as_ref()
-            .map(|it| it.assign(service, &self.sites, &first, advice));
+        let later = self.later.as_ref().map(|it| it.assign(service, &self.sites, &first, advice));
         (first, later)
     }
 
@@ -224,88 +196,51 @@ impl Decision<'_> {
         let by_checks = dead.map(|(verdicts, site)| {
             verdicts.detection_ms(site, service) + assumed.quorum.election_ms
         });
-        let by_masters = || {
-            assumed
-                .failover_ms
-                .get(&service.follow.as_ref()?.to_string())
-                .copied()
-        };
-        let by_survivors = self
-            .survivors
-            .as_ref()
-            .and_then(|it| it.detection_ms(&service.zone));
+        let by_masters = || assumed.failover_ms.get(&service.follow.as_ref()?.to_string()).copied();
+        let by_survivors = self.survivors.as_ref().and_then(|it| it.detection_ms(&service.zone));
         by_checks.max(by_masters()).max(by_survivors).unwrap_or(0)
     }
 
     /// Why a line stays at the site that it should leave, or away from the site that returns.
     fn at_site(&self, transition: &Transition<'_>) -> Option<Obstacle> {
-        let Transition {
-            service,
-            line,
-            family,
-            before,
-            after,
-        } = *transition;
+        let Transition { service, line, family, before, after } = *transition;
         let (site, view) = (self.site?, self.later.as_ref().unwrap_or(&self.health));
         let health = || view.health_on(line, service, site, family);
         let is_checked = site.check.is_some() || service.check_at(&site.code).is_some();
-        Some(
-            match (
-                self.assumed.scenario.change,
-                after.sites.contains(&site.code),
-            ) {
-                (SiteChange::Return, false) => {
-                    before
-                        .before_evacuation
-                        .as_ref()
-                        .filter(|it| it.site == site.code)?;
-                    let works = site.intent == Intent::ForcedUp
-                        || site.intent == Intent::Auto && health().is_alive();
-                    // A site that works and does not get the line has lost it to a change of the configuration.
-                    let is_meant = service.runs_at(&site.code) && view.has_address(site, family);
-                    return (is_meant && !works).then_some(Obstacle::Unfit);
-                }
-                (SiteChange::Return, true) | (_, false) => return None,
-                _ if self.survivors.is_some() => Obstacle::NoQuorum,
-                (SiteChange::Loss, _) => match (site.intent, health()) {
-                    (Intent::ForcedUp, _) => Obstacle::ForcedUp,
-                    (Intent::ForcedDown, _) | (_, Health::Down) => Obstacle::NoSpare,
-                    _ if is_checked => Obstacle::TooFewVoters,
-                    _ => Obstacle::Unchecked,
-                },
-                _ if self.masters(service).is_some_and(|it| it.has(&site.code)) => {
-                    Obstacle::MastersStay
-                }
-                _ => Obstacle::NoSpare,
+        Some(match (self.assumed.scenario.change, after.sites.contains(&site.code)) {
+            (SiteChange::Return, false) => {
+                before.before_evacuation.as_ref().filter(|it| it.site == site.code)?;
+                let works = site.intent == Intent::ForcedUp
+                    || site.intent == Intent::Auto && health().is_alive();
+                // A site that works and does not get the line has lost it to a change of the configuration.
+                let is_meant = service.runs_at(&site.code) && view.has_address(site, family);
+                return (is_meant && !works).then_some(Obstacle::Unfit);
+            }
+            (SiteChange::Return, true) | (_, false) => return None,
+            _ if self.survivors.is_some() => Obstacle::NoQuorum,
+            (SiteChange::Loss, _) => match (site.intent, health()) {
+                (Intent::ForcedUp, _) => Obstacle::ForcedUp,
+                (Intent::ForcedDown, _) | (_, Health::Down) => Obstacle::NoSpare,
+                _ if is_checked => Obstacle::TooFewVoters,
+                _ => Obstacle::Unchecked,
             },
-        )
+            _ if self.masters(service).is_some_and(|it| it.has(&site.code)) => {
+                Obstacle::MastersStay
+            }
+            _ => Obstacle::NoSpare,
+        })
     }
 
     /// What the scenario makes worse for a line at its other sites.
     fn elsewhere(&self, transition: &Transition<'_>) -> Option<Obstacle> {
-        let Transition {
-            service,
-            before,
-            after,
-            ..
-        } = *transition;
+        let Transition { service, before, after, .. } = *transition;
         let has_moved = before.sites != after.sites;
-        if has_moved
-            && service
-                .last_resort
-                .as_ref()
-                .is_some_and(|it| after.sites.contains(it))
-        {
+        if has_moved && service.last_resort.as_ref().is_some_and(|it| after.sites.contains(it)) {
             return Some(Obstacle::LastResort);
         }
-        let masters = self
-            .masters(service)
-            .filter(|it| !it.sites.is_empty() && !it.serve(after))?;
-        let stored = self
-            .assumed
-            .snapshot
-            .masters
-            .get(&service.follow.as_ref()?.to_string());
+        let masters =
+            self.masters(service).filter(|it| !it.sites.is_empty() && !it.serve(after))?;
+        let stored = self.assumed.snapshot.masters.get(&service.follow.as_ref()?.to_string());
         let was_with_them = stored.map_or(masters, |it| &it.document).serve(before);
         was_with_them.then_some(Obstacle::AwayFromMasters)
     }

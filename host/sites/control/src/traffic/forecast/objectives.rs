@@ -14,14 +14,8 @@ pub(super) fn dependencies(
     masters: &[MasterMove],
 ) -> Vec<Dependency> {
     let mut longest: HashMap<&str, u64> = HashMap::new();
-    let has_objective = snapshot
-        .services
-        .values()
-        .any(|it| it.document.max_recovery_ms.is_some());
-    for moved in lines
-        .iter()
-        .filter(|it| has_objective || it.old_answer_ms() >= DAY_MS)
-    {
+    let has_objective = snapshot.services.values().any(|it| it.document.max_recovery_ms.is_some());
+    for moved in lines.iter().filter(|it| has_objective || it.old_answer_ms() >= DAY_MS) {
         for name in &moved.services {
             let known = longest.entry(name).or_default();
             *known = moved.old_answer_ms().max(*known);
@@ -32,33 +26,19 @@ pub(super) fn dependencies(
         of_clusters.entry(&moved.cluster).or_default().push(moved);
     }
     let mut all = Vec::new();
-    for (name, service) in snapshot
-        .services
-        .iter()
-        .map(|(name, it)| (name, &it.document))
-    {
+    for (name, service) in snapshot.services.iter().map(|(name, it)| (name, &it.document)) {
         let mut add = |is_met, message| {
             let state = if is_met { Proof::Proven } else { Proof::Failed };
-            all.push(Dependency::new(
-                DependencyKind::Objective,
-                name,
-                state,
-                message,
-            ));
+            all.push(Dependency::new(DependencyKind::Objective, name, state, message));
         };
-        let shards = service
-            .cluster()
-            .and_then(|it| of_clusters.get(it.as_str()));
+        let shards = service.cluster().and_then(|it| of_clusters.get(it.as_str()));
         let shards = shards.map_or(&[][..], Vec::as_slice);
         let takes_ms = shards
             .iter()
             .map(|it| it.detection_ms)
             .chain(longest.get(name.as_str()).copied())
             .max();
-        match (
-            takes_ms.map(|it| (it, it.div_ceil(1_000))),
-            service.max_recovery_ms,
-        ) {
+        match (takes_ms.map(|it| (it, it.div_ceil(1_000))), service.max_recovery_ms) {
             (Some((takes_ms, seconds)), Some(most_ms)) => add(
                 takes_ms <= most_ms,
                 format!(
@@ -74,10 +54,8 @@ pub(super) fn dependencies(
             ),
             _ => {}
         }
-        if let Some((worst, most)) = shards
-            .iter()
-            .max_by_key(|it| it.lag)
-            .zip(service.max_data_loss)
+        if let Some((worst, most)) =
+            shards.iter().max_by_key(|it| it.lag).zip(service.max_data_loss)
         {
             let (lag, unit) = (worst.lag, &worst.lag_unit);
             add(

@@ -27,10 +27,7 @@ pub(crate) struct MoveKind {
 
 impl Outcome {
     pub(super) fn add_move(&mut self, kind: MoveKind, service: &Service) {
-        self.moves
-            .entry(kind)
-            .or_default()
-            .push(service.name.clone());
+        self.moves.entry(kind).or_default().push(service.name.clone());
     }
 }
 
@@ -57,10 +54,7 @@ impl Obstacle {
         site: &str,
         lines: impl Iterator<Item = &'a LineCode>,
     ) -> Risk {
-        let (name, lines) = (
-            &service.name,
-            Vec::from_iter(lines.map(LineCode::as_str)).join(", "),
-        );
+        let (name, lines) = (&service.name, Vec::from_iter(lines.map(LineCode::as_str)).join(", "));
         let stays = |why: &str| format!("the service {name} stays at {site} on {lines}: {why}");
         let (kind, message) = match self {
             Self::NoQuorum => (
@@ -69,10 +63,7 @@ impl Obstacle {
                     "without a quorum only survivor mode moves a line, to a healthy site with a member",
                 ),
             ),
-            Self::ForcedUp => (
-                RiskKind::Undetected,
-                stays("the site is forced up; resume it"),
-            ),
+            Self::ForcedUp => (RiskKind::Undetected, stays("the site is forced up; resume it")),
             Self::Unchecked => (
                 RiskKind::Undetected,
                 stays("nothing checks it there; give the site or the service a check"),

@@ -50,53 +50,32 @@ impl<'a> Providers<'a> {
         }
         let mut connected = BTreeMap::new();
         for active in Vec::from_iter(copies.values().flatten()) {
-            if let Some(name) = active
-                .binding
-                .as_ref()
-                .filter(|it| !connected.contains_key(*it))
-            {
+            if let Some(name) = active.binding.as_ref().filter(|it| !connected.contains_key(*it)) {
                 connected.insert(name.clone(), connect(steering, active).await);
             }
         }
-        Ok(Self {
-            steering,
-            snapshot,
-            copies,
-            connected,
-        })
+        Ok(Self { steering, snapshot, copies, connected })
     }
 
     pub(crate) fn zones_without_lines(&self) -> BTreeSet<ZoneName> {
-        let flat = self
-            .copies
-            .iter()
-            .filter(|(_, copies)| copies.iter().all(|it| self.lacks_lines(it)));
+        let flat =
+            self.copies.iter().filter(|(_, copies)| copies.iter().all(|it| self.lacks_lines(it)));
         flat.map(|(zone, _)| (*zone).clone()).collect()
     }
 
     fn lacks_lines(&self, active: &ActiveCopy) -> bool {
-        let connected = active
-            .binding
-            .as_ref()
-            .and_then(|it| self.connected.get(it));
+        let connected = active.binding.as_ref().and_then(|it| self.connected.get(it));
         matches!(connected, Some(Ok((_, caps))) if !caps.features.lines)
     }
 
     /// The copies in which a move changes records.
     fn copies_with(&self, kind: &MoveKind) -> Vec<&ActiveCopy> {
         let copies = self.copies.get(&kind.zone).into_iter().flatten();
-        copies
-            .filter(|it| kind.line.is_default() || !self.lacks_lines(it))
-            .collect()
+        copies.filter(|it| kind.line.is_default() || !self.lacks_lines(it)).collect()
     }
 
     fn domain(&self, service: &ServiceName) -> Option<DomainName> {
-        self.snapshot
-            .services
-            .get(service.as_str())?
-            .document
-            .domain()
-            .ok()
+        self.snapshot.services.get(service.as_str())?.document.domain().ok()
     }
 
     /// The moves, each with the times of its slowest provider. Former answers that lead to `left` may last longer than the TTL.
@@ -115,35 +94,26 @@ impl<'a> Providers<'a> {
             // A provider raises equal TTLs alike, so one name stands for all.
             let first = Scope::Names(self.domain(&services[0]).into_iter().collect());
             for active in self.copies_with(kind) {
-                for owned in store
-                    .at_names::<OwnedSets>(&active.copy, &first, Stale)
-                    .await?
-                    .into_documents()
+                for owned in
+                    store.at_names::<OwnedSets>(&active.copy, &first, Stale).await?.into_documents()
                 {
                     let sets = owned
                         .clone()
                         .at(&owned.origin)
                         .into_iter()
                         .filter(|(key, _)| holds_addresses(key));
-                    ttl = sets
-                        .filter_map(|(_, it)| Some(it.last?.ttl))
-                        .fold(ttl, u32::max);
+                    ttl = sets.filter_map(|(_, it)| Some(it.last?.ttl)).fold(ttl, u32::max);
                 }
                 if let Some(binding) = &active.binding {
-                    let measured = store
-                        .load::<ProviderDelay>(&keys::delay(binding), Stale)
-                        .await?;
+                    let measured =
+                        store.load::<ProviderDelay>(&keys::delay(binding), Stale).await?;
                     provider_ms = provider_ms.max(measured.map(|it| it.document.delay_ms));
                 }
             }
             all.push(LineMove {
                 zone: kind.zone.to_string(),
                 line: kind.line.to_string(),
-                types: kind
-                    .families
-                    .iter()
-                    .map(|it| it.record_type().to_owned())
-                    .collect(),
+                types: kind.families.iter().map(|it| it.record_type().to_owned()).collect(),
                 from: kind.from.clone(),
                 to: kind.to.clone(),
                 count: services.len(),
@@ -170,21 +140,11 @@ impl<'a> Providers<'a> {
         effort: Effort,
     ) -> Result<Vec<Dependency>, SteeringError> {
         let is_local = |active: &ActiveCopy| {
-            let connected = active
-                .binding
-                .as_ref()
-                .and_then(|it| self.connected.get(it));
+            let connected = active.binding.as_ref().and_then(|it| self.connected.get(it));
             matches!(connected, Some(Ok((provider, _))) if !provider.is_remote())
-                || !self
-                    .steering
-                    .verifier
-                    .serving_members(&active.copy)
-                    .is_empty()
+                || !self.steering.verifier.serving_members(&active.copy).is_empty()
         };
-        let local = self
-            .copies
-            .values()
-            .find(|all| !all.is_empty() && all.iter().all(is_local));
+        let local = self.copies.values().find(|all| !all.is_empty() && all.iter().all(is_local));
         // A member answers for all such zones, or for none.
         let Some(ActiveCopy { copy, .. }) = local.and_then(|it| it.first()) else {
             return Ok(Vec::new());
@@ -210,12 +170,7 @@ impl<'a> Providers<'a> {
                 ),
             ),
         };
-        Ok(vec![Dependency::new(
-            DependencyKind::NameServers,
-            zone.as_str(),
-            state,
-            message,
-        )])
+        Ok(vec![Dependency::new(DependencyKind::NameServers, zone.as_str(), state, message)])
     }
 
     /// What keeps the providers from making the changes, by their last calls. It adds the trials that would prove that they can.
@@ -228,10 +183,9 @@ impl<'a> Providers<'a> {
         let mut changes = BTreeMap::new();
         for (kind, services) in &outcome.moves {
             for active in self.copies_with(kind) {
-                let of_copy = changes.entry(&active.copy).or_insert(CopyChanges {
-                    active,
-                    moves: Vec::new(),
-                });
+                let of_copy = changes
+                    .entry(&active.copy)
+                    .or_insert(CopyChanges { active, moves: Vec::new() });
                 of_copy.moves.push((kind, services));
             }
         }
@@ -249,8 +203,7 @@ impl<'a> Providers<'a> {
         for (name, changes) in &of_bindings {
             let found = self.risks_at(name, changes).await?;
             if found.iter().all(|it| it.kind != RiskKind::Provider) {
-                self.add_evidence(name, &changes[0], scenario, evidence)
-                    .await?;
+                self.add_evidence(name, &changes[0], scenario, evidence).await?;
             }
             risks.extend(found);
         }
@@ -283,10 +236,8 @@ impl<'a> Providers<'a> {
             let mut status = self.steering.reconciler.status_of_copy(active).await?;
             failure = failure.or(status.error.filter(|_| status.state == ZoneState::Failing));
             status.troubles.retain(|it| {
-                matches!(
-                    it.kind,
-                    RecordTroubleKind::Refused | RecordTroubleKind::Failing
-                ) && holds_addresses(&it.key)
+                matches!(it.kind, RecordTroubleKind::Refused | RecordTroubleKind::Failing)
+                    && holds_addresses(&it.key)
             });
             for (kind, services) in moves.iter().filter(|_| !status.troubles.is_empty()) {
                 let names = BTreeSet::from_iter(services.iter().filter_map(|it| self.domain(it)));
@@ -314,12 +265,7 @@ impl<'a> Providers<'a> {
             return Ok(());
         }
         let (copy, site) = (&changes.active.copy, &scenario.site);
-        let stored = self
-            .steering
-            .connections
-            .binding_at(copy, Stale)
-            .await?
-            .stored;
+        let stored = self.steering.connections.binding_at(copy, Stale).await?.stored;
         let (binding, book) = (&stored.document, address_book(self.snapshot));
         let hosts = binding.hosts.iter().map(ToString::to_string);
         let mut hosts = hosts.chain(binding.access.proxy.iter().map(|it| it.url.to_string()));
@@ -351,20 +297,17 @@ impl<'a> Providers<'a> {
             ));
         }
         let mut services = changes.moves.iter().flat_map(|it| it.1);
-        evidence
-            .needs
-            .extend(services.find_map(|it| self.domain(it)).map(|domain| Need {
-                kind: DependencyKind::Provider,
-                subject: name.to_string(),
-                claim:
-                    "its plugin is ready, and it accepts the member and the credentials".to_owned(),
-                trial: Trial::Provider {
-                    binding: name.to_string(),
-                    revision: stored.modified.0,
-                    zone: copy.zone.to_string(),
-                    name: domain.to_string(),
-                },
-            }));
+        evidence.needs.extend(services.find_map(|it| self.domain(it)).map(|domain| Need {
+            kind: DependencyKind::Provider,
+            subject: name.to_string(),
+            claim: "its plugin is ready, and it accepts the member and the credentials".to_owned(),
+            trial: Trial::Provider {
+                binding: name.to_string(),
+                revision: stored.modified.0,
+                zone: copy.zone.to_string(),
+                name: domain.to_string(),
+            },
+        }));
         Ok(())
     }
 }
@@ -375,26 +318,16 @@ async fn connect(
 ) -> Result<(ProviderCalls, Caps), SteeringError> {
     let held = steering.connections.binding_at(&active.copy, Stale).await?;
     let provider = steering.connections.connect(&held.name, &held.stored)?;
-    let caps = provider
-        .describe()
-        .await
-        .map_err(|it| provider.failed("describe", it))?;
+    let caps = provider.describe().await.map_err(|it| provider.failed("describe", it))?;
     Ok((provider, caps))
 }
 
 /// It counts the fewest requests that can do: one read of each zone, and the writes.
 fn quota_risk(provider: &ProviderCalls, caps: &Caps, changes: &[CopyChanges<'_>]) -> Option<Risk> {
     let is_batched = caps.features.atomic_zone || caps.changes_per_call > MOST_SINGLE_CHANGES;
-    let per_request = if is_batched {
-        caps.changes_per_call.max(1) as usize
-    } else {
-        1
-    };
+    let per_request = if is_batched { caps.changes_per_call.max(1) as usize } else { 1 };
     let of_copy = |copy: &CopyChanges<'_>| {
-        let sets = copy
-            .moves
-            .iter()
-            .map(|(kind, services)| kind.families.len() * services.len());
+        let sets = copy.moves.iter().map(|(kind, services)| kind.families.len() * services.len());
         1 + sets.sum::<usize>().div_ceil(per_request)
     };
     let requests = u32::try_from(changes.iter().map(of_copy).sum::<usize>()).unwrap_or(u32::MAX);

@@ -37,12 +37,7 @@ pub(super) async fn dependencies(
     }
     if all.is_empty() {
         let message = "no fixed record that has to outlive it leads there";
-        all.push(Dependency::new(
-            DependencyKind::Records,
-            code.as_str(),
-            Proof::Proven,
-            message,
-        ));
+        all.push(Dependency::new(DependencyKind::Records, code.as_str(), Proof::Proven, message));
     }
     Ok(all)
 }
@@ -54,18 +49,12 @@ async fn leading_to(steering: &Steering, values: &PlaceValues) -> Result<Names, 
     let state = steering.member().state(Stale).await?;
     let leads_there = |set: &Desired| {
         holds_addresses(&set.key)
-            && set
-                .values
-                .iter()
-                .any(|it| it.enabled && values.is_here(&it.content))
+            && set.values.iter().any(|it| it.enabled && values.is_here(&it.content))
     };
     let mut names = Names::new();
     for (key, record) in state.range(Space::Steering, DesiredSets::PREFIX, "") {
         if str::from_utf8(&record.value).is_ok_and(|it| values.may_be_in(it))
-            && decode::<DesiredSets>(&key, &record.value)?
-                .records
-                .iter()
-                .any(leads_there)
+            && decode::<DesiredSets>(&key, &record.value)?.records.iter().any(leads_there)
         {
             names.extend(keys::parse_zone_and_name(DesiredSets::PREFIX, &key));
         }
@@ -74,12 +63,10 @@ async fn leading_to(steering: &Steering, values: &PlaceValues) -> Result<Names, 
 }
 
 fn is_own(site: &Site, name: &DomainName) -> bool {
-    site.own_names
-        .iter()
-        .any(|own| match own.as_str().strip_prefix('*') {
-            Some(below) => name.as_str().ends_with(below),
-            None => own == name,
-        })
+    site.own_names.iter().any(|own| match own.as_str().strip_prefix('*') {
+        Some(below) => name.as_str().ends_with(below),
+        None => own == name,
+    })
 }
 
 /// Resolvers go on to another name server of the zone.
@@ -90,21 +77,12 @@ async fn is_one_of_several_servers(
     found: &Names,
 ) -> Result<bool, SteeringError> {
     let apex = Scope::Names([DomainName::apex(zone)].into());
-    let sets = steering
-        .store
-        .at_names::<DesiredSets>(zone, &apex, Stale)
-        .await?;
-    let servers = sets
-        .into_documents()
-        .flat_map(|it| it.records)
-        .filter(|it| it.key.rtype.is("NS"));
+    let sets = steering.store.at_names::<DesiredSets>(zone, &apex, Stale).await?;
+    let servers =
+        sets.into_documents().flat_map(|it| it.records).filter(|it| it.key.rtype.is("NS"));
     let servers = Vec::from_iter(
-        servers
-            .flat_map(|it| it.values)
-            .filter_map(|it| DomainName::parse(&it.content).ok()),
+        servers.flat_map(|it| it.values).filter_map(|it| DomainName::parse(&it.content).ok()),
     );
     Ok(servers.contains(name)
-        && servers
-            .iter()
-            .any(|server| found.iter().all(|it| it.1 != *server)))
+        && servers.iter().any(|server| found.iter().all(|it| it.1 != *server)))
 }

@@ -19,24 +19,15 @@ pub(super) struct Survivors<'a> {
 impl<'a> Survivors<'a> {
     pub(super) fn of(snapshot: &'a SteeringSnapshot, lost: &'a BTreeSet<MemberId>) -> Self {
         let services = snapshot.services.values().map(|it| &it.document);
-        let zones = BTreeSet::from_iter(
-            services
-                .filter(|it| it.survivor.is_some())
-                .map(|it| &it.zone),
-        );
-        let plans = zones
-            .into_iter()
-            .filter_map(|zone| Some((zone, SurvivorPlan::of(snapshot, zone)?)));
-        Self {
-            plans: plans.collect(),
-            lost,
-        }
+        let zones =
+            BTreeSet::from_iter(services.filter(|it| it.survivor.is_some()).map(|it| &it.zone));
+        let plans =
+            zones.into_iter().filter_map(|zone| Some((zone, SurvivorPlan::of(snapshot, zone)?)));
+        Self { plans: plans.collect(), lost }
     }
 
     pub(super) fn detection_ms(&self, zone: &ZoneName) -> Option<u64> {
-        self.plans
-            .get(zone)
-            .map(|plan| plan.interval_ms * INTERVALS)
+        self.plans.get(zone).map(|plan| plan.interval_ms * INTERVALS)
     }
 
     /// The owners once the first healthy site of each line has taken it from a site that is gone.
@@ -47,17 +38,10 @@ impl<'a> Survivors<'a> {
         view: &SnapshotHealth<'_>,
     ) -> Owners {
         let mut after = before.clone();
-        let rules = self
-            .plans
-            .get(&service.zone)
-            .into_iter()
-            .flat_map(|it| &it.rules);
+        let rules = self.plans.get(&service.zone).into_iter().flat_map(|it| &it.rules);
         for rule in rules.filter(|it| *it.key.service == *service.name.as_str()) {
             let (line, family) = (&rule.key.line, rule.key.family);
-            let Some(owner) = after
-                .lines_mut()
-                .get_mut(line)
-                .and_then(|it| it.get_mut(&family))
+            let Some(owner) = after.lines_mut().get_mut(line).and_then(|it| it.get_mut(&family))
             else {
                 continue;
             };
@@ -66,10 +50,7 @@ impl<'a> Survivors<'a> {
                 _ => view.health(service, site, family),
             };
             let is_lost = |site: &Site| site.member.is_some_and(|id| self.lost.contains(&id));
-            let order = || {
-                rule.sites()
-                    .filter_map(|name| view.snapshot.site(name.as_str()))
-            };
+            let order = || rule.sites().filter_map(|name| view.snapshot.site(name.as_str()));
             let is_gone = order().any(|it| {
                 owner.sites.contains(&it.code) && is_lost(it) && health(it) == Health::Down
             });

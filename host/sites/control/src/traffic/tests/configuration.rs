@@ -29,9 +29,7 @@ impl Configuration {
         let count = random.random_range(2..=SITES.len());
         Self {
             sites: (0..count).map(|index| site(random, index)).collect(),
-            services: (0..services)
-                .map(|index| service(random, index, &SITES[..count]))
-                .collect(),
+            services: (0..services).map(|index| service(random, index, &SITES[..count])).collect(),
         }
     }
 }
@@ -88,11 +86,7 @@ fn service(random: &mut StdRng, index: usize, sites: &[&str]) -> Value {
         1 => service["follow"] = json!({"namespace": "shop", "cluster": "cart"}),
         _ => {}
     }
-    service["check"] = json!(
-        random
-            .random_bool(0.5)
-            .then(|| check(random, 8_000 + index))
-    );
+    service["check"] = json!(random.random_bool(0.5).then(|| check(random, 8_000 + index)));
     service["zone"] = json!("example.com");
     (service["name"], service["record"]) = (json!(name), json!(name));
     service

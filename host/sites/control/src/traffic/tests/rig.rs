@@ -36,20 +36,11 @@ use super::configuration::site_of;
 use crate::traffic::SiteTraffic;
 
 pub(super) fn scenario(site: &str, change: SiteChange) -> Scenario {
-    Scenario {
-        site: site.to_owned(),
-        change,
-        to: None,
-    }
+    Scenario { site: site.to_owned(), change, to: None }
 }
 
 pub(super) fn whole_group() -> QuorumForecast {
-    QuorumForecast {
-        is_kept: true,
-        voters: 1,
-        left: [1].into(),
-        ..QuorumForecast::default()
-    }
+    QuorumForecast { is_kept: true, voters: 1, left: [1].into(), ..QuorumForecast::default() }
 }
 
 pub(super) async fn eventually<T>(what: &str, find: impl AsyncFn() -> Option<T>) -> T {
@@ -84,9 +75,7 @@ impl Probes for Outside {
     async fn probe(&self, address: IpAddr, _: &Check, _: Duration) -> Result<Probed, ProbeFailure> {
         match self.dead.lock().contains(&site_of(address)) {
             true => Err(ProbeFailure::Down("no answer".to_owned())),
-            false => Ok(Probed {
-                took: Duration::ZERO,
-            }),
+            false => Ok(Probed { took: Duration::ZERO }),
         }
     }
 }
@@ -100,10 +89,7 @@ impl NameServers for Outside {
             is_delegated: false,
             clients: [].into(),
         };
-        Servers {
-            servers: vec![server],
-            ..Servers::default()
-        }
+        Servers { servers: vec![server], ..Servers::default() }
     }
 
     async fn ask(&self, _: &Server, question: &AddressQuery) -> Result<Reply, NoReply> {
@@ -155,18 +141,11 @@ pub(super) struct Rig {
 impl Rig {
     /// Returns once the provider has the records of these services.
     pub(super) async fn start(sites: Vec<Value>, services: Vec<Value>) -> Self {
-        let data = TempDir::new_in("/dev/shm")
-            .or_else(|_| TempDir::new())
-            .unwrap();
-        let (member, twin) = (
-            testing::start_ready(data.path()).await,
-            Twin::of(vec![zone()], 1_000),
-        );
-        let outside = Outside {
-            twin: Arc::clone(&twin),
-            dead: Arc::default(),
-            stale: Arc::default(),
-        };
+        let data = TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).unwrap();
+        let (member, twin) =
+            (testing::start_ready(data.path()).await, Twin::of(vec![zone()], 1_000));
+        let outside =
+            Outside { twin: Arc::clone(&twin), dead: Arc::default(), stale: Arc::default() };
         let ports = Ports {
             providers: Arc::new(Twins(Arc::clone(&twin))),
             clusters: Arc::new(outside.clone()),
@@ -184,17 +163,9 @@ impl Rig {
         let steering = Steering::new(member, ports, options, &Registry::new()).unwrap();
         let (catalogue, stop) = (&steering.catalogue, CancellationToken::new());
         let binding = json!({"plugin": "twin", "zones": ["example.com"]});
-        catalogue
-            .bindings
-            .put("main", binding, None, false)
-            .await
-            .unwrap();
+        catalogue.bindings.put("main", binding, None, false).await.unwrap();
         for site in &sites {
-            catalogue
-                .sites
-                .put(site["code"].as_str().unwrap(), site.clone(), None)
-                .await
-                .unwrap();
+            catalogue.sites.put(site["code"].as_str().unwrap(), site.clone(), None).await.unwrap();
         }
         for service in &services {
             catalogue
@@ -218,10 +189,7 @@ impl Rig {
     /// Lets the probes of just these sites fail, and waits until steering has nothing left to do.
     pub(super) async fn set_dead(&self, dead: &[&'static str]) {
         *self.outside.dead.lock() = dead.to_vec();
-        eventually("steering is idle", async || {
-            self.is_idle(dead).await.then_some(())
-        })
-        .await;
+        eventually("steering is idle", async || self.is_idle(dead).await.then_some(())).await;
     }
 
     async fn is_idle(&self, dead: &[&str]) -> bool {
@@ -234,11 +202,8 @@ impl Rig {
         let health = SnapshotHealth::new(&snapshot, &addresses, now_ms());
         let is_decided = is_judged
             && snapshot.services.iter().all(|(name, service)| {
-                let owners = snapshot
-                    .owners
-                    .get(name)
-                    .map(|it| it.document.clone())
-                    .unwrap_or_default();
+                let owners =
+                    snapshot.owners.get(name).map(|it| it.document.clone()).unwrap_or_default();
                 health.assign(&service.document, &sites, &owners, &Advice::Pending) == owners
             });
         is_decided && {
@@ -265,18 +230,11 @@ impl Rig {
 
     /// Returns the TTL in seconds.
     pub(super) async fn verify(&self, scenario: &Scenario, services: Services) -> u64 {
-        step(async || self.traffic.verify(scenario, services, false).await)
-            .await
-            .as_secs()
+        step(async || self.traffic.verify(scenario, services, false).await).await.as_secs()
     }
 
     /// The site in a record set at the provider: `www A CT`.
     pub(super) fn site_in(&self, set: &str) -> &'static str {
-        site_of(
-            self.twin.get(&key(set)).unwrap().data.values[0]
-                .content
-                .parse()
-                .unwrap(),
-        )
+        site_of(self.twin.get(&key(set)).unwrap().data.values[0].content.parse().unwrap())
     }
 }

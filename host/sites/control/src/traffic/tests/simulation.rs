@@ -43,14 +43,9 @@ impl Records {
     fn of(sets: impl IntoIterator<Item = RecordSet>) -> Self {
         let each = sets.into_iter().map(|RecordSet { key, data, .. }| {
             let service = key.name.as_str().split('.').next().unwrap();
-            let sites = data
-                .values
-                .iter()
-                .map(|it| site_of(it.content.parse().unwrap()).to_owned());
-            (
-                [service, key.line.as_str(), key.rtype.as_str()].map(str::to_owned),
-                sites.collect(),
-            )
+            let sites =
+                data.values.iter().map(|it| site_of(it.content.parse().unwrap()).to_owned());
+            ([service, key.line.as_str(), key.rtype.as_str()].map(str::to_owned), sites.collect())
         });
         Self(each.collect())
     }
@@ -74,15 +69,9 @@ impl Records {
     }
 
     fn make_move(&mut self, key: [&str; 3], from: &[String], to: &[String]) {
-        let before = self
-            .0
-            .insert(key.map(str::to_owned), to.iter().cloned().collect());
+        let before = self.0.insert(key.map(str::to_owned), to.iter().cloned().collect());
         self.0.retain(|_, sites| !sites.is_empty());
-        assert_eq!(
-            before.unwrap_or_default(),
-            from.iter().cloned().collect(),
-            "{key:?}"
-        );
+        assert_eq!(before.unwrap_or_default(), from.iter().cloned().collect(), "{key:?}");
     }
 
     /// A risk must name each line that still has the dead site, and no other.
@@ -90,12 +79,8 @@ impl Records {
         let left = self.0.iter().filter(|(_, sites)| sites.contains(dead));
         let left = left.map(|([service, line, _], _)| (service.as_str(), line.as_str()));
         let foretold = risks.iter().filter_map(|risk| {
-            let lines = risk
-                .message
-                .split_once(&format!("stays at {dead} on "))?
-                .1
-                .split_once(':')?
-                .0;
+            let lines =
+                risk.message.split_once(&format!("stays at {dead} on "))?.1.split_once(':')?.0;
             Some(lines.split(", ").map(|line| (risk.subject.as_str(), line)))
         });
         assert_eq!(BTreeSet::from_iter(foretold.flatten()), left.collect());
@@ -134,10 +119,7 @@ impl Run {
         let members = (1..=voters + u64::from(random.random_bool(0.2))).map(|id| MemberSetup {
             id,
             is_voter: id <= voters,
-            site: sites
-                .choose(random)
-                .copied()
-                .filter(|_| random.random_bool(0.6)),
+            site: sites.choose(random).copied().filter(|_| random.random_bool(0.6)),
             line: LINES[1..]
                 .choose(random)
                 .copied()
@@ -145,24 +127,13 @@ impl Run {
             has_ipv6: random.random_bool(0.8),
             latencies_ms: sites
                 .iter()
-                .map(|it| {
-                    (
-                        *it,
-                        random
-                            .random_bool(0.93)
-                            .then(|| random.random_range(1..150)),
-                    )
-                })
+                .map(|it| (*it, random.random_bool(0.93).then(|| random.random_range(1..150))))
                 .collect(),
         });
         let members = Vec::from_iter(members);
         for site in &mut configuration.sites {
-            site["member"] = json!(
-                members
-                    .iter()
-                    .find(|it| it.site == site["code"].as_str())
-                    .map(|it| it.id)
-            );
+            site["member"] =
+                json!(members.iter().find(|it| it.site == site["code"].as_str()).map(|it| it.id));
         }
         let [victim, before, after] = [(); 3].map(|()| *sites.choose(random).unwrap());
         Self {
@@ -170,9 +141,7 @@ impl Run {
             configuration,
             members,
             victim,
-            broken: random
-                .random_bool(0.3)
-                .then(|| [198, 18, random.random_range(0..4), 1].into()),
+            broken: random.random_bool(0.3).then(|| [198, 18, random.random_range(0..4), 1].into()),
             masters: [before, if before == victim { after } else { before }],
             has_lines: random.random_bool(0.85),
         }
@@ -209,9 +178,7 @@ impl Run {
             Target::Server { address, .. } => member(from).latencies_ms[site_of(address)],
         };
         took_ms
-            .map(|ms| Probed {
-                took: Duration::from_millis(ms),
-            })
+            .map(|ms| Probed { took: Duration::from_millis(ms) })
             .ok_or_else(|| ProbeFailure::Down("no answer".to_owned()))
     }
 
@@ -219,10 +186,7 @@ impl Run {
         let ids = |is_one: &dyn Fn(&&MemberSetup) -> bool| {
             BTreeSet::from_iter(self.members.iter().filter(is_one).map(|it| it.id))
         };
-        let (voters, lost) = (
-            ids(&|it| it.is_voter),
-            ids(&|it| it.site == Some(self.victim)),
-        );
+        let (voters, lost) = (ids(&|it| it.is_voter), ids(&|it| it.site == Some(self.victim)));
         let left = &voters - &lost;
         QuorumForecast {
             is_kept: left.len() * 2 > voters.len(),
@@ -238,15 +202,9 @@ impl Run {
         let targets = snapshot.purposes();
         let mut group = SimulatedGroup::new(snapshot, &targets, &options);
         for it in &self.members {
-            group.join(
-                it.id,
-                it.is_voter,
-                it.line.map(|it| LineCode::parse(it).unwrap()),
-            );
+            group.join(it.id, it.is_voter, it.line.map(|it| LineCode::parse(it).unwrap()));
         }
-        group.pass(DETECTION_MS, random, |from, target| {
-            self.probe(from, target, None)
-        });
+        group.pass(DETECTION_MS, random, |from, target| self.probe(from, target, None));
         group.skip(3_600_000);
         let assumed = Assumptions {
             snapshot: group.snapshot.clone(),
@@ -263,14 +221,11 @@ impl Run {
             without_lines: (!self.has_lines).then(zone).into_iter().collect(),
             now_ms: group.now_ms,
         };
-        let (forecast, mut expected) = (
-            assumed.outcome(),
-            Records::desired(&group.snapshot, self.has_lines),
-        );
+        let (forecast, mut expected) =
+            (assumed.outcome(), Records::desired(&group.snapshot, self.has_lines));
         for (kind, services) in &forecast.moves {
-            for (service, family) in services
-                .iter()
-                .flat_map(|it| kind.families.iter().map(move |family| (it, family)))
+            for (service, family) in
+                services.iter().flat_map(|it| kind.families.iter().map(move |family| (it, family)))
             {
                 expected.make_move(
                     [service.as_str(), kind.line.as_str(), family.record_type()],
@@ -288,21 +243,15 @@ impl Run {
     }
 
     fn kill(&self, group: &mut SimulatedGroup<'_>, forecast: &Outcome, random: &mut StdRng) {
-        let (died_ms, failover_ms) = (
-            group.now_ms,
-            random.random_range(1..FAILOVER_MS / 500) * 500,
-        );
+        let (died_ms, failover_ms) =
+            (group.now_ms, random.random_range(1..FAILOVER_MS / 500) * 500);
         while group.now_ms < died_ms + DETECTION_MS {
             if group.now_ms == died_ms + failover_ms {
                 move_masters(&mut group.snapshot, self.masters[1], group.now_ms);
             }
-            group.pass(500, random, |from, target| {
-                self.probe(from, target, Some(self.victim))
-            });
-            let due = forecast
-                .moves
-                .iter()
-                .filter(|(it, _)| died_ms + it.detection_ms <= group.now_ms);
+            group.pass(500, random, |from, target| self.probe(from, target, Some(self.victim)));
+            let due =
+                forecast.moves.iter().filter(|(it, _)| died_ms + it.detection_ms <= group.now_ms);
             for (kind, services) in due.filter(|(it, _)| !it.to.iter().any(|it| it == self.victim))
             {
                 let owners = &group.snapshot.owners[services[0].as_str()].document;
@@ -320,11 +269,8 @@ impl Drop for Run {
     fn drop(&mut self) {
         if std::thread::panicking() {
             let Configuration { sites, services } = &self.configuration;
-            let (seed, members, faults) = (
-                self.seed,
-                &self.members,
-                (self.victim, self.broken, self.masters),
-            );
+            let (seed, members, faults) =
+                (self.seed, &self.members, (self.victim, self.broken, self.masters));
             eprintln!(
                 "PORTOLAN_SEED={seed}: {faults:?}\n{}\n{}\n{members:?}",
                 json!(sites),
@@ -343,11 +289,7 @@ fn move_masters(snapshot: &mut SteeringSnapshot, site: &str, now_ms: u64) {
 
 #[test]
 fn the_forecast_equals_what_a_simulated_group_does() {
-    let number = |name| {
-        std::env::var(name)
-            .ok()
-            .map(|it| it.parse::<u64>().unwrap())
-    };
+    let number = |name| std::env::var(name).ok().map(|it| it.parse::<u64>().unwrap());
     let seeds =
         number("PORTOLAN_SEED").map_or(0..number("PORTOLAN_SEEDS").unwrap_or(60), |it| it..it + 1);
     let (mut moves, mut risks, mut failed) = (0, BTreeMap::new(), Vec::new());
@@ -365,11 +307,7 @@ fn the_forecast_equals_what_a_simulated_group_does() {
         }
     }
     println!("seeds {seeds:?}: {moves} lines moved; risks: {risks:?}");
-    assert!(
-        failed.is_empty(),
-        "{} seeds failed: {failed:?}",
-        failed.len()
-    );
+    assert!(failed.is_empty(), "{} seeds failed: {failed:?}", failed.len());
     assert!(seeds.count() < 60 || moves > 0 && risks.len() >= 3);
 }
 
@@ -377,10 +315,8 @@ fn the_forecast_equals_what_a_simulated_group_does() {
 async fn the_forecast_equals_what_a_running_member_writes_to_its_provider() {
     let mut moves = 0;
     for seed in 0..3 {
-        let Configuration {
-            mut sites,
-            mut services,
-        } = Configuration::random(&mut StdRng::seed_from_u64(seed), 8);
+        let Configuration { mut sites, mut services } =
+            Configuration::random(&mut StdRng::seed_from_u64(seed), 8);
         for check in sites
             .iter_mut()
             .chain(&mut services)
@@ -390,10 +326,8 @@ async fn the_forecast_equals_what_a_running_member_writes_to_its_provider() {
             check["interval_ms"] = json!(200);
         }
         let rig = Rig::start(sites, services).await;
-        let (forecast, mut expected) = (
-            rig.forecast("a", SiteChange::Loss).await,
-            Records::of(rig.twin.all()),
-        );
+        let (forecast, mut expected) =
+            (rig.forecast("a", SiteChange::Loss).await, Records::of(rig.twin.all()));
         for moved in &forecast.lines {
             for (service, rtype) in moved
                 .services

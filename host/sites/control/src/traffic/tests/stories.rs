@@ -22,11 +22,7 @@ fn sites() -> Vec<Value> {
             "check": {"type": "tcp", "port": 80, "interval_ms": 200, "down_after": 1, "up_after": 1, "stable_ms": 3_600_000},
         })
     };
-    vec![
-        site(0, "a", &["default"]),
-        site(1, "b", &["CT"]),
-        site(2, "c", &[]),
-    ]
+    vec![site(0, "a", &["default"]), site(1, "b", &["CT"]), site(2, "c", &[])]
 }
 
 fn service(name: &str, mut fields: Value) -> Value {
@@ -36,25 +32,15 @@ fn service(name: &str, mut fields: Value) -> Value {
 }
 
 fn told(forecast: &TrafficForecast) -> Vec<String> {
-    let lines = forecast.lines.iter().map(|it| {
-        format!(
-            "{} {} to {}",
-            it.services.join("+"),
-            it.line,
-            it.to.join("+")
-        )
-    });
-    let decided = forecast
-        .evidence
-        .decided
+    let lines = forecast
+        .lines
         .iter()
-        .filter_map(Dependency::risk);
+        .map(|it| format!("{} {} to {}", it.services.join("+"), it.line, it.to.join("+")));
+    let decided = forecast.evidence.decided.iter().filter_map(Dependency::risk);
     let risks = decided
         .filter(|it| it.kind != portolan_site_model::RiskKind::Unknown)
         .chain(forecast.risks.clone());
-    lines
-        .chain(risks.map(|it| format!("{} {}", it.kind, it.subject)))
-        .collect()
+    lines.chain(risks.map(|it| format!("{} {}", it.kind, it.subject))).collect()
 }
 
 fn masters_at(site: &str) -> DataSites {
@@ -63,11 +49,8 @@ fn masters_at(site: &str) -> DataSites {
 
 #[tokio::test]
 async fn a_site_is_evacuated_goes_down_without_an_alarm_and_gets_its_lines_back() {
-    let rig = Rig::start(
-        sites(),
-        vec![service("www", json!({"ttl": 5, "fail_back": "manual"}))],
-    )
-    .await;
+    let rig =
+        Rig::start(sites(), vec![service("www", json!({"ttl": 5, "fail_back": "manual"}))]).await;
     let (traffic, catalogue) = (&rig.traffic, &rig.steering.catalogue);
     let measured = async || {
         Some(rig.forecast("a", Evacuation).await).filter(|it| it.lines[0].provider_ms.is_some())
@@ -77,27 +60,15 @@ async fn a_site_is_evacuated_goes_down_without_an_alarm_and_gets_its_lines_back(
     assert_eq!(forecast.lines[0].ttl_ms, 60_000, "the provider's least");
     assert_eq!(rig.verify(&scenario("c", Evacuation), Independent).await, 0);
 
-    let leave = Scenario {
-        to: Some("C".to_owned()),
-        ..scenario("A", Evacuation)
-    };
-    let unmoved = traffic
-        .verify(&leave, Independent, false)
-        .await
-        .unwrap_err();
+    let leave = Scenario { to: Some("C".to_owned()), ..scenario("A", Evacuation) };
+    let unmoved = traffic.verify(&leave, Independent, false).await.unwrap_err();
     assert!(unmoved.to_string().contains("is still at A"), "{unmoved}");
     *rig.outside.stale.lock() = Some(rig.twin.all());
     rig.move_lines(&leave).await;
     rig.set_dead(&[]).await;
-    let stale = traffic
-        .verify(&leave, Independent, false)
-        .await
-        .unwrap_err();
+    let stale = traffic.verify(&leave, Independent, false).await.unwrap_err();
     assert!(
-        stale.is_transient()
-            && stale
-                .to_string()
-                .contains("198.18.0.1 instead of 198.18.2.1"),
+        stale.is_transient() && stale.to_string().contains("198.18.0.1 instead of 198.18.2.1"),
         "{stale}"
     );
     *rig.outside.stale.lock() = None;
@@ -110,30 +81,14 @@ async fn a_site_is_evacuated_goes_down_without_an_alarm_and_gets_its_lines_back(
 
     let view = catalogue.sites.get("a").await.unwrap();
     assert_eq!((view.state, view.evacuated), (SiteState::Draining, true));
-    assert!(
-        catalogue
-            .sites
-            .put("a", json!(view), None)
-            .await
-            .unwrap()
-            .evacuated
-    );
+    assert!(catalogue.sites.put("a", json!(view), None).await.unwrap().evacuated);
     let refusal = catalogue.sites.delete("a", None, true).await.unwrap_err();
     assert!(refusal.to_string().contains("is evacuated"), "{refusal}");
-    assert!(
-        !traffic
-            .move_lines(&scenario("b", Drain))
-            .await
-            .unwrap_err()
-            .is_transient()
-    );
+    assert!(!traffic.move_lines(&scenario("b", Drain)).await.unwrap_err().is_transient());
 
     rig.set_dead(&["a"]).await;
     let troubles = rig.steering.troubles().await.unwrap();
-    assert!(
-        troubles.iter().all(|it| it.kind != TroubleKind::SiteDown),
-        "{troubles:?}"
-    );
+    assert!(troubles.iter().all(|it| it.kind != TroubleKind::SiteDown), "{troubles:?}");
     assert!(told(&rig.forecast("a", Return).await).contains(&"unfit www".to_owned()));
     rig.set_dead(&[]).await;
     assert_eq!(told(&rig.forecast("a", Return).await), ["www default to a"]);
@@ -150,25 +105,13 @@ async fn a_follower_moves_with_its_masters_and_leaves_them_only_when_their_site_
     let served = || [rig.site_in("www A"), rig.site_in("www A CT")];
     traffic.follow(&masters_at("A")).await.unwrap();
     rig.set_dead(&[]).await;
-    assert_eq!(
-        told(&rig.forecast("a", Drain).await),
-        ["away-from-data www"]
-    );
+    assert_eq!(told(&rig.forecast("a", Drain).await), ["away-from-data www"]);
     rig.move_lines(&leave).await;
-    assert_eq!(
-        (rig.verify(&leave, Independent).await, served()),
-        (0, ["a", "a"])
-    );
+    assert_eq!((rig.verify(&leave, Independent).await, served()), (0, ["a", "a"]));
     assert!(traffic.verify(&leave, Following, false).await.is_err());
     traffic.follow(&masters_at("c")).await.unwrap();
-    assert_eq!(
-        (rig.verify(&leave, Following).await, served()),
-        (60, ["c", "c"])
-    );
-    assert_eq!(
-        traffic.followers().await.unwrap()["shop/cart"].sites,
-        ["c", "b"]
-    );
+    assert_eq!((rig.verify(&leave, Following).await, served()), (60, ["c", "c"]));
+    assert_eq!(traffic.followers().await.unwrap()["shop/cart"].sites, ["c", "b"]);
 
     rig.set_dead(&["c"]).await;
     let followers = &traffic.followers().await.unwrap()["shop/cart"];
@@ -205,25 +148,13 @@ async fn a_forecast_knows_nodes_survivors_name_servers_and_credentials() {
         )
     };
     let mut data = DataForecast::default();
-    assert_eq!(
-        loss(&whole_group(), &data).await,
-        ["pay+www default to b", "no-spare db"]
-    );
+    assert_eq!(loss(&whole_group(), &data).await, ["pay+www default to b", "no-spare db"]);
 
-    let alone = QuorumForecast {
-        is_kept: false,
-        lost: [2].into(),
-        ..whole_group()
-    };
+    let alone = QuorumForecast { is_kept: false, lost: [2].into(), ..whole_group() };
     let with_servers = async || Some(loss(&alone, &data).await).filter(|it| it.len() > 3);
     assert_eq!(
         eventually("the servers are found", with_servers).await,
-        [
-            "pay default to c",
-            "provider example.com",
-            "quorum www",
-            "quorum db"
-        ]
+        ["pay default to c", "provider example.com", "quorum www", "quorum db"]
     );
 
     data.masters.push(MasterMove {
@@ -231,23 +162,14 @@ async fn a_forecast_knows_nodes_survivors_name_servers_and_credentials() {
         to: "198.18.1.9:6379".to_owned(),
         ..MasterMove::default()
     });
-    assert_eq!(
-        loss(&whole_group(), &data).await,
-        ["db default to b", "pay+www default to b"]
-    );
+    assert_eq!(loss(&whole_group(), &data).await, ["db default to b", "pay+www default to b"]);
 
     let [binding, zone, name] = ["main", "example.com", "www.example.com"].map(str::to_owned);
-    let trial = Trial::Provider {
-        binding,
-        revision: 0,
-        zone,
-        name,
-    };
+    let trial = Trial::Provider { binding, revision: 0, zone, name };
     let tried = async || rig.traffic.try_out(&[&trial], Effort::Full).await[0].state;
     let before = rig.twin.all();
     assert_eq!((tried().await, rig.twin.all()), (Proof::Proven, before));
-    rig.twin
-        .set_outage(ProviderError::Auth("expired".to_owned()));
+    rig.twin.set_outage(ProviderError::Auth("expired".to_owned()));
     assert_eq!(tried().await, Proof::Failed);
     assert_eq!(told(&rig.forecast("b", Loss).await)[0], "pay+www CT to a");
     rig.twin.set_caps(|caps| caps.features.lines = false);
@@ -257,21 +179,12 @@ async fn a_forecast_knows_nodes_survivors_name_servers_and_credentials() {
 #[tokio::test]
 async fn a_line_that_has_left_before_the_plan_must_have_left_at_the_provider_too() {
     let rig = Rig::start(sites(), vec![service("www", json!({}))]).await;
-    rig.twin
-        .refuse_set(&key("www A"), ProviderError::Transient("busy".to_owned()));
+    rig.twin.refuse_set(&key("www A"), ProviderError::Transient("busy".to_owned()));
     let catalogue = &rig.steering.catalogue;
-    catalogue
-        .services
-        .patch("www", json!({"primary": "b"}), None)
-        .await
-        .unwrap();
+    catalogue.services.patch("www", json!({"primary": "b"}), None).await.unwrap();
     let leave = scenario("a", Drain);
     rig.move_lines(&leave).await;
-    let error = rig
-        .traffic
-        .verify(&leave, Independent, true)
-        .await
-        .unwrap_err();
+    let error = rig.traffic.verify(&leave, Independent, true).await.unwrap_err();
     assert!(error.to_string().contains("www.example.com"), "{error}");
 }
 
@@ -279,29 +192,13 @@ async fn a_line_that_has_left_before_the_plan_must_have_left_at_the_provider_too
 async fn without_verification_the_provider_must_show_the_move() {
     let rig = Rig::start(sites(), vec![service("www", json!({}))]).await;
     let binding = json!({"plugin": "twin", "zones": ["example.com"], "verify": {"enabled": false}});
-    rig.steering
-        .catalogue
-        .bindings
-        .put("main", binding, None, false)
-        .await
-        .unwrap();
+    rig.steering.catalogue.bindings.put("main", binding, None, false).await.unwrap();
     *rig.outside.stale.lock() = Some(rig.twin.all());
-    rig.twin
-        .refuse_set(&key("www A"), ProviderError::Transient("busy".to_owned()));
+    rig.twin.refuse_set(&key("www A"), ProviderError::Transient("busy".to_owned()));
     let leave = scenario("a", Drain);
     rig.move_lines(&leave).await;
-    let error = rig
-        .traffic
-        .verify(&leave, Independent, true)
-        .await
-        .unwrap_err();
-    assert!(
-        error.to_string().contains("does not have www.example.com"),
-        "{error}"
-    );
+    let error = rig.traffic.verify(&leave, Independent, true).await.unwrap_err();
+    assert!(error.to_string().contains("does not have www.example.com"), "{error}");
     rig.twin.heal();
-    assert_eq!(
-        (rig.verify(&leave, Independent).await, rig.site_in("www A")),
-        (60, "b")
-    );
+    assert_eq!((rig.verify(&leave, Independent).await, rig.site_in("www A")), (60, "b"));
 }

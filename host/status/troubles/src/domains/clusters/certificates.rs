@@ -16,10 +16,9 @@ pub(super) fn ending(view: &ClusterView, now_s: u64) -> impl Iterator<Item = (St
     all.filter_map(move |certificate| {
         let (name, end) = (&certificate.name, near_end(certificate, now_s)?);
         let (part, text) = match certificate.usage {
-            CertificateUsage::Authority => (
-                "authority",
-                format!("the certificate of the authority `{name}` {end}"),
-            ),
+            CertificateUsage::Authority => {
+                ("authority", format!("the certificate of the authority `{name}` {end}"))
+            }
             CertificateUsage::Client => {
                 ("client", format!("the client certificate `{name}` {end}"))
             }
@@ -40,14 +39,10 @@ fn near_end(certificate: &CertificateView, now_s: u64) -> Option<String> {
     match certificate.not_after.saturating_sub(now_s) {
         0 => Some("has ended: replace it".to_owned()),
         left_s if left_s > (lifetime_s / LAST_OF).min(EARLIEST_S) => None,
-        left_s if left_s > 2 * DAY_S => Some(format!(
-            "ends within {} days: replace it",
-            left_s.div_ceil(DAY_S)
-        )),
-        left_s => Some(format!(
-            "ends within {} h: replace it",
-            left_s.div_ceil(HOUR_S)
-        )),
+        left_s if left_s > 2 * DAY_S => {
+            Some(format!("ends within {} days: replace it", left_s.div_ceil(DAY_S)))
+        }
+        left_s => Some(format!("ends within {} h: replace it", left_s.div_ceil(HOUR_S))),
     }
 }
 
@@ -70,9 +65,6 @@ mod tests {
         assert_eq!(end(1, 22 * HOUR_S).unwrap(), "ends within 2 h: replace it");
         assert_eq!(end(1, 25 * HOUR_S).unwrap(), "has ended: replace it");
         assert_eq!(end(3_650, 3_619 * DAY_S), None);
-        assert_eq!(
-            end(3_650, 3_620 * DAY_S).unwrap(),
-            "ends within 30 days: replace it"
-        );
+        assert_eq!(end(3_650, 3_620 * DAY_S).unwrap(), "ends within 30 days: replace it");
     }
 }

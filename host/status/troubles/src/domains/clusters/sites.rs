@@ -17,9 +17,7 @@ pub(crate) fn undefined(
     }
     let mut first_users = BTreeMap::new();
     for (name, view) in clusters {
-        let sites = nodes(view)
-            .flat_map(|node| &node.site)
-            .chain(&view.home_site);
+        let sites = nodes(view).flat_map(|node| &node.site).chain(&view.home_site);
         for site in sites.filter(|site| !defined.contains(site.as_str())) {
             first_users.entry(site).or_insert(name);
         }
@@ -41,9 +39,7 @@ mod tests {
         let mut view = view(node(None));
         view.shards[0].nodes[0].site = Some("east".into());
         view.home_site = Some("west".into());
-        let clusters = ["ns/a", "ns/b"]
-            .map(|name| (name.to_owned(), view.clone()))
-            .into();
+        let clusters = ["ns/a", "ns/b"].map(|name| (name.to_owned(), view.clone())).into();
         let found = |defined: &[&str]| {
             let notices = undefined(&clusters, &defined.iter().copied().collect());
             Vec::from_iter(notices.into_iter().map(|it| it.subject))

@@ -9,10 +9,7 @@ const SHOWN: usize = 3;
 pub(super) fn summarise<'a>(warnings: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<String> {
     let mut kinds = BTreeMap::<_, Vec<_>>::new();
     for (cluster, warning) in warnings {
-        kinds
-            .entry(kind(warning))
-            .or_default()
-            .push((cluster, warning));
+        kinds.entry(kind(warning)).or_default().push((cluster, warning));
     }
     let mut lines = Vec::new();
     for alike in kinds.into_values() {
@@ -28,9 +25,7 @@ pub(super) fn summarise<'a>(warnings: impl Iterator<Item = (&'a str, &'a str)>) 
 /// The words of a warning without its addresses and numbers.
 fn kind(warning: &str) -> Vec<&str> {
     let words = warning.split(' ');
-    words
-        .filter(|word| !word.bytes().any(|it| it.is_ascii_digit()))
-        .collect()
+    words.filter(|word| !word.bytes().any(|it| it.is_ascii_digit())).collect()
 }
 
 #[cfg(test)]
@@ -45,9 +40,6 @@ mod tests {
         let lines = summarise(common.chain([("ns/b", "at db:1, `use-rsid-psync` is off")]));
         assert_eq!(lines[0], "cluster ns/a: at db:0, `appendonly` is off");
         assert!(lines[SHOWN].starts_with("there are 1000 warnings"));
-        assert_eq!(
-            lines[SHOWN + 1..],
-            ["cluster ns/b: at db:1, `use-rsid-psync` is off"]
-        );
+        assert_eq!(lines[SHOWN + 1..], ["cluster ns/b: at db:1, `use-rsid-psync` is off"]);
     }
 }

@@ -26,9 +26,8 @@ pub(super) async fn open(
     login: Option<&Login>,
 ) -> Result<Stream, Refusal> {
     let target = format!("{host}:{port}");
-    let mut request = Request::connect(&target)
-        .header(HOST, &target)
-        .header(USER_AGENT, client::USER_AGENT);
+    let mut request =
+        Request::connect(&target).header(HOST, &target).header(USER_AGENT, client::USER_AGENT);
     if let Some(login) = login {
         request = request.header(PROXY_AUTHORIZATION, basic(login)?);
     }

@@ -79,8 +79,7 @@ impl Restarted<'_> {
 
     /// How many bytes of writes it has taken since its start, at least.
     pub(super) fn taken(self) -> u64 {
-        self.since_start
-            .map_or(0, |it| it.writes.saturating_mul(SHORTEST_WRITE))
+        self.since_start.map_or(0, |it| it.writes.saturating_mul(SHORTEST_WRITE))
     }
 
     /// Whether its append-only file has grown by all that a replica has got since the last reading.
@@ -115,8 +114,6 @@ impl Restarted<'_> {
 
     /// By how many bytes its append-only file has become shorter.
     fn cut_off(self, was: &Lineage) -> Option<u64> {
-        was.log_bytes?
-            .checked_sub(self.now.log_bytes?)
-            .filter(|bytes| *bytes > 0)
+        was.log_bytes?.checked_sub(self.now.log_bytes?).filter(|bytes| *bytes > 0)
     }
 }

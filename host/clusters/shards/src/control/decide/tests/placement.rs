@@ -8,26 +8,15 @@ use crate::model::Outage;
 /// A master at the site `a`, with replicas at `b` and `c`.
 fn three() -> Leader {
     let mut leader = Leader::new(cluster(1, 3));
-    for (node, site) in leader.cluster.shards[0]
-        .nodes
-        .iter_mut()
-        .zip(["a", "b", "c"])
-    {
+    for (node, site) in leader.cluster.shards[0].nodes.iter_mut().zip(["a", "b", "c"]) {
         node.placement.site = Some(site.into());
     }
-    leader.rounds(
-        2,
-        &[master("first", 100), replica(true, 100), replica(true, 100)],
-    );
+    leader.rounds(2, &[master("first", 100), replica(true, 100), replica(true, 100)]);
     leader
 }
 
 fn readers(leader: &Leader) -> Vec<u16> {
-    leader.cluster.shards[0]
-        .readers()
-        .iter()
-        .map(|it| it.addr.port())
-        .collect()
+    leader.cluster.shards[0].readers().iter().map(|it| it.addr.port()).collect()
 }
 
 #[test]
@@ -59,22 +48,11 @@ fn a_drained_replica_is_not_promoted() {
 fn a_whole_site_that_is_lost_is_no_network_problem() {
     let failovers = |sites: [&str; 3]| {
         let mut leader = Leader::new(cluster(4, 3));
-        let nodes = leader
-            .cluster
-            .shards
-            .iter_mut()
-            .flat_map(|it| &mut it.nodes);
-        nodes
-            .zip(sites.repeat(4))
-            .for_each(|(node, site)| node.placement.site = Some(site.into()));
-        leader.rounds(
-            2,
-            &vec![[master("first", 9), replica(true, 9), replica(true, 9)]; 4].concat(),
-        );
+        let nodes = leader.cluster.shards.iter_mut().flat_map(|it| &mut it.nodes);
+        nodes.zip(sites.repeat(4)).for_each(|(node, site)| node.placement.site = Some(site.into()));
         leader
-            .rounds(3, &vec![[gone(), gone(), held(9)]; 4].concat())
-            .events
-            .len()
+            .rounds(2, &vec![[master("first", 9), replica(true, 9), replica(true, 9)]; 4].concat());
+        leader.rounds(3, &vec![[gone(), gone(), held(9)]; 4].concat()).events.len()
     };
     assert_eq!(failovers(["a", "a", "b"]), 4);
     assert_eq!(failovers(["a", "b", "a"]), 0);
@@ -83,14 +61,7 @@ fn a_whole_site_that_is_lost_is_no_network_problem() {
 #[test]
 fn readers_leave_replicas_that_lag_or_are_down_and_fall_back_to_the_master() {
     let mut leader = three();
-    leader.rounds(
-        2,
-        &[
-            master("first", 20_000),
-            replica(true, 100),
-            replica(true, 20_000),
-        ],
-    );
+    leader.rounds(2, &[master("first", 20_000), replica(true, 100), replica(true, 20_000)]);
     assert_eq!(readers(&leader), [3]);
     leader.rounds(3, &[master("first", 20_000), replica(true, 11_000), gone()]);
     assert_eq!(readers(&leader), [1]);

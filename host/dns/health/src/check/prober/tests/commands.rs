@@ -27,14 +27,9 @@ async fn why_down_by(script: &str) -> Option<String> {
 #[tokio::test]
 async fn status_0_is_up_and_any_other_is_down_with_what_was_said() {
     assert_eq!(why_down_by("exit 0").await, None);
+    assert_eq!(why_down_by("exit 3").await.as_deref(), Some("the command it ended with status 3"));
     assert_eq!(
-        why_down_by("exit 3").await.as_deref(),
-        Some("the command it ended with status 3")
-    );
-    assert_eq!(
-        why_down_by("echo; echo ' lags behind ' >&2; echo more >&2; exit 2")
-            .await
-            .as_deref(),
+        why_down_by("echo; echo ' lags behind ' >&2; echo more >&2; exit 2").await.as_deref(),
         Some("the command it ended with status 2: lags behind")
     );
 }
@@ -112,10 +107,7 @@ async fn a_member_that_cannot_run_it_says_nothing_about_the_target() {
         ..ProbeOptions::default()
     };
     let why = why_unable(&Prober::new(options).unwrap(), HERE, check.clone()).await;
-    assert!(
-        why.starts_with("the command it cannot be run: No such file"),
-        "{why}"
-    );
+    assert!(why.starts_with("the command it cannot be run: No such file"), "{why}");
 
     let why = why_unable(&enabling("kill -9 $$", "check"), HERE, check).await;
     assert!(why.contains("signal: 9"), "{why}");

@@ -16,10 +16,7 @@ fn trusting() -> (Prober, Authority, TempDir) {
     let (authority, dir) = (Authority::new("ours"), tempfile::tempdir().unwrap());
     let ca_file = dir.path().join("ca.pem");
     authority.publish(&ca_file);
-    let options = ProbeOptions {
-        extra_ca_file: Some(ca_file),
-        ..ProbeOptions::default()
-    };
+    let options = ProbeOptions { extra_ca_file: Some(ca_file), ..ProbeOptions::default() };
     (Prober::new(options).unwrap(), authority, dir)
 }
 
@@ -44,10 +41,7 @@ async fn a_server_must_prove_the_name_that_it_is_asked_for() {
         assert_eq!(why_down(&prober, asked("https", &server, more)).await, None);
     }
     let heads = server.heads();
-    assert!(
-        heads[2].to_lowercase().contains("host: other.test\r\n"),
-        "{heads:?}"
-    );
+    assert!(heads[2].to_lowercase().contains("host: other.test\r\n"), "{heads:?}");
 
     let bad = [
         json!({}),
@@ -55,9 +49,7 @@ async fn a_server_must_prove_the_name_that_it_is_asked_for() {
         json!({"host": NAME, "server_name": "other.test"}),
     ];
     for more in bad {
-        let why = why_down(&prober, asked("https", &server, more))
-            .await
-            .unwrap();
+        let why = why_down(&prober, asked("https", &server, more)).await.unwrap();
         assert!(why.contains("not valid for name"), "{why}");
         assert!(why.contains("`server_name` says"), "{why}");
     }
@@ -83,11 +75,7 @@ async fn whom_nobody_vouches_for_is_down_unless_anybody_will_do() {
         let strict = asked(kind, &server, json!({"server_name": "whoever.test"}));
         let why = why_down(&prober, strict).await.unwrap();
         assert!(why.contains("UnknownIssuer"), "{why}");
-        let lax = asked(
-            kind,
-            &server,
-            json!({"danger_accept_any_certificate": true}),
-        );
+        let lax = asked(kind, &server, json!({"danger_accept_any_certificate": true}));
         assert_eq!(why_down(&prober, lax).await, None, "{kind}");
     }
 }

@@ -39,15 +39,8 @@ async fn the_address_is_dialled_and_asked_for_the_host() {
     let asked = json!({"path": "/healthz?deep=1", "host": "shop.invalid", "body": "is ok"});
     assert_eq!(why_down(&prober(), http(server.port, asked)).await, None);
     let head = server.heads().pop().unwrap().to_lowercase();
-    assert!(
-        head.starts_with("get /healthz?deep=1 http/1.1\r\n"),
-        "{head}"
-    );
-    for line in [
-        "host: shop.invalid\r\n",
-        "connection: close\r\n",
-        "user-agent: portolan/",
-    ] {
+    assert!(head.starts_with("get /healthz?deep=1 http/1.1\r\n"), "{head}");
+    for line in ["host: shop.invalid\r\n", "connection: close\r\n", "user-agent: portolan/"] {
         assert!(head.contains(line), "{head}");
     }
 }
@@ -90,11 +83,7 @@ async fn the_status_decides_and_no_redirect_is_followed() {
         (busy, json!({"status": ["500-599"]}), None),
         (moved, json!({}), Some("status 301, wanted 200-299")),
         (moved, json!({"status": ["200-204", 301]}), None),
-        (
-            OK,
-            json!({"status": [204, "301-308"]}),
-            Some("status 200, wanted 204, 301-308"),
-        ),
+        (OK, json!({"status": [204, "301-308"]}), Some("status 200, wanted 204, 301-308")),
     ];
     for (answer, more, expected) in cases {
         let server = Server::start(Manner::say(answer)).await;
@@ -109,18 +98,13 @@ async fn the_body_must_hold_the_text_within_its_first_64_kib() {
     let body = |before: usize| {
         let text = format!("{}all is ok", "x".repeat(before));
         let length = text.len();
-        Manner::say(&format!(
-            "HTTP/1.1 200 OK\r\ncontent-length: {length}\r\n\r\n{text}"
-        ))
+        Manner::say(&format!("HTTP/1.1 200 OK\r\ncontent-length: {length}\r\n\r\n{text}"))
     };
     let wanted = json!({"body": "all is ok"});
     let missing = Some("the body does not hold `all is ok`".to_owned());
     assert_eq!(verdict_on(body(0), wanted.clone()).await, None);
     assert_eq!(verdict_on(body(64 * 1024 - 9), wanted.clone()).await, None);
-    assert_eq!(
-        verdict_on(body(64 * 1024 - 8), wanted.clone()).await,
-        missing
-    );
+    assert_eq!(verdict_on(body(64 * 1024 - 8), wanted.clone()).await, missing);
     assert_eq!(verdict_on(body(1 << 20), wanted).await, missing);
     let why = verdict_on(body(0), json!({"body": "OK"})).await;
     assert_eq!(why.as_deref(), Some("the body does not hold `OK`"));
@@ -131,15 +115,8 @@ async fn a_body_that_never_ends_is_read_until_the_text_is_found() {
     let head = b"HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n".to_vec();
     let parts = vec![head, b"5\r\nall i\r\n".to_vec(), b"4\r\ns ok\r\n".to_vec()];
     let manner = Manner::SayAndHang(parts);
-    assert_eq!(
-        verdict_on(manner.clone(), json!({"body": "is ok"})).await,
-        None
-    );
-    assert_eq!(
-        verdict_on(manner.clone(), json!({})).await,
-        None,
-        "status alone"
-    );
+    assert_eq!(verdict_on(manner.clone(), json!({"body": "is ok"})).await, None);
+    assert_eq!(verdict_on(manner.clone(), json!({})).await, None, "status alone");
 
     let server = Server::start(manner).await;
     let asked = http(server.port, json!({"body": "is not"}));
@@ -158,11 +135,7 @@ async fn a_server_that_breaks_off_or_talks_otherwise_is_down() {
         (Manner::say(""), json!({}), closed),
         (Manner::say("HTTP/1.1 200"), json!({}), closed),
         (Manner::say(cut_off), text, closed),
-        (
-            Manner::say("SSH-2.0-server\r\n"),
-            json!({}),
-            "not an HTTP answer",
-        ),
+        (Manner::say("SSH-2.0-server\r\n"), json!({}), "not an HTTP answer"),
         (Manner::say(&endless), json!({}), "not an HTTP answer"),
     ];
     for (manner, more, words) in cases {
@@ -188,10 +161,7 @@ async fn a_server_that_hangs_is_down_at_the_timeout() {
 async fn a_port_is_up_while_somebody_listens() {
     let server = Server::start(Manner::hang()).await;
     let port = server.port;
-    assert_eq!(
-        why_down(&prober(), json!({"type": "tcp", "port": port})).await,
-        None
-    );
+    assert_eq!(why_down(&prober(), json!({"type": "tcp", "port": port})).await, None);
     let port = free_port().await;
     for kind in ["tcp", "http", "https", "tls"] {
         let why = why_down(&prober(), json!({"type": kind, "port": port})).await;
@@ -216,14 +186,9 @@ async fn no_connection_outlives_its_probe_to_hide_a_dead_server() {
 
 #[tokio::test]
 async fn no_more_probes_run_at_once_than_allowed() {
-    let (hanging, good) = (
-        Server::start(Manner::hang()).await,
-        Server::start(Manner::say(OK)).await,
-    );
-    let options = ProbeOptions {
-        probes_at_once: 1,
-        ..ProbeOptions::default()
-    };
+    let (hanging, good) =
+        (Server::start(Manner::hang()).await, Server::start(Manner::say(OK)).await);
+    let options = ProbeOptions { probes_at_once: 1, ..ProbeOptions::default() };
     let prober = Prober::new(options).unwrap();
     let probe = |port: u16| {
         let (prober, check) = (prober.clone(), check(http(port, json!({}))));
@@ -252,24 +217,13 @@ async fn an_address_that_this_host_cannot_send_to_is_not_down() {
 #[test]
 fn only_what_comes_from_the_target_or_the_way_to_it_counts_against_it() {
     use io::ErrorKind::*;
-    for kind in [
-        ConnectionRefused,
-        ConnectionReset,
-        TimedOut,
-        HostUnreachable,
-    ] {
+    for kind in [ConnectionRefused, ConnectionReset, TimedOut, HostUnreachable] {
         let failure = dial::unreachable(HERE, &kind.into());
-        assert!(
-            matches!(failure, ProbeFailure::Down(_)),
-            "{kind}: {failure}"
-        );
+        assert!(matches!(failure, ProbeFailure::Down(_)), "{kind}: {failure}");
     }
     for kind in [PermissionDenied, AddrNotAvailable, OutOfMemory, Other] {
         let failure = dial::unreachable(HERE, &kind.into());
-        assert!(
-            matches!(failure, ProbeFailure::Unable(_)),
-            "{kind}: {failure}"
-        );
+        assert!(matches!(failure, ProbeFailure::Unable(_)), "{kind}: {failure}");
     }
 }
 
@@ -278,10 +232,8 @@ async fn a_private_address_is_checked_only_if_the_member_allows_its_network() {
     let server = Server::start(Manner::say(OK)).await;
     let probe = async |networks: &[&str]| {
         let networks = networks.iter().map(|network| network.parse().unwrap());
-        let options = ProbeOptions {
-            private_networks: Some(networks.collect()),
-            ..ProbeOptions::default()
-        };
+        let options =
+            ProbeOptions { private_networks: Some(networks.collect()), ..ProbeOptions::default() };
         let prober = Prober::new(options).unwrap();
         let check = check(http(server.port, json!({})));
         prober.probe(HERE, &check, PATIENCE).await
@@ -303,9 +255,7 @@ async fn this_host_answers_an_echo_request_where_the_process_may_send_one() {
         let permitted = [Type::DGRAM, Type::RAW]
             .into_iter()
             .any(|kind| Socket::new(domain, kind, Some(protocol)).is_ok());
-        let result = prober()
-            .probe(here, &check(json!({"type": "icmp"})), PATIENCE)
-            .await;
+        let result = prober().probe(here, &check(json!({"type": "icmp"})), PATIENCE).await;
         match (permitted, result) {
             (true, Ok(_)) => {}
             // This host's loopback has no such address.
@@ -313,10 +263,7 @@ async fn this_host_answers_an_echo_request_where_the_process_may_send_one() {
                 assert!(why.starts_with("this member"), "{why}");
             }
             (false, Err(ProbeFailure::Unable(why))) => {
-                assert!(
-                    why.starts_with("ICMP is not permitted to this process"),
-                    "{why}"
-                );
+                assert!(why.starts_with("ICMP is not permitted to this process"), "{why}");
             }
             (permitted, other) => panic!("{here}, permitted: {permitted}: {other:?}"),
         }

@@ -67,12 +67,7 @@ impl Server {
         let heads = Arc::new(Mutex::new(Vec::new()));
         let heard = Arc::new(Notify::new());
         let task = tokio::spawn(serve(listener, manner, tls, heads.clone(), heard.clone()));
-        Ok(Self {
-            port,
-            heads,
-            heard,
-            task,
-        })
+        Ok(Self { port, heads, heard, task })
     }
 
     pub(super) fn heads(&self) -> Vec<String> {
