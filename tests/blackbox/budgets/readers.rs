@@ -124,7 +124,7 @@ const READERS: &[(&str, Trial)] = &[
 #[rustfmt::skip]
 const CALLS: &[&str] = &[
     "Decoder::new(", "ZipArchive::new(", ".read_to_end(", "read_to_string(", "fs::read(", ".chunk()", ".read_until(",
-    ".read_line(", ".read_exact(", " read_bytes(", "read_at_most(", "read_component(", "portolan_types::text::read(", " to_bytes(body", " to_bytes(response",
+    ".read_line(", ".read_exact(", " read_bytes(", "read_at_most(", "read_component(", "text::read(", " to_bytes(body", " to_bytes(response",
     ".read_buf(", ".text().await", ".bytes().await", ".json().await", ".frame().await",
 ];
 

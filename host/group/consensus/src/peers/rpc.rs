@@ -6,15 +6,16 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
 use parking_lot::RwLock;
 use portolan_store::MemberId;
+use tokio::runtime::Handle;
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::error::Error;
 use crate::member::Member;
 use crate::peers::message::RpcRequest;
 
-type RpcHandler = Arc<dyn Fn(Vec<u8>) -> BoxFuture<'static, Vec<u8>> + Send + Sync>;
+type RpcHandler = Arc<dyn Fn(Vec<u8>) -> AbortOnDropHandle<Vec<u8>> + Send + Sync>;
 
 /// The handlers for requests from other members, by topic.
 #[derive(Default)]
@@ -46,7 +47,8 @@ impl From<Duration> for AskTimeout {
 }
 
 impl Member {
-    /// Lets `handler` answer the questions of other members on `topic`.
+    /// Lets `handler` answer the questions of other members on `topic`. It runs on the caller's runtime, so the work
+    /// of a domain never holds the thread of Raft, where questions arrive.
     pub fn on_ask<F>(
         &self,
         topic: &'static str,
@@ -54,7 +56,11 @@ impl Member {
     ) where
         F: Future<Output = Vec<u8>> + Send + 'static,
     {
-        let handler: RpcHandler = Arc::new(move |question| Box::pin(handler(question)));
+        let (runtime, handler) = (Handle::current(), Arc::new(handler));
+        let handler: RpcHandler = Arc::new(move |question| {
+            let handler = Arc::clone(&handler);
+            AbortOnDropHandle::new(runtime.spawn(async move { handler(question).await }))
+        });
         self.0.rpc_handlers.0.write().insert(topic, handler);
     }
 
@@ -94,8 +100,35 @@ impl Member {
         let RpcRequest { topic, body } = question;
         let handler = self.0.rpc_handlers.0.read().get(topic.as_str()).cloned();
         match handler {
-            Some(handler) => Ok(handler(body).await),
+            Some(handler) => handler(body).await.map_err(|_| Error::ShuttingDown),
             None => Err(Error::UnknownTopic { topic }),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::thread;
+
+    use tokio::runtime::Builder;
+
+    use super::*;
+    use crate::testing::start_ready;
+
+    #[tokio::test]
+    async fn a_question_is_answered_on_the_runtime_of_its_domain() {
+        let data = tempfile::tempdir().unwrap();
+        let member = start_ready(data.path()).await;
+        let domain = Builder::new_multi_thread().worker_threads(1).thread_name("domain").build();
+        let domain = domain.unwrap();
+        {
+            let _entered = domain.enter();
+            member.on_ask("where", |_| {
+                std::future::ready(thread::current().name().unwrap().as_bytes().to_vec())
+            });
+        }
+        let answer = member.answer(RpcRequest::new("where", Vec::new())).await;
+        domain.shutdown_background();
+        assert_eq!(answer.unwrap(), b"domain");
     }
 }

@@ -28,7 +28,7 @@ pub(crate) use self::providers::Providers;
 use crate::traffic::sites::PlaceValues;
 use crate::traffic::{nodes, spares};
 
-/// How long the routine forecast of a site is used again while nothing but the time changes.
+/// How long the moves of lines are used again while nothing but the time changes.
 const REUSED_MS: u64 = 60_000;
 
 pub(crate) struct TrafficForecaster {
@@ -72,7 +72,7 @@ impl TrafficForecaster {
             without_lines: providers.zones_without_lines(),
             now_ms: now_ms(),
         };
-        let mut outcome = self.of_lines(assumed, effort < Effort::Full).await?;
+        let mut outcome = self.of_lines(assumed).await?;
         let mut published = BTreeSet::new();
         for service in Vec::from_iter(snapshot.services.values().map(|it| &it.document)) {
             if let Target::Cluster(target) = &service.target
@@ -128,13 +128,9 @@ impl TrafficForecaster {
         Ok(TrafficForecast { published, lines, risks, evidence })
     }
 
-    async fn of_lines(
-        &self,
-        assumed: Assumptions,
-        is_routine: bool,
-    ) -> Result<Outcome, SteeringError> {
+    async fn of_lines(&self, assumed: Assumptions) -> Result<Outcome, SteeringError> {
         let site = assumed.scenario.site.clone();
-        if is_routine {
+        {
             let mut last = self.last.lock();
             last.retain(|_, (known, _)| known.now_ms.abs_diff(assumed.now_ms) < REUSED_MS);
             if let Some((_, outcome)) = last.get(&site).filter(|it| it.0.is_same(&assumed)) {
@@ -144,9 +140,7 @@ impl TrafficForecaster {
         let decided = tokio::task::spawn_blocking(move || (assumed.outcome(), assumed)).await;
         let (outcome, assumed) =
             decided.map_err(|it| SteeringError::Unavailable(it.to_string()))?;
-        if is_routine {
-            self.last.lock().insert(site, (assumed, outcome.clone()));
-        }
+        self.last.lock().insert(site, (assumed, outcome.clone()));
         Ok(outcome)
     }
 }
