@@ -35,6 +35,12 @@ def limit_bytes() -> int:
     return int(limit) << 30
 
 
+def note_next_read(file: Path, status: os.stat_result) -> None:
+    """Every build reads the fingerprints of all that it uses. Under `relatime`, Linux records only one read a day,
+    unless the file's status has changed since the last one. So this changes the status, and none of the times."""
+    os.utime(file, ns=(status.st_atime_ns, status.st_mtime_ns))
+
+
 def units(profile: Path) -> list[Unit]:
     """Cargo ends the names of a compilation's files with one hash. Incremental state has a hash of its own."""
     found: dict[str, Unit] = defaultdict(Unit)
@@ -48,6 +54,8 @@ def units(profile: Path) -> list[Unit]:
                     status = file.lstat()
                     unit.size += status.st_size
                     unit.used = max(unit.used, status.st_atime, status.st_mtime)
+                    if part == ".fingerprint":
+                        note_next_read(file, status)
     return list(found.values())
 
 

@@ -3,6 +3,7 @@
 import fcntl
 import os
 import shutil
+import time
 
 from cache import trim
 from mirror import content, git, sources, sync
@@ -74,3 +75,19 @@ def test_beyond_its_limit_the_cache_loses_whole_compilations_and_the_oldest_firs
         assert len(left()) == 16
     trim(tmp_path, 300)
     assert left() == list("00001111")
+
+
+def test_a_fingerprint_that_was_read_today_shows_the_next_read_too(tmp_path):
+    fingerprint = tmp_path / "debug/.fingerprint/crate-0000000000000001/lib"
+    fingerprint.parent.mkdir(parents=True)
+    fingerprint.write_text("fresh")
+    # Longer than a tick of the file system's clock.
+    time.sleep(0.02)
+    fingerprint.read_text()
+    before = fingerprint.stat()
+    time.sleep(0.02)
+    trim(tmp_path, 1 << 30)
+    after = fingerprint.stat()
+    assert (after.st_atime_ns, after.st_mtime_ns) == (before.st_atime_ns, before.st_mtime_ns)
+    # The condition under which `relatime` records a read.
+    assert after.st_ctime_ns > after.st_atime_ns
