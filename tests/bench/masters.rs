@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use portolan_tests::{Client, Flavour, Kvrocks, KvrocksNode, PATIENCE, RedisOptions, RedisServer};
+use portolan_tests::{Client, Flavour, PATIENCE, RedisOptions, RedisServer};
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -17,11 +17,8 @@ pub(crate) async fn measure(client: &Client) -> [Move; 3] {
     client.post("/api/v1/namespaces", &json!({"namespace": "pairs"})).await;
     let valkey = RedisOptions::new(Flavour::Valkey9);
     let mut servers = RedisServer::start_many(2 * ROUNDS, &valkey).await;
-    let (network, mut nodes) = (Kvrocks::network(), vec![]);
-    for _ in 0..4 * ROUNDS {
-        nodes.push(network.start().await);
-    }
-    let addrs = servers.iter().map(RedisServer::addr).chain(nodes.iter().map(KvrocksNode::addr));
+    let mut nodes = RedisServer::start_many(4 * ROUNDS, &RedisOptions::new(Flavour::Kvrocks)).await;
+    let addrs = servers.iter().chain(&nodes).map(RedisServer::addr);
     for (number, pair) in Vec::from_iter(addrs).chunks(2).enumerate() {
         let cluster = json!({"name": format!("c{number}"), "nodes": pair, "replicas": 2});
         let reply = client.post("/api/v1/namespaces/pairs/clusters", &cluster).await;
@@ -30,27 +27,25 @@ pub(crate) async fn measure(client: &Client) -> [Move; 3] {
     sleep(SETTLE).await;
 
     let (mut killed, mut hung, mut of_valkey) = (vec![], vec![], vec![]);
-    for [one, its_replica, other, others_replica] in nodes.as_chunks().0 {
-        killed.push(replaced(|| one.kill(), async || its_replica.follows().is_none()).await);
-        hung.push(
-            replaced(|| other.set_hung(true), async || others_replica.follows().is_none()).await,
-        );
+    for [one, its_replica, other, others_replica] in nodes.as_chunks_mut().0 {
+        killed.push(replaced(|| one.kill(), its_replica).await);
+        hung.push(replaced(|| other.pause(), others_replica).await);
     }
     for [master, replica] in servers.as_chunks_mut().0 {
-        let serves =
-            async || replica.call(&["INFO", "replication"]).await.text().contains("role:master");
-        of_valkey.push(replaced(|| master.kill(), serves).await);
+        of_valkey.push(replaced(|| master.kill(), replica).await);
     }
     let [if_killed, if_hung] = MASTER_REPLACED_MS;
     [
         Move::new("master killed → replaced, Valkey", if_killed, of_valkey),
-        Move::new("master killed → replaced, Kvrocks stand-in", if_killed, killed),
-        Move::new("master hangs → replaced, Kvrocks stand-in", if_hung, hung),
+        Move::new("master killed → replaced, Kvrocks", if_killed, killed),
+        Move::new("master hangs → replaced, Kvrocks", if_hung, hung),
     ]
 }
 
 /// In milliseconds.
-async fn replaced(fail: impl FnOnce(), serves: impl AsyncFn() -> bool) -> f64 {
+async fn replaced(fail: impl FnOnce(), replica: &RedisServer) -> f64 {
+    let serves =
+        async || replica.call(&["INFO", "replication"]).await.text().contains("role:master");
     any_moment().await;
     assert!(!serves().await, "the replica is a master already");
     let began = Instant::now();

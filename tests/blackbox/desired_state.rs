@@ -5,7 +5,7 @@ use std::path::Path;
 
 use axum::Router;
 use portolan_tests::{
-    AliStub, Cluster, KvrocksOptions, Setup, binary, built_plugins, dig_from, eventually,
+    AliStub, Cluster, Flavour, RedisOptions, Setup, binary, built_plugins, dig_from, eventually,
 };
 use portolan_vendors::Vendor as _;
 use serde_json::{Value, json};
@@ -14,7 +14,7 @@ use tokio::net::TcpListener;
 use tokio::process::Command;
 
 use crate::dns::{CONFIG, in_sync};
-use crate::stage::StandInStage;
+use crate::stage::RealStage;
 
 const ZONE: &str = "example.com";
 const SITES: [&str; 2] = ["127.0.0.1", "127.0.0.2"];
@@ -310,7 +310,7 @@ async fn rights_are_checked_first(git: &mut Repository, group: &Cluster) {
 
 #[tokio::test]
 async fn a_cluster_follows_its_settings_and_is_never_pruned() {
-    let stage = StandInStage::stand_ins(&KvrocksOptions::default(), 1, 1).await;
+    let stage = RealStage::small(&RedisOptions::new(Flavour::Valkey9), 1, 1).await;
     let git = Repository { home: TempDir::new().unwrap(), variables: Vec::new() };
     let settings = "{failover_after: 0, failover_max_lag: off, automatic_failover: no, excluded_slots: [0-99, 200]}";
     git.write("c.yaml", &format!("clusters:\n  ns/c:\n    settings: {settings}\n"));

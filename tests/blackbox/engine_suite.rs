@@ -1,15 +1,11 @@
-//! The engines pass their suite on Kvrocks, Redis 7 and Valkey 9, and on the stand-in for a Kvrocks that can
-//! pause writes.
+//! The engines pass their suite on Kvrocks, Redis 7 and 8, and Valkey 9.
 
 use std::collections::HashMap;
 
 use async_trait::async_trait;
 use portolan_engine::suite::Stage;
 use portolan_engine::{Engine, EngineKind, NodeAccess};
-use portolan_tests::{
-    Flavour, Kvrocks, KvrocksNode, KvrocksOptions, KvrocksVersion, RedisOptions, RedisServer, Resp,
-    RespClient,
-};
+use portolan_tests::{Flavour, RedisOptions, RedisServer, Resp, RespClient};
 use tokio::sync::Mutex;
 
 const PASSWORD: &str = "a password";
@@ -42,61 +38,6 @@ fn access(addr: &str) -> NodeAccess {
         username: None,
         password: Some(PASSWORD.to_owned().into()),
         tls: None,
-    }
-}
-
-struct StandIns {
-    engine: portolan_engine::Kvrocks,
-    net: Kvrocks,
-    nodes: Mutex<HashMap<String, KvrocksNode>>,
-}
-
-impl StandIns {
-    fn new() -> Self {
-        let net = Kvrocks::network();
-        // So that a migration lasts for longer than one look at it.
-        net.pace_migrations(100, std::time::Duration::from_millis(5));
-        Self { engine: portolan_engine::Kvrocks::new("suite"), net, nodes: Mutex::default() }
-    }
-}
-
-#[async_trait(?Send)]
-impl Stage for StandIns {
-    fn engine(&self) -> &dyn Engine {
-        &self.engine
-    }
-
-    fn kind(&self) -> EngineKind {
-        EngineKind::Kvrocks
-    }
-
-    async fn node(&self) -> NodeAccess {
-        let options = KvrocksOptions {
-            password: PASSWORD.to_owned(),
-            rsid_psync: true,
-            version: KvrocksVersion::CAN_PAUSE,
-            ..KvrocksOptions::default()
-        };
-        let node = self.net.start_with(options).await;
-        let access = access(&node.addr());
-        self.nodes.lock().await.insert(node.addr(), node);
-        access
-    }
-
-    async fn write(&self, node: &NodeAccess, key: &str, value: &str) -> Result<(), String> {
-        write(node, key, value).await
-    }
-
-    async fn read(&self, node: &NodeAccess, key: &str) -> Result<Option<String>, String> {
-        read(node, key).await
-    }
-
-    async fn kill(&self, node: &NodeAccess) {
-        self.nodes.lock().await[node.addr.as_str()].kill();
-    }
-
-    async fn restart(&self, node: &NodeAccess) {
-        self.nodes.lock().await[node.addr.as_str()].restart().await;
     }
 }
 
@@ -156,10 +97,6 @@ impl Stage for Servers {
         let mut nodes = self.nodes.lock().await;
         nodes.get_mut(node.addr.as_str()).unwrap().restart().await;
     }
-}
-
-mod stand_in {
-    portolan_engine::engine_suite!(super::StandIns::new());
 }
 
 mod kvrocks {

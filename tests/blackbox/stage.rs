@@ -5,39 +5,14 @@ use std::sync::Arc;
 
 pub(crate) use portolan_tests::CLUSTER;
 use portolan_tests::{
-    ClusterClient, Flavour, Kvrocks, KvrocksNode, KvrocksOptions, ManagedCluster, Network,
-    RedisOptions, RedisServer, Resp, Setup, built_plugins, eventually, hash_slot,
+    ClusterClient, Flavour, ManagedCluster, Network, RedisOptions, RedisServer, Resp, Setup,
+    built_plugins, eventually, hash_slot,
 };
 
-/// A [`ManagedCluster`] with its nodes.
-pub(crate) struct Stage<N, W> {
+/// A [`ManagedCluster`] with its servers.
+pub(crate) struct RealStage {
     cluster: ManagedCluster,
-    pub(crate) net: W,
-    pub(crate) nodes: Vec<N>,
-}
-
-/// A stage with real servers.
-pub(crate) type RealStage = Stage<RedisServer, ()>;
-
-/// A stage with stand-ins for Kvrocks, for what the real server cannot be made to do.
-pub(crate) type StandInStage = Stage<KvrocksNode, Kvrocks>;
-
-impl StandInStage {
-    /// One member, and shards of this many nodes each.
-    pub(crate) async fn stand_ins(
-        options: &KvrocksOptions,
-        shards: usize,
-        per_shard: usize,
-    ) -> Self {
-        let net = Kvrocks::network();
-        let mut nodes = vec![];
-        for _ in 0..shards * per_shard {
-            nodes.push(net.start_with(options.clone()).await);
-        }
-        let addrs: Vec<String> = nodes.iter().map(KvrocksNode::addr).collect();
-        let cluster = ManagedCluster::create_at(alone(), &addrs, None, per_shard).await;
-        Self { cluster, net, nodes }
-    }
+    pub(crate) nodes: Vec<RedisServer>,
 }
 
 impl RealStage {
@@ -80,7 +55,7 @@ impl RealStage {
 
     /// These members and servers, whether or not there is a cluster yet.
     pub(crate) fn around(cluster: ManagedCluster, nodes: Vec<RedisServer>) -> Self {
-        Self { cluster, net: (), nodes }
+        Self { cluster, nodes }
     }
 
     /// The addresses of the servers.
@@ -176,7 +151,7 @@ fn with_plugins() -> Setup {
     Setup { plugins: Some(built_plugins()), ..Setup::default() }
 }
 
-impl<N, W> Deref for Stage<N, W> {
+impl Deref for RealStage {
     type Target = ManagedCluster;
 
     fn deref(&self) -> &ManagedCluster {
@@ -184,7 +159,7 @@ impl<N, W> Deref for Stage<N, W> {
     }
 }
 
-impl<N, W> DerefMut for Stage<N, W> {
+impl DerefMut for RealStage {
     fn deref_mut(&mut self) -> &mut ManagedCluster {
         &mut self.cluster
     }

@@ -19,7 +19,7 @@ CLIPPY = """--config 'build.rustc-workspace-wrapper=".cargo/clippy.sh"'"""
 PROGRAMS = ("blackbox", "cluster_faults", "conformance", "consensus", "hostile")
 INSTALLERS = ("tests/npm.sh", "tests/python.sh")
 # The part of the harness that starts databases. It is an input of the suites that name it.
-DATABASES = "tests/harness/redis* tests/harness/kvrocks* tests/harness/resp tests/harness/managed_cluster.rs"
+DATABASES = "tests/harness/redis* tests/harness/resp tests/harness/managed_cluster.rs"
 
 TARGETS = Stage("targets", "tests/setup.sh build", "install", inputs=("rust-toolchain.toml", "tests/setup.sh"))
 SERVERS = Stage(
@@ -118,9 +118,9 @@ OTHERS = [
     ),
     stories(
         "clusters",
-        """cluster_tls engine_suite incidents kvrocks maintenance placement redis_by_hand redis_clusters redis_engine
+        """cluster_tls engine_suite incidents maintenance placement redis_by_hand redis_clusters redis_engine
            redis_harness redis_identity redis_import redis_links redis_transfer replica_sets shards_forks shards_kvrocks
-           shards_operations""",
+           shards_operations shards_proxied""",
         f"""host/clusters host/api/sentinel host/cli/commands/src/maintenance* tests/cluster_faults
             tests/blackbox/scene.rs tests/blackbox/stage.rs {DATABASES}""",
         also="binary(=cluster_faults)",

@@ -28,7 +28,6 @@ mod in_process;
 mod isps;
 mod key_watch;
 mod knot;
-mod kvrocks;
 mod load;
 mod managed_cluster;
 mod nameserver;
@@ -72,7 +71,6 @@ pub use fronted_powerdns::FrontedPowerDns;
 pub use in_process::InProcess;
 pub use isps::{Isp, Isps, Origin};
 pub use key_watch::{KeyEvent, KeyWatch};
-pub use kvrocks::{Kvrocks, KvrocksNode, KvrocksOptions, KvrocksVersion, hash_slot};
 pub use load::{Load, Measured, Rng};
 pub use managed_cluster::{CLUSTER, CLUSTERS, ManagedCluster};
 pub use nameserver::{NameServer, ShownRecord};
@@ -86,8 +84,9 @@ pub use process::{Process, ahead_of_other_tests, cpu_seconds};
 pub use proxy::{Hold, HoldingProxy};
 pub use redis::{
     ClusterClient, ClusterLoad, ConfigFile, Flavour, KeyHistory, LoadReport, Loss, Losses,
-    NodeAuthority, RedisOptions, RedisSentinel, RedisServer, SetError, lacks_kvrocks,
-    lacks_redis_8, lacks_valkey_with_tls, master_named_by, redis_cluster_by_hand,
+    NodeAuthority, NodeProxy, RedisOptions, RedisSentinel, RedisServer, SetError, Treatment,
+    hash_slot, lacks_kvrocks, lacks_redis_8, lacks_valkey_with_tls, master_named_by,
+    redis_cluster_by_hand,
 };
 pub use resolver::{Resolver, resolve};
 pub use resp::{Resp, RespClient};

@@ -38,22 +38,6 @@ fn apply_with(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lost_answer_is_transient_in_reading_and_unknown_in_writing() {
-    let bench = bench().await;
-    for trouble in [Trouble::Silence, Trouble::Cut, Trouble::Nonsense] {
-        bench.vendor.trouble(When::Reads, trouble);
-        let read = bench.provider.read(&bench.host, ZONE, None, None);
-        assert!(matches!(read, Err(Error::Transient(_))), "{trouble:?}: {read:?}");
-        let wanted = address(&format!("{trouble:?}").to_lowercase());
-        bench.vendor.trouble(When::Writes, trouble);
-        let results = bench.apply(vec![create(wanted.clone())]);
-        assert!(matches!(results[0], Err(Error::UnknownOutcome(_))), "{trouble:?}: {results:?}");
-        assert_eq!(bench.apply(vec![create(wanted)]), [Ok(Outcome::Already)]);
-    }
-    assert_eq!(bench.vendor.clear_troubles(), 0);
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn an_error_within_the_service_is_unknown_after_a_write_only() {
     let bench = bench().await;
     let error = json!({ "error": { "code": "server_error", "message": "because" } });

@@ -8,8 +8,7 @@ use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
 
 use super::server::authenticated;
-use super::{NodeAuthority, RedisServer, master_named_by};
-use crate::kvrocks::hash_slot;
+use super::{NodeAuthority, RedisServer, hash_slot, master_named_by};
 use crate::resp::{Resp, RespClient};
 use crate::wait::PATIENCE;
 

@@ -9,8 +9,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep_until;
 
 use super::report::written;
-use super::{ClusterClient, KeyHistory, LoadReport, SetError};
-use crate::kvrocks::hash_slot;
+use super::{ClusterClient, KeyHistory, LoadReport, SetError, hash_slot};
 use crate::wait::eventually;
 
 /// How many keys, in slots all over the cluster, a writer writes in turn.
@@ -39,13 +38,15 @@ struct Shared {
 /// The longest time between two acknowledged writes.
 #[derive(Debug)]
 struct Gap {
+    /// When the measurement began.
+    since: Instant,
     last: Instant,
     longest: Duration,
 }
 
 impl Gap {
     fn new() -> Self {
-        Self { last: Instant::now(), longest: Duration::ZERO }
+        Self { since: Instant::now(), last: Instant::now(), longest: Duration::ZERO }
     }
 
     fn close(&mut self) {
@@ -209,8 +210,12 @@ impl Writer {
             .take(LANES)
             .map(|tag| Lane { tag, generation: 0, next: 1, gap: Gap::new() })
             .collect();
-        let mut due = Instant::now();
+        let (mut due, mut since) = (Instant::now(), None);
         for turn in 0.. {
+            let measured_since = self.shared.gap.lock().expect("no writer panicked").since;
+            if since.replace(measured_since) != Some(measured_since) {
+                self.client.longest_wait = Default::default();
+            }
             if self.shared.stop.load(Ordering::Relaxed) {
                 break;
             }

@@ -1,4 +1,4 @@
-//! What every [`Engine`] must do: one suite that runs on the in-memory twin, on the stand-in for Kvrocks, and
+//! What every [`Engine`] must do: one suite that runs on the in-memory twin and
 //! on real servers.
 //!
 //! Each scenario is a function that starts its own nodes, so a runner can run scenarios in parallel.
@@ -14,7 +14,6 @@ use async_trait::async_trait;
 use crate::engine::Engine;
 use crate::kind::EngineKind;
 use crate::node::NodeAccess;
-
 pub use clusters::{
     a_dead_master_is_replaced_and_comes_back_as_a_replica, a_planned_failover_keeps_the_data,
     a_removed_replica_is_forgotten, a_topology_reaches_all_nodes,
