@@ -36,7 +36,9 @@ pub(crate) async fn measure(directory: &Path, arguments: &Arguments, report: &mu
         report.failovers.push(failover);
     }
 
-    if arguments.restart_keys == 0 {
+    // Etcd first: its join only serves the comparison.
+    systems.sort_by_key(|it| matches!(it, System::Portolan(_)));
+    if arguments.restart_keys == 0 || !matches!(systems.last(), Some(System::Portolan(_))) {
         return;
     }
     let (keys, mut at_etcd) = (arguments.restart_keys.max(arguments.keys), None);

@@ -146,8 +146,11 @@ impl Arguments {
 
     /// What is measured, in order. The workloads share their groups, so the first one stands for both.
     fn parts(&self) -> impl Iterator<Item = Operation> {
+        let mut is_first = true;
         let operations = self.operations.iter().copied();
-        operations.filter(|part| !self.workloads().skip(1).any(|it| it == *part))
+        operations.filter(move |part| {
+            !self.workloads().any(|it| it == *part) || std::mem::take(&mut is_first)
+        })
     }
 
     fn needs_etcd(&self) -> bool {

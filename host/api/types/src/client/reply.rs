@@ -7,7 +7,7 @@ use portolan_types::from_json;
 use reqwest::header::{ETAG, HeaderMap};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use serde_path_to_error::{Error, Path, Segment};
+use serde_path_to_error::{Error, Segment};
 
 use crate::client::error::CallError;
 
@@ -84,21 +84,46 @@ pub fn read<A: DeserializeOwned>(json: &Value) -> Result<A, CallError> {
 fn leave_out_unknown(json: &mut Value, error: Error<serde_json::Error>) -> Result<(), CallError> {
     let text = error.inner().to_string();
     let field = text.split_once("unknown field `").and_then(|(_, rest)| rest.split_once('`'));
-    match field.is_some_and(|(field, _)| remove(at(json, error.path(), field), field)) {
+    let is_removed = field.is_some_and(|(field, _)| {
+        let mut path: Vec<&Segment> = error.path().iter().collect();
+        path.pop_if(|last| matches!(last, Segment::Map { key } if key == field));
+        remove_at(json, &path, field)
+    });
+    match is_removed {
         true => Ok(()),
         false => Err(error.into_inner().into()),
     }
 }
 
-/// The value in which the unknown `field` was found. serde's path ends early at a flattened struct.
-fn at<'a>(json: &'a mut Value, path: &Path, field: &str) -> &'a mut Value {
-    let mut segments: Vec<&Segment> = path.iter().collect();
-    segments.pop_if(|last| matches!(last, Segment::Map { key } if key == field));
-    segments.into_iter().fold(json, |json, segment| match segment {
-        Segment::Seq { index } if json.get(index).is_some() => &mut json[index],
-        Segment::Map { key } if json.get(key).is_some() => &mut json[key],
-        _ => json,
-    })
+/// Removes the unknown `field` at the end of serde's path, which ends early at a flattened struct. In a list, the later
+/// items of the same shape lose it too, or a long list would be read once for each.
+fn remove_at(json: &mut Value, path: &[&Segment], field: &str) -> bool {
+    match (path, json) {
+        ([], json) => remove(json, field),
+        ([Segment::Seq { index }, rest @ ..], Value::Array(items)) if *index < items.len() => {
+            let first = items[*index].clone();
+            let alike = items[*index..].iter_mut().filter(|it| have_one_shape(it, &first));
+            alike.fold(false, |any, it| remove_at(it, rest, field) | any)
+        }
+        ([Segment::Map { key }, rest @ ..], json) if json.get(key).is_some() => {
+            remove_at(&mut json[key], rest, field)
+        }
+        ([_, rest @ ..], json) => remove_at(json, rest, field),
+    }
+}
+
+/// Whether two values have the same fields, and are the same variants of enums with a tag.
+fn have_one_shape(one: &Value, other: &Value) -> bool {
+    match (one, other) {
+        (Value::Object(one), Value::Object(other)) => {
+            let is_alike = |(key, it): (&String, &Value)| match other.get(key) {
+                Some(its) if key == "type" || key == "kind" => it == its,
+                its => its.is_some_and(|its| have_one_shape(it, its)),
+            };
+            one.len() == other.len() && one.iter().all(is_alike)
+        }
+        _ => one.is_object() == other.is_object(),
+    }
 }
 
 /// Removes the first field with this name, from the value itself if it has one. False if there is none.
@@ -137,6 +162,15 @@ mod tests {
 
     fn read<A: DeserializeOwned>(body: &str) -> Result<A, CallError> {
         Reply::parse(&HeaderMap::new(), body.as_bytes())?.cast().read()
+    }
+
+    #[test]
+    fn the_items_of_one_shape_lose_a_field_together() {
+        let item = |kind| serde_json::json!({"check": {"port": 1, "type": kind}});
+        let mut json = Value::from_iter(["a", "b", "a"].map(item));
+        let error = from_json::<Vec<Site>>(&json).unwrap_err();
+        leave_out_unknown(&mut json, error).unwrap();
+        assert_eq!([0, 1, 2].map(|it| json[it]["check"]["type"].as_str()), [None, Some("b"), None]);
     }
 
     #[test]
