@@ -1,10 +1,9 @@
 //! How many nodes one core probes in a second, from the stored cluster to the answer of each node, with
 //! passwords decrypted. In-memory twins replace the servers, so that no network is measured.
 
-use std::fs;
 use std::path::Path;
 use std::sync::Arc;
-use std::thread;
+use std::{fs, thread};
 
 use portolan_consensus::documents::decode;
 use portolan_consensus::{Consistency, Member, Space, testing};
@@ -39,9 +38,16 @@ pub(crate) async fn measure(directory: &Path) -> Probe {
     let engines = Engines::only(twin.clone());
     let options = ShardsOptions::default();
     let policies = Arc::new(NoPolicies);
-    let shards = Shards::new(member.clone(), engines, policies, options, &Registry::new());
+    let shards = Shards::new(
+        member.clone(),
+        engines,
+        policies,
+        Default::default(),
+        options,
+        &Registry::new(),
+    );
     let shards = shards.expect("make the service");
-    let made = shards.create_namespace(NAMESPACE).await;
+    let made = shards.namespaces.create_namespace(NAMESPACE).await;
     made.expect("create a namespace");
     let mut clusters = vec![];
     for number in 0..CLUSTERS {
@@ -69,7 +75,7 @@ async fn cluster(shards: &Arc<Shards>, member: &Member, twin: &Twin, number: usi
         replicas: NODES_PER_SHARD,
         ..NewCluster::default()
     };
-    let push = shards.create_cluster(NAMESPACE, wanted).await;
+    let push = shards.provisioner.create_cluster(NAMESPACE, wanted).await;
     let push = push.expect("create a cluster");
     assert!(push.failed.is_empty(), "{:?}", push.failed);
     let key = format!("cluster/{NAMESPACE}/{name}");

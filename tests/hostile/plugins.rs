@@ -6,15 +6,16 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use crate::common::{
-    component, eventually, grants, guest, manifest, opened, options, put, sandbox, tell,
-    with_manifest,
-};
 use portolan_sandbox::{
     Compiler, LoadError, Plugin, PluginState, PluginStatus, Plugins, Sandbox, SecretKey, Signers,
     Trust, Verdict,
 };
 use serde_json::json;
+
+use crate::common::{
+    component, eventually, grants, guest, manifest, opened, options, put, sandbox, tell,
+    with_manifest,
+};
 
 async fn refused(sandbox: &Arc<Sandbox>, bytes: Vec<u8>) -> LoadError {
     sandbox.load(bytes).await.err().expect("it loads")
@@ -316,18 +317,13 @@ async fn a_file_that_changes_all_the_time_holds_up_no_other() {
     writing.abort();
 }
 
-/// Trusts the version that is used first. Without one, it admits no new version.
+/// Trusts the version with this digest. Without one, it admits no new version.
 #[derive(Default)]
-struct FirstUse(Mutex<Option<String>>);
+struct OneVersion(Mutex<Option<String>>);
 
-impl Trust for FirstUse {
+impl Trust for OneVersion {
     fn digest(&self, _name: &str) -> Option<String> {
         self.0.lock().unwrap().clone()
-    }
-
-    fn adopt(&self, version: Plugin, _user: String) -> Verdict<'_> {
-        *self.0.lock().unwrap() = Some(version.digest().to_owned());
-        Box::pin(async { Ok(()) })
     }
 
     fn admit(&self, _version: Plugin) -> Verdict<'_> {
@@ -340,9 +336,9 @@ impl Trust for FirstUse {
 }
 
 /// The plugins of a directory, with somebody who decides on them.
-async fn governed(dir: &Path) -> (Plugins, Arc<FirstUse>) {
+async fn governed(dir: &Path) -> (Plugins, Arc<OneVersion>) {
     let plugins = opened(sandbox(options()), dir).await;
-    let trust = Arc::new(FirstUse::default());
+    let trust = Arc::new(OneVersion::default());
     let weak = Arc::downgrade(&trust);
     plugins.trusted_by(weak);
     (plugins, trust)
@@ -355,8 +351,7 @@ async fn a_trusted_version_runs_whatever_the_files_have() {
     put(dir, "b.wasm", &version("beta", "1.0.0"));
     let (plugins, trust) = governed(dir).await;
     let first = plugins.get("beta").unwrap();
-    let user = "the provider ali".to_owned();
-    plugins.adopt("beta", user).await.unwrap();
+    *trust.0.lock().unwrap() = Some(first.digest().to_owned());
     plugins.choose(first.clone());
 
     // Its file has another version, and so has a file that comes first.

@@ -14,7 +14,7 @@ pub(crate) struct ClusterNodes(pub(crate) Arc<Shards>);
 #[async_trait]
 impl Clusters for ClusterNodes {
     async fn nodes(&self, target: &ClusterTarget) -> Result<Vec<IpAddr>, NodesUnknown> {
-        let topology = self.0.topology(&target.namespace, &target.cluster).await;
+        let topology = self.0.inventory.topology(&target.namespace, &target.cluster).await;
         let all = topology.map_err(|it| NodesUnknown(it.to_string()))?.shards;
         let shards = match target.shard {
             None => &all[..],
@@ -31,7 +31,7 @@ impl Clusters for ClusterNodes {
     }
 
     async fn placement(&self, target: &ClusterTarget) -> Vec<PlacedNode> {
-        let topology = self.0.topology(&target.namespace, &target.cluster).await;
+        let topology = self.0.inventory.topology(&target.namespace, &target.cluster).await;
         let all = topology.iter().flat_map(|it| &it.shards).enumerate();
         let shards = all.filter(|(index, _)| target.shard.is_none_or(|only| only == *index));
         let nodes = shards.flat_map(|(index, shard)| {

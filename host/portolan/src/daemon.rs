@@ -244,7 +244,8 @@ async fn start(
     let trust = PluginTrust::new(member.clone(), plugins.clone(), mode, &own_data);
     let engines = Engines::new(&format!("portolan-{}", member.id()));
     let policies = Arc::new(plugins.clone());
-    let shards = Shards::new(member.clone(), engines, policies, config.shards, &registry)?;
+    let shards =
+        Shards::new(member.clone(), engines, policies, trust.adopter(), config.shards, &registry)?;
     let downloader = Downloader::new(config.downloads)?;
     let line_data = LineData::new(member.clone());
     line_data.load().await;
@@ -266,6 +267,7 @@ async fn start(
     let networks = config.checks.private_networks.clone();
     let ports = Ports {
         line_data,
+        adopter: trust.adopter(),
         verifier: Verifier::on_network(member.clone(), own, config.verify, networks),
         providers: Arc::new(providers),
         clusters: Arc::new(ClusterNodes(Arc::clone(&shards))),
@@ -282,7 +284,7 @@ async fn start(
     let ports = sites::ports(&member, &steering, &shards, &config.notify, &config.sentinel)?;
     let sites = Sites::new(member.clone(), ports, &registry)?;
     let sender = Sender::new(config.notify)?.with_plugins(plugins.clone());
-    let webhooks = Webhooks::new(member.clone(), sender);
+    let webhooks = Webhooks::new(member.clone(), sender, trust.adopter());
     trust.used_by(Arc::new(PluginUsers {
         webhooks: webhooks.clone(),
         steering: Arc::clone(&steering),
@@ -301,6 +303,7 @@ async fn start(
     let state = ApiState {
         adoption: portolan_adoption::Adoption::new(&steering),
         lines: nameserver.as_ref().map(Nameserver::lines),
+        webhooks: webhooks.clone(),
         monitor: StatusMonitor::new(domains, webhooks, alarms, &registry)?,
         kv: Kv::new(member.clone(), &registry)?,
         backups,

@@ -6,7 +6,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use portolan_consensus::Consistency;
+use portolan_consensus::{Consistency, Member};
 use portolan_plugins::{BrokenUser, PluginsError, Users};
 use portolan_sandbox::Plugin;
 use portolan_shards::Shards;
@@ -18,6 +18,12 @@ pub(crate) struct PluginUsers {
     pub(crate) steering: Arc<Steering>,
     pub(crate) shards: Arc<Shards>,
     pub(crate) webhooks: Webhooks,
+}
+
+impl PluginUsers {
+    fn through(&self, member: &Member) -> (Steering, Shards, Webhooks) {
+        (self.steering.through(member), self.shards.through(member), self.webhooks.through(member))
+    }
 }
 
 fn provider(name: impl Display) -> String {
@@ -38,15 +44,16 @@ fn failed(error: impl Display) -> PluginsError {
 
 #[async_trait]
 impl Users for PluginUsers {
-    async fn all(&self) -> Result<BTreeMap<String, Vec<String>>, PluginsError> {
-        let bindings = self.steering.store.load_bindings(Consistency::Stale).await;
+    async fn all(&self, member: &Member) -> Result<BTreeMap<String, Vec<String>>, PluginsError> {
+        let (steering, shards, webhooks) = self.through(member);
+        let bindings = steering.store.load_bindings(Consistency::Stale).await;
         let bindings = bindings.map_err(failed)?.into_iter();
         let bindings = bindings.map(|(name, it)| (it.document.plugin, provider(name)));
-        let clusters = self.shards.automatics().await.map_err(failed)?;
+        let clusters = shards.balancer.automatics().await.map_err(failed)?;
         let clusters = clusters.into_iter();
         let clusters = clusters.map(|(name, it)| (it.policy, cluster(name)));
-        let webhooks = self.webhooks.plugin_users().await.map_err(failed)?;
-        let services = self.steering.policies.users().await.map_err(failed)?;
+        let webhooks = webhooks.plugin_users().await.map_err(failed)?;
+        let services = steering.policies.users().await.map_err(failed)?;
         let services = services.into_iter().map(|(name, it)| (it.plugin, service(name)));
         let mut users: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for (plugin, user) in bindings.chain(services).chain(clusters).chain(webhooks) {
@@ -55,17 +62,22 @@ impl Users for PluginUsers {
         Ok(users)
     }
 
-    async fn broken_by(&self, version: &Plugin) -> Result<Vec<BrokenUser>, PluginsError> {
-        let catalogue = &self.steering.catalogue.bindings;
+    async fn broken_by(
+        &self,
+        member: &Member,
+        version: &Plugin,
+    ) -> Result<Vec<BrokenUser>, PluginsError> {
+        let (steering, shards, webhooks) = self.through(member);
+        let catalogue = &steering.catalogue.bindings;
         let bindings = catalogue.try_plugin(version).await.map_err(failed)?;
-        let clusters = self.shards.try_policy(version).await.map_err(failed)?;
+        let clusters = shards.balancer.try_policy(version).await.map_err(failed)?;
         let (bindings, clusters) = (bindings.into_iter(), clusters.into_iter());
         let bindings = bindings.map(|(name, reason)| (provider(name), reason));
         let clusters = clusters.map(|(name, reason)| (cluster(name), reason));
-        let services = self.steering.policies.try_version(version).await;
+        let services = steering.policies.try_version(version).await;
         let services = services.map_err(failed)?.into_iter();
         let services = services.map(|(name, reason)| (service(name), reason));
-        let webhooks = self.webhooks.try_plugin(version).await.map_err(failed)?;
+        let webhooks = webhooks.try_plugin(version).await.map_err(failed)?;
         let broken = |(user, reason)| BrokenUser { user, reason };
         let all = bindings.chain(services).chain(clusters).chain(webhooks);
         Ok(all.map(broken).collect())

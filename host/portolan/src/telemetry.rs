@@ -5,7 +5,7 @@ use std::io::{IsTerminal, stderr};
 use portolan_trace::Export;
 use serde::{Deserialize, Serialize};
 use tracing_subscriber::filter::ParseError;
-use tracing_subscriber::layer::{Context, SubscriberExt as _};
+use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::{SubscriberInitExt, TryInitError};
 use tracing_subscriber::{EnvFilter, Layer, fmt};
 
@@ -80,22 +80,12 @@ pub fn start(options: &LogOptions, traces: Option<&Export>) -> Result<(), Teleme
         (LogFormat::Human, None) => lines.with_ansi(stderr().is_terminal()).boxed(),
         (LogFormat::Json, _) => lines.json().flatten_event(true).boxed(),
     };
-    let lines = lines.and_then(OutsideDrafts);
     let (all, filter) = (tracing_subscriber::registry(), filter(&options.level)?);
     match traces {
         Some(traces) => all.with(lines.with_filter(filter)).with(traces.layer()).try_init()?,
         None => all.with(lines).with(filter).try_init()?,
     }
     Ok(())
-}
-
-/// Drops what is logged about a draft of the store, where nothing has happened.
-struct OutsideDrafts;
-
-impl<S: tracing::Subscriber> Layer<S> for OutsideDrafts {
-    fn event_enabled(&self, _: &tracing::Event<'_>, _: Context<'_, S>) -> bool {
-        !portolan_consensus::is_drafting()
-    }
 }
 
 /// Why logging could not start.

@@ -37,13 +37,19 @@ pub(super) async fn measure(directory: &Path) -> [Plot; 2] {
         let data = TempDir::new_in(directory).expect("create the data directory");
         let (member, twin) = (testing::start(data.path()).await, Twin::network());
         let (engines, options) = (Engines::only(twin.clone()), ShardsOptions::default());
-        let shards =
-            Shards::new(member.clone(), engines, Arc::new(NoPolicies), options, &Registry::new())
-                .unwrap();
-        shards.create_namespace(NAMESPACE).await.unwrap();
+        let shards = Shards::new(
+            member.clone(),
+            engines,
+            Arc::new(NoPolicies),
+            Default::default(),
+            options,
+            &Registry::new(),
+        )
+        .unwrap();
+        shards.namespaces.create_namespace(NAMESPACE).await.unwrap();
         let mut pairs = vec![];
         for number in 0..nodes / NODES_PER_CLUSTER {
-            shards.create_cluster(NAMESPACE, wanted(&twin, number)).await.unwrap();
+            shards.provisioner.create_cluster(NAMESPACE, wanted(&twin, number)).await.unwrap();
             let key = format!("cluster/{NAMESPACE}/c{number}");
             let cluster: Cluster =
                 decode(&key, &member.peek(Space::Shards, &key).unwrap().value).unwrap();

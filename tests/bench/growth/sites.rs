@@ -120,6 +120,7 @@ async fn join(id: u64, port: &Port, data: &Path, founder: Option<&InProcess>) ->
 
 fn steering(member: &Member, data: &Path, sites: &Sites) -> Arc<Steering> {
     let ports = Ports {
+        adopter: Default::default(),
         line_data: portolan_steering::LineData::new(member.clone()),
         providers: Arc::new(Twins(Twin::of(vec![], 1))),
         clusters: Arc::new(NoClusters),

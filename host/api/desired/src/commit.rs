@@ -1,7 +1,5 @@
 //! Takes the rehearsed steps in the store.
 
-use portolan_consensus::Consistency::Linearizable;
-use portolan_consensus::StoreDraft;
 use portolan_consensus::documents::until_settled;
 use portolan_dns::ZoneName;
 use portolan_steering::EditOptions;
@@ -47,13 +45,13 @@ async fn commit_batch(
     recorder: &Recorder,
     steps: &[ActionGroup<'_>],
 ) -> Result<usize, DesiredError> {
-    let draft = StoreDraft::new(context.state.steering.member().state(Linearizable).await?);
-    let mut count = 0;
+    let draft = context.state.steering.member().draft().await?;
+    let (drafted, mut count) = (context.on(&draft), 0);
     for step in steps {
         if !step.is_batched() || draft.bytes() >= BATCH_BYTES {
             break;
         }
-        draft.run(take(context, step)).await?;
+        take(&drafted, step).await?;
         count += 1;
     }
     let is_last = !steps[count..].iter().any(ActionGroup::is_batched);
@@ -81,7 +79,7 @@ pub(crate) async fn edit(
         expected: Some(set_tag(set.before.as_ref())),
         after: set.after.clone().map(|(_, after)| after),
     }));
-    let records = &context.catalogue.records;
+    let records = &context.state.steering.catalogue.records;
     records.edit(zone, &edits, EditOptions::default()).await?;
     Ok(())
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use portolan_access::{Scope, Target, Verb};
+use portolan_api_types::desired::StateExport;
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::ZoneName;
 use serde_json::{Value, json};
@@ -13,12 +14,11 @@ use crate::gateways::GatewaySets;
 use crate::records::record_fields;
 use crate::sections::{SECTIONS, ZONES};
 use crate::state::Context;
-use crate::wire::StateExport;
 
 /// All that the client may read. An empty section is there too, so that a later diff covers it.
 pub(crate) async fn export(context: &Context<'_>) -> Result<StateExport, DesiredError> {
     let (mut state, mut left_out, mut unserved) = (Fields::new(), Vec::new(), Vec::new());
-    for section in SECTIONS {
+    for &section in SECTIONS.iter() {
         let info = section.info();
         if !context.may(info.scope, Verb::Read, info.any_target()) {
             left_out.push(info.key.to_owned());

@@ -1,13 +1,14 @@
 //! The whole desired state as one document: it is exported, compared with what a client gives, and applied.
 //!
-//! * `section`, `sections`: the kinds of entries, such as sites. A new kind is one more `Section`.
+//! * `section`, `sections`: the kinds of entries, such as sites. `managed`: those that are also resources of the
+//!   API, whose routes follow from the same file.
 //!   `records`: the record sets of zones. `gateways`: those that a gateway keeps. `schema`: the JSON Schema of it all.
 //! * `wanted` → `plan` → `steps`: what a request says, how that differs from the store, and in which order it is
 //!   changed. These are pure.
 //! * `rehearsal`: takes the steps on a draft of the store. So the domains check everything with their own rules, and
 //!   nothing changes. `trial`: how providers are reached meanwhile.
 //! * `commit`: takes the steps in the store. `export`: the way back.
-//! * `state`: [`DesiredState`], the entry point. `wire`: its requests and answers.
+//! * `state`: [`DesiredState`], the entry point.
 
 #![forbid(unsafe_code)]
 
@@ -16,6 +17,7 @@ mod error;
 mod export;
 mod fields;
 mod gateways;
+mod managed;
 mod plan;
 mod records;
 mod rehearsal;
@@ -26,13 +28,12 @@ mod state;
 mod steps;
 mod trial;
 mod wanted;
-mod wire;
 
 pub use error::DesiredError;
+pub use managed::{Managed, Patchable, Visitor};
 pub use schema::schema;
-pub use sections::section_names;
+pub use sections::{section_names, visit_site_resources};
 pub use state::DesiredState;
-pub use wire::{StateChange, StateDiff, StateExport, StateProblem, StateRequest, UnlistedEntries};
 
 #[cfg(test)]
 mod tests;

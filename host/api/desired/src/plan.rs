@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use portolan_access::{Scope, Target, Verb};
+use portolan_api_types::desired::{StateChange, StateDiff, StateProblem, UnlistedEntries};
 use portolan_dns::{Desired, DomainName, RecordKey, ZoneName};
 use secrecy::{ExposeSecret as _, SecretString};
 use serde::Serialize;
@@ -15,7 +16,6 @@ use crate::records::{RECORD_SET, WantedRecords, record_fields};
 use crate::section::{Entries, EntryChange, Rights, Section, SectionEntry};
 use crate::sections::{SECTIONS, TLS_KEY, domain_of};
 use crate::wanted::{Wanted, WantedEntry};
-use crate::wire::{StateChange, StateDiff, StateProblem, UnlistedEntries};
 
 /// What the store has in the sections and zones of a request.
 #[derive(Default)]
@@ -74,7 +74,7 @@ pub(crate) fn plan(
     planner.plan.diff.problems = wanted.problems;
     planner.plan.zones_in_doubt = wanted.zones_in_doubt;
     // Backwards, so that it is known which users of an entry are deleted.
-    for section in SECTIONS.into_iter().rev() {
+    for section in SECTIONS.iter().copied().rev() {
         let key = section.info().key;
         if let Some(entries) = wanted.sections.remove(key) {
             let stored = stored.sections.remove(key).unwrap_or_default();

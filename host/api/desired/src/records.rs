@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
+use portolan_api_types::desired::StateProblem;
 use portolan_dns::{Desired, DomainName, InvalidField, RecordKey, Ttl, ZoneName};
 use portolan_steering::RecordSpec;
 use serde_json::{Value, json};
 
 use crate::fields::{Fields, parse, relative};
 use crate::state::MOST_PROBLEMS;
-use crate::wire::StateProblem;
 
 pub(crate) const RECORD_SET: &str = "record set";
 

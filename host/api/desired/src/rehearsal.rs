@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use portolan_api_types::desired::StateProblem;
 use portolan_consensus::StoreDraft;
 use portolan_dns::{DomainName, InvalidField, ZoneName};
 use portolan_steering::SteeringError;
@@ -14,14 +15,13 @@ use crate::sections::{SECTIONS, domain_of};
 use crate::state::Context;
 use crate::steps::{Action, ActionGroup, steps};
 use crate::wanted::zones_in;
-use crate::wire::StateProblem;
 
 /// How many wrong record sets are looked for in one step. Each costs another try.
 const MOST_WRONG_SETS: usize = 50;
 
 const ONLY_PRUNE: &str = "; the group has a record set or a service at this name that the files leave out, and only --prune deletes it";
 
-/// The steps in an order that works, and the problems of those that work in none.
+/// The steps in an order that works, and the problems of those that work in none. `context` is on `draft`.
 pub(crate) async fn rehearse<'a>(
     context: &Context<'_>,
     draft: &StoreDraft,
@@ -40,7 +40,7 @@ pub(crate) async fn rehearse<'a>(
         rehearsal.problems.clear();
         for step in std::mem::take(&mut waiting) {
             let savepoint = draft.savepoint();
-            if draft.run(rehearsal.take(&step)).await? {
+            if rehearsal.take(&step).await? {
                 taken.push(step);
             } else {
                 draft.restore(savepoint);
@@ -54,7 +54,7 @@ pub(crate) async fn rehearse<'a>(
         }
     }
     if waiting.is_empty() {
-        draft.run(rehearsal.recheck()).await?;
+        rehearsal.recheck().await?;
     }
     Ok((taken, rehearsal.into_problems()))
 }
@@ -115,7 +115,7 @@ impl Rehearsal<'_> {
         let (zone, path, count) = (&changes.zone, &changes.path, sets.len());
         let at = |set: &SetDiff| set.after.as_ref().map(|it| it.0.to_string()).unwrap_or_default();
         let written = Vec::from_iter(sets.iter().filter_map(|set| Some(set.after.clone()?.1)));
-        let unheld = self.context.catalogue.records.unheld(zone, &written).await;
+        let unheld = self.context.state.steering.catalogue.records.unheld(zone, &written).await;
         let unheld = match unheld {
             // The edit says so too.
             Err(SteeringError::NotFound(_)) => BTreeMap::new(),
@@ -146,7 +146,7 @@ impl Rehearsal<'_> {
 
     async fn recheck(&mut self) -> Result<(), DesiredError> {
         let plan = self.plan;
-        for section in SECTIONS {
+        for &section in SECTIONS.iter() {
             let is_written = |it: &&EntryChange| {
                 it.section.info().key == section.info().key && it.after.is_some()
             };

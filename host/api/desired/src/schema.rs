@@ -14,7 +14,7 @@ pub fn schema() -> Value {
     let settings = SchemaSettings::draft2020_12().for_deserialize();
     let mut generator = settings.into_generator();
     let mut sections = Map::new();
-    for section in SECTIONS {
+    for &section in SECTIONS.iter() {
         let entries = json!({
             "description": format!("Each {} by its name.", section.info().noun),
             "type": ["object", "null"],

@@ -1,18 +1,17 @@
 //! A section of the desired state: entries of one kind, by name.
 
 use std::collections::BTreeMap;
-use std::pin::Pin;
 
+use futures_util::future::BoxFuture;
 use portolan_access::{Scope, Target};
 use portolan_dns::InvalidField;
 use portolan_types::Revision;
 use schemars::SchemaGenerator;
 use secrecy::{ExposeSecret as _, SecretString};
-use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::error::DesiredError;
-use crate::fields::{Fields, parse};
+use crate::fields::Fields;
 use crate::state::Context;
 
 /// Stands for a secret. In a request, it keeps the stored one.
@@ -39,6 +38,8 @@ pub(crate) struct SectionInfo {
     pub(crate) is_settings: bool,
     /// Whether a change does nothing but write to the store, so that several can be committed together.
     pub(crate) is_batched: bool,
+    /// Whether an apply tells the audit the fields of a change, which it cannot read from the stored documents.
+    pub(crate) is_reported: bool,
 }
 
 /// What the patterns of a role select in a section.
@@ -63,6 +64,7 @@ impl SectionInfo {
             keeps_secrets: true,
             is_settings: false,
             is_batched: false,
+            is_reported: false,
         }
     }
 
@@ -191,13 +193,6 @@ impl EntryChange {
         body.into()
     }
 
-    /// [`Self::body`] as a document that has the entry's name in its field `name`; none for a deletion.
-    pub(crate) fn document<T: DeserializeOwned>(&self) -> Result<Option<T>, InvalidField> {
-        let mut body = self.body();
-        body["name"] = self.name.as_str().into();
-        self.after.as_ref().map(|_| parse(&body)).transpose()
-    }
-
     pub(crate) fn stored_secret(&self, path: &str) -> Option<&SecretString> {
         let stored = self.before.as_ref()?.secrets.get(path);
         stored.filter(|_| self.section.info().keeps_secrets)
@@ -225,8 +220,7 @@ impl EntryChange {
 
 /// The future of a section's method. With `async_trait`, each method has bounds of its own, under which the compiler
 /// proves anew that all of a [`Context`] is `Sync`. That takes it minutes.
-pub(crate) type SectionFuture<'a, T> =
-    Pin<Box<dyn Future<Output = Result<T, DesiredError>> + Send + 'a>>;
+pub(crate) type SectionFuture<'a, T> = BoxFuture<'a, Result<T, DesiredError>>;
 
 /// How the entries of one kind are read and written. Writes call the methods of the domain, which check them.
 pub(crate) trait Section: Sync {

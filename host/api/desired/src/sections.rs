@@ -8,14 +8,20 @@ mod providers;
 mod roles;
 mod services;
 mod site_credentials;
-mod site_hooks;
-mod site_windows;
+mod site_resources;
 mod sites;
 mod webhooks;
 mod zones;
 
+use std::sync::LazyLock;
+
+use portolan_api_types::dns::{ProviderResource, ServiceResource, SiteResource};
+use portolan_api_types::line_sources::LineSourceResource;
+use portolan_api_types::webhooks::WebhookResource;
+
 pub(crate) use self::clusters::TLS_KEY;
 pub(crate) use self::services::domain_of;
+pub use self::site_resources::visit_site_resources;
 use crate::section::Section;
 
 pub(crate) const LINE_SOURCES: &str = "line_sources";
@@ -24,20 +30,19 @@ pub(crate) const SERVICES: &str = "services";
 pub(crate) const ZONES: &str = "zones";
 
 /// Each comes after those that it needs. Entries are written in this order, and deleted in the opposite one.
-pub(crate) static SECTIONS: [&dyn Section; 12] = [
-    &plugins::Plugins,
-    &line_sources::LineSources,
-    &providers::Providers,
-    &sites::Sites,
-    &services::Services,
-    &zones::Zones,
-    &webhooks::Webhooks,
-    &clusters::Clusters,
-    &site_credentials::SiteCredentials,
-    &site_hooks::SiteHooks,
-    &site_windows::SiteWindows,
-    &roles::Roles,
-];
+pub(crate) static SECTIONS: LazyLock<Vec<&dyn Section>> = LazyLock::new(|| {
+    let first: &[&dyn Section] = &[
+        &plugins::Plugins,
+        &LineSourceResource,
+        &ProviderResource,
+        &SiteResource,
+        &ServiceResource,
+        &zones::Zones,
+        &WebhookResource,
+        &clusters::Clusters,
+    ];
+    [first, site_resources::SECTIONS, &[&roles::Roles]].concat()
+});
 
 /// The keys of all sections.
 pub fn section_names() -> Vec<&'static str> {

@@ -3,16 +3,19 @@
 use std::sync::Arc;
 
 use portolan_access::{Access, Identity, Scope, Target, Verb};
-use portolan_consensus::Consistency::{Linearizable, Stale};
-use portolan_consensus::StoreDraft;
+use portolan_api_types::desired::{
+    StateChange, StateDiff, StateExport, StateProblem, StateRequest,
+};
+use portolan_consensus::Consistency::Stale;
+use portolan_consensus::{Member, StoreDraft};
 use portolan_dns::{Desired, InvalidField, ZoneName};
 use portolan_nameserver::ZoneSigning;
 use portolan_plugins::PluginTrust;
 use portolan_shards::Shards;
 use portolan_sites::Sites;
-use portolan_steering::{Catalogue, Steering, SteeringError};
+use portolan_steering::{Steering, SteeringError};
 use portolan_steering_store::{DesiredSets, Scope as Names};
-use portolan_troubles::StatusMonitor;
+use portolan_troubles::Webhooks;
 
 use crate::commit::commit;
 use crate::error::DesiredError;
@@ -22,33 +25,37 @@ use crate::rehearsal::rehearse;
 use crate::sections::{LINE_SOURCES, SECTIONS};
 use crate::trial::{Reach, TrialProviders};
 use crate::wanted::Wanted;
-use crate::wire::{StateDiff, StateExport, StateProblem, StateRequest};
 
 pub(crate) const MOST_PROBLEMS: usize = 1_000;
 
 /// The whole desired state, in the domains that keep its parts.
-#[derive(Clone, Copy)]
-pub struct DesiredState<'a> {
-    pub access: &'a Access,
-    pub monitor: &'a StatusMonitor,
-    pub plugins: &'a Arc<PluginTrust>,
-    pub shards: &'a Shards,
-    pub signing: &'a ZoneSigning,
-    pub sites: &'a Sites,
-    pub steering: &'a Steering,
+#[derive(Clone)]
+pub struct DesiredState {
+    pub access: Arc<Access>,
+    pub plugins: Arc<PluginTrust>,
+    pub shards: Arc<Shards>,
+    pub signing: Arc<ZoneSigning>,
+    pub sites: Arc<Sites>,
+    pub steering: Arc<Steering>,
+    pub webhooks: Webhooks,
 }
 
 /// What one pass over the sections works with.
 pub(crate) struct Context<'a> {
-    pub(crate) state: DesiredState<'a>,
+    /// Its steering has connections of its own, so that those of the rounds see nothing of a draft.
+    pub(crate) state: DesiredState,
     pub(crate) who: &'a Identity,
-    /// Its own, so that the connections of the rounds see nothing of a draft.
-    pub(crate) catalogue: Catalogue,
     pub(crate) providers: Arc<TrialProviders>,
     pub(crate) is_rehearsal: bool,
 }
 
 impl Context<'_> {
+    /// The same pass, on a draft of the store.
+    pub(crate) fn on(&self, draft: &StoreDraft) -> Self {
+        let state = self.state.through(&draft.member());
+        Self { state, providers: Arc::clone(&self.providers), ..*self }
+    }
+
     pub(crate) fn may(&self, scope: Scope, verb: Verb, target: Target<'_>) -> bool {
         self.who.may(scope, verb, target).is_ok()
     }
@@ -62,7 +69,7 @@ impl Context<'_> {
 
     async fn load(&self, wanted: &Wanted) -> Result<Stored, DesiredError> {
         let mut stored = Stored::default();
-        for section in SECTIONS {
+        for &section in SECTIONS.iter() {
             let key = section.info().key;
             if wanted.sections.contains_key(key) {
                 stored.sections.insert(key, section.load(self).await?);
@@ -77,22 +84,41 @@ impl Context<'_> {
     }
 }
 
-impl<'a> DesiredState<'a> {
+impl DesiredState {
+    /// The same domains, read and written through another handle.
+    #[must_use]
+    pub fn through(&self, member: &Member) -> Self {
+        Self {
+            access: Arc::new(self.access.through(member)),
+            plugins: Arc::new(self.plugins.through(member)),
+            shards: Arc::new(self.shards.through(member)),
+            signing: Arc::new(self.signing.through(member)),
+            sites: Arc::new(self.sites.through(member)),
+            steering: Arc::new(self.steering.through(member)),
+            webhooks: self.webhooks.through(member),
+        }
+    }
+
+    /// Whether the audit needs to be told the fields of this change.
+    pub fn is_reported(change: &StateChange) -> bool {
+        SECTIONS.iter().map(|it| it.info()).any(|it| it.is_reported && it.noun == change.kind)
+    }
+
     /// The scopes of roles that its sections are in.
     pub fn scopes() -> impl Iterator<Item = Scope> {
-        SECTIONS.into_iter().map(|it| it.info().scope)
+        SECTIONS.iter().copied().map(|it| it.info().scope)
     }
 
     /// All of it that `who` may read, as of one revision.
-    pub async fn export(self, who: &'a Identity) -> Result<StateExport, DesiredError> {
-        let context = self.context(who, Reach::default(), true)?;
-        self.draft().await?.run(export(&context)).await
+    pub async fn export(&self, who: &Identity) -> Result<StateExport, DesiredError> {
+        let draft = self.steering.member().draft().await?;
+        export(&self.context(who, Reach::default(), true)?.on(&draft)).await
     }
 
     /// Compares and checks a state, and changes nothing.
     pub async fn diff(
-        self,
-        who: &'a Identity,
+        &self,
+        who: &Identity,
         request: StateRequest,
     ) -> Result<StateDiff, DesiredError> {
         self.run(who, request, false).await
@@ -100,16 +126,16 @@ impl<'a> DesiredState<'a> {
 
     /// Makes the changes of the diff, and returns it. Nothing changes if it has a problem or an obstacle.
     pub async fn apply(
-        self,
-        who: &'a Identity,
+        &self,
+        who: &Identity,
         request: StateRequest,
     ) -> Result<StateDiff, DesiredError> {
         self.run(who, request, true).await
     }
 
     async fn run(
-        self,
-        who: &'a Identity,
+        &self,
+        who: &Identity,
         request: StateRequest,
         applies: bool,
     ) -> Result<StateDiff, DesiredError> {
@@ -118,9 +144,9 @@ impl<'a> DesiredState<'a> {
         let wanted = wanted.map_err(|error| SteeringError::Unavailable(error.to_string()))?;
         let awaited = self.awaited_source(&wanted).await?;
         let refused = self.refused_sets(who, &wanted).await;
-        let draft = self.draft().await?;
-        let reader = self.context(who, Reach::default(), true)?;
-        let stored = draft.run(reader.load(&wanted)).await?;
+        let draft = self.steering.member().draft().await?;
+        let reader = self.context(who, Reach::default(), true)?.on(&draft);
+        let stored = reader.load(&wanted).await?;
         let mut plan = compare(wanted, stored, prune, who);
         plan.diff.notes.extend(refused);
         let reach =
@@ -132,7 +158,7 @@ impl<'a> DesiredState<'a> {
             plan.diff.notes.push(note);
         }
 
-        let rehearsal = self.context(who, reach, true)?;
+        let rehearsal = self.context(who, reach, true)?.on(&draft);
         let (steps, mut problems) = Box::pin(rehearse(&rehearsal, &draft, &plan)).await?;
         problems.splice(..0, plan.diff.problems.iter().cloned());
         if applies {
@@ -155,28 +181,23 @@ impl<'a> DesiredState<'a> {
         Ok(plan.diff)
     }
 
-    async fn draft(self) -> Result<StoreDraft, DesiredError> {
-        Ok(StoreDraft::new(self.steering.member().state(Linearizable).await?))
-    }
-
-    fn context(
-        self,
+    fn context<'a>(
+        &self,
         who: &'a Identity,
         reach: Reach,
         is_rehearsal: bool,
     ) -> Result<Context<'a>, DesiredError> {
         let providers = TrialProviders::new(self.steering.providers(), reach);
-        Ok(Context {
-            state: self,
-            who,
-            catalogue: self.steering.catalogue_through(providers.clone())?,
-            providers,
-            is_rehearsal,
-        })
+        let state = Self {
+            steering: Arc::new(self.steering.with_providers(providers.clone())?),
+            sites: Arc::new(self.sites.for_files()),
+            ..self.clone()
+        };
+        Ok(Context { state, who, providers, is_rehearsal })
     }
 
     /// A note on each zone of the request whose provider does not get all that is desired. No diff shows that.
-    async fn refused_sets(self, who: &Identity, wanted: &Wanted) -> Vec<String> {
+    async fn refused_sets(&self, who: &Identity, wanted: &Wanted) -> Vec<String> {
         let mut notes = Vec::new();
         for name in wanted.named_zones() {
             let may_read = who.may(Scope::Dns, Verb::Read, Target::One(&name)).is_ok();
@@ -195,7 +216,7 @@ impl<'a> DesiredState<'a> {
     }
 
     /// A line source of the request whose lines are not known, because its networks are still to come.
-    async fn awaited_source(self, wanted: &Wanted) -> Result<Option<String>, DesiredError> {
+    async fn awaited_source(&self, wanted: &Wanted) -> Result<Option<String>, DesiredError> {
         let Some(sources) = wanted.sections.get(LINE_SOURCES).filter(|it| !it.is_empty()) else {
             return Ok(None);
         };

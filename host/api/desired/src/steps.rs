@@ -63,7 +63,7 @@ impl ActionGroup<'_> {
 
 pub(crate) fn steps(plan: &Plan) -> Vec<ActionGroup<'_>> {
     let (mut steps, mut deletions) = (Vec::new(), Vec::new());
-    for section in SECTIONS {
+    for &section in SECTIONS.iter() {
         let key = section.info().key;
         let changes = plan.entries.iter().filter(|it| it.section.info().key == key);
         if key == SERVICES {

@@ -1,12 +1,13 @@
 use std::{env, fs};
 
 use portolan_access::{Scope, Target, Verb};
+use portolan_api_types::desired::StateDiff;
 use serde_json::{Value, json};
 
 use crate::plan::{Denial, Plan, Stored, plan};
+use crate::schema;
 use crate::steps::{Action, steps};
 use crate::wanted::Wanted;
-use crate::{StateDiff, schema};
 
 fn wanted(state: &Value) -> Wanted {
     Wanted::parse(state.as_object().unwrap().clone())

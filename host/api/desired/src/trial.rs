@@ -6,9 +6,10 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use portolan_dns::{
-    BindingName, Caps, Change, ConnectError, DnsProvider, DomainName, Line, LineMap, Outcome,
-    PerItem, ProviderError, Providers, RecordPage, RecordSet, UnsealedBinding, ZoneName, ZonePage,
+    Caps, Change, ConnectError, DnsProvider, DomainName, Line, LineMap, Outcome, PerItem,
+    ProviderError, Providers, RecordPage, RecordSet, UnsealedBinding, ZoneName, ZonePage,
 };
+use portolan_quota::QuotaAccount;
 use portolan_sandbox::Plugin;
 use portolan_steering::connect_to;
 use tokio::sync::watch;
@@ -50,7 +51,7 @@ impl Providers for TrialProviders {
             Some(version) => connect_to(&version, binding)?,
             None => self.installed.connect(binding)?,
         };
-        Ok(Arc::new(TrialProvider { provider, reach: self.reach, lines: Mutex::default() }))
+        Ok(Arc::new(TrialProvider { provider, reach: self.reach, lines: Arc::default() }))
     }
 
     async fn prepare(&self, plugin: &str) {
@@ -59,20 +60,19 @@ impl Providers for TrialProviders {
         }
     }
 
-    async fn adopt(&self, plugin: &str, binding: &BindingName) -> Result<(), ConnectError> {
-        self.installed.adopt(plugin, binding).await
-    }
-
     fn changes(&self) -> watch::Receiver<u64> {
         self.installed.changes()
     }
 }
 
+type LinesOfZones = BTreeMap<ZoneName, Result<Vec<Line>, ProviderError>>;
+
+#[derive(Clone)]
 struct TrialProvider {
     provider: Arc<dyn DnsProvider>,
     reach: Reach,
     /// The answer for each zone, so that a thousand services cost the account one call.
-    lines: Mutex<BTreeMap<ZoneName, Result<Vec<Line>, ProviderError>>>,
+    lines: Arc<Mutex<LinesOfZones>>,
 }
 
 fn not_asked<T>() -> Result<T, ProviderError> {
@@ -82,6 +82,10 @@ fn not_asked<T>() -> Result<T, ProviderError> {
 
 #[async_trait]
 impl DnsProvider for TrialProvider {
+    fn charged_to(&self, account: Arc<QuotaAccount>) -> Option<Arc<dyn DnsProvider>> {
+        Some(Arc::new(Self { provider: self.provider.charged_to(account)?, ..self.clone() }))
+    }
+
     fn is_remote(&self) -> bool {
         self.provider.is_remote()
     }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use portolan_api_types::desired::StateProblem;
 use portolan_dns::{InvalidField, ZoneName};
 use serde_json::Value;
 
@@ -10,7 +11,6 @@ use crate::records::WantedRecords;
 use crate::section::{Section, SectionEntry};
 use crate::sections::{PROVIDERS, SECTIONS, SERVICES, ZONES, section_names};
 use crate::state::MOST_PROBLEMS;
-use crate::wire::StateProblem;
 
 /// The state that a request describes.
 #[derive(Default)]

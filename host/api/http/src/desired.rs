@@ -12,13 +12,11 @@ use crate::identity::Client;
 use crate::json::{self, Json};
 use crate::openapi::Operation;
 use crate::route::{Download, Route, route};
-use crate::{ApiError, ApiState, Shared};
+use crate::{ApiError, Shared};
 
 /// As much as the files of the command line may have, and more for what their aliases and secrets add.
 const LIMIT: usize = 96 << 20;
 
-/// The kinds of entries whose changes the audit cannot read from their stored documents.
-const REPORTED: [&str; 4] = ["webhook", "hook", "credential", "window"];
 /// How many changes of an apply the audit names.
 const NAMED: usize = 20;
 
@@ -45,18 +43,6 @@ fn describe(operation: &mut Operation<'_>) {
     operation.fails(&[409, 412, 413, 422]);
 }
 
-fn desired(state: &ApiState) -> DesiredState<'_> {
-    DesiredState {
-        access: &state.access,
-        monitor: &state.monitor,
-        plugins: &state.plugins,
-        shards: &state.shards,
-        signing: &state.signing,
-        sites: &state.sites,
-        steering: &state.steering,
-    }
-}
-
 /// Refuses a client that has this right in no section, before its body is read.
 fn check_any(client: &Client, verb: Verb) -> Result<(), ApiError> {
     match DesiredState::scopes().any(|scope| client.may(scope, verb, Target::Unread).is_ok()) {
@@ -72,7 +58,7 @@ async fn read(client: &Client, verb: Verb, request: Request) -> Result<StateRequ
 
 async fn export(State(state): Shared, client: Client) -> Result<Json<StateExport>, ApiError> {
     check_any(&client, Verb::Read)?;
-    Ok(Json(desired(&state).export(&client.identity).await?))
+    Ok(Json(state.desired().export(&client.identity).await?))
 }
 
 async fn diff(
@@ -81,7 +67,7 @@ async fn diff(
     request: Request,
 ) -> Result<Json<StateDiff>, ApiError> {
     let request = read(&client, Verb::Read, request).await?;
-    Ok(Json(desired(&state).diff(&client.identity, request).await?))
+    Ok(Json(state.desired().diff(&client.identity, request).await?))
 }
 
 async fn apply(
@@ -91,8 +77,8 @@ async fn apply(
 ) -> Result<Json<StateDiff>, ApiError> {
     let request = read(&client, Verb::Write, request).await?;
     client.came_via(Via::Apply);
-    let applied = desired(&state).apply(&client.identity, request).await?;
-    for change in applied.changes.iter().filter(|it| REPORTED.contains(&it.kind.as_str())) {
+    let applied = state.desired().apply(&client.identity, request).await?;
+    for change in applied.changes.iter().filter(|it| DesiredState::is_reported(it)) {
         client.changed(&format!("{}/{}", change.kind, change.name), &change.before, &change.after);
     }
     // The fields of a few entries fill the audit's summary.

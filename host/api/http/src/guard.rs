@@ -23,7 +23,7 @@ use crate::{ApiError, ApiState, Hosts, subject};
 
 /// The guard of one route.
 pub(crate) struct Guard {
-    scope: Scope,
+    pub(crate) scope: Scope,
     verbs: Vec<(Method, Verb)>,
     item: Item,
     /// With these verbs, the handler finds out which zone a request is about.

@@ -15,6 +15,7 @@ const SECONDS: [f64; 16] = [
 ];
 
 /// Counts and times requests by route (`/api/v1/plugins/{name}`), never by path.
+#[derive(Clone)]
 pub struct HttpMetrics {
     requests: IntCounterVec,
     seconds: HistogramVec,

@@ -136,6 +136,10 @@ impl Handler<Middleware, Arc<ApiState>> for Middleware {
             }
         };
         let span = route.span(&request);
+        let state = match &admitted.supervisor {
+            Some(it) => Arc::new(state.through(it.handle(&state.member), route.guard.scope)),
+            None => state,
+        };
         let handler = route.dispatch(request, state);
         Box::pin(async move {
             let handler = match &admitted.supervisor {

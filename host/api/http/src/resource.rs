@@ -1,12 +1,12 @@
-//! The routes and handlers of every [`Resource`]. A resource only says how its domain crate reads and changes it.
+//! The routes and handlers of every [`Managed`] resource.
 
 use std::marker::PhantomData;
 
 use axum::extract::{FromRequest, Request, State};
 use axum::response::NoContent;
-use portolan_access::{Scope, Verb};
-use portolan_api_types::resource::Resource;
+use portolan_access::Verb;
 use portolan_consensus::Revision;
+use portolan_desired::{Managed, Patchable, Visitor};
 use schemars::JsonSchema;
 use serde_json::{Value, json};
 
@@ -19,52 +19,39 @@ use crate::replies::{Document, Found};
 use crate::route::{Route, route};
 use crate::{ApiError, ApiState, Shared};
 
-/// A resource that this server has.
-pub(crate) trait Served: Resource {
-    /// The scope in which roles have their rights on it.
-    const SCOPE: Scope;
-
-    /// The verbs with which a role with some zones passes the guard. [`Served::shown`] and the writes then decide.
+/// What a role needs for a resource beyond its scope.
+pub(crate) trait Rights<R: Managed>: 'static {
+    /// The verbs with which a role with some zones passes the guard. The methods of this trait then decide.
     const HANDLER_DECIDES: &[Verb] = &[];
 
     /// What a client may see of one; none if it may not see it at all.
-    fn shown(_client: &Client, view: Self::View) -> Option<Self::View> {
+    fn shown(_client: &Client, view: R::View) -> Option<R::View> {
         Some(view)
     }
 
-    /// The body of a `PUT` that works, for the API's description.
-    fn example() -> Value;
-
-    fn load_all(state: &ApiState) -> impl Outcome<Vec<Self::View>>;
-
-    fn load(state: &ApiState, name: &str) -> impl Outcome<Document<Self::View>>;
-
-    /// Creates or replaces one. The domain crate parses the body, so that its errors name the field.
-    fn store(
+    /// Refuses a change that the client may not make. Returns the revision that the change must be based on, so that it
+    /// holds for what was checked.
+    fn check(
         write: WriteRequest<'_>,
-        body: Value,
-        options: Self::PutOptions,
-    ) -> impl Outcome<Document<Self::View>>;
-
-    fn remove(write: WriteRequest<'_>, options: Self::DeleteOptions) -> impl Outcome<()>;
+        _change: Change<'_>,
+    ) -> impl Future<Output = Result<Option<Revision>, ApiError>> + Send {
+        std::future::ready(Ok(write.revision))
+    }
 }
 
-/// A resource that also takes JSON merge patches.
-pub(crate) trait Patchable: Served {
-    /// The body of a `PATCH` that works, for the API's description.
-    fn example_patch() -> Value;
+/// The scope alone decides.
+pub(crate) struct ByScope;
 
-    fn merge(
-        write: WriteRequest<'_>,
-        patch: Value,
-        options: Self::PutOptions,
-    ) -> impl Outcome<Document<Self::View>>;
+impl<R: Managed> Rights<R> for ByScope {}
+
+/// What a request does to a resource.
+pub(crate) enum Change<'a> {
+    Put(&'a Value),
+    Patch(&'a Value),
+    Delete,
+    /// It leaves the settings as they are, as the fail-back of a service does.
+    Order,
 }
-
-/// The future of an `async fn` that returns a `T` or fails with an [`ApiError`].
-pub(crate) trait Outcome<T>: Future<Output = Result<T, ApiError>> + Send {}
-
-impl<T, F: Future<Output = Result<T, ApiError>> + Send> Outcome<T> for F {}
 
 /// Who changes or deletes which document.
 #[derive(Clone, Copy)]
@@ -77,38 +64,50 @@ pub(crate) struct WriteRequest<'a> {
 }
 
 /// The routes of a resource that takes patches: one for the list, and one for a document.
-pub(crate) fn routes<R: Patchable>() -> [Route; 2] {
-    let [all, one] = routes_at::<R>(R::PATH, "");
-    let one = one.patch(patch::<R>, &format!("Patch a {}", R::NOUN));
+pub(crate) fn routes<R: Patchable, G: Rights<R>>() -> [Route; 2] {
+    let [all, one] = routes_at::<R, G>(R::PATH, "");
+    let one = one.patch(patch::<R, G>, &format!("Patch a {}", R::NOUN));
     [all, one.example(R::example_patch())]
 }
 
 /// The routes without `PATCH`, below any path. `suffix` ends their summaries, from which the ids of operations follow.
-pub(crate) fn routes_at<R: Served>(path: &str, suffix: &str) -> [Route; 2] {
+pub(crate) fn routes_at<R: Managed, G: Rights<R>>(path: &str, suffix: &str) -> [Route; 2] {
     let noun = R::NOUN;
     [
-        route(path, R::SCOPE).get(list::<R>, &format!("List {noun}s{suffix}")),
+        route(path, R::SCOPE).get(list::<R, G>, &format!("List {noun}s{suffix}")),
         route(format!("{path}/{{{}}}", R::KEY), R::SCOPE)
-            .get(get::<R>, &format!("Get a {noun}{suffix}"))
-            .put(put::<R>, &format!("Put a {noun}{suffix}"))
+            .get(get::<R, G>, &format!("Get a {noun}{suffix}"))
+            .put(put::<R, G>, &format!("Put a {noun}{suffix}"))
             .example(R::example())
-            .delete(delete::<R>, &format!("Delete a {noun}{suffix}")),
+            .delete(delete::<R, G>, &format!("Delete a {noun}{suffix}")),
     ]
-    .map(|route| route.with_handler_deciding(R::HANDLER_DECIDES))
+    .map(|route| route.with_handler_deciding(G::HANDLER_DECIDES))
 }
 
-async fn list<R: Served>(State(state): Shared, client: Client) -> Result<Json<R::List>, ApiError> {
-    let all = R::load_all(&state).await?.into_iter();
-    Ok(Json(Vec::from_iter(all.filter_map(|view| R::shown(&client, view))).into()))
+/// Collects the routes of the resources that it visits.
+pub(crate) struct Routes(pub(crate) Vec<Route>);
+
+impl Visitor for Routes {
+    fn visit<R: Managed>(&mut self) {
+        self.0.extend(routes_at::<R, ByScope>(R::PATH, ""));
+    }
 }
 
-async fn get<R: Served>(
+async fn list<R: Managed, G: Rights<R>>(
+    State(state): Shared,
+    client: Client,
+) -> Result<Json<R::List>, ApiError> {
+    let all = R::all(&state.desired()).await?.into_iter();
+    Ok(Json(Vec::from_iter(all.filter_map(|view| G::shown(&client, view))).into()))
+}
+
+async fn get<R: Managed, G: Rights<R>>(
     State(state): Shared,
     client: Client,
     Names(name): Names,
 ) -> Found<R::View> {
-    let Document(view, revision) = R::load(&state, &name).await?;
-    let view = R::shown(&client, view).ok_or_else(|| hidden(R::NOUN, &name))?;
+    let (view, revision) = R::find(&state.desired(), &name).await?;
+    let view = G::shown(&client, view).ok_or_else(|| hidden(R::NOUN, &name))?;
     Ok(Document(view, revision))
 }
 
@@ -117,7 +116,7 @@ pub(crate) fn hidden(noun: &str, name: &str) -> ApiError {
     ApiError::not_found(format!("no {noun} of the zones that this role may read is called {name}"))
 }
 
-async fn put<R: Served>(
+async fn put<R: Managed, G: Rights<R>>(
     State(state): Shared,
     client: Client,
     Names(name): Names,
@@ -125,12 +124,20 @@ async fn put<R: Served>(
     conditions: Preconditions,
     Unparsed(body, _): Unparsed<R::Spec>,
 ) -> Found<R::View> {
-    let write = WriteRequest::new(&state, &client, &name);
-    let store = |revision| R::store(WriteRequest { revision, ..write }, body.clone(), options);
+    let (write, domains, body) =
+        (WriteRequest::new(&state, &client, &name), &state.desired(), &body);
+    let store = |revision| async move {
+        let expected = G::check(WriteRequest { revision, ..write }, Change::Put(body)).await?;
+        let before = write.audited::<R>().await;
+        let (view, revision) =
+            R::store(domains, write.name, body.clone(), expected, options).await?;
+        write.tell_audit::<R>(before, Some(&view));
+        Ok::<_, ApiError>(Document(view, revision))
+    };
     conditions.apply(|| write.current::<R>(), store).await
 }
 
-async fn patch<R: Patchable>(
+async fn patch<R: Patchable, G: Rights<R>>(
     State(state): Shared,
     client: Client,
     Names(name): Names,
@@ -138,20 +145,34 @@ async fn patch<R: Patchable>(
     conditions: Preconditions,
     Unparsed(patch, _): Unparsed<Patch<R::Spec>>,
 ) -> Found<R::View> {
-    let write = WriteRequest::new(&state, &client, &name);
-    let merge = |revision| R::merge(WriteRequest { revision, ..write }, patch.clone(), options);
+    let (write, domains, patch) =
+        (WriteRequest::new(&state, &client, &name), &state.desired(), &patch);
+    let merge = |revision| async move {
+        let expected = G::check(WriteRequest { revision, ..write }, Change::Patch(patch)).await?;
+        let before = write.audited::<R>().await;
+        let (view, revision) =
+            R::merge(domains, write.name, patch.clone(), expected, options).await?;
+        write.tell_audit::<R>(before, Some(&view));
+        Ok::<_, ApiError>(Document(view, revision))
+    };
     conditions.apply(|| write.current::<R>(), merge).await
 }
 
-async fn delete<R: Served>(
+async fn delete<R: Managed, G: Rights<R>>(
     State(state): Shared,
     client: Client,
     Names(name): Names,
     Params(options): Params<R::DeleteOptions>,
     conditions: Preconditions,
 ) -> Result<NoContent, ApiError> {
-    let write = WriteRequest::new(&state, &client, &name);
-    let remove = |revision| R::remove(WriteRequest { revision, ..write }, options);
+    let (write, domains) = (WriteRequest::new(&state, &client, &name), &state.desired());
+    let remove = |revision| async move {
+        let expected = G::check(WriteRequest { revision, ..write }, Change::Delete).await?;
+        let before = write.audited::<R>().await;
+        R::remove(domains, write.name, expected, options).await?;
+        write.tell_audit::<R>(before, None);
+        Ok::<_, ApiError>(())
+    };
     conditions.apply(|| write.current::<R>(), remove).await?;
     Ok(NoContent)
 }
@@ -162,8 +183,22 @@ impl<'a> WriteRequest<'a> {
     }
 
     /// The revision that the document has now; none if it does not exist.
-    async fn current<R: Served>(self) -> Result<Option<Revision>, ApiError> {
-        revision(R::load(self.state, self.name), |document| document.1).await
+    async fn current<R: Managed>(self) -> Result<Option<Revision>, ApiError> {
+        revision(R::find(&self.state.desired(), self.name), |found| found.1).await
+    }
+
+    /// What an operator has set until now, if the audit has to be told.
+    async fn audited<R: Managed>(self) -> Option<Value> {
+        let audited = R::AUDITED?;
+        let (view, _) = R::find(&self.state.desired(), self.name).await.ok()?;
+        Some(audited(&view))
+    }
+
+    fn tell_audit<R: Managed>(self, before: Option<Value>, after: Option<&R::View>) {
+        if let Some(audited) = R::AUDITED {
+            let what = format!("{}/{}", R::NOUN.replace(' ', "-"), self.name);
+            self.client.changed(&what, before, after.map(audited));
+        }
     }
 }
 

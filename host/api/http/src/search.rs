@@ -33,7 +33,7 @@ pub(crate) async fn run(
         steering: &state.steering,
         shards: &state.shards,
         plugins: &state.plugins,
-        webhooks: state.monitor.webhooks(),
+        webhooks: &state.webhooks,
         identity: &client.identity,
         text,
         limit,

@@ -1,7 +1,5 @@
 //! Whole sites: their forecasts, and the plans that evacuate them and bring them back.
 
-mod resources;
-
 use axum::extract::{Request, State};
 use portolan_api_types::sites::{
     CheckOptions, Direction, ExpectedStep, Forecast, ForecastList, Plan, PlanAction, PlanRequest,

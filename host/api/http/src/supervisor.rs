@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use portolan_access::{Access, Clearance};
 use portolan_api_types::Via;
 use portolan_consensus::{
-    Author, Committer, Error as StoreError, Member, Revision, Txn, WriteHook, with_write_hook,
+    Author, Committer, Error as StoreError, Member, Revision, Txn, WriteHook,
 };
 use tokio::time::Instant;
 
@@ -45,6 +45,11 @@ impl Supervisor {
         })
     }
 
+    /// The handle through which the request writes.
+    pub(crate) fn handle(self: &Arc<Self>, member: &Member) -> Member {
+        member.with_hook(Arc::<Self>::clone(self))
+    }
+
     /// Runs a handler, and ends it when the group refuses its client.
     pub(crate) async fn run<T>(
         self: &Arc<Self>,
@@ -57,7 +62,7 @@ impl Supervisor {
             self.confirm().await?;
             Ok::<_, ApiError>(handler.await)
         };
-        let mut work = pin!(with_write_hook(Arc::<Self>::clone(self), work));
+        let mut work = pin!(work);
         poll_fn(|cx| {
             let polled = work.as_mut().poll(cx);
             // To the handler, the refusal looks like a lost race, which it would run again.
@@ -70,12 +75,12 @@ impl Supervisor {
     }
 
     /// Has the leader check the token and the role now, with a transaction that has only their guards.
-    pub(crate) async fn confirm(&self) -> Result<(), ApiError> {
+    pub(crate) async fn confirm(self: &Arc<Self>) -> Result<(), ApiError> {
         let Some(member) = &self.confirms else {
             return Ok(());
         };
         let began = Instant::now();
-        match member.txn(Txn::new()).await {
+        match self.handle(member).txn(Txn::new()).await {
             // Whatever became of that transaction, the request has changed nothing.
             Err(StoreError::UnknownOutcome { .. } | StoreError::Interrupted { .. }) => {
                 let waited_ms = began.elapsed().as_millis() as u64;

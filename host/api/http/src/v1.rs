@@ -88,7 +88,8 @@ async fn apply_push(state: &ApiState, request: Request) -> Result<NodeAnswer, Ap
                 via: None,
             };
             let supervisor = Supervisor::new(&state.access, None, None, Some(record));
-            let push = portolan_cocoa::apply_push(&state.steering, info);
+            let steering = state.steering.through(&supervisor.handle(&state.member));
+            let push = portolan_cocoa::apply_push(&steering, info);
             let applied = supervisor.run(push).await;
             let record = supervisor.finish();
             let applied = applied??;

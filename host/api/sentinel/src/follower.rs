@@ -222,7 +222,7 @@ async fn discover(server: &SentinelServer, sentinels: &watch::Sender<Sentinels>)
 /// The last reports stand while there is no leader.
 async fn fetch_reports(server: &SentinelServer, shards: &Shards, reports: &watch::Sender<Reports>) {
     loop {
-        if let Some(mut found) = shards.instance_reports(&server.member).await {
+        if let Some(mut found) = shards.inventory.instance_reports(&server.member).await {
             let offsets =
                 found.iter_mut().map(|(id, it)| (id.clone(), std::mem::take(&mut it.offset)));
             server.directory.set_offsets(offsets.collect());

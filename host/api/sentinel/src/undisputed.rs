@@ -46,5 +46,5 @@ pub(crate) async fn watch(
 /// The path of a replica set whose master is undisputed.
 async fn check(shards: &Shards, set: Arc<ReplicaSet>) -> Option<String> {
     let cluster_ref = set.path.parse().ok()?;
-    shards.is_undisputed(&cluster_ref, set.master_addr()?).await.then(|| set.path.clone())
+    shards.inventory.is_undisputed(&cluster_ref, set.master_addr()?).await.then(|| set.path.clone())
 }

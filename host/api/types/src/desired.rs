@@ -1,11 +1,12 @@
 //! The whole desired state as one document.
 
-use http::Method;
-pub use portolan_desired::{
-    StateChange, StateDiff, StateExport, StateProblem, StateRequest, UnlistedEntries, schema,
-    section_names,
-};
+mod wire;
 
+use http::Method;
+
+pub use self::wire::{
+    StateChange, StateDiff, StateExport, StateProblem, StateRequest, UnlistedEntries,
+};
 use crate::Call;
 
 /// Where its paths begin.

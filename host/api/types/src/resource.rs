@@ -31,9 +31,9 @@ pub trait Resource: 'static {
     /// The answer with all of them.
     type List: Payload + From<Vec<Self::View>>;
     /// The query of a request that creates or changes one.
-    type PutOptions: Payload + Copy;
+    type PutOptions: Payload + Copy + Default;
     /// The query of a request that deletes one.
-    type DeleteOptions: Payload + Copy;
+    type DeleteOptions: Payload + Copy + Default;
 
     /// The path of the one with this name.
     fn path(name: &str) -> String {
@@ -95,7 +95,7 @@ macro_rules! resource {
         delete: $delete:ty,
     ) => {
         $(#[$doc])*
-        pub enum $resource {}
+        pub struct $resource;
 
         impl $crate::resource::Resource for $resource {
             const NOUN: &str = $noun;
@@ -132,7 +132,7 @@ impl<T: JsonSchema> JsonSchema for NamedByPath<T> {
 }
 
 /// The query of a request that has no options. The server ignores what a client sends in it.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
 pub struct NoOptions {}
 
 /// The query of a request that can be forced.

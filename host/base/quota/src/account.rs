@@ -1,15 +1,5 @@
-//! Keeps a binding's requests within the vendor's published quotas, and keeps a reserve for failovers. The host does
-//! this, so that no plugin has to and none can exceed them.
-//!
-//! Two things happen here. Each request waits until the quota has room for it ([`QuotaAccount::take`]). And whoever
-//! makes routine calls asks first whether their share is spent ([`Quotas::wait_for_routine`]). Routine work is paced
-//! by the call, because a call that waits between its requests runs into its deadline.
+//! The quotas of a binding, and the account of one call.
 
-mod limit;
-#[cfg(test)]
-mod tests;
-
-use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
@@ -18,12 +8,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
-use self::limit::Limit;
+use crate::limit::Limit;
 use crate::{KindRate, Rate};
-
-tokio::task_local! {
-    static ACCOUNT: Arc<QuotaAccount>;
-}
 
 /// What a request is for, from the least urgent to the most. All but failovers are routine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,14 +40,6 @@ pub struct QuotaExhausted {
     pub rate: Rate,
     /// How long it stays used up.
     pub wait: Duration,
-}
-
-/// The operator's own limit per second if there is one, otherwise the rates in the manifest.
-pub(crate) fn rates(declared: &[Rate], own: Option<NonZeroU32>) -> Vec<Rate> {
-    match own {
-        Some(requests) => vec![Rate { requests, seconds: NonZeroU32::MIN, burst: None }],
-        None => declared.to_vec(),
-    }
 }
 
 impl Quotas {
@@ -137,17 +115,6 @@ pub struct QuotaAccount {
 }
 
 impl QuotaAccount {
-    /// Makes it the account of all calls of plugins within `work`. Calls outside of any scope count against quotas
-    /// of their own binding, and may use all of them.
-    pub fn scope<F: Future>(self: Arc<Self>, work: F) -> impl Future<Output = F::Output> {
-        ACCOUNT.scope(self, work)
-    }
-
-    /// The account of the enclosing [`scope`](Self::scope).
-    pub fn current() -> Option<Arc<Self>> {
-        ACCOUNT.try_with(Arc::clone).ok()
-    }
-
     /// Waits until all `rates` allow one more request, and counts it. Returns how long that took. A request that
     /// waits holds no place, so a failover that comes later still goes first.
     ///
@@ -162,7 +129,7 @@ impl QuotaAccount {
     }
 
     /// The same for a request of these kinds.
-    pub(crate) async fn take_of(
+    pub async fn take_of(
         &self,
         rates: &[Rate],
         kinds: &[&KindRate],

@@ -27,8 +27,8 @@ const HEADROOM: u32 = 30;
 /// The most that a call waits for, however large it is. Regular reads never hold that much.
 const MOST_HEADROOM: u32 = 50;
 
-pub(super) struct Limit {
-    pub(super) rate: Rate,
+pub(crate) struct Limit {
+    pub(crate) rate: Rate,
     /// The most requests at once.
     capacity: u32,
     spent: QuotaUsage,
@@ -52,7 +52,7 @@ struct Bucket {
 }
 
 impl Limit {
-    pub(super) fn new(rate: Rate, now: Instant) -> Self {
+    pub(crate) fn new(rate: Rate, now: Instant) -> Self {
         let bucket = |percent| Bucket {
             spacing: rate.window() * 100 / percent / rate.requests.get(),
             full_at: now,
@@ -69,24 +69,24 @@ impl Limit {
         }
     }
 
-    pub(super) fn wait_for_request(&self, now: Instant, priority: Priority) -> Duration {
+    pub(crate) fn wait_for_request(&self, now: Instant, priority: Priority) -> Duration {
         match priority {
             Priority::Failover => self.wait_beside(now, 0),
             _ => self.wait_beside(now, self.part(RESERVE)),
         }
     }
 
-    pub(super) fn wait_for_regular(&self, now: Instant) -> Duration {
+    pub(crate) fn wait_for_regular(&self, now: Instant) -> Duration {
         self.regular.wait(now, self.part(REGULAR.1))
     }
 
-    pub(super) fn wait_for_routine(&self, now: Instant, requests: u32) -> Duration {
+    pub(crate) fn wait_for_routine(&self, now: Instant, requests: u32) -> Duration {
         let headroom = self.part(HEADROOM).saturating_add(requests);
         let room = self.wait_beside(now, headroom.min(self.part(MOST_HEADROOM)));
         room.max(self.routine.wait(now, self.part(ROUTINE.1)))
     }
 
-    pub(super) fn wait_for_failover(&self, now: Instant, requests: u32) -> Duration {
+    pub(crate) fn wait_for_failover(&self, now: Instant, requests: u32) -> Duration {
         let earlier = requests.saturating_sub(1);
         match &self.spent {
             QuotaUsage::Bucket(bucket) => {
@@ -101,12 +101,12 @@ impl Limit {
     }
 
     /// The routine requests that may go at once, if the vendor remembers them for more than a moment.
-    pub(super) fn routine_burst(&self) -> Option<u32> {
+    pub(crate) fn routine_burst(&self) -> Option<u32> {
         (self.rate.seconds.get() > 1).then(|| self.part(ROUTINE.1))
     }
 
     /// Counts requests as the vendor does.
-    pub(super) fn depart(&mut self, now: Instant, requests: u32) {
+    pub(crate) fn depart(&mut self, now: Instant, requests: u32) {
         match &mut self.spent {
             QuotaUsage::Bucket(bucket) => bucket.take(now, requests),
             QuotaUsage::Window(times) => {
@@ -120,11 +120,11 @@ impl Limit {
     }
 
     /// Counts requests against the shares of their priority.
-    pub(super) fn charge(&mut self, now: Instant, priority: Priority, requests: u32) {
+    pub(crate) fn charge(&mut self, now: Instant, priority: Priority, requests: u32) {
         self.each_share(priority, |share| share.take(now, requests));
     }
 
-    pub(super) fn refund(&mut self, priority: Priority, requests: u32) {
+    pub(crate) fn refund(&mut self, priority: Priority, requests: u32) {
         self.each_share(priority, |share| share.give_back(requests));
     }
 

@@ -1,4 +1,8 @@
-use tokio::time::sleep_until;
+use std::num::NonZeroU32;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::*;
 

@@ -72,7 +72,7 @@ impl Controller {
     /// `shutdown`.
     pub async fn run(self, member: Member, shutdown: CancellationToken) {
         votes::answer(&member, &self.shards);
-        self.shards.answer_with_reports(&member);
+        self.shards.inventory.answer_with_reports(&member);
         let work = |term, worker| self.clone().lead(member.clone(), term, worker);
         tokio::join!(
             shutdown.run_until_cancelled(Box::pin(rehearsals::run(&member, &self.shards))),

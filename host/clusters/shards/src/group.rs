@@ -64,6 +64,11 @@ pub trait Group: Send + Sync {
     /// Whether every member can read what a feature writes.
     fn supports(&self, feature: Feature) -> bool;
 
+    /// Does what goes with a change outside of the store, unless the change was only drafted.
+    fn side_effect(&self, effect: &dyn Fn()) {
+        effect();
+    }
+
     /// Milliseconds since 1970.
     fn now_ms(&self) -> u64;
 }
@@ -171,6 +176,10 @@ impl Group for Member {
 
     fn supports(&self, feature: Feature) -> bool {
         self.has_feature(feature)
+    }
+
+    fn side_effect(&self, effect: &dyn Fn()) {
+        Member::side_effect(self, effect);
     }
 
     fn now_ms(&self) -> u64 {

@@ -6,7 +6,7 @@
 //! to it is a pure function of `model`, and is committed before any node learns of it. An engine
 //! ([`portolan_engine`]) talks to the nodes, and a policy ([`Policies`]) proposes which slots to move.
 //!
-//! [`Shards`] is the service that answers requests. [`Controller`] is the background work of the leader: it probes
+//! [`Shards`] has the parts that answer requests. [`Controller`] is the background work of the leader: it probes
 //! all nodes, repairs their topology, replaces masters, carries out migrations, and balances clusters. Both use
 //! `store` for the documents, which a [`Group`] replicates, and `nodes` for the servers.
 //!
@@ -73,6 +73,9 @@ pub use policy::{NoPolicies, Policies, PolicyFailure};
 pub use portolan_engine::{Severity, TlsSettings};
 pub use portolan_sandbox::migration::{Budget, Trigger};
 pub use sealed::SEALED;
+pub use service::{
+    Balancer, Configurator, Failovers, Inventory, Migrator, Namespaces, Provisioner,
+};
 pub use service::{ClusterAtSites, HandoverReport, InstanceReport, NODES_AT_ONCE, NodeDetails};
 pub use service::{
     ClusterStatus, FailoverRequest, ImportRequest, JobAction, MigrationRequest, NewCluster,

@@ -41,7 +41,7 @@ const NAMED: usize = 3;
 /// Reaches nodes with their stored credentials. Clones share the connections.
 #[derive(Clone)]
 pub(crate) struct Nodes {
-    store: ClusterStore,
+    pub(crate) store: ClusterStore,
     pub(crate) engines: Engines,
     pub(crate) secrets: NodeSecrets,
     /// The daemon's options, without the settings of a cluster.
@@ -67,6 +67,11 @@ impl Nodes {
             rehearsals: Rehearsals::default(),
             pace: Arc::default(),
         }
+    }
+
+    /// The same connections and memories, with another store.
+    pub(crate) fn over(&self, store: ClusterStore) -> Self {
+        Self { store, ..self.clone() }
     }
 
     pub(crate) fn engine(&self, cluster: &Cluster) -> &dyn Engine {

@@ -48,12 +48,6 @@ pub trait Policies: Send + Sync {
         settings: &Value,
         budget: Budget,
     ) -> Result<Plan, PolicyFailure>;
-
-    /// Called before a policy is stored for automatic balancing of the cluster `binding`. From then on, the
-    /// group may run no other version of it than the one that was validated.
-    async fn adopt(&self, _policy: &str, _binding: &str) -> Result<(), PolicyFailure> {
-        Ok(())
-    }
 }
 
 #[async_trait]
@@ -82,12 +76,6 @@ impl Policies for Plugins {
         let policy = self.policy(policy, binding)?;
         let plan = policy.plan(snapshot, settings, budget).await;
         plan.map_err(|error| PolicyFailure::Failed(error.to_string()))
-    }
-
-    async fn adopt(&self, policy: &str, binding: &str) -> Result<(), PolicyFailure> {
-        let user = format!("the cluster {binding}");
-        let adopted = Plugins::adopt(self, policy, user).await;
-        adopted.map_err(PolicyFailure::Failed)
     }
 }
 

@@ -8,6 +8,7 @@ mod handover_batch;
 mod history;
 mod import;
 mod inspection;
+mod inventory;
 mod maintenance;
 mod members;
 mod migrations;
@@ -22,28 +23,39 @@ mod status;
 mod tls;
 mod trial;
 
-pub use clusters::{NewCluster, NewNodes};
-pub use evidence::NODES_AT_ONCE;
-pub use failover::FailoverRequest;
-pub use handover_batch::HandoverReport;
-pub use import::ImportRequest;
-pub use migrations::{JobAction, MigrationRequest};
-pub use node_details::NodeDetails;
-pub use replica_sets::SentinelSource;
-pub use sentinel::InstanceReport;
-pub use sites::ClusterAtSites;
-pub use status::ClusterStatus;
-
 use crate::error::ShardsError;
 use crate::names::{ClusterRef, Name};
 use crate::nodes::PushReport;
+pub use clusters::Provisioner;
+pub use clusters::{NewCluster, NewNodes};
+pub use evidence::NODES_AT_ONCE;
+pub use failover::FailoverRequest;
+pub use failover::Failovers;
+pub use handover_batch::HandoverReport;
+pub use import::ImportRequest;
+pub(crate) use inspection::Inspector;
+pub use inventory::Inventory;
+pub use migrations::Migrator;
+pub use migrations::{JobAction, MigrationRequest};
+pub use namespaces::Namespaces;
+pub use node_details::NodeDetails;
+pub use plans::Balancer;
+pub use replica_sets::SentinelSource;
+pub use sentinel::InstanceReport;
+pub use settings::Configurator;
+pub use sites::ClusterAtSites;
+pub use status::ClusterStatus;
 
 fn parse_name(text: &str, what: &str) -> Result<Name, ShardsError> {
     text.parse().map_err(ShardsError::invalid_name(what))
 }
 
 /// The cluster that a request names. `at` is the field of the request that has the cluster's name.
-fn parse_cluster(namespace: &str, cluster: &str, at: &str) -> Result<ClusterRef, ShardsError> {
+pub(crate) fn parse_cluster(
+    namespace: &str,
+    cluster: &str,
+    at: &str,
+) -> Result<ClusterRef, ShardsError> {
     Ok(ClusterRef {
         namespace: parse_name(namespace, "namespace")?,
         cluster: parse_name(cluster, at)?,

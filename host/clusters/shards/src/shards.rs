@@ -1,9 +1,10 @@
-//! The service that answers requests about sharded clusters.
+//! Builds the parts that answer requests about clusters.
 
 use std::sync::Arc;
 
 use portolan_consensus::Member;
 use portolan_engine::Engines;
+use portolan_plugins::Adopter;
 use prometheus::Registry;
 use tokio::sync::Mutex;
 
@@ -13,6 +14,9 @@ use crate::model::Cluster;
 use crate::nodes::Nodes;
 use crate::options::ShardsOptions;
 use crate::policy::Policies;
+use crate::service::{
+    Balancer, Configurator, Failovers, Inspector, Inventory, Migrator, Namespaces, Provisioner,
+};
 use crate::store::ClusterStore;
 
 /// Answers requests about sharded clusters, on any member. All state is in the store.
@@ -20,11 +24,15 @@ use crate::store::ClusterStore;
 /// Every request fails if the store does not answer or a document cannot be read, and with
 /// [`ShardsError::NotFound`](crate::ShardsError::NotFound) if what it names does not exist.
 pub struct Shards {
+    pub namespaces: Namespaces,
+    pub inventory: Inventory,
+    pub provisioner: Provisioner,
+    pub configurator: Configurator,
+    pub failovers: Failovers,
+    pub migrator: Migrator,
+    pub balancer: Balancer,
     pub(crate) store: ClusterStore,
     pub(crate) nodes: Nodes,
-    pub(crate) policies: Arc<dyn Policies>,
-    /// Held while a cluster is added to a namespace or removed from it.
-    pub(crate) namespace_lock: Mutex<()>,
 }
 
 impl Shards {
@@ -38,10 +46,13 @@ impl Shards {
         member: Member,
         engines: Engines,
         policies: Arc<dyn Policies>,
+        adopter: Adopter,
         options: ShardsOptions,
         registry: &Registry,
     ) -> Result<Arc<Self>, prometheus::Error> {
-        Self::in_group(Arc::new(member), engines, policies, options, registry)
+        let store = ClusterStore::new(Arc::new(member), ClusterMetrics::new(registry)?);
+        let nodes = Nodes::new(store, engines, options);
+        Ok(Arc::new(Self::assemble(nodes, Arc::default(), policies, adopter)))
     }
 
     /// As [`Shards::new`], in any group: a simulation has one in memory.
@@ -56,12 +67,62 @@ impl Shards {
         registry: &Registry,
     ) -> Result<Arc<Self>, prometheus::Error> {
         let store = ClusterStore::new(group, ClusterMetrics::new(registry)?);
-        Ok(Arc::new(Self {
-            nodes: Nodes::new(store.clone(), engines, options),
-            store,
+        let nodes = Nodes::new(store, engines, options);
+        Ok(Arc::new(Self::assemble(nodes, Arc::default(), policies, Adopter::default())))
+    }
+
+    /// The same, read and written through another handle.
+    #[must_use]
+    pub fn through(&self, member: &Member) -> Self {
+        let store = ClusterStore { group: Arc::new(member.clone()), ..self.store.clone() };
+        let Balancer { policies, adopter, .. } = &self.balancer;
+        let turn = Arc::clone(&self.namespaces.turn);
+        Self::assemble(self.nodes.over(store), turn, Arc::clone(policies), adopter.through(member))
+    }
+
+    fn assemble(
+        nodes: Nodes,
+        turn: Arc<Mutex<()>>,
+        policies: Arc<dyn Policies>,
+        adopter: Adopter,
+    ) -> Self {
+        let store = nodes.store.clone();
+        let namespaces = Namespaces { store: store.clone(), turn };
+        let inventory = Inventory { store: store.clone(), nodes: nodes.clone() };
+        let inspector =
+            Inspector { store: store.clone(), nodes: nodes.clone(), inventory: inventory.clone() };
+        let provisioner = Provisioner {
+            store: store.clone(),
+            nodes: nodes.clone(),
+            namespaces: namespaces.clone(),
+            inspector: inspector.clone(),
+        };
+        let configurator = Configurator {
+            store: store.clone(),
+            nodes: nodes.clone(),
+            inspector,
+            provisioner: provisioner.clone(),
+        };
+        let failovers = Failovers { store: store.clone(), nodes: nodes.clone() };
+        let migrator = Migrator { store: store.clone(), nodes: nodes.clone() };
+        let balancer = Balancer {
+            store: store.clone(),
+            nodes: nodes.clone(),
+            configurator: configurator.clone(),
             policies,
-            namespace_lock: Mutex::default(),
-        }))
+            adopter,
+        };
+        Self {
+            namespaces,
+            inventory,
+            provisioner,
+            configurator,
+            failovers,
+            migrator,
+            balancer,
+            store,
+            nodes,
+        }
     }
 
     /// Probes all nodes of a cluster once, and returns how many answered. For benchmarks.

@@ -14,20 +14,9 @@ use crate::group::Group;
 use crate::keys;
 use crate::metrics::ClusterMetrics;
 use crate::migration::{Job, Migrations};
-use crate::model::Cluster;
-use crate::names::ClusterRef;
-
-/// Builds changes of documents in the space `shards`.
-pub(crate) trait ShardsTxn {
-    /// Writes a document. The whole change fails unless `key` is still at `revision`, which is zero for a new key.
-    fn put_guarded<D: Document>(self, key: &str, revision: Revision, document: &D) -> Self;
-}
-
-impl ShardsTxn for Txn {
-    fn put_guarded<D: Document>(self, key: &str, revision: Revision, document: &D) -> Self {
-        self.put_if(Space::Shards, key, revision, document)
-    }
-}
+use crate::model::{Cluster, Namespace};
+use crate::names::{ClusterRef, Name};
+use crate::service::parse_cluster;
 
 /// The error for a cluster that does not exist.
 pub(crate) fn no_cluster(ClusterRef { namespace, cluster }: &ClusterRef) -> ShardsError {
@@ -99,6 +88,31 @@ impl ClusterStore {
         stored.ok_or_else(|| no_cluster(cluster_ref))
     }
 
+    /// The cluster that a request names.
+    pub(crate) async fn find(
+        &self,
+        namespace: &str,
+        name: &str,
+    ) -> Result<(ClusterRef, Stored<Cluster>), ShardsError> {
+        let cluster_ref = parse_cluster(namespace, name, "cluster")?;
+        let stored = self.cluster(&cluster_ref).await?;
+        Ok((cluster_ref, stored))
+    }
+
+    pub(crate) async fn namespace(&self, name: &Name) -> Result<Stored<Namespace>, ShardsError> {
+        self.find_namespace(name)
+            .await?
+            .ok_or_else(|| ShardsError::NotFound(format!("namespace {name}")))
+    }
+
+    pub(crate) async fn find_namespace(
+        &self,
+        name: &Name,
+    ) -> Result<Option<Stored<Namespace>>, ShardsError> {
+        let key = keys::namespace(name);
+        Ok(self.load(&key, Consistency::Linearizable).await?)
+    }
+
     /// A cluster as this member has stored it. On the leader, that is never behind what the nodes know.
     pub(crate) async fn here(
         &self,
@@ -164,7 +178,7 @@ impl ClusterStore {
         events: &[NewEvent],
     ) -> Result<Stored<Cluster>, ShardsError> {
         let key = keys::cluster(cluster_ref);
-        let txn = Txn::new().put_guarded(&key, stored.modified, &after);
+        let txn = Txn::new().put_if(Space::Shards, &key, stored.modified, &after);
         Ok(Stored {
             modified: self.commit_with(cluster_ref, txn, events).await?,
             document: after,
@@ -220,6 +234,7 @@ impl ClusterStore {
         }
         let key = keys::events(cluster_ref);
         let modified = self.group.commit(change, &key, &events).await?;
+        self.group.side_effect(&|| {
         for (kind, text) in &events {
             self.metrics.event(cluster_ref, *kind);
             if kind.is_trouble() {
@@ -228,6 +243,7 @@ impl ClusterStore {
                 tracing::info!(namespace = %cluster_ref.namespace, cluster = %cluster_ref.cluster, "{text}");
             }
         }
+        });
         Ok(modified)
     }
 }

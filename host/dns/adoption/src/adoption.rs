@@ -18,6 +18,7 @@ use crate::readings::{Reading, ReadingKey, Readings};
 const FEW_NAMES: usize = 4;
 
 /// Lists what providers have, and takes it over. It works on any member, and only reads at providers.
+#[derive(Clone)]
 pub struct Adoption {
     pub(crate) steering: Arc<Steering>,
     pub(crate) accounts: Readings<Vec<ZoneName>>,
@@ -48,6 +49,12 @@ pub(crate) struct Holders {
 }
 
 impl Adoption {
+    /// The same readings, on top of steering through another handle.
+    #[must_use]
+    pub fn over(&self, steering: &Arc<Steering>) -> Self {
+        Self { steering: Arc::clone(steering), ..self.clone() }
+    }
+
     /// Adoption on top of a member's steering.
     pub fn new(steering: &Arc<Steering>) -> Self {
         Self {

@@ -70,6 +70,12 @@ impl<T> CachedReading<T> {
 /// The readings of one kind.
 pub(crate) struct Readings<T>(Arc<Mutex<HashMap<ReadingKey, CachedReading<T>>>>);
 
+impl<T> Clone for Readings<T> {
+    fn clone(&self) -> Self {
+        Self(Arc::clone(&self.0))
+    }
+}
+
 impl<T> Default for Readings<T> {
     fn default() -> Self {
         Self(Arc::default())

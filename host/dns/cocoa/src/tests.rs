@@ -89,6 +89,7 @@ impl Rig {
         .await
         .unwrap();
         let ports = Ports {
+            adopter: Default::default(),
             line_data: portolan_steering::LineData::new(member.clone()),
             providers: Arc::new(Twins(Twin::new(&zone()))),
             clusters: Arc::new(NoClusters),

@@ -89,12 +89,6 @@ pub trait Providers: Send + Sync {
     /// Called before a new binding is connected. Waits a while for a plugin that is compiled on its first use.
     async fn prepare(&self, _plugin: &str) {}
 
-    /// Called before a binding of this plugin is stored. From then on, the group may run no other version of the
-    /// plugin than the one that the binding was checked with.
-    async fn adopt(&self, _plugin: &str, _binding: &BindingName) -> Result<(), ConnectError> {
-        Ok(())
-    }
-
     /// Reads the file that a binding of this plugin has as its `rotating_credentials`, and returns what keeps this
     /// member from using its present content.
     async fn credentials_fault(

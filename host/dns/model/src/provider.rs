@@ -5,9 +5,11 @@
 //! and the in-memory twin for tests. One suite runs on all of them.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use portolan_quota::QuotaAccount;
 use portolan_rdata::{GENERIC, is_generic};
 
 use crate::{DomainName, LineCode, LineMap, RecordKey, RecordSet, RecordType, ZoneName};
@@ -190,6 +192,11 @@ pub type PerItem<T> = Vec<Result<T, ProviderError>>;
 /// Every list of answers has one per input, in order; implementations ensure this.
 #[async_trait]
 pub trait DnsProvider: Send + Sync {
+    /// The same provider, with requests that count against an account. None if it sends no requests.
+    fn charged_to(&self, _account: Arc<QuotaAccount>) -> Option<Arc<dyn DnsProvider>> {
+        None
+    }
+
     /// Whether calls go to a service outside of the group. Such calls are rate-limited, and need no quorum.
     fn is_remote(&self) -> bool {
         true

@@ -11,9 +11,11 @@ mod tests;
 mod weights;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use portolan_quota::QuotaAccount;
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
@@ -41,13 +43,13 @@ const BEGINS_WITHIN: Duration = Duration::from_secs(30);
 /// The record sets of a service with single records.
 pub struct RecordSets<S> {
     service: S,
-    description: OnceCell<Description>,
+    description: Arc<OnceCell<Description>>,
 }
 
 impl<S: RecordService> RecordSets<S> {
     /// The provider for one binding.
     pub fn new(service: S) -> Self {
-        Self { service, description: OnceCell::new() }
+        Self { service, description: Arc::default() }
     }
 
     async fn description(&self) -> Result<&Description, ProviderError> {
@@ -187,6 +189,11 @@ impl<S: RecordService> RecordSets<S> {
 
 #[async_trait]
 impl<S: RecordService> DnsProvider for RecordSets<S> {
+    fn charged_to(&self, account: Arc<QuotaAccount>) -> Option<Arc<dyn DnsProvider>> {
+        let service = self.service.charged_to(account)?;
+        Some(Arc::new(Self { service, description: Arc::clone(&self.description) }))
+    }
+
     async fn describe(&self) -> Result<Caps, ProviderError> {
         let description = self.description().await?;
         Ok(Caps {

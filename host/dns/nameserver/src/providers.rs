@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use portolan_consensus::{Feature, Member};
-use portolan_dns::{BindingName, ConnectError, DnsProvider, Providers, UnsealedBinding};
+use portolan_dns::{ConnectError, DnsProvider, Providers, UnsealedBinding};
 use portolan_networks::LineTable;
 use tokio::sync::watch;
 
@@ -85,13 +85,6 @@ impl Providers for LocalProviders {
 
     async fn prepare(&self, plugin: &str) {
         self.next.prepare(plugin).await;
-    }
-
-    async fn adopt(&self, plugin: &str, binding: &BindingName) -> Result<(), ConnectError> {
-        match plugin {
-            PLUGIN => Ok(()),
-            plugin => self.next.adopt(plugin, binding).await,
-        }
     }
 
     async fn credentials_fault(&self, plugin: &str, rotating: serde_json::Value) -> Option<String> {

@@ -81,13 +81,15 @@ impl EventLog<'_> {
         events: &[(EventKind, String)],
     ) -> Result<Revision, SteeringError> {
         let revision = self.0.commit_with(change, keys::EVENTS, events).await?;
-        for (kind, text) in events {
-            if *kind == EventKind::Down {
-                tracing::warn!("{text}");
-            } else {
-                tracing::info!("{text}");
+        self.0.member.side_effect(|| {
+            for (kind, text) in events {
+                if *kind == EventKind::Down {
+                    tracing::warn!("{text}");
+                } else {
+                    tracing::info!("{text}");
+                }
             }
-        }
+        });
         Ok(revision)
     }
 }

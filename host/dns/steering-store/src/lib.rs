@@ -54,6 +54,7 @@ pub use self::scope::Scope;
 pub use self::snapshot::{SnapshotFeed, SnapshotHealth, SteeringSnapshot};
 pub use self::status::{ProviderStatus, RecordTrouble, RecordTroubleKind, ZoneState, ZoneStatus};
 pub use self::upgrade::split_old_documents;
+pub use portolan_consensus::documents::revision_of;
 
 /// Steering's documents in the store of a member. Cheap to clone.
 #[derive(Clone)]
@@ -78,6 +79,12 @@ impl SteeringStore {
     pub fn new(member: Member) -> Self {
         let documents = Documents::new(member.clone(), Space::Steering);
         Self { member, documents, snapshots: SnapshotFeed::default() }
+    }
+
+    /// The same, read and written through another handle.
+    #[must_use]
+    pub fn through(&self, member: &Member) -> Self {
+        Self { member: member.clone(), documents: self.documents.through(member), ..self.clone() }
     }
 
     /// The sites, the services and the decisions on them, as this member has them in memory now.
@@ -238,11 +245,6 @@ impl SteeringStore {
         }
         Ok(NameDocuments(documents))
     }
-}
-
-/// The revision to guard, whether the document exists or not.
-pub fn revision_of<D>(stored: &Option<Stored<D>>) -> Revision {
-    stored.as_ref().map_or(Revision::ZERO, |stored| stored.modified)
 }
 
 /// A transaction that writes a document, if its key is still at the revision `read`.

@@ -14,6 +14,7 @@ mod sites;
 use std::sync::Arc;
 
 use portolan_consensus::{Feature, Member};
+use portolan_plugins::Adopter;
 use portolan_steering_store::{SteeringError, SteeringStore};
 
 pub use self::bindings::{AccountZones, BindingSpec, BindingView, Bindings};
@@ -46,13 +47,19 @@ impl Catalogue {
         store: &SteeringStore,
         connections: &Arc<Connections>,
         policies: &Policies,
+        adopter: &Adopter,
     ) -> Self {
         Self {
-            bindings: Bindings { store: store.clone(), connections: Arc::clone(connections) },
+            bindings: Bindings {
+                adopter: adopter.clone(),
+                store: store.clone(),
+                connections: Arc::clone(connections),
+            },
             records: Records { store: store.clone(), connections: Arc::clone(connections) },
             sites: Sites { store: store.clone(), connections: Arc::clone(connections) },
             services: Services {
                 policies: policies.clone(),
+                adopter: adopter.clone(),
                 store: store.clone(),
                 connections: Arc::clone(connections),
             },

@@ -1,5 +1,5 @@
 //! Access to providers. [`Connections`] connects each binding to its plugin (`plugins`), and keeps a `queue` for it
-//! that limits the rate. `calls` makes and measures each call, with the priority of the caller's `ticket`.
+//! that limits the rate. `calls` makes and measures each call, with the priority of a `ticket`.
 //! `provider_tests` runs the conformance suite through a binding.
 
 mod binding_watch;
@@ -18,8 +18,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use portolan_consensus::documents::Stored;
-use portolan_consensus::{Consistency, Space};
+use portolan_consensus::{Consistency, Member, Space};
 use portolan_dns::{BindingName, DnsProvider, Providers, ZoneName};
+use portolan_quota::Priority;
 use portolan_steering_store::{
     Binding, BindingIdentity, SteeringError, SteeringOptions, SteeringStore, ZoneCopy, keys,
 };
@@ -55,14 +56,15 @@ impl CopyBinding {
 }
 
 /// The connection and the queue of each binding on this member.
+#[derive(Clone)]
 pub struct Connections {
     store: SteeringStore,
     /// Where providers come from.
     pub providers: Arc<dyn Providers>,
     options: SteeringOptions,
     meter: Arc<CallMeter>,
-    queues: Mutex<HashMap<BindingName, Arc<BindingQueue>>>,
-    tests: provider_tests::Runs,
+    queues: Arc<Mutex<HashMap<BindingName, Arc<BindingQueue>>>>,
+    tests: Arc<provider_tests::Runs>,
 }
 
 impl Connections {
@@ -78,9 +80,15 @@ impl Connections {
             providers,
             options: options.clone(),
             meter: Arc::new(CallMeter::new(registry)?),
-            queues: Mutex::default(),
-            tests: provider_tests::Runs::default(),
+            queues: Arc::default(),
+            tests: Arc::default(),
         })
+    }
+
+    /// The same queues, with bindings that are read through another handle.
+    #[must_use]
+    pub(crate) fn through(&self, member: &Member) -> Self {
+        Self { store: self.store.through(member), ..self.clone() }
     }
 
     /// Connects the provider of a binding, at the rate of its queue.
@@ -115,6 +123,7 @@ impl Connections {
             binding: name.clone(),
             queue: self.queue(name),
             meter: Arc::clone(&self.meter),
+            ticket: Ticket::of(Priority::Plan),
             watch: BindingWatch::new(&self.store.member, name, binding.modified),
             max_pages: self.options.max_pages,
             deadline: Duration::from_millis(self.options.read_ms),

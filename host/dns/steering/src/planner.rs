@@ -16,6 +16,7 @@ use portolan_dns::{
     Refusal, ServiceName, ZoneName,
 };
 use portolan_lines::{Composed, Served, Target, compose, mirror_limits};
+use portolan_quota::Priority;
 use portolan_steering_store::{
     BindingIdentity, DesiredSets, NameDocuments, Scope, ServicesAt, SteeringError,
     SteeringSnapshot, SteeringStore, ZoneCopy, ZoneRecords, ZoneServices, keys, revision_of,
@@ -29,7 +30,7 @@ use self::comparison::{Compared, Comparer};
 pub use self::draft::ZoneDraft;
 pub(crate) use self::ownership::OwnershipIndex;
 pub(crate) use self::wildcards::is_below_wildcard;
-use crate::connections::{BindingWatch, Connections, CopyBinding, ProviderCalls};
+use crate::connections::{BindingWatch, Connections, CopyBinding, ProviderCalls, Ticket};
 use crate::survivor::{MovePermit, SurvivorSupervisor};
 
 /// How many record sets are listed whose names are outside of their zone.
@@ -112,19 +113,31 @@ impl Planner {
         scope: Scope,
         consistency: Consistency,
     ) -> Result<Survey, SteeringError> {
+        self.survey_with(Ticket::of(Priority::Plan), copy, scope, consistency).await
+    }
+
+    /// The same for a round, whose ticket its calls of the provider get.
+    pub(crate) async fn survey_with(
+        &self,
+        ticket: Arc<Ticket>,
+        copy: &ZoneCopy,
+        scope: Scope,
+        consistency: Consistency,
+    ) -> Result<Survey, SteeringError> {
         loop {
             let held = self.connections.binding_at(copy, consistency).await?;
             let watch = BindingWatch::new(&self.store.member, &held.name, held.stored.modified);
             // What is read with a binding that has changed is of no use: begin again, if there still is one.
-            let survey = Box::pin(self.survey_with(copy, &scope, &held));
+            let survey = Box::pin(self.survey_at(Arc::clone(&ticket), copy, &scope, &held));
             if let Some(survey) = watch.unless_changed(survey).await {
                 return survey;
             }
         }
     }
 
-    async fn survey_with(
+    async fn survey_at(
         &self,
+        ticket: Arc<Ticket>,
         copy: &ZoneCopy,
         scope: &Scope,
         held: &CopyBinding,
@@ -135,7 +148,7 @@ impl Planner {
         }
         let Composition { names, services, composed, unheld, provider, caps, snapshot, basis } =
             self.compose(zone, scope, held).await?;
-        let origin = held.identity();
+        let (provider, origin) = (provider.with_ticket(ticket), held.identity());
         let index = OwnershipIndex::load(&self.store, copy, scope, &origin).await?;
 
         let failed = |error| provider.failed("read", error);

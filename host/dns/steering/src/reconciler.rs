@@ -60,6 +60,7 @@ pub struct ZoneView {
 }
 
 /// Brings the zones at the providers to the desired state while this member leads, and reports on them.
+#[derive(Clone)]
 pub struct Reconciler {
     pub(crate) store: SteeringStore,
     pub(crate) connections: Arc<Connections>,

@@ -7,6 +7,7 @@ use std::time::Duration;
 use portolan_consensus::{Member, Worker};
 use portolan_dns::Providers;
 use portolan_health::Detector;
+use portolan_plugins::Adopter;
 use portolan_steering_store::{SteeringError, SteeringOptions, SteeringStore};
 use portolan_verify::Verifier;
 use prometheus::Registry;
@@ -49,6 +50,7 @@ pub struct Steering {
     pub connections: Arc<Connections>,
     /// The steering policies of services.
     pub policies: Policies,
+    adopter: Adopter,
     meter: Arc<Meter>,
 }
 
@@ -56,6 +58,8 @@ pub struct Steering {
 pub struct Ports {
     /// DNS services.
     pub providers: Arc<dyn Providers>,
+    /// Has the group trust the plugins that bindings and services begin to use.
+    pub adopter: Adopter,
     /// Sharded clusters, whose nodes services can follow.
     pub clusters: Arc<dyn Clusters>,
     /// Health checks.
@@ -115,7 +119,8 @@ impl Steering {
         let policies = Policies::new(&store);
         Ok(Arc::new(Self {
             line_data: ports.line_data,
-            catalogue: Catalogue::new(&store, &connections, &policies),
+            catalogue: Catalogue::new(&store, &connections, &policies, &ports.adopter),
+            adopter: ports.adopter,
             policies,
             store,
             health,
@@ -134,17 +139,42 @@ impl Steering {
         Arc::clone(&self.connections.providers)
     }
 
-    /// A catalogue for one request, with other providers. Its calls share no connection and no queue with the rounds,
-    /// so those providers must make few.
-    pub fn catalogue_through(
-        &self,
-        providers: Arc<dyn Providers>,
-    ) -> Result<Catalogue, SteeringError> {
+    /// The same, read and written through another handle. The parts that only the daemon's own work writes with are
+    /// shared.
+    #[must_use]
+    pub fn through(&self, member: &Member) -> Self {
+        self.rebuilt(member, self.connections.through(member))
+    }
+
+    /// The same for one request, with other providers. Its calls share no connection and no queue with the rounds, so
+    /// those providers must make few.
+    pub fn with_providers(&self, providers: Arc<dyn Providers>) -> Result<Self, SteeringError> {
         let options =
             SteeringOptions { calls_per_second: u32::MAX, ..self.reconciler.options.clone() };
         let connections = Connections::new(&self.store, providers, &options, &Registry::new());
         let connections = connections.map_err(|it| SteeringError::Unavailable(it.to_string()))?;
-        Ok(Catalogue::new(&self.store, &Arc::new(connections), &self.policies))
+        Ok(self.rebuilt(self.member(), connections))
+    }
+
+    fn rebuilt(&self, member: &Member, connections: Connections) -> Self {
+        let (store, connections) = (self.store.through(member), Arc::new(connections));
+        let (policies, adopter) = (self.policies.through(member), self.adopter.through(member));
+        let reconciler = Reconciler { store: store.clone(), ..Reconciler::clone(&self.reconciler) };
+        Self {
+            catalogue: Catalogue::new(&store, &connections, &policies, &adopter),
+            addresses: AddressTracker { store: store.clone(), ..self.addresses.clone() },
+            reconciler: Arc::new(reconciler),
+            line_data: Arc::new(self.line_data.through(member)),
+            health: Arc::clone(&self.health),
+            survivor: Arc::clone(&self.survivor),
+            verifier: Arc::clone(&self.verifier),
+            planner: Arc::clone(&self.planner),
+            meter: Arc::clone(&self.meter),
+            store,
+            connections,
+            policies,
+            adopter,
+        }
     }
 
     /// The member of the group on which steering runs.

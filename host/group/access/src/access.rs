@@ -21,10 +21,11 @@ use crate::token::TokenHash;
 use crate::uses::PendingUses;
 
 /// Decides who is let in, and what they may do. Everything that must last is in the store.
+#[derive(Clone)]
 pub struct Access {
     pub(crate) member: Member,
     pub(crate) documents: Documents,
-    pub(crate) options: AccessOptions,
+    pub(crate) options: Arc<AccessOptions>,
     /// Whether clients without credentials are administrators.
     lets_all_in: bool,
     /// The token in this member's configuration.
@@ -32,10 +33,10 @@ pub struct Access {
     /// The data directory, where the first administrator's token may wait.
     pub(crate) data: PathBuf,
     pub(crate) cache: watch::Sender<Arc<AccessCache>>,
-    pub(crate) uses: PendingUses,
-    pub(crate) audit: AuditLog,
+    pub(crate) uses: Arc<PendingUses>,
+    pub(crate) audit: Arc<AuditLog>,
     limits: Arc<Limits>,
-    logins: Logins,
+    logins: Arc<Logins>,
 }
 
 /// What a request shows to prove who sends it. Another kind of login, such as OpenID Connect, adds a field here,
@@ -69,13 +70,19 @@ impl Access {
             file: options.read_token()?,
             limits: Limits::new(options.limits.clone()),
             member,
-            options,
+            options: Arc::new(options),
             data,
             cache: watch::Sender::default(),
-            uses: PendingUses::default(),
-            audit: AuditLog::default(),
-            logins: Logins::default(),
+            uses: Arc::default(),
+            audit: Arc::default(),
+            logins: Arc::default(),
         }))
+    }
+
+    /// The same, read and written through another handle.
+    #[must_use]
+    pub fn through(&self, member: &Member) -> Self {
+        Self { member: member.clone(), documents: self.documents.through(member), ..self.clone() }
     }
 
     /// Follows the store, and writes the audit and the last uses of tokens. On the leader, it also removes what

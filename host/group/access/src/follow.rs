@@ -60,10 +60,9 @@ impl Access {
 
     /// Waits until this member's copy includes a change, so that its next request already meets it.
     pub(crate) async fn copied(&self, revision: Revision) {
-        if portolan_consensus::is_drafting() {
+        let Some(mut caches) = self.member.side_effect(|| self.cache.subscribe()) else {
             return;
-        }
-        let mut caches = self.cache.subscribe();
+        };
         let copied = caches.wait_for(|cache| cache.revision >= revision);
         let in_time = timeout(COPIED_WITHIN, copied).await.is_ok();
         if !in_time {

@@ -56,10 +56,8 @@ pub use lifecycle::disk::DiskTrouble;
 pub use lifecycle::room::DiskRoom;
 pub use lifecycle::{Lifecycle, NotReady};
 pub use member::contents::Contents;
-pub use member::draft::{Savepoint, StoreDraft, is_drafting};
-pub use member::hook::{
-    Author, Committer, WriteHook, current_author, inherit_write_hook, with_write_hook,
-};
+pub use member::draft::{Savepoint, StoreDraft};
+pub use member::hook::{Author, Committer, WriteHook};
 pub use member::quota::Quota;
 pub use member::workers::{Worker, WorkerFailure, WorkerView};
 pub use member::{Committed, Leadership, Member};

@@ -35,13 +35,14 @@ impl Default for KeyOptions {
 }
 
 /// The cluster key of this member, and its part in rotations.
+#[derive(Clone)]
 pub struct Keyring {
     pub(crate) member: Member,
     store: Documents,
     pub(crate) sealed: Vec<SealedDocuments>,
     options: KeyOptions,
     /// On the leader: since when all members are known to seal with the new key.
-    switched: Mutex<Option<Instant>>,
+    switched: Arc<Mutex<Option<Instant>>>,
 }
 
 impl Keyring {
@@ -52,8 +53,14 @@ impl Keyring {
             member,
             sealed,
             options,
-            switched: Mutex::default(),
+            switched: Arc::default(),
         })
+    }
+
+    /// The same, read and written through another handle.
+    #[must_use]
+    pub fn through(&self, member: &Member) -> Self {
+        Self { member: member.clone(), store: self.store.through(member), ..self.clone() }
     }
 
     /// Takes part in rotations until `stop`.

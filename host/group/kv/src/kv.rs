@@ -13,11 +13,12 @@ use crate::item::Item;
 use crate::pinned::Pinned;
 
 /// The users' keys. Any member serves all of it.
+#[derive(Clone)]
 pub struct Kv {
     pub(crate) member: Member,
     pub(crate) pinned: Arc<Pinned>,
     /// It runs while it has watchers.
-    pub(crate) feed: Mutex<Weak<Feed>>,
+    pub(crate) feed: Arc<Mutex<Weak<Feed>>>,
     pub(crate) watchers: IntGauge,
     pub(crate) leases: IntGauge,
     /// Ends all watches when the daemon stops.
@@ -37,11 +38,17 @@ impl Kv {
         Ok(Arc::new(Self {
             member,
             pinned: Arc::default(),
-            feed: Mutex::default(),
+            feed: Arc::default(),
             watchers: gauge("portolan_kv_watchers", "Watches of keys at this member.")?,
             leases: gauge("portolan_kv_leases", "Leases; 0 except on the leader.")?,
             stop: CancellationToken::new(),
         }))
+    }
+
+    /// The same, read and written through another handle.
+    #[must_use]
+    pub fn through(&self, member: &Member) -> Self {
+        Self { member: member.clone(), ..self.clone() }
     }
 
     /// Reads one key.

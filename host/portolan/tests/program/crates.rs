@@ -74,3 +74,13 @@ fn only_consensus_names_the_store() {
         );
     }
 }
+
+/// Their decisions are tested without a store, a plugin or a server.
+#[test]
+fn pure_cores_do_not_import_the_group() {
+    let crates = crates();
+    for core in ["dns/model", "dns/lines", "dns/networks", "dns/survivor"] {
+        let is_impure = |it: &&String| it.starts_with("group/") || it.starts_with("wasm/");
+        assert_eq!(crates[core].imports.iter().find(is_impure), None, "{core}");
+    }
+}

@@ -5,8 +5,8 @@ mod hooks;
 mod windows;
 
 use portolan_consensus::Consistency::{Linearizable, Stale};
-use portolan_consensus::documents::{Stored, check_revision, guarded_put, until_settled};
-use portolan_consensus::{Revision, Txn, is_drafting};
+use portolan_consensus::documents::{PutDocument as _, Stored, guarded_put};
+use portolan_consensus::{Revision, Txn};
 use portolan_site_model::{SitesError, check_name};
 use portolan_types::Document;
 
@@ -15,7 +15,8 @@ pub use self::hooks::Hooks;
 pub(crate) use self::hooks::all_hooks;
 pub(crate) use self::windows::ScheduledWindow;
 pub use self::windows::Windows;
-use crate::forecaster::{self, Forecaster};
+use crate::forecaster;
+use crate::sites::Sites;
 use crate::store::{SPACE, SiteStore};
 
 /// A plan holds a copy of its hooks, and has to fit into one value.
@@ -32,30 +33,17 @@ pub(crate) trait NamedDocument: Document + PartialEq + Send + Sync {
     }
 }
 
-async fn load<D: NamedDocument>(
-    store: &SiteStore,
-    name: &str,
-    if_match: Option<Revision>,
-) -> Result<Option<Stored<D>>, SitesError> {
-    check_name("name", name)?;
-    let stored = store.documents.load::<D>(&D::key(name), Linearizable).await?;
-    let revision = stored.as_ref().map_or(Revision::ZERO, |it| it.modified);
-    check_revision(name, if_match, revision)?;
-    Ok(stored)
+fn missing<D: NamedDocument>(name: &str) -> SitesError {
+    let kind = D::KIND;
+    SitesError::NotFound(format!(
+        "there is no {kind} {name}; `portolan site {kind} list` shows them"
+    ))
 }
 
-async fn find<D: NamedDocument>(
-    store: &SiteStore,
-    name: &str,
-    if_match: Option<Revision>,
-) -> Result<Stored<D>, SitesError> {
-    let kind = D::KIND;
-    let stored = load(store, name, if_match).await?;
-    stored.ok_or_else(|| {
-        SitesError::NotFound(format!(
-            "there is no {kind} {name}; `portolan site {kind} list` shows them"
-        ))
-    })
+async fn find<D: NamedDocument>(store: &SiteStore, name: &str) -> Result<Stored<D>, SitesError> {
+    check_name("name", name)?;
+    let stored = store.documents.load(&D::key(name), Linearizable).await?;
+    stored.ok_or_else(|| missing::<D>(name))
 }
 
 /// Stores what `make` returns for the present document, unless that is the same.
@@ -65,9 +53,9 @@ async fn put<D: NamedDocument>(
     if_match: Option<Revision>,
     make: impl Fn(Option<&D>) -> Result<D, SitesError> + Send + Sync,
 ) -> Result<Stored<D>, SitesError> {
-    let make = &make;
-    until_settled(|| async move {
-        let before = load::<D>(store, name, if_match).await?;
+    check_name("name", name)?;
+    let (key, make) = (&D::key(name), &make);
+    let replace = |before: Option<Stored<D>>| async move {
         let document = make(before.as_ref().map(|it| &it.document))?;
         let (created, read) = match before {
             Some(before) if before.document == document => return Ok(before),
@@ -80,10 +68,10 @@ async fn put<D: NamedDocument>(
             }
             None => (None, Revision::ZERO),
         };
-        let modified = store.commit(guarded_put(&D::key(name), read, &document)).await?;
+        let modified = store.commit(guarded_put(key, read, &document)).await?;
         Ok(Stored { document, created: created.unwrap_or(modified), modified })
-    })
-    .await
+    };
+    store.documents.change(key, name, if_match, replace).await
 }
 
 async fn delete<D: NamedDocument>(
@@ -91,24 +79,21 @@ async fn delete<D: NamedDocument>(
     name: &str,
     if_match: Option<Revision>,
 ) -> Result<(), SitesError> {
-    until_settled(|| async move {
-        let read = find::<D>(store, name, if_match).await?.modified;
-        let txn = Txn::new().guard(SPACE, D::key(name), read).delete(SPACE, D::key(name));
-        store.commit(txn).await.map(drop)
-    })
-    .await
+    check_name("name", name)?;
+    let key = &D::key(name);
+    let delete = |stored: Option<Stored<D>>| async move {
+        let read = stored.ok_or_else(|| missing::<D>(name))?.modified;
+        store.commit(Txn::new().delete_if(SPACE, key, read)).await.map(drop)
+    };
+    store.documents.change(key, name, if_match, delete).await
 }
 
-/// Finds a misspelt site now, and not in the night. The sites of a draft are not known here.
-async fn check_site(
-    forecaster: &Forecaster,
-    at: &str,
-    site: Option<&str>,
-) -> Result<(), SitesError> {
-    let Some(site) = site.filter(|_| !is_drafting()) else {
+/// Finds a misspelt site now, and not in the night. Files are checked against their own sites.
+async fn check_site(sites: &Sites, at: &str, site: Option<&str>) -> Result<(), SitesError> {
+    let Some(site) = site.filter(|_| !sites.takes_files) else {
         return Ok(());
     };
-    let found = forecaster::find(&forecaster.sites().await?, site).map(drop);
+    let found = forecaster::find(&sites.forecaster.sites().await?, site).map(drop);
     found.map_err(|error| SitesError::invalid(at, error.to_string()))
 }
 

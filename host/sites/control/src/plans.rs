@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::documents::{decode, encode, until_settled};
-use portolan_consensus::{Revision, Txn, current_author};
+use portolan_consensus::{Revision, Txn};
 use portolan_site_model::{
     Direction, Effort, Order, Phase, Plan, PlanAction, PlanRequest, PlanState, PlanView, Report,
     Scenario, SiteChange, SitesError, steps,
@@ -88,8 +88,8 @@ impl Plans {
         let id = until_settled(|| async move {
             let mut draft = self.draft(site, direction, request).await?;
             match request.apply {
-                true => draft.start(&author())?,
-                false => draft.progress.record(format!("proposed by {}", author())),
+                true => draft.start(&self.author())?,
+                false => draft.progress.record(format!("proposed by {}", self.author())),
             }
             let txn = self.store.put_forecast(draft.progress.plan.id, forecast.clone());
             self.save(txn, draft).await
@@ -105,7 +105,7 @@ impl Plans {
         action: PlanAction,
         step: Option<usize>,
     ) -> Result<PlanView, SitesError> {
-        let by = &author();
+        let by = &self.author();
         let id = match action {
             PlanAction::Apply => until_settled(|| self.apply(id, by)).await?,
             PlanAction::Rollback => {
@@ -261,10 +261,10 @@ impl Plans {
         self.store.save(txn, draft.read, &draft.progress).await?;
         Ok(plan.id)
     }
-}
 
-fn author() -> String {
-    current_author().map_or_else(|| "an operator".to_owned(), |it| it.name)
+    fn author(&self) -> String {
+        self.store.member.author().map_or_else(|| "an operator".to_owned(), |it| it.name)
+    }
 }
 
 fn begun_phases(plan: &Plan) -> BTreeSet<Phase> {

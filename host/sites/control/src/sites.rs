@@ -13,7 +13,7 @@ use prometheus::Registry;
 use tokio_util::sync::CancellationToken;
 
 use crate::caller::HookCaller;
-use crate::catalogue::{Credentials, Hooks, NamedDocument as _, ScheduledWindow, Windows};
+use crate::catalogue::{NamedDocument as _, ScheduledWindow};
 use crate::forecaster::{Forecaster, TOPIC, effort_of, find, loss_of};
 use crate::leader::{self, Gauges};
 use crate::plans::Plans;
@@ -41,16 +41,12 @@ pub struct Ports {
 pub struct Sites {
     /// Evacuations and returns.
     pub plans: Plans,
-    /// The operator's own steps.
-    pub hooks: Hooks,
-    /// The secrets that those send.
-    pub credentials: Credentials,
-    /// Schedules.
-    pub windows: Windows,
     pub(crate) store: SiteStore,
     pub(crate) forecaster: Forecaster,
     pub(crate) watched: OwnWatch,
-    pub(crate) gauges: Gauges,
+    pub(crate) gauges: Arc<Gauges>,
+    /// Whether the changes come from files of the desired state.
+    pub(crate) takes_files: bool,
 }
 
 impl Sites {
@@ -77,14 +73,38 @@ impl Sites {
         };
         Ok(Arc::new(Self {
             plans: Plans { store: store.clone(), forecaster: forecaster.clone() },
-            hooks: Hooks { store: store.clone(), forecaster: forecaster.clone() },
-            credentials: Credentials(store.clone()),
-            windows: Windows { store: store.clone(), forecaster: forecaster.clone() },
             store,
             forecaster,
             watched: OwnWatch::default(),
-            gauges: Gauges::new(registry)?,
+            gauges: Arc::new(Gauges::new(registry)?),
+            takes_files: false,
         }))
+    }
+
+    /// The same, read and written through another handle.
+    #[must_use]
+    pub fn through(&self, member: &Member) -> Self {
+        let store = SiteStore::new(member.clone());
+        let forecaster = Forecaster {
+            member: member.clone(),
+            traffic: Arc::clone(&self.forecaster.traffic).through(member),
+            data: Arc::clone(&self.forecaster.data).through(member),
+            witness: Arc::clone(&self.forecaster.witness),
+        };
+        Self {
+            plans: Plans { store: store.clone(), forecaster: forecaster.clone() },
+            store,
+            forecaster,
+            watched: self.watched.clone(),
+            gauges: Arc::clone(&self.gauges),
+            takes_files: self.takes_files,
+        }
+    }
+
+    /// The same for files of the desired state. Those may name sites that do not run yet, and keep windows that are over.
+    #[must_use]
+    pub fn for_files(&self) -> Self {
+        Self { takes_files: true, ..self.through(&self.store.member) }
     }
 
     /// Answers other members, and does the leader's work whenever this member leads, until `shutdown`.

@@ -221,7 +221,7 @@ impl Witness {
             return Ok(());
         };
         let tried = async {
-            Credentials(self.store.clone()).of(call).await?;
+            Credentials(&self.store).of(call).await?;
             self.caller.connect(call).await
         };
         tried.await.map_err(|error| format!("the hook {} cannot be called: {error}", hook.name))

@@ -3,12 +3,14 @@
 //! Each method that changes something may be repeated, also by another leader and after it was dropped halfway. What a
 //! return needs is stored by the domain before anything moves. The caller repeats a call that fails with a
 //! [transient](SitesError::is_transient) error until the step's time is up. Methods run on the leader unless they say
-//! otherwise, and write from the calling task, whose transactions are fenced.
+//! otherwise, and write through the handle that `through` was given, which fences a step.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use portolan_consensus::Member;
 use portolan_types::MemberId;
 use tokio_util::sync::CancellationToken;
 
@@ -96,6 +98,9 @@ pub struct Handovers {
 /// DNS steering.
 #[async_trait]
 pub trait Traffic: Send + Sync {
+    /// The same, read and written through another handle.
+    fn through(self: Arc<Self>, member: &Member) -> Arc<dyn Traffic>;
+
     /// All sites, on any member, with all that it had applied before the call.
     async fn sites(&self) -> Result<Vec<TrafficSite>, SitesError>;
 
@@ -145,6 +150,9 @@ pub trait Traffic: Send + Sync {
 /// The clusters.
 #[async_trait]
 pub trait Data: Send + Sync {
+    /// The same, read and written through another handle.
+    fn through(self: Arc<Self>, member: &Member) -> Arc<dyn Data>;
+
     /// The nodes that have a site, by site, on any member.
     async fn nodes(&self) -> Result<BTreeMap<String, Vec<SiteNode>>, SitesError>;
 

@@ -84,11 +84,6 @@ impl StatusMonitor {
         }))
     }
 
-    /// The webhooks that are told of troubles.
-    pub fn webhooks(&self) -> &Webhooks {
-        &self.notifier.webhooks
-    }
-
     /// Reads all members and domains concurrently.
     pub async fn status(&self) -> Status {
         let member = &self.domains.member;

@@ -167,7 +167,8 @@ mod tests {
     async fn webhooks_are_told_of_an_alarm_and_of_its_end() {
         let data = tempfile::tempdir().unwrap();
         let member = testing::start_ready(data.path()).await;
-        let webhooks = Webhooks::new(member, Sender::new(SendOptions::default()).unwrap());
+        let webhooks =
+            Webhooks::new(member, Sender::new(SendOptions::default()).unwrap(), Default::default());
         let options = AlarmOptions { hold_ms: 0, repeat_ms: 0 };
         let notifier = Notifier::new(webhooks, options, &Registry::new()).unwrap();
         let webhooks = &notifier.webhooks;

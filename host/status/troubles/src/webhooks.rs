@@ -8,11 +8,10 @@ mod plugins;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use portolan_alerts::{Condition, Message, MessageState, Sender, Webhook, WebhookView};
-use portolan_consensus::documents::{
-    Documents, PutDocument as _, Stored, check_revision, until_settled,
-};
+use portolan_consensus::documents::{Documents, PutDocument as _, Stored, revision_of};
 use portolan_consensus::{Consistency, Member, Space, Txn};
 use portolan_keyring::{Sealed, SealedDocuments, Secrets};
+use portolan_plugins::Adopter;
 use portolan_sandbox::Plugin;
 use portolan_types::{Document, Revision, TroubleKind, now_ms};
 use secrecy::ExposeSecret as _;
@@ -53,13 +52,20 @@ pub struct Webhooks {
     member: Member,
     pub(crate) documents: Documents,
     pub(crate) sender: Sender,
+    adopter: Adopter,
 }
 
 impl Webhooks {
     /// The webhooks in the store of `member`, which get their messages through `sender`.
-    pub fn new(member: Member, sender: Sender) -> Self {
+    pub fn new(member: Member, sender: Sender, adopter: Adopter) -> Self {
         let documents = Documents::new(member.clone(), SPACE);
-        Self { member, documents, sender }
+        Self { member, documents, sender, adopter }
+    }
+
+    /// The same, read and written through another handle.
+    #[must_use]
+    pub fn through(&self, member: &Member) -> Self {
+        Self::new(member.clone(), self.sender.clone(), self.adopter.through(member))
     }
 
     /// All webhooks, by name, without their secrets.
@@ -92,20 +98,19 @@ impl Webhooks {
         expected: Option<Revision>,
         version: Option<&Plugin>,
     ) -> Result<(WebhookView, Revision), WebhooksError> {
-        until_settled(|| async {
-            let stored = self.load(name).await?;
-            let actual = stored.as_ref().map_or(Revision::ZERO, |it| it.modified);
-            check_revision(format!("the webhook {name}"), expected, actual)?;
+        let (key, what, body) = (&key(name), format!("the webhook {name}"), &body);
+        let replace = |stored: Option<Stored<SealedWebhook>>| async move {
+            let read = revision_of(&stored);
             let existing = stored.map(|it| self.open(name, &it.document)).transpose()?;
             let webhook = Webhook::parse(name, body.clone(), existing.as_ref())?;
             webhook.check_kinds(TroubleKind::NAMES)?;
             self.admit(&webhook, version).await?;
-            let txn = Txn::new().put_if(SPACE, &key(name), actual, &self.seal(&webhook)?);
+            let txn = Txn::new().put_if(SPACE, key, read, &self.seal(&webhook)?);
             let revision = self.documents.commit(txn).await?;
-            tracing::info!(webhook = name, "webhook set");
+            self.member.side_effect(|| tracing::info!(webhook = name, "webhook set"));
             Ok((webhook.view(), revision))
-        })
-        .await
+        };
+        self.documents.change(key, &what, expected, replace).await
     }
 
     /// Deletes a webhook. It gets no more messages, not even that an alarm is over.
@@ -114,18 +119,16 @@ impl Webhooks {
         name: &str,
         expected: Option<Revision>,
     ) -> Result<(), WebhooksError> {
-        until_settled(|| async {
-            let actual = self.load_existing(name).await?.modified;
-            check_revision(format!("the webhook {name}"), expected, actual)?;
-            let txn = Txn::new()
-                .guard(SPACE, key(name), actual)
-                .delete(SPACE, key(name))
-                .delete(SPACE, alarms_key(name));
-            self.documents.commit(txn).await?;
-            tracing::info!(webhook = name, "webhook deleted");
+        self.load_existing(name).await?;
+        let (key, what) = (&key(name), format!("the webhook {name}"));
+        let delete = |stored: Option<Stored<SealedWebhook>>| async move {
+            let stored = stored.ok_or_else(|| WebhooksError::NotFound(name.to_owned()))?;
+            let txn = Txn::new().delete_if(SPACE, key, stored.modified);
+            self.documents.commit(txn.delete(SPACE, alarms_key(name))).await?;
+            self.member.side_effect(|| tracing::info!(webhook = name, "webhook deleted"));
             Ok(())
-        })
-        .await
+        };
+        self.documents.change(key, &what, expected, delete).await
     }
 
     /// Sends a test message. The error is what the webhook's service reported.
@@ -163,13 +166,9 @@ impl Webhooks {
             .collect()
     }
 
-    async fn load(&self, name: &str) -> Result<Option<Stored<SealedWebhook>>, WebhooksError> {
-        let key = key(name);
-        Ok(self.documents.load(&key, Consistency::Linearizable).await?)
-    }
-
     async fn load_existing(&self, name: &str) -> Result<Stored<SealedWebhook>, WebhooksError> {
-        self.load(name).await?.ok_or_else(|| WebhooksError::NotFound(name.to_owned()))
+        let stored = self.documents.load(&key(name), Consistency::Linearizable).await?;
+        stored.ok_or_else(|| WebhooksError::NotFound(name.to_owned()))
     }
 
     fn seal(&self, webhook: &Webhook) -> Result<SealedWebhook, WebhooksError> {

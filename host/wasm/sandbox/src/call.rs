@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
+use portolan_quota::QuotaAccount;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::Instrument as _;
@@ -19,7 +20,6 @@ use crate::kind::Version;
 use crate::log::{CallLog, one_line, quoted};
 use crate::meter::{Interruption, metered};
 use crate::plugin::Inner;
-use crate::quota::QuotaAccount;
 use crate::state::State;
 use crate::{CallError, CallSite, Limits, Plugin, PolicyError, ProviderError};
 
@@ -60,9 +60,19 @@ pub(crate) enum Http {
 pub(crate) struct BoundPlugin {
     pub(crate) plugin: Plugin,
     pub(crate) binding: Arc<Binding>,
+    /// What its requests count against. Without one, they may use all the quotas of the binding.
+    account: Option<Arc<QuotaAccount>>,
 }
 
 impl BoundPlugin {
+    pub(crate) fn new(plugin: &Plugin, binding: Arc<Binding>) -> Self {
+        Self { plugin: plugin.clone(), binding, account: None }
+    }
+
+    pub(crate) fn charged_to(&self, account: Arc<QuotaAccount>) -> Self {
+        Self { account: Some(account), ..self.clone() }
+    }
+
     /// Calls `function` in a fresh instance. `accept` gets its result, and the last request that was denied to it.
     pub(crate) async fn call<R: Returned, T>(
         &self,
@@ -109,7 +119,7 @@ impl BoundPlugin {
         let inner = &self.plugin.inner;
         let own = &self.binding.grants.access.limits;
         let limits = own.apply(&inner.limits, &self.plugin.manifest().limits);
-        Box::pin(admitted(inner, &self.binding, limits, at, http, run))
+        Box::pin(admitted(self, limits, at, http, run))
     }
 
     /// Whether the plugin exports version 0.1.0 of its interface.
@@ -134,13 +144,13 @@ impl BoundPlugin {
 /// Checks everything that needs no instance, waits for a slot, and runs the call on the sandbox's
 /// threads. Returns the result and the last denial.
 async fn admitted(
-    inner: &Arc<Inner>,
-    binding: &Arc<Binding>,
+    bound: &BoundPlugin,
     limits: Limits,
     at: &CallSite,
     http: Http,
     run: Run,
 ) -> Result<(Untyped, Option<String>), CallError> {
+    let (inner, binding) = (&bound.plugin.inner, &bound.binding);
     if let Err(error) = &binding.fits {
         return Err(CallError::Binding { at: at.clone(), error: error.clone() });
     }
@@ -165,7 +175,7 @@ async fn admitted(
     let task = {
         let (inner, binding, at) = (inner.clone(), binding.clone(), at.clone());
         let budget = match http {
-            Http::Allowed => Budget::new(&limits, QuotaAccount::current(), credentials),
+            Http::Allowed => Budget::new(&limits, bound.account.clone(), credentials),
             Http::Refused => Budget::none(credentials),
         };
         inner.sandbox.clone().handle().spawn(async move {

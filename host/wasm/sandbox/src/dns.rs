@@ -8,6 +8,8 @@ mod results;
 
 use std::{sync::Arc, time::Duration};
 
+use portolan_quota::QuotaAccount;
+
 pub use self::results::Outcome;
 use self::results::{Answer, Answers, Each, each};
 use crate::call::Http::{Allowed, Refused};
@@ -30,11 +32,17 @@ impl Plugin {
     /// same, because it has its connections, its tokens and its cache.
     pub fn dns(&self, grants: Arc<Grants>) -> DnsPlugin {
         let fits = self.check(&grants);
-        DnsPlugin(BoundPlugin { plugin: self.clone(), binding: self.bind(grants, fits) })
+        DnsPlugin(BoundPlugin::new(self, self.bind(grants, fits)))
     }
 }
 
 impl DnsPlugin {
+    /// The same, with requests that count against an account.
+    #[must_use]
+    pub fn charged_to(&self, account: Arc<QuotaAccount>) -> Self {
+        Self(self.0.charged_to(account))
+    }
+
     /// Checks the binding's settings, and returns what the provider supports with them.
     pub async fn describe(&self) -> Result<Caps, CallError> {
         if !self.0.is_legacy() {

@@ -51,11 +51,8 @@ pub use self::{
     resolve::Lookup,
     tape::{Exchange, Tape},
 };
-use crate::{
-    Grants, Manifest, Rate,
-    metrics::Metrics,
-    quota::{self, Priority, QuotaAccount, QuotaExhausted, Quotas},
-};
+use crate::{Grants, Manifest, metrics::Metrics};
+use portolan_quota::{KindRate, Priority, QuotaAccount, QuotaExhausted, Quotas, Rate};
 
 /// The guard of one binding.
 pub(crate) struct Guard {
@@ -65,7 +62,7 @@ pub(crate) struct Guard {
     grants: Arc<Grants>,
     credentials: CredentialSource,
     rates: Vec<Rate>,
-    rates_by_kind: Vec<crate::KindRate>,
+    rates_by_kind: Vec<KindRate>,
     /// For calls that come without one.
     account: Arc<QuotaAccount>,
     setup: Arc<ClientSetup>,
@@ -91,8 +88,7 @@ impl Guard {
                 grants.clone(),
                 &setup.credential_files,
             ),
-            rates: quota::rates(&manifest.rates, grants.requests_per_second),
-            // An operator's own limit replaces all of the manifest's.
+            rates: portolan_quota::rates(&manifest.rates, grants.requests_per_second),
             rates_by_kind: match grants.requests_per_second {
                 Some(_) => Vec::new(),
                 None => manifest.rates_by_kind.clone(),
@@ -194,7 +190,7 @@ impl Guard {
         &self,
         budget: &Budget,
         destination: &str,
-        kinds: &[&crate::KindRate],
+        kinds: &[&KindRate],
     ) -> Result<(), HttpError> {
         let account = budget.account.as_ref().unwrap_or(&self.account);
         let wait = account.take_of(&self.rates, kinds, budget.patience()).await;

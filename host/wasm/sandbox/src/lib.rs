@@ -49,7 +49,6 @@ mod native;
 pub mod notify;
 mod options;
 mod plugin;
-pub mod quota;
 pub mod records;
 mod registry;
 mod sandbox;
@@ -78,9 +77,7 @@ pub use guard::{Exchange, Lookup, Tape};
 pub use inspect::{Inspected, inspect};
 pub use kind::PluginKind;
 pub use log::LogLine;
-pub use manifest::{
-    CnameSupport, KindRate, LimitAsks, Manifest, Provenance, Rate, SECTION as MANIFEST_SECTION,
-};
+pub use manifest::{CnameSupport, LimitAsks, Manifest, Provenance, SECTION as MANIFEST_SECTION};
 pub use migration::MigrationPolicy;
 pub use minisign::{KeyError, KeyId, PublicKey, SecretKey, SignatureError};
 pub use options::{Limits, SandboxOptions};

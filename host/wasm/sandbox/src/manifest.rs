@@ -2,8 +2,9 @@
 
 mod provenance;
 
-use std::{collections::BTreeMap, num::NonZeroU32, time::Duration};
+use std::collections::BTreeMap;
 
+use portolan_quota::{KindRate, Rate};
 use serde::{Deserialize, Serialize};
 
 pub use self::provenance::Provenance;
@@ -87,46 +88,6 @@ pub enum CnameSupport {
     PerLine,
     /// One `apply` exchanges a CNAME and the addresses in its place in one step.
     Atomic,
-}
-
-/// At most `requests` in any window of `seconds`, or on average if there is a `burst`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Rate {
-    /// The number of requests.
-    pub requests: NonZeroU32,
-    /// The length of the window.
-    pub seconds: NonZeroU32,
-    /// For a service with a token bucket: how many requests it holds. They return one by one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub burst: Option<NonZeroU32>,
-}
-
-/// The quota of one kind of HTTP request.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct KindRate {
-    /// The method of such requests; any if it is left out.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub method: Option<String>,
-    /// A part of their URLs, with the query.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub url_has: String,
-    /// The quota.
-    pub rate: Rate,
-}
-
-impl KindRate {
-    pub(crate) fn has_method(&self, method: &str) -> bool {
-        self.method.as_ref().is_none_or(|it| it.eq_ignore_ascii_case(method))
-    }
-}
-
-impl Rate {
-    /// `seconds` as a duration.
-    pub fn window(&self) -> Duration {
-        Duration::from_secs(self.seconds.get().into())
-    }
 }
 
 /// Limits that a plugin requests for each of its calls. A value above the daemon's own has no

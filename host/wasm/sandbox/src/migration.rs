@@ -84,7 +84,7 @@ impl Plugin {
     pub fn policy(&self, binding: &str) -> MigrationPolicy {
         let grants = Arc::new(Grants { binding: binding.to_owned(), ..Grants::default() });
         let fits = self.check_kind(PluginKind::MigrationPolicy);
-        MigrationPolicy(BoundPlugin { plugin: self.clone(), binding: self.bind(grants, fits) })
+        MigrationPolicy(BoundPlugin::new(self, self.bind(grants, fits)))
     }
 }
 

@@ -68,7 +68,7 @@ impl Plugin {
     /// If it is no notifier, or the settings and credentials do not match its manifest.
     pub fn notifier(&self, grants: Arc<Grants>) -> Result<NotifierPlugin, BindingError> {
         self.check_as(PluginKind::Notifier, &grants)?;
-        Ok(NotifierPlugin(BoundPlugin { plugin: self.clone(), binding: self.bind(grants, Ok(())) }))
+        Ok(NotifierPlugin(BoundPlugin::new(self, self.bind(grants, Ok(())))))
     }
 }
 

@@ -7,6 +7,8 @@ mod older;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use portolan_quota::QuotaAccount;
+
 use crate::call::{BoundPlugin, Http, Rejection};
 use crate::exports::{Arguments, Returned};
 use crate::kind::{Interface, Version};
@@ -36,15 +38,18 @@ impl Plugin {
     /// This plugin as the provider of one binding, if it is of the world `records-provider`.
     pub fn records(&self, grants: &Arc<Grants>) -> Option<RecordsPlugin> {
         (self.inspected().export.0 == Interface::Records).then(|| {
-            RecordsPlugin(BoundPlugin {
-                plugin: self.clone(),
-                binding: self.bind(grants.clone(), self.check(grants)),
-            })
+            RecordsPlugin(BoundPlugin::new(self, self.bind(grants.clone(), self.check(grants))))
         })
     }
 }
 
 impl RecordsPlugin {
+    /// The same, with requests that count against an account.
+    #[must_use]
+    pub fn charged_to(&self, account: Arc<QuotaAccount>) -> Self {
+        Self(self.0.charged_to(account))
+    }
+
     /// Checks the settings, and returns what the service supports.
     pub async fn describe(&self) -> Result<Service, CallError> {
         match self.0.version() {

@@ -249,18 +249,6 @@ impl Plugins {
         }
     }
 
-    /// Tells the [`Trust`] that `user`, such as `the provider ali`, begins to use a plugin.
-    ///
-    /// # Errors
-    /// A sentence for the operator. The plugin must not be used then.
-    pub async fn adopt(&self, name: &str, user: String) -> Result<(), String> {
-        let trust = self.shared.trust.get().and_then(Weak::upgrade);
-        let (Some(trust), Some(version)) = (trust, self.get(name)) else {
-            return Ok(());
-        };
-        trust.adopt(version, user).await
-    }
-
     /// A number that increases whenever a plugin is added, replaced or removed, and when one has been
     /// compiled.
     pub fn changes(&self) -> watch::Receiver<u64> {

@@ -61,10 +61,10 @@ impl Plugin {
     /// breaker.
     pub fn steering(&self, binding: &str) -> SteeringPolicy {
         let grants = Arc::new(Grants { binding: binding.to_owned(), ..Grants::default() });
-        SteeringPolicy(BoundPlugin {
-            plugin: self.clone(),
-            binding: self.bind(grants, self.check_kind(PluginKind::SteeringPolicy)),
-        })
+        SteeringPolicy(BoundPlugin::new(
+            self,
+            self.bind(grants, self.check_kind(PluginKind::SteeringPolicy)),
+        ))
     }
 }
 

@@ -13,6 +13,7 @@
 
 #![forbid(unsafe_code)]
 
+mod adopter;
 mod component_store;
 mod digest;
 mod error;
@@ -26,6 +27,7 @@ mod record;
 mod trust;
 mod users;
 
+pub use adopter::Adopter;
 pub use digest::Digest;
 pub use error::PluginsError;
 pub use held::VersionDiff;

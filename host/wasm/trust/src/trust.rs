@@ -17,7 +17,7 @@ use crate::component_store::ComponentStore;
 use crate::holder::is_majority;
 use crate::record::key;
 use crate::users::list as users_in_words;
-use crate::{BrokenUser, Digest, Holder, PluginsError, Trusted, Users, VersionDiff};
+use crate::{Adopter, BrokenUser, Digest, Holder, PluginsError, Trusted, Users, VersionDiff};
 
 /// The directory of components within a member's data directory. It has plugin files like any other one.
 pub fn component_dir(data: &Path) -> PathBuf {
@@ -36,6 +36,7 @@ pub enum TrustMode {
 }
 
 /// The trusted versions of plugins.
+#[derive(Clone)]
 pub struct PluginTrust {
     pub(crate) member: Member,
     pub(crate) store: Documents,
@@ -44,7 +45,7 @@ pub struct PluginTrust {
     pub(crate) components: Arc<ComponentStore>,
     pub(crate) users: OnceLock<Arc<dyn Users>>,
     /// Why this member cannot run the trusted versions of some plugins, by their names.
-    pub(crate) troubles: Mutex<BTreeMap<String, String>>,
+    pub(crate) troubles: Arc<Mutex<BTreeMap<String, String>>>,
 }
 
 /// A version that is trusted from now on.
@@ -70,7 +71,7 @@ impl PluginTrust {
             mode,
             components: Arc::new(ComponentStore::new(component_dir(data))),
             users: OnceLock::new(),
-            troubles: Mutex::default(),
+            troubles: Arc::default(),
         });
         trust.answer_members();
         let weak = Arc::downgrade(&trust);
@@ -78,10 +79,21 @@ impl PluginTrust {
         trust
     }
 
+    /// The same, read and written through another handle.
+    #[must_use]
+    pub fn through(&self, member: &Member) -> Self {
+        Self { member: member.clone(), store: self.store.through(member), ..self.clone() }
+    }
+
     /// Names the users of plugins. Without them, nobody uses any.
     pub fn used_by(&self, users: Arc<dyn Users>) {
         // Only the first call counts; there is no other.
         let _ = self.users.set(users);
+    }
+
+    /// What the users of plugins need. It does not know them, so they can hold it.
+    pub fn adopter(&self) -> Adopter {
+        Adopter(Some(Self { users: OnceLock::new(), ..self.clone() }))
     }
 
     /// The largest component, in bytes.
@@ -180,7 +192,7 @@ impl PluginTrust {
         let (name, by) = (name.to_owned(), by.to_owned());
         // To compile it can take longer than a client waits. The work goes on then.
         let work = async move { trust.take_in(&name, package, &by, force).await };
-        let done = tokio::spawn(portolan_consensus::inherit_write_hook(work)).await;
+        let done = tokio::spawn(work).await;
         done.unwrap_or_else(|error| Err(PluginsError::Failed(error.to_string())))
     }
 
@@ -218,7 +230,7 @@ impl PluginTrust {
             .guard(Space::Plugins, key.as_str(), trusted.modified)
             .delete(Space::Plugins, key);
         self.store.commit(txn).await?;
-        tracing::info!(plugin = name, "plugin removed");
+        self.member.side_effect(|| tracing::info!(plugin = name, "plugin removed"));
         Ok(())
     }
 
@@ -295,7 +307,7 @@ impl PluginTrust {
     pub(crate) async fn settle(&self, version: &Plugin, by: &str) -> Result<(), PluginsError> {
         let name = &version.manifest().name;
         let is_settled = self.member.peek(Space::Plugins, &key(name)).is_some();
-        if self.mode == TrustMode::Directory || is_settled || portolan_consensus::is_drafting() {
+        if self.mode == TrustMode::Directory || is_settled {
             return Ok(());
         }
         let digest = version.digest().parse::<Digest>();
@@ -340,14 +352,14 @@ impl PluginTrust {
     /// The users of each plugin that has any, as far as this member knows.
     pub async fn all_users(&self) -> Result<BTreeMap<String, Vec<String>>, PluginsError> {
         match self.users.get() {
-            Some(users) => users.all().await,
+            Some(users) => users.all(&self.member).await,
             None => Ok(BTreeMap::new()),
         }
     }
 
     async fn broken_by(&self, version: &Plugin) -> Result<Vec<BrokenUser>, PluginsError> {
         match self.users.get() {
-            Some(users) => users.broken_by(version).await,
+            Some(users) => users.broken_by(&self.member, version).await,
             None => Ok(Vec::new()),
         }
     }
@@ -363,13 +375,6 @@ impl Trust for PluginTrust {
         let trusted = decode::<Trusted>(&key, &record.value);
         // A record that cannot be read trusts nothing: no component has an empty digest.
         Some(trusted.map_or_else(|_| String::new(), |it| it.digest.to_string()))
-    }
-
-    fn adopt(&self, version: Plugin, user: String) -> Verdict<'_> {
-        Box::pin(async move {
-            let settled = self.settle(&version, &user).await;
-            settled.map_err(|error| error.to_string())
-        })
     }
 
     fn admit(&self, version: Plugin) -> Verdict<'_> {
@@ -409,12 +414,16 @@ mod tests {
 
     #[async_trait]
     impl Users for Ali {
-        async fn all(&self) -> Result<BTreeMap<String, Vec<String>>, PluginsError> {
+        async fn all(&self, _: &Member) -> Result<BTreeMap<String, Vec<String>>, PluginsError> {
             let user = ("alidns".to_owned(), vec!["the provider ali".to_owned()]);
             Ok(self.0.lock().then_some(user).into_iter().collect())
         }
 
-        async fn broken_by(&self, _version: &Plugin) -> Result<Vec<BrokenUser>, PluginsError> {
+        async fn broken_by(
+            &self,
+            _: &Member,
+            _version: &Plugin,
+        ) -> Result<Vec<BrokenUser>, PluginsError> {
             Ok(Vec::new())
         }
     }

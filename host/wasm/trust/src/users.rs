@@ -4,21 +4,26 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use async_trait::async_trait;
+use portolan_consensus::Member;
 use portolan_sandbox::Plugin;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::error::PluginsError;
 
-/// Knows who uses plugins.
+/// Knows who uses plugins. It reads the store through the given handle.
 #[async_trait]
 pub trait Users: Send + Sync {
     /// The users of each plugin that has any, such as `the provider ali`, as far as this member knows.
-    async fn all(&self) -> Result<BTreeMap<String, Vec<String>>, PluginsError>;
+    async fn all(&self, member: &Member) -> Result<BTreeMap<String, Vec<String>>, PluginsError>;
 
     /// Tries a version of a plugin for all users of that plugin, without any request to the outside. Returns
     /// those for whom it does not work.
-    async fn broken_by(&self, version: &Plugin) -> Result<Vec<BrokenUser>, PluginsError>;
+    async fn broken_by(
+        &self,
+        member: &Member,
+        version: &Plugin,
+    ) -> Result<Vec<BrokenUser>, PluginsError>;
 }
 
 /// A user of a plugin for whom a version does not work.

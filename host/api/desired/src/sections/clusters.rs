@@ -101,12 +101,12 @@ impl Section for Clusters {
     fn load<'a>(&'a self, context: &'a Context<'a>) -> SectionFuture<'a, Entries> {
         Box::pin(async move {
             let (shards, mut entries) = (&context.state.shards, Entries::new());
-            for namespace in shards.namespaces().await? {
-                for name in shards.clusters(&namespace).await? {
-                    let (settings, _) = shards.settings(&namespace, &name).await?;
-                    let balancing = shards.automatic(&namespace, &name).await?;
-                    let view = shards.cluster(&namespace, &name, false).await?;
-                    let tls = shards.tls_settings(&namespace, &name).await?;
+            for namespace in shards.namespaces.namespaces().await? {
+                for name in shards.inventory.clusters(&namespace).await? {
+                    let (settings, _) = shards.configurator.settings(&namespace, &name).await?;
+                    let balancing = shards.balancer.automatic(&namespace, &name).await?;
+                    let view = shards.inventory.cluster(&namespace, &name, false).await?;
+                    let tls = shards.configurator.tls_settings(&namespace, &name).await?;
                     let cluster = ClusterEntry {
                         settings,
                         balancing,
@@ -139,7 +139,7 @@ impl Section for Clusters {
             // First, because the nodes may refuse it. A rehearsal does not ask them.
             if differs("tls") || !change.secrets.is_empty() {
                 let tls = tls::wanted(before, after, context.is_rehearsal)?;
-                let set = shards.set_tls(namespace, name, tls, context.is_rehearsal);
+                let set = shards.configurator.set_tls(namespace, name, tls, context.is_rehearsal);
                 set.await.map_err(|error| match error {
                     ShardsError::Invalid { .. } => within("tls.", error),
                     other => other.into(),
@@ -150,11 +150,11 @@ impl Section for Clusters {
                 placement::write(shards, namespace, name, &wanted).await?;
             }
             if differs("settings") {
-                let set = shards.set_settings(namespace, name, cluster.settings).await;
+                let set = shards.configurator.set_settings(namespace, name, cluster.settings).await;
                 set.map_err(|error| within("settings.", error))?;
             }
             if differs("balancing") {
-                let set = shards.set_automatic(namespace, name, cluster.balancing).await;
+                let set = shards.balancer.set_automatic(namespace, name, cluster.balancing).await;
                 set.map_err(|error| within("balancing.", error))?;
             }
             Ok(())

@@ -1,26 +1,73 @@
 //! The settings of line sources. Their networks are data, which is downloaded or imported.
 
+use portolan_access::Scope;
+use portolan_api_types::line_sources::LineSourceResource;
+use portolan_api_types::resource::NoOptions;
 use portolan_dns::InvalidField;
 use portolan_steering::line_data::LineSourceSpec;
+use portolan_types::Revision;
 use schemars::SchemaGenerator;
 use secrecy::ExposeSecret as _;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::LINE_SOURCES;
-use crate::error::refused_field;
-use crate::fields::{Fields, refuse_name};
+use crate::error::{DesiredError, refused_field};
+use crate::fields::{Fields, refuse_name, without};
+use crate::managed::{Found, Managed};
 use crate::schema::{entry_schema, secret_url};
 use crate::section::{
     Entries, EntryChange, SET, Section, SectionEntry, SectionFuture, SectionInfo,
 };
-use crate::state::Context;
+use crate::state::{Context, DesiredState};
 
-pub(super) struct LineSources;
-
-static INFO: SectionInfo =
+const INFO: SectionInfo =
     SectionInfo { secrets: &["url"], ..SectionInfo::new(LINE_SOURCES, "line source") };
 
-impl Section for LineSources {
+impl Managed for LineSourceResource {
+    const SCOPE: Scope = INFO.scope;
+    const AUDITED: Option<fn(&Self::View) -> Value> = Some(|view| {
+        let mut settings = without(view, &Value::Null);
+        settings.retain(|field, _| field != "status" && field != "revision");
+        settings.into()
+    });
+
+    fn example() -> Value {
+        json!({"priority": 100})
+    }
+
+    async fn all(state: &DesiredState) -> Result<Vec<Self::View>, DesiredError> {
+        Ok(state.steering.line_data.list().await?)
+    }
+
+    async fn find(state: &DesiredState, name: &str) -> Found<Self> {
+        let view = state.steering.line_data.get(name).await?;
+        let revision = view.revision;
+        Ok((view, revision))
+    }
+
+    async fn store(
+        state: &DesiredState,
+        name: &str,
+        body: Value,
+        expected: Option<Revision>,
+        _: NoOptions,
+    ) -> Found<Self> {
+        let view = state.steering.line_data.put(name, body, expected).await?;
+        let revision = view.revision;
+        Ok((view, revision))
+    }
+
+    async fn remove(
+        state: &DesiredState,
+        name: &str,
+        expected: Option<Revision>,
+        _: NoOptions,
+    ) -> Result<(), DesiredError> {
+        Ok(state.steering.line_data.delete(name, expected).await?)
+    }
+}
+
+impl Section for LineSourceResource {
     fn info(&self) -> &'static SectionInfo {
         &INFO
     }

@@ -1,21 +1,25 @@
 //! Accounts at DNS providers, with their grants and their zones.
 
 use portolan_access::Scope;
+use portolan_api_types::dns::ProviderResource;
+use portolan_api_types::resource::Force;
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::{BindingName, InvalidField};
 use portolan_steering::{BindingSpec, BindingView, changed_grant};
+use portolan_types::Revision;
 use schemars::SchemaGenerator;
 use serde_json::{Value, json};
 
 use super::PROVIDERS;
+use crate::error::DesiredError;
 use crate::fields::{Fields, parse_with, refuse_name, sort, without};
+use crate::managed;
+use crate::managed::{Found, Managed, Patchable};
 use crate::schema::{entry_schema, secret};
 use crate::section::{Entries, EntryChange, Section, SectionEntry, SectionFuture, SectionInfo};
-use crate::state::Context;
+use crate::state::{Context, DesiredState};
 
-pub(super) struct Providers;
-
-static INFO: SectionInfo = SectionInfo {
+const INFO: SectionInfo = SectionInfo {
     secrets: &["credentials", "proxy_login", "client_key"],
     ..SectionInfo::new(PROVIDERS, "provider")
 };
@@ -54,7 +58,66 @@ pub(super) fn body(change: &EntryChange) -> Value {
     body
 }
 
-impl Section for Providers {
+impl Managed for ProviderResource {
+    const SCOPE: Scope = INFO.scope;
+
+    fn example() -> Value {
+        json!({"plugin": "local", "zones": ["example.test"]})
+    }
+
+    async fn all(state: &DesiredState) -> Result<Vec<Self::View>, DesiredError> {
+        Ok(state.steering.catalogue.bindings.list().await?)
+    }
+
+    async fn find(state: &DesiredState, name: &str) -> Found<Self> {
+        let view = state.steering.catalogue.bindings.get(name).await?;
+        let revision = view.revision;
+        Ok((view, revision))
+    }
+
+    async fn store(
+        state: &DesiredState,
+        name: &str,
+        body: Value,
+        expected: Option<Revision>,
+        options: Force,
+    ) -> Found<Self> {
+        let view =
+            state.steering.catalogue.bindings.put(name, body, expected, options.force).await?;
+        let revision = view.revision;
+        Ok((view, revision))
+    }
+
+    async fn remove(
+        state: &DesiredState,
+        name: &str,
+        expected: Option<Revision>,
+        options: Force,
+    ) -> Result<(), DesiredError> {
+        Ok(state.steering.catalogue.bindings.delete(name, expected, options.force).await?)
+    }
+}
+
+impl Patchable for ProviderResource {
+    fn example_patch() -> Value {
+        json!({"calls_per_second": 20})
+    }
+
+    async fn merge(
+        state: &DesiredState,
+        name: &str,
+        patch: Value,
+        expected: Option<Revision>,
+        options: Force,
+    ) -> Found<Self> {
+        let view =
+            state.steering.catalogue.bindings.patch(name, patch, expected, options.force).await?;
+        let revision = view.revision;
+        Ok((view, revision))
+    }
+}
+
+impl Section for ProviderResource {
     fn info(&self) -> &'static SectionInfo {
         &INFO
     }
@@ -99,7 +162,7 @@ impl Section for Providers {
     fn load<'a>(&'a self, context: &'a Context<'a>) -> SectionFuture<'a, Entries> {
         Box::pin(async move {
             let (store, mut entries) = (&context.state.steering.store, Entries::new());
-            for view in context.catalogue.bindings.list().await? {
+            for view in context.state.steering.catalogue.bindings.list().await? {
                 let mut entry = SectionEntry::stored(&INFO, normal(&view), Some(view.revision));
                 let stored = store.load_binding(&view.name, Stale).await?;
                 // Credentials that cannot be opened count as missing, so that an apply can replace them.
@@ -122,14 +185,6 @@ impl Section for Providers {
         context: &'a Context<'a>,
         change: &'a EntryChange,
     ) -> SectionFuture<'a, ()> {
-        Box::pin(async move {
-            let (bindings, name) = (&context.catalogue.bindings, &change.name);
-            let expected = change.expected(context);
-            match change.after {
-                Some(_) => drop(bindings.put(name, body(change), expected, false).await?),
-                None => bindings.delete(name, expected, false).await?,
-            }
-            Ok(())
-        })
+        Box::pin(managed::write::<Self>(context, change, body(change)))
     }
 }

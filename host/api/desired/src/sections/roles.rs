@@ -48,7 +48,7 @@ impl Section for Roles {
 
     fn load<'a>(&'a self, context: &'a Context<'a>) -> SectionFuture<'a, Entries> {
         Box::pin(async move {
-            let (access, mut entries) = (context.state.access, Entries::new());
+            let (access, mut entries) = (&context.state.access, Entries::new());
             let mut roles = access.roles().await?;
             roles.retain(|it| !it.built_in);
             for view in roles {

@@ -3,9 +3,12 @@
 use std::sync::LazyLock;
 
 use portolan_access::{Scope, Target, Verb};
+use portolan_api_types::dns::{KeepRecords, ServiceResource};
+use portolan_api_types::resource::NoOptions;
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::{DomainName, InvalidField, ServiceName, ZoneName};
 use portolan_lines::{Service, Site, Target as ServiceTarget, host_conflict};
+use portolan_types::Revision;
 use schemars::SchemaGenerator;
 use serde_json::{Value, json};
 
@@ -13,15 +16,14 @@ use super::SERVICES;
 use super::sites::{allow_never, read_never, shorten_check, shorten_choice};
 use crate::error::DesiredError;
 use crate::fields::{Fields, defaults_of, parse_with, refuse_name, relative, without};
+use crate::managed::{Found, Managed, Patchable};
 use crate::schema::entry_schema;
 use crate::section::{
     Entries, EntryChange, Rights, Section, SectionEntry, SectionFuture, SectionInfo,
 };
-use crate::state::Context;
+use crate::state::{Context, DesiredState};
 
-pub(super) struct Services;
-
-static INFO: SectionInfo = SectionInfo {
+const INFO: SectionInfo = SectionInfo {
     rights: Rights::ByZone,
     is_batched: true,
     ..SectionInfo::new(SERVICES, "service")
@@ -88,12 +90,69 @@ async fn check_reach(context: &Context<'_>, change: &EntryChange) -> Result<(), 
     {
         require("target", Verb::Read, format!("{}/{}", it.namespace, it.cluster))?;
     }
-    let services = &context.catalogue.services;
+    let services = &context.state.steering.catalogue.services;
     let field = services.beyond_its_zone(&service, before.as_ref()).await?;
     field.map_or(Ok(()), |it| Err(DesiredError::Denied(it)))
 }
 
-impl Section for Services {
+impl Managed for ServiceResource {
+    const SCOPE: Scope = INFO.scope;
+
+    fn example() -> Value {
+        json!({"zone": "example.test", "record": "shop", "ttl": 60})
+    }
+
+    async fn all(state: &DesiredState) -> Result<Vec<Self::View>, DesiredError> {
+        Ok(state.steering.catalogue.services.list().await?)
+    }
+
+    async fn find(state: &DesiredState, name: &str) -> Found<Self> {
+        let view = state.steering.catalogue.services.get(name).await?;
+        let revision = view.revision;
+        Ok((view, revision))
+    }
+
+    async fn store(
+        state: &DesiredState,
+        name: &str,
+        body: Value,
+        expected: Option<Revision>,
+        _: NoOptions,
+    ) -> Found<Self> {
+        let view = state.steering.catalogue.services.put(name, body, expected).await?;
+        let revision = view.revision;
+        Ok((view, revision))
+    }
+
+    async fn remove(
+        state: &DesiredState,
+        name: &str,
+        expected: Option<Revision>,
+        options: KeepRecords,
+    ) -> Result<(), DesiredError> {
+        Ok(state.steering.catalogue.services.delete(name, expected, options.keep_records).await?)
+    }
+}
+
+impl Patchable for ServiceResource {
+    fn example_patch() -> Value {
+        json!({"ttl": 30})
+    }
+
+    async fn merge(
+        state: &DesiredState,
+        name: &str,
+        patch: Value,
+        expected: Option<Revision>,
+        _: NoOptions,
+    ) -> Found<Self> {
+        let view = state.steering.catalogue.services.patch(name, patch, expected).await?;
+        let revision = view.revision;
+        Ok((view, revision))
+    }
+}
+
+impl Section for ServiceResource {
     fn info(&self) -> &'static SectionInfo {
         &INFO
     }
@@ -149,7 +208,8 @@ impl Section for Services {
         change: &'a EntryChange,
     ) -> SectionFuture<'a, ()> {
         Box::pin(async move {
-            let (mut services, name) = (context.catalogue.services.clone(), &change.name);
+            let (mut services, name) =
+                (context.state.steering.catalogue.services.clone(), &change.name);
             let policy = change.after.as_ref().and_then(|it| it.written.get("policy"));
             let plugin = policy.and_then(|it| it["plugin"].as_str());
             if let Some(version) = plugin.and_then(|it| context.providers.version(it)) {

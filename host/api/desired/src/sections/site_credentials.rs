@@ -1,6 +1,7 @@
 //! The credentials of hooks.
 
 use portolan_access::Scope;
+use portolan_api_types::sites::CredentialResource;
 use portolan_dns::InvalidField;
 use portolan_site_model::{Credential, CredentialView, SitesError};
 use schemars::SchemaGenerator;
@@ -8,19 +9,19 @@ use serde_json::{Value, json};
 
 use crate::error::refused_field;
 use crate::fields::{Fields, parse_with, refuse_name, without};
+use crate::managed;
 use crate::schema::{entry_schema, secret};
 use crate::section::{
     Entries, EntryChange, SET, Section, SectionEntry, SectionFuture, SectionInfo,
 };
 use crate::state::Context;
 
-pub(super) struct SiteCredentials;
-
 static INFO: SectionInfo = SectionInfo {
     scope: Scope::Sites,
     secrets: &["value"],
     // Otherwise a file without the value could have it sent to another server.
     keeps_secrets: false,
+    is_reported: true,
     ..SectionInfo::new("site_credentials", "credential")
 };
 
@@ -30,7 +31,7 @@ fn normal(view: &CredentialView) -> Fields {
     fields
 }
 
-impl Section for SiteCredentials {
+impl Section for CredentialResource {
     fn info(&self) -> &'static SectionInfo {
         &INFO
     }
@@ -50,7 +51,7 @@ impl Section for SiteCredentials {
 
     fn load<'a>(&'a self, context: &'a Context<'a>) -> SectionFuture<'a, Entries> {
         Box::pin(async move {
-            let (credentials, mut entries) = (&context.state.sites.credentials, Entries::new());
+            let (credentials, mut entries) = (context.state.sites.credentials(), Entries::new());
             for stored in credentials.list().await? {
                 let credential = stored.document;
                 let mut entry =
@@ -72,14 +73,6 @@ impl Section for SiteCredentials {
         context: &'a Context<'a>,
         change: &'a EntryChange,
     ) -> SectionFuture<'a, ()> {
-        Box::pin(async move {
-            let (credentials, expected) =
-                (&context.state.sites.credentials, change.expected(context));
-            match change.document()? {
-                Some(credential) => drop(credentials.set(credential, expected).await?),
-                None => credentials.delete(&change.name, expected).await?,
-            }
-            Ok(())
-        })
+        Box::pin(managed::write::<Self>(context, change, change.body()))
     }
 }

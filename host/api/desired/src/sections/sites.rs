@@ -1,20 +1,25 @@
 //! Sites. A drain or a forced state is an order for the moment, and stays as it is.
 
+use portolan_access::Scope;
+use portolan_api_types::dns::SiteResource;
+use portolan_api_types::resource::{Force, NoOptions};
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::{InvalidField, SiteCode};
 use portolan_health::Check;
 use portolan_lines::{STANDARD_PRIORITY, Site};
+use portolan_types::Revision;
 use schemars::SchemaGenerator;
 use serde_json::{Value, json};
 
+use crate::error::DesiredError;
 use crate::fields::{Fields, defaults_of, parse, parse_with, refuse_name, sort, without};
+use crate::managed;
+use crate::managed::{Found, Managed, Patchable};
 use crate::schema::entry_schema;
 use crate::section::{Entries, EntryChange, Section, SectionEntry, SectionFuture, SectionInfo};
-use crate::state::Context;
+use crate::state::{Context, DesiredState};
 
-pub(super) struct Sites;
-
-static INFO: SectionInfo = SectionInfo { is_batched: true, ..SectionInfo::new("sites", "site") };
+const INFO: SectionInfo = SectionInfo { is_batched: true, ..SectionInfo::new("sites", "site") };
 
 /// The `fallback` of a site that takes over no lines. The API says `null`, which TOML does not have.
 const NEVER: &str = "none";
@@ -80,7 +85,68 @@ fn normal(site: &Site) -> Fields {
     fields
 }
 
-impl Section for Sites {
+impl Managed for SiteResource {
+    const SCOPE: Scope = INFO.scope;
+
+    fn example() -> Value {
+        json!({
+            "name": "Shanghai",
+            "lines": ["default", {"line": "CT", "priority": 10}],
+            "addresses": {"ipv4": ["192.0.2.10"]},
+        })
+    }
+
+    async fn all(state: &DesiredState) -> Result<Vec<Self::View>, DesiredError> {
+        Ok(state.steering.catalogue.sites.list().await?)
+    }
+
+    async fn find(state: &DesiredState, name: &str) -> Found<Self> {
+        let view = state.steering.catalogue.sites.get(name).await?;
+        let revision = view.revision;
+        Ok((view, revision))
+    }
+
+    async fn store(
+        state: &DesiredState,
+        name: &str,
+        body: Value,
+        expected: Option<Revision>,
+        _: NoOptions,
+    ) -> Found<Self> {
+        let view = state.steering.catalogue.sites.put(name, body, expected).await?;
+        let revision = view.revision;
+        Ok((view, revision))
+    }
+
+    async fn remove(
+        state: &DesiredState,
+        name: &str,
+        expected: Option<Revision>,
+        options: Force,
+    ) -> Result<(), DesiredError> {
+        Ok(state.steering.catalogue.sites.delete(name, expected, options.force).await?)
+    }
+}
+
+impl Patchable for SiteResource {
+    fn example_patch() -> Value {
+        json!({"name": "Pudong"})
+    }
+
+    async fn merge(
+        state: &DesiredState,
+        name: &str,
+        patch: Value,
+        expected: Option<Revision>,
+        _: NoOptions,
+    ) -> Found<Self> {
+        let view = state.steering.catalogue.sites.patch(name, patch, expected).await?;
+        let revision = view.revision;
+        Ok((view, revision))
+    }
+}
+
+impl Section for SiteResource {
     fn info(&self) -> &'static SectionInfo {
         &INFO
     }
@@ -126,14 +192,6 @@ impl Section for Sites {
         context: &'a Context<'a>,
         change: &'a EntryChange,
     ) -> SectionFuture<'a, ()> {
-        Box::pin(async move {
-            let (sites, code) = (&context.catalogue.sites, &change.name);
-            let expected = change.expected(context);
-            match change.after {
-                Some(_) => drop(sites.put(code, change.body(), expected).await?),
-                None => sites.delete(code, expected, false).await?,
-            }
-            Ok(())
-        })
+        Box::pin(managed::write::<Self>(context, change, change.body()))
     }
 }

@@ -2,24 +2,28 @@
 
 use portolan_access::Scope;
 use portolan_alerts::{WebhookSpec, WebhookView};
+use portolan_api_types::resource::NoOptions;
+use portolan_api_types::webhooks::WebhookResource;
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::InvalidField;
 use portolan_steering::changed_grant;
+use portolan_types::Revision;
 use schemars::SchemaGenerator;
 use serde_json::{Value, json};
 
 use super::providers::body;
+use crate::error::DesiredError;
 use crate::fields::{Fields, parse_with, refuse_name, sort, without};
+use crate::managed::{Found, Managed};
 use crate::schema::{entry_schema, secret, secret_url};
 use crate::section::{
     Entries, EntryChange, SET, Section, SectionEntry, SectionFuture, SectionInfo,
 };
-use crate::state::Context;
+use crate::state::{Context, DesiredState};
 
-pub(super) struct Webhooks;
-
-static INFO: SectionInfo = SectionInfo {
+const INFO: SectionInfo = SectionInfo {
     secrets: &["url", "secret", "credentials", "proxy_login", "client_key"],
+    is_reported: true,
     ..SectionInfo::new("webhooks", "webhook")
 };
 
@@ -40,7 +44,43 @@ fn normal(view: &WebhookView) -> Fields {
     fields
 }
 
-impl Section for Webhooks {
+impl Managed for WebhookResource {
+    const SCOPE: Scope = INFO.scope;
+    const AUDITED: Option<fn(&WebhookView) -> Value> = Some(|view| json!(view));
+
+    fn example() -> Value {
+        json!({"url": "http://127.0.0.1:9000/alerts", "allow_private": true})
+    }
+
+    async fn all(state: &DesiredState) -> Result<Vec<Self::View>, DesiredError> {
+        Ok(state.webhooks.list().await?)
+    }
+
+    async fn find(state: &DesiredState, name: &str) -> Found<Self> {
+        Ok(state.webhooks.get(name).await?)
+    }
+
+    async fn store(
+        state: &DesiredState,
+        name: &str,
+        body: Value,
+        expected: Option<Revision>,
+        _: NoOptions,
+    ) -> Found<Self> {
+        Ok(state.webhooks.put(name, body, expected).await?)
+    }
+
+    async fn remove(
+        state: &DesiredState,
+        name: &str,
+        expected: Option<Revision>,
+        _: NoOptions,
+    ) -> Result<(), DesiredError> {
+        Ok(state.webhooks.delete(name, expected).await?)
+    }
+}
+
+impl Section for WebhookResource {
     fn info(&self) -> &'static SectionInfo {
         &INFO
     }
@@ -77,7 +117,7 @@ impl Section for Webhooks {
 
     fn load<'a>(&'a self, context: &'a Context<'a>) -> SectionFuture<'a, Entries> {
         Box::pin(async move {
-            let (webhooks, mut entries) = (context.state.monitor.webhooks(), Entries::new());
+            let (webhooks, mut entries) = (&context.state.webhooks, Entries::new());
             for webhook in webhooks.load_all(Stale).await? {
                 let (view, revision) = webhooks.get(webhook.name()).await?;
                 let mut entry = SectionEntry::stored(&INFO, normal(&view), Some(revision));
@@ -108,7 +148,7 @@ impl Section for Webhooks {
         change: &'a EntryChange,
     ) -> SectionFuture<'a, ()> {
         Box::pin(async move {
-            let (webhooks, name) = (context.state.monitor.webhooks(), &change.name);
+            let (webhooks, name) = (&context.state.webhooks, &change.name);
             let expected = change.expected(context);
             let Some(after) = &change.after else {
                 return Ok(webhooks.delete(name, expected).await?);

@@ -117,7 +117,7 @@ impl Section for Zones {
         change: &'a EntryChange,
     ) -> SectionFuture<'a, ()> {
         Box::pin(async move {
-            let (catalogue, signing) = (&context.catalogue, &context.state.signing);
+            let (catalogue, signing) = (&context.state.steering.catalogue, &context.state.signing);
             let (zone, local) = catalogue.bindings.serving(&change.name, PLUGIN).await?;
             let wanted = change.after.as_ref().map(|it| parent_servers(&it.written));
             let Some(servers) = wanted.transpose()?.flatten() else {

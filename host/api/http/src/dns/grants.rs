@@ -2,16 +2,32 @@
 //! the other [`GRANT_FIELDS`]. Who manages DNS may not always grant.
 
 use portolan_access::{Scope, Target, Verb};
+use portolan_api_types::dns::ProviderResource;
 use portolan_consensus::Revision;
 use portolan_steering::{ErrorKind, GRANT_FIELDS, changed_grant};
 use serde_json::{Value, json};
 
 use crate::ApiError;
-use crate::resource::WriteRequest;
+use crate::resource::{Change, Rights, WriteRequest};
+
+pub(super) struct Grants;
+
+impl Rights<ProviderResource> for Grants {
+    async fn check(
+        write: WriteRequest<'_>,
+        change: Change<'_>,
+    ) -> Result<Option<Revision>, ApiError> {
+        match change {
+            Change::Put(body) => check(write, body, false).await,
+            Change::Patch(patch) => check(write, patch, true).await,
+            Change::Delete | Change::Order => Ok(write.revision),
+        }
+    }
+}
 
 /// Refuses a change that grants more, unless the client may change grants. Returns the revision that the
 /// change must be based on, so that it holds for what was compared.
-pub(super) async fn check(
+async fn check(
     write: WriteRequest<'_>,
     change: &Value,
     is_patch: bool,

@@ -1,21 +1,19 @@
-//! Line sources, and the lookup of a client's line. A stored source has a sealed URL, so each change of its settings
-//! tells the audit what it has changed.
+//! Line sources, and the lookup of a client's line.
 
 use axum::extract::{Request, State};
 use portolan_access::Scope;
 use portolan_api_types::line_sources::{
     ClientAddress, LOOKUP, LineImport, LineLookup, LineSourceResource, LineSourceView,
 };
-use portolan_api_types::resource::{NoOptions, Resource as _};
-use serde_json::{Value, json};
+use portolan_api_types::resource::Resource as _;
 
 use crate::identity::Client;
 use crate::json::{self, Json};
 use crate::params::{Names, Params};
-use crate::replies::{Accepted, Document, Found};
-use crate::resource::{Served, WriteRequest, routes_at};
+use crate::replies::Accepted;
+use crate::resource::{ByScope, routes_at};
 use crate::route::{Route, route};
-use crate::{ApiError, ApiState, Shared};
+use crate::{ApiError, Shared};
 
 /// The command line reads larger files itself, and sends their networks packed.
 const FILE_LIMIT: usize = 64 << 20;
@@ -34,55 +32,8 @@ pub(crate) fn routes() -> impl Iterator<Item = Route> {
         of_one("discard").post(discard, "Discard a held download").also(|it| it.fails(&[409])),
         route(LOOKUP, Scope::Dns).get(lookup, "Look up the line of a client"),
     ];
-    let documents = routes_at::<LineSourceResource>(LineSourceResource::PATH, "");
+    let documents = routes_at::<LineSourceResource, ByScope>(LineSourceResource::PATH, "");
     documents.into_iter().chain(actions)
-}
-
-impl Served for LineSourceResource {
-    const SCOPE: Scope = Scope::Dns;
-
-    fn example() -> Value {
-        json!({"priority": 100})
-    }
-
-    async fn load_all(state: &ApiState) -> Result<Vec<LineSourceView>, ApiError> {
-        Ok(state.steering.line_data.list().await?)
-    }
-
-    async fn load(state: &ApiState, name: &str) -> Found<LineSourceView> {
-        Ok(tagged(state.steering.line_data.get(name).await?))
-    }
-
-    async fn store(write: WriteRequest<'_>, body: Value, _: NoOptions) -> Found<LineSourceView> {
-        let (sources, name) = (&write.state.steering.line_data, write.name);
-        let before = sources.get(name).await.ok();
-        let view = sources.put(name, body, write.revision).await?;
-        let (before, after) = (before.as_ref().map(settings), settings(&view));
-        write.client.changed(&format!("line-source/{name}"), before, after);
-        Ok(tagged(view))
-    }
-
-    async fn remove(write: WriteRequest<'_>, _: NoOptions) -> Result<(), ApiError> {
-        let (sources, name) = (&write.state.steering.line_data, write.name);
-        let before = sources.get(name).await.ok();
-        sources.delete(name, write.revision).await?;
-        write.client.changed(&format!("line-source/{name}"), before.as_ref().map(settings), ());
-        Ok(())
-    }
-}
-
-fn tagged(view: LineSourceView) -> Document<LineSourceView> {
-    let revision = view.revision;
-    Document(view, revision)
-}
-
-/// What an operator has set.
-fn settings(view: &LineSourceView) -> Value {
-    let mut settings = json!(view);
-    if let Some(fields) = settings.as_object_mut() {
-        fields.retain(|field, _| field != "status" && field != "revision");
-    }
-    settings
 }
 
 /// `PUT /api/v1/dns/line-sources/{name}/networks`: the body is the file.

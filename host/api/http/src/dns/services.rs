@@ -3,11 +3,11 @@
 use axum::extract::State;
 use portolan_api_types::dns::{FigureReport, Figures, OneLine, ReleasedLines};
 
-use super::zone_rights::{self, Change};
+use super::zone_rights;
 use crate::identity::Client;
 use crate::json::Json;
 use crate::params::{Names, Params};
-use crate::resource::WriteRequest;
+use crate::resource::{Change, WriteRequest};
 use crate::{ApiError, Shared};
 
 /// `POST /api/v1/dns/services/{name}/fail-back[?line=]`: its lines return to the sites that they wait for.

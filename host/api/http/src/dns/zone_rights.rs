@@ -5,25 +5,40 @@
 use http::StatusCode;
 use portolan_access::{Scope, Target, Verb};
 use portolan_api_types::changes::RevertSpec;
-use portolan_api_types::dns::SiteView;
+use portolan_api_types::dns::{ServiceResource, ServiceView, SiteResource, SiteView};
 use portolan_consensus::Revision;
 use portolan_consensus::documents::check_revision;
 use portolan_dns::ZoneName;
 use portolan_lines::{Addresses, Service};
 use portolan_steering::{ErrorKind, Services};
-use serde_json::Value;
 
 use crate::identity::Client;
-use crate::resource::{WriteRequest, hidden};
+use crate::resource::{Change, Rights, WriteRequest, hidden};
 use crate::{ApiError, ApiState};
 
-/// What a request does to a service.
-pub(super) enum Change<'a> {
-    Put(&'a Value),
-    Patch(&'a Value),
-    Delete,
-    /// It fails the service back, or reports figures.
-    Order,
+pub(super) struct ByZone;
+
+impl Rights<SiteResource> for ByZone {
+    const HANDLER_DECIDES: &[Verb] = &[Verb::Read];
+
+    fn shown(client: &Client, view: SiteView) -> Option<SiteView> {
+        Some(site(client, view))
+    }
+}
+
+impl Rights<ServiceResource> for ByZone {
+    const HANDLER_DECIDES: &[Verb] = &[Verb::Read, Verb::Write];
+
+    fn shown(client: &Client, view: ServiceView) -> Option<ServiceView> {
+        may_read(client, &view.service.zone).then_some(view)
+    }
+
+    async fn check(
+        write: WriteRequest<'_>,
+        change: Change<'_>,
+    ) -> Result<Option<Revision>, ApiError> {
+        check(write, change).await
+    }
 }
 
 pub(crate) fn may_read(client: &Client, zone: &ZoneName) -> bool {

@@ -315,7 +315,7 @@ impl From<DesiredError> for ApiError {
     fn from(error: DesiredError) -> Self {
         let message = error.to_string();
         match error {
-            DesiredError::Invalid(field) => Self::invalid(field.message).at(field.at),
+            DesiredError::Invalid(field) => SteeringError::from(field).into(),
             DesiredError::Denied(field) => {
                 Self::new(StatusCode::FORBIDDEN, "forbidden", field.message).at(field.at)
             }

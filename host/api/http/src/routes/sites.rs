@@ -1,20 +1,17 @@
 //! The routes of whole sites, with their plans, hooks, credentials and windows.
 
 use portolan_access::Scope;
-use portolan_api_types::resource::Resource as _;
-use portolan_api_types::sites::{
-    CHECK, CredentialResource, Direction, HookResource, PLANS, PlanAction, PlanRequest, SITES,
-    WindowResource,
-};
+use portolan_api_types::sites::{CHECK, Direction, PLANS, PlanAction, PlanRequest, SITES};
+use portolan_desired::visit_site_resources;
 use serde_json::json;
 
-use crate::resource::routes_at;
+use crate::resource::Routes;
 use crate::route::{Route, route};
 use crate::sites;
 
 #[inline]
 pub(super) fn all() -> Vec<Route> {
-    let mut routes = vec![
+    let mut routes = Routes(vec![
         route(SITES, Scope::Sites).get(sites::list, "List whole sites"),
         of_site("").get(sites::show, "Get a whole site"),
         of_site("/check").get(sites::check, "Forecast the loss of a site"),
@@ -30,11 +27,9 @@ pub(super) fn all() -> Vec<Route> {
         acting(PlanAction::Approve, "Approve a step"),
         acting(PlanAction::Reject, "Reject a step"),
         acting(PlanAction::Rollback, "Roll back a site plan"),
-    ];
-    routes.extend(routes_at::<HookResource>(HookResource::PATH, ""));
-    routes.extend(routes_at::<CredentialResource>(CredentialResource::PATH, ""));
-    routes.extend(routes_at::<WindowResource>(WindowResource::PATH, ""));
-    routes
+    ]);
+    visit_site_resources(&mut routes);
+    routes.0
 }
 
 fn of_site(rest: &str) -> Route {

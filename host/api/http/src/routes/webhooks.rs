@@ -2,8 +2,9 @@
 
 use portolan_api_types::resource::Resource as _;
 use portolan_api_types::webhooks::WebhookResource;
+use portolan_desired::Managed as _;
 
-use crate::resource::{Served as _, routes_at};
+use crate::resource::routes_at;
 use crate::route::{Route, route};
 use crate::webhooks;
 
@@ -16,7 +17,7 @@ pub(super) fn all() -> Vec<Route> {
 
 #[inline]
 fn at(path: &str, suffix: &str) -> [Route; 3] {
-    let [all, one] = routes_at::<WebhookResource>(path, suffix);
+    let [all, one] = routes_at::<WebhookResource, webhooks::Grants>(path, suffix);
     let test = route(format!("{path}/{{name}}/test"), WebhookResource::SCOPE)
         .post(webhooks::test, &format!("Test a webhook{suffix}"));
     [all, one, test]

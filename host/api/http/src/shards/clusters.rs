@@ -34,13 +34,13 @@ pub(crate) async fn create_namespace(
     State(state): Shared,
     Body(body): Body<NamespaceBody>,
 ) -> Result<Made, ApiError> {
-    state.shards.create_namespace(&body.namespace).await?;
+    state.shards.namespaces.create_namespace(&body.namespace).await?;
     Ok(created(None))
 }
 
 /// `GET /api/v1/namespaces`
 pub(crate) async fn namespaces(State(state): Shared) -> Result<Data<Namespaces>, ApiError> {
-    let namespaces = state.shards.namespaces().await?;
+    let namespaces = state.shards.namespaces.namespaces().await?;
     Ok(data(Namespaces { namespaces }))
 }
 
@@ -49,7 +49,7 @@ pub(crate) async fn namespace(
     State(state): Shared,
     Names(namespace): Names,
 ) -> Result<Data, ApiError> {
-    state.shards.check_namespace(&namespace).await?;
+    state.shards.namespaces.check_namespace(&namespace).await?;
     Ok(done(None))
 }
 
@@ -58,7 +58,7 @@ pub(crate) async fn delete_namespace(
     State(state): Shared,
     Names(namespace): Names,
 ) -> Result<Data, ApiError> {
-    state.shards.delete_namespace(&namespace).await?;
+    state.shards.namespaces.delete_namespace(&namespace).await?;
     Ok(done(None))
 }
 
@@ -86,7 +86,7 @@ pub(crate) async fn create_cluster(
         tls: body.tls,
         spread: body.spread,
     };
-    let pushed = state.shards.create_cluster(&namespace, request).await?;
+    let pushed = state.shards.provisioner.create_cluster(&namespace, request).await?;
     Ok(created(Some(pushed)))
 }
 
@@ -95,7 +95,7 @@ pub(crate) async fn clusters(
     State(state): Shared,
     Names(namespace): Names,
 ) -> Result<Data<Clusters>, ApiError> {
-    let clusters = state.shards.clusters(&namespace).await?;
+    let clusters = state.shards.inventory.clusters(&namespace).await?;
     Ok(data(Clusters { clusters }))
 }
 
@@ -105,7 +105,8 @@ pub(crate) async fn import_cluster(
     Names((namespace, cluster)): Names<(String, String)>,
     Body(body): Body<ImportBody>,
 ) -> Result<Made, ApiError> {
-    let reached = state.shards.import_cluster(&namespace, &cluster, body.into()).await?;
+    let reached =
+        state.shards.provisioner.import_cluster(&namespace, &cluster, body.into()).await?;
     Ok(created(Some(reached)))
 }
 
@@ -116,9 +117,9 @@ pub(crate) async fn cluster(
     Params(ClusterQuery { secrets, status }): Params<ClusterQuery>,
 ) -> Result<Data<OneCluster>, ApiError> {
     let view = if status {
-        state.shards.cluster_with_status(&namespace, &cluster, secrets).await?
+        state.shards.inventory.cluster_with_status(&namespace, &cluster, secrets).await?
     } else {
-        state.shards.cluster(&namespace, &cluster, secrets).await?
+        state.shards.inventory.cluster(&namespace, &cluster, secrets).await?
     };
     Ok(data(OneCluster { cluster: view }))
 }
@@ -128,7 +129,7 @@ pub(crate) async fn delete_cluster(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
 ) -> Result<Data, ApiError> {
-    state.shards.delete_cluster(&namespace, &cluster).await?;
+    state.shards.provisioner.delete_cluster(&namespace, &cluster).await?;
     Ok(done(None))
 }
 
@@ -144,8 +145,8 @@ pub(crate) async fn sync(
                 "force overwrites the nodes' topology, adopt takes it over: use only one of them",
             )));
         }
-        (force, false) => state.shards.sync(&namespace, &cluster, force).await?,
-        (false, true) => state.shards.adopt(&namespace, &cluster).await?,
+        (force, false) => state.shards.provisioner.sync(&namespace, &cluster, force).await?,
+        (false, true) => state.shards.provisioner.adopt(&namespace, &cluster).await?,
     };
     Ok(done(Some(pushed)))
 }

@@ -20,10 +20,10 @@ pub(crate) async fn events(
 ) -> Result<Journal<Envelope<ClusterEvents>, Event>, ApiError> {
     let shards = &state.shards;
     if !watch {
-        let events = shards.events(&namespace, &cluster).await?;
+        let events = shards.inventory.events(&namespace, &cluster).await?;
         return Ok(Journal::list(data(ClusterEvents { events }).0));
     }
     let after = sse::last_event(&headers);
-    let events = shards.follow_events(&namespace, &cluster, after).await?;
+    let events = shards.inventory.follow_events(&namespace, &cluster, after).await?;
     Ok(Journal::stream(events, sse::head))
 }

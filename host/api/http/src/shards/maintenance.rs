@@ -18,7 +18,7 @@ pub(crate) async fn drain_node(
     OptionalBody(DrainNodeBody { force }): OptionalBody<DrainNodeBody>,
 ) -> Result<Data, ApiError> {
     client.changed("drain force", false, force);
-    state.shards.drain_node(&namespace, &cluster, &id, force).await?;
+    state.shards.failovers.drain_node(&namespace, &cluster, &id, force).await?;
     Ok(done(None))
 }
 
@@ -35,6 +35,6 @@ pub(crate) async fn resume_node(
     }
     client.changed("resume force", false, force);
     let timeout = Duration::from_millis(timeout_ms);
-    state.shards.resume_node(&namespace, &cluster, &id, timeout, force).await?;
+    state.shards.failovers.resume_node(&namespace, &cluster, &id, timeout, force).await?;
     Ok(done(None))
 }

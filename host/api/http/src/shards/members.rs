@@ -20,7 +20,7 @@ pub(crate) async fn create_shard(
     Names((namespace, cluster)): Names<(String, String)>,
     Body(body): Body<NodesBody>,
 ) -> Result<Made, ApiError> {
-    let pushed = state.shards.create_shard(&namespace, &cluster, body.into()).await?;
+    let pushed = state.shards.provisioner.create_shard(&namespace, &cluster, body.into()).await?;
     Ok(created(Some(pushed)))
 }
 
@@ -30,7 +30,7 @@ pub(crate) async fn shards(
     Names((namespace, cluster)): Names<(String, String)>,
     Params(SecretsQuery { secrets }): Params<SecretsQuery>,
 ) -> Result<Data<AllShards>, ApiError> {
-    let view = state.shards.cluster(&namespace, &cluster, secrets).await?;
+    let view = state.shards.inventory.cluster(&namespace, &cluster, secrets).await?;
     Ok(data(AllShards { shards: view.shards }))
 }
 
@@ -40,7 +40,7 @@ pub(crate) async fn shard(
     Names((namespace, cluster, shard)): Names<(String, String, usize)>,
     Params(SecretsQuery { secrets }): Params<SecretsQuery>,
 ) -> Result<Data<OneShard>, ApiError> {
-    let view = state.shards.shard(&namespace, &cluster, shard, secrets).await?;
+    let view = state.shards.inventory.shard(&namespace, &cluster, shard, secrets).await?;
     Ok(data(OneShard { shard: view }))
 }
 
@@ -49,7 +49,7 @@ pub(crate) async fn delete_shard(
     State(state): Shared,
     Names((namespace, cluster, shard)): Names<(String, String, usize)>,
 ) -> Result<Data, ApiError> {
-    let pushed = state.shards.delete_shard(&namespace, &cluster, shard).await?;
+    let pushed = state.shards.provisioner.delete_shard(&namespace, &cluster, shard).await?;
     Ok(done(Some(pushed)))
 }
 
@@ -68,7 +68,8 @@ pub(crate) async fn create_node(
         password: body.password,
         placement: placement.into_iter().collect(),
     };
-    let pushed = state.shards.create_node(&namespace, &cluster, shard, node, body.role).await?;
+    let pushed =
+        state.shards.provisioner.create_node(&namespace, &cluster, shard, node, body.role).await?;
     Ok(created(Some(pushed)))
 }
 
@@ -78,7 +79,7 @@ pub(crate) async fn nodes(
     Names((namespace, cluster, shard)): Names<(String, String, usize)>,
     Params(SecretsQuery { secrets }): Params<SecretsQuery>,
 ) -> Result<Data<AllNodes>, ApiError> {
-    let nodes = state.shards.nodes(&namespace, &cluster, shard, secrets).await?;
+    let nodes = state.shards.inventory.nodes(&namespace, &cluster, shard, secrets).await?;
     Ok(data(AllNodes { nodes }))
 }
 
@@ -87,7 +88,7 @@ pub(crate) async fn delete_node(
     State(state): Shared,
     Names((namespace, cluster, shard, id)): Names<(String, String, usize, String)>,
 ) -> Result<Data, ApiError> {
-    let pushed = state.shards.delete_node(&namespace, &cluster, shard, &id).await?;
+    let pushed = state.shards.provisioner.delete_node(&namespace, &cluster, shard, &id).await?;
     Ok(done(Some(pushed)))
 }
 
@@ -96,7 +97,7 @@ pub(crate) async fn node(
     State(state): Shared,
     Names((namespace, cluster, id)): Names<(String, String, String)>,
 ) -> Result<Data<OneNode>, ApiError> {
-    let node = state.shards.node_details(&namespace, &cluster, &id).await?;
+    let node = state.shards.inventory.node_details(&namespace, &cluster, &id).await?;
     Ok(data(OneNode { node }))
 }
 
@@ -115,7 +116,7 @@ pub(crate) async fn change_node(
             }
             placement.priority = body.priority.unwrap_or(placement.priority);
         };
-        shards.place_node(&namespace, &cluster, &id, change).await?;
+        shards.configurator.place_node(&namespace, &cluster, &id, change).await?;
     } else if body.addr.is_none() {
         let text = "nothing is to change: give `addr`, `site` or `priority`";
         return Err(as_400(ApiError::invalid(text)));
@@ -123,7 +124,7 @@ pub(crate) async fn change_node(
     let Some(addr) = &body.addr else {
         return Ok(done(None));
     };
-    let pushed = shards.readdress_node(&namespace, &cluster, &id, addr).await?;
+    let pushed = shards.provisioner.readdress_node(&namespace, &cluster, &id, addr).await?;
     Ok(done(Some(pushed)))
 }
 
@@ -146,7 +147,7 @@ pub(crate) async fn failover(
         pause_timeout_ms: options.pause_timeout_ms,
     };
     let (new_master_id, pushed) =
-        state.shards.fail_over(&namespace, &cluster, shard, &request).await?;
+        state.shards.failovers.fail_over(&namespace, &cluster, shard, &request).await?;
     let data = NewMaster { new_master_id };
     Ok(json::Json(Envelope { data, pushed: Some(pushed) }))
 }

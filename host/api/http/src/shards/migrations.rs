@@ -29,7 +29,8 @@ pub(crate) async fn migrate(
         slot_only: body.slot_only.is_true() || body.slot_only_of_kvctl.is_true(),
         force: body.force,
     };
-    let migrations = state.shards.migrate_slots(&namespace, &cluster, &ranges, request).await?;
+    let migrations =
+        state.shards.migrator.migrate_slots(&namespace, &cluster, &ranges, request).await?;
     let data = "ok".into();
     Ok(Json(Queued { data, migrations }))
 }
@@ -39,7 +40,7 @@ pub(crate) async fn migrations(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
 ) -> Result<Data<AllMigrations>, ApiError> {
-    let jobs = state.shards.migrations(&namespace, &cluster).await?;
+    let jobs = state.shards.migrator.migrations(&namespace, &cluster).await?;
     Ok(data(AllMigrations { migrations: jobs }))
 }
 
@@ -59,6 +60,6 @@ pub(crate) async fn change_migration(
             )));
         }
     };
-    let job = state.shards.change_migration(&namespace, &cluster, id, action).await?;
+    let job = state.shards.migrator.change_migration(&namespace, &cluster, id, action).await?;
     Ok(data(OneMigration { migration: job }))
 }

@@ -33,7 +33,8 @@ pub(crate) async fn rebalance(
             max_bytes: body.max_bytes,
         },
     };
-    let plan = state.shards.rebalance(&namespace, &cluster, request, !body.dry_run).await?;
+    let plan =
+        state.shards.balancer.rebalance(&namespace, &cluster, request, !body.dry_run).await?;
     Ok(Created(planned(plan)))
 }
 
@@ -42,7 +43,7 @@ pub(crate) async fn plans(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
 ) -> Result<Data<AllPlans>, ApiError> {
-    let plans = state.shards.plans(&namespace, &cluster).await?;
+    let plans = state.shards.balancer.plans(&namespace, &cluster).await?;
     Ok(data(AllPlans { plans }))
 }
 
@@ -51,7 +52,7 @@ pub(crate) async fn plan(
     State(state): Shared,
     Names((namespace, cluster, id)): Names<(String, String, u64)>,
 ) -> Result<Data<OnePlan>, ApiError> {
-    let plan = state.shards.plan(&namespace, &cluster, id).await?;
+    let plan = state.shards.balancer.plan(&namespace, &cluster, id).await?;
     Ok(data(OnePlan { plan }))
 }
 
@@ -60,7 +61,7 @@ pub(crate) async fn apply(
     State(state): Shared,
     Names((namespace, cluster, id)): Names<(String, String, u64)>,
 ) -> Result<Json<Planned>, ApiError> {
-    let plan = state.shards.apply_plan(&namespace, &cluster, id).await?;
+    let plan = state.shards.balancer.apply_plan(&namespace, &cluster, id).await?;
     Ok(Json(planned(plan)))
 }
 
@@ -69,7 +70,7 @@ pub(crate) async fn explain(
     State(state): Shared,
     Names((namespace, cluster, id)): Names<(String, String, u64)>,
 ) -> Result<Data<Explained>, ApiError> {
-    let explanation = state.shards.explain_plan(&namespace, &cluster, id).await?;
+    let explanation = state.shards.balancer.explain_plan(&namespace, &cluster, id).await?;
     Ok(data(Explained { explanation }))
 }
 
@@ -78,7 +79,7 @@ pub(crate) async fn automatic(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
 ) -> Result<Data<Automation>, ApiError> {
-    let automatic = state.shards.automatic(&namespace, &cluster).await?;
+    let automatic = state.shards.balancer.automatic(&namespace, &cluster).await?;
     Ok(data(Automation { automatic }))
 }
 
@@ -89,7 +90,7 @@ pub(crate) async fn put_automatic(
     Body(automatic): Body<Automatic>,
 ) -> Result<Data<Automation>, ApiError> {
     let automatic = Some(automatic);
-    state.shards.set_automatic(&namespace, &cluster, automatic.clone()).await?;
+    state.shards.balancer.set_automatic(&namespace, &cluster, automatic.clone()).await?;
     Ok(data(Automation { automatic }))
 }
 
@@ -98,6 +99,6 @@ pub(crate) async fn delete_automatic(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
 ) -> Result<Data, ApiError> {
-    state.shards.set_automatic(&namespace, &cluster, None).await?;
+    state.shards.balancer.set_automatic(&namespace, &cluster, None).await?;
     Ok(done(None))
 }

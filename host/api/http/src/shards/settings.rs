@@ -22,7 +22,7 @@ pub(crate) async fn settings(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
 ) -> Result<Data<SettingsView>, ApiError> {
-    let (settings, effective) = state.shards.settings(&namespace, &cluster).await?;
+    let (settings, effective) = state.shards.configurator.settings(&namespace, &cluster).await?;
     Ok(data(SettingsView { settings, effective }))
 }
 
@@ -33,7 +33,8 @@ pub(crate) async fn put_settings(
     Names((namespace, cluster)): Names<(String, String)>,
     Body(settings): Body<ClusterSettings>,
 ) -> Result<Data<SettingsView>, ApiError> {
-    let effective = state.shards.set_settings(&namespace, &cluster, settings.clone()).await?;
+    let effective =
+        state.shards.configurator.set_settings(&namespace, &cluster, settings.clone()).await?;
     Ok(data(SettingsView { settings, effective }))
 }
 
@@ -45,7 +46,7 @@ pub(crate) async fn put_password(
     Body(body): Body<PasswordBody>,
 ) -> Result<Data, ApiError> {
     let username = body.username.as_deref();
-    state.shards.set_password(&namespace, &cluster, username, &body.password).await?;
+    state.shards.configurator.set_password(&namespace, &cluster, username, &body.password).await?;
     Ok(done(None))
 }
 
@@ -56,7 +57,7 @@ pub(crate) async fn put_tls(
     Params(TlsQuery { force }): Params<TlsQuery>,
     Body(tls): Body<TlsSettings>,
 ) -> Result<Data, ApiError> {
-    state.shards.set_tls(&namespace, &cluster, Some(tls), force).await?;
+    state.shards.configurator.set_tls(&namespace, &cluster, Some(tls), force).await?;
     Ok(done(None))
 }
 
@@ -66,7 +67,7 @@ pub(crate) async fn delete_tls(
     Names((namespace, cluster)): Names<(String, String)>,
     Params(TlsQuery { force }): Params<TlsQuery>,
 ) -> Result<Data, ApiError> {
-    state.shards.set_tls(&namespace, &cluster, None, force).await?;
+    state.shards.configurator.set_tls(&namespace, &cluster, None, force).await?;
     Ok(done(None))
 }
 
@@ -77,10 +78,11 @@ pub(crate) async fn change_shard(
     Body(body): Body<TraitsBody>,
 ) -> Result<Data<ChangedShard>, ApiError> {
     if body.accept_loss {
-        state.shards.accept_loss(&namespace, &cluster, shard).await?;
+        state.shards.configurator.accept_loss(&namespace, &cluster, shard).await?;
     }
     let traits = state
         .shards
+        .configurator
         .change_traits(&namespace, &cluster, shard, |traits| {
             traits.weight = body.weight.unwrap_or(traits.weight);
             if let Some(zone) = &body.zone {

@@ -106,6 +106,7 @@ impl Daemon {
         let plugins = Plugins::open(sandbox, None).await.unwrap();
         let http = HttpMetrics::register(&registry).unwrap();
         let ports = Ports {
+            adopter: Default::default(),
             line_data: portolan_steering::LineData::new(member.clone()),
             providers: Arc::new(PluginProviders(plugins.clone())),
             clusters: Arc::new(NoClusters),
@@ -122,6 +123,7 @@ impl Daemon {
             member.clone(),
             Engines::new("portolan"),
             Arc::new(plugins.clone()),
+            Default::default(),
             ShardsOptions::default(),
             &registry,
         )
@@ -141,7 +143,11 @@ impl Daemon {
             lines: None,
             steering: Arc::clone(&steering),
         };
-        let webhooks = Webhooks::new(member.clone(), Sender::new(SendOptions::default()).unwrap());
+        let webhooks = Webhooks::new(
+            member.clone(),
+            Sender::new(SendOptions::default()).unwrap(),
+            Default::default(),
+        );
         let alarms = AlarmOptions { hold_ms: 0, repeat_ms: 0 };
         let parents = portolan_steering::ServerFinder::new(&VerifyOptions::default(), None);
         let state = ApiState {
@@ -165,6 +171,7 @@ impl Daemon {
             plugins: Arc::clone(&domains.plugins),
             contract: ContractSecret::new(contract),
             limits,
+            webhooks: webhooks.clone(),
             monitor: StatusMonitor::new(domains, webhooks, alarms, &registry).unwrap(),
             registry,
             http,

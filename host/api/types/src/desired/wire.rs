@@ -66,7 +66,7 @@ pub struct StateProblem {
 
 impl StateProblem {
     /// A problem below `path`. `at` is the path of a field as the domains write it: `check.status[1]`.
-    pub(crate) fn new(path: &[String], at: &str, message: impl Into<String>) -> Self {
+    pub fn new(path: &[String], at: &str, message: impl Into<String>) -> Self {
         let steps = at.split(['.', '[', ']']).filter(|step| !step.is_empty());
         Self {
             path: path.iter().cloned().chain(steps.map(Into::into)).collect(),
@@ -76,11 +76,11 @@ impl StateProblem {
         }
     }
 
-    pub(crate) fn denied(path: &[String], at: &str, message: String) -> Self {
+    pub fn denied(path: &[String], at: &str, message: String) -> Self {
         Self { denied: true, ..Self::new(path, at, message) }
     }
 
-    pub(crate) fn twice(path: &[String], first: Vec<String>, message: String) -> Self {
+    pub fn twice(path: &[String], first: Vec<String>, message: String) -> Self {
         Self { other: Some(first), ..Self::new(path, "", message) }
     }
 }
@@ -118,11 +118,11 @@ pub struct UnlistedEntries {
 }
 
 impl UnlistedEntries {
-    pub(crate) fn new(kind: &str, zone: Option<String>, total: usize) -> Self {
+    pub fn new(kind: &str, zone: Option<String>, total: usize) -> Self {
         Self { kind: kind.to_owned(), zone, count: 0, total, first: Vec::new() }
     }
 
-    pub(crate) fn add(&mut self, name: &dyn ToString) {
+    pub fn add(&mut self, name: &dyn ToString) {
         self.count += 1;
         if self.first.len() < 5 {
             self.first.push(name.to_string());

@@ -1,7 +1,8 @@
 //! The commands.
 
 use clap::Subcommand;
-use portolan_api_types::desired::{self, StateDiff, schema};
+use portolan_api_types::desired::{self, StateDiff};
+use portolan_desired::schema;
 use portolan_state_files::{StateFormat, write};
 use serde_json::json;
 

@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use clap::Args;
 use clap::builder::PossibleValuesParser;
-use portolan_api_types::desired::{
-    self, StateDiff, StateProblem, StateRequest, schema, section_names,
-};
+use portolan_api_types::desired::{self, StateDiff, StateProblem, StateRequest};
 use portolan_api_types::resource::Payload;
 use portolan_api_types::{Call, plugins};
+use portolan_desired::{schema, section_names};
 use portolan_state_files::{Mistake, Resolved, Resolver, StateFiles};
 use serde_json::json;
 use tokio::time::{Instant, sleep};

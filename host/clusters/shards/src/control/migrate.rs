@@ -9,8 +9,8 @@ mod write_forbidden;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use portolan_consensus::documents::{Stored, until_settled};
-use portolan_consensus::{Consistency, Revision, Txn, Worker};
+use portolan_consensus::documents::{PutDocument as _, Stored, until_settled};
+use portolan_consensus::{Consistency, Revision, Space, Txn, Worker};
 use portolan_engine::{CONFLICT_PREFIX, EngineKind};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -24,7 +24,7 @@ use crate::migration::{Job, JobState, Migrations};
 use crate::model::{Cluster, Node};
 use crate::names::ClusterRef;
 use crate::nodes::Nodes;
-use crate::store::{ClusterStore, ShardsTxn};
+use crate::store::ClusterStore;
 
 /// The pause before looking again at a running migration or at the queue.
 const LOOK_AGAIN: Duration = Duration::from_millis(300);
@@ -149,9 +149,9 @@ impl<'a> Migrator<'a> {
             queue.document.add_first(slot, back);
             queue.document.add_first(slot, there);
         }
-        let mut txn = Txn::new().put_guarded(&key, queue.modified, &queue.document);
+        let mut txn = Txn::new().put_if(Space::Shards, &key, queue.modified, &queue.document);
         if let Some(after) = &outcome.cluster {
-            txn = txn.put_guarded(&keys::cluster(cluster_ref), cluster.modified, after);
+            txn = txn.put_if(Space::Shards, &keys::cluster(cluster_ref), cluster.modified, after);
         }
         self.store.commit_with(cluster_ref, txn, &outcome.events).await?;
         if let Some(after) = outcome.cluster.filter(|_| outcome.needs_push) {

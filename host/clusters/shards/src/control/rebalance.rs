@@ -46,7 +46,7 @@ async fn balance_once(shards: &Shards, cluster_ref: &ClusterRef) -> Result<(), S
         return Ok(());
     };
     let now = shards.store.group.now_ms();
-    let (revision, mut plans) = shards.stored_plans(cluster_ref).await?;
+    let (revision, mut plans) = shards.balancer.stored_plans(cluster_ref).await?;
     if !automatic.is_due(plans.automatic_at_ms, now) {
         return Ok(());
     }
@@ -57,13 +57,13 @@ async fn balance_once(shards: &Shards, cluster_ref: &ClusterRef) -> Result<(), S
     }
     let (policy, settings) = (automatic.policy, automatic.settings);
     let binding = cluster_ref.to_string();
-    let valid = shards.policies.validate(&policy, &binding, &settings).await;
+    let valid = shards.balancer.policies.validate(&policy, &binding, &settings).await;
     if matches!(valid, Err(PolicyFailure::Compiling(_))) {
         // The cluster stays due.
         return Ok(());
     }
     plans.automatic_at_ms = now;
-    shards.put_plans(cluster_ref, revision, &plans).await?;
+    shards.balancer.put_plans(cluster_ref, revision, &plans).await?;
     let request = PlanRequest {
         policy,
         settings,
@@ -75,6 +75,6 @@ async fn balance_once(shards: &Shards, cluster_ref: &ClusterRef) -> Result<(), S
         },
     };
     let (namespace, name) = (cluster_ref.namespace.as_str(), cluster_ref.cluster.as_str());
-    shards.rebalance(namespace, name, request, true).await?;
+    shards.balancer.rebalance(namespace, name, request, true).await?;
     Ok(())
 }

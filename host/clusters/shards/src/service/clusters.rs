@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use portolan_consensus::documents::Stored;
+use portolan_consensus::documents::PutDocument as _;
 use portolan_consensus::{Consistency, Revision, Space, Txn};
 use portolan_engine::{
     ClusterMode, EngineKind, NodeAccess, NodeAddr, NodeId, NodeTls, Role, TlsSettings, Topology,
@@ -11,17 +11,14 @@ use portolan_types::now_ms;
 use zeroize::Zeroizing;
 
 use super::inspection::Admission;
-use super::replica_sets::unknown_replicas_warning;
-use super::{PushReport, parse_cluster, parse_name};
+use super::{Inspector, Namespaces, PushReport, parse_cluster};
 use crate::error::ShardsError;
 use crate::keys;
-use crate::model::{Cluster, NewNode, Node, Outage, Shard, no_shard};
+use crate::model::{Cluster, NewNode, Node, Outage, Shard};
 use crate::names::ClusterRef;
+use crate::nodes::Nodes;
 use crate::placement::{Placement, spread};
-use crate::probed::ProbeResult;
-use crate::shards::Shards;
-use crate::store::ShardsTxn;
-use crate::views::{ClusterView, NodeView, ShardView};
+use crate::store::ClusterStore;
 
 /// Nodes to add, and the credentials that they share.
 #[derive(Clone, Default)]
@@ -89,7 +86,16 @@ pub struct NewCluster {
     pub spread: Option<bool>,
 }
 
-impl Shards {
+/// Creates, imports and deletes clusters, and adds and removes their shards and nodes.
+#[derive(Clone)]
+pub struct Provisioner {
+    pub(crate) store: ClusterStore,
+    pub(crate) nodes: Nodes,
+    pub(crate) namespaces: Namespaces,
+    pub(crate) inspector: Inspector,
+}
+
+impl Provisioner {
     /// Creates a cluster from nodes that are reachable, empty and in no cluster, and pushes its topology to
     /// them.
     ///
@@ -101,7 +107,7 @@ impl Shards {
         request: NewCluster,
     ) -> Result<PushReport, ShardsError> {
         let cluster_ref = parse_cluster(namespace, &request.name, "name")?;
-        self.namespace(&cluster_ref.namespace).await?;
+        self.store.namespace(&cluster_ref.namespace).await?;
         let key = keys::cluster(&cluster_ref);
         let known = self.store.load::<Cluster>(&key, Consistency::Linearizable);
         if known.await?.is_some() {
@@ -125,7 +131,7 @@ impl Shards {
             tls: self.nodes.secrets.tls(sealed_tls.as_ref())?,
             master: None,
         };
-        let (kind, mut nodes) = self.new_nodes(&request.nodes, &admission).await?;
+        let (kind, mut nodes) = self.inspector.new_nodes(&request.nodes, &admission).await?;
         let has_sites = nodes.iter().any(|node| node.placement.site.is_some());
         if mode.is_sharded() && request.spread.unwrap_or(has_sites) {
             nodes = spread(nodes, per_shard);
@@ -162,107 +168,13 @@ impl Shards {
         warnings
     }
 
-    /// The names of the clusters in a namespace, in order.
-    pub async fn clusters(&self, namespace: &str) -> Result<Vec<String>, ShardsError> {
-        let namespace = parse_name(namespace, "namespace")?;
-        let clusters = self.namespace(&namespace).await?.document.clusters;
-        Ok(clusters.into_iter().map(String::from).collect())
-    }
-
-    /// A cluster, with its passwords if `reveal` is set.
-    pub async fn cluster(
-        &self,
-        namespace: &str,
-        name: &str,
-        reveal: bool,
-    ) -> Result<ClusterView, ShardsError> {
-        Ok(self.viewed(namespace, name, reveal).await?.0)
-    }
-
-    pub(super) async fn viewed(
-        &self,
-        namespace: &str,
-        name: &str,
-        reveal: bool,
-    ) -> Result<(ClusterView, Cluster), ShardsError> {
-        let (cluster_ref, stored) = self.find(namespace, name).await?;
-        let (_, queue) = self.store.queue(&cluster_ref).await?;
-        let moving = queue.jobs.iter().find(|job| job.state.is_under_way());
-        let view = ClusterView::of(name, &stored.document, moving, &self.nodes.secrets, reveal)?;
-        Ok((view, stored.document))
-    }
-
-    /// A cluster with the current state of its nodes, as this member sees them.
-    pub async fn cluster_with_status(
-        &self,
-        namespace: &str,
-        name: &str,
-        reveal: bool,
-    ) -> Result<ClusterView, ShardsError> {
-        let (mut view, cluster) = self.viewed(namespace, name, reveal).await?;
-        self.look(&parse_cluster(namespace, name, "cluster")?, &mut view, &cluster).await;
-        Ok(view)
-    }
-
-    /// Adds the current state of the nodes to a cluster's view.
-    pub(super) async fn look(
-        &self,
-        cluster_ref: &ClusterRef,
-        view: &mut ClusterView,
-        cluster: &Cluster,
-    ) {
-        let seen = self.nodes.probe_all(cluster).await;
-        for (view, shard) in view.shards.iter_mut().zip(cluster.probed(&seen)) {
-            view.add_status(shard);
-        }
-        let nodes = view.shards.iter_mut().flat_map(|shard| &mut shard.nodes);
-        for (node, _) in nodes.zip(&seen).filter(|(_, seen)| seen.is_ok()) {
-            node.failover_blockers = self.nodes.blockers.of(cluster_ref, &node.id);
-        }
-        let answering = cluster.nodes().zip(&seen).filter(|(_, seen)| seen.is_ok());
-        let answering: Vec<&Node> = answering.map(|((_, node), _)| node).collect();
-        if let Some(tls) = &mut view.tls {
-            tls.certificates.extend(self.node_certificates(cluster, &answering).await);
-        }
-        view.warnings = self.nodes.warnings(cluster, answering).await;
-        view.warnings.extend(sentinels_warning(&seen));
-        view.warnings.extend(unknown_replicas_warning(cluster_ref, cluster, &seen).await);
-    }
-
-    /// One shard of a cluster.
-    pub async fn shard(
-        &self,
-        namespace: &str,
-        name: &str,
-        index: usize,
-        reveal: bool,
-    ) -> Result<ShardView, ShardsError> {
-        let mut cluster = self.cluster(namespace, name, reveal).await?;
-        if index < cluster.shards.len() {
-            Ok(cluster.shards.swap_remove(index))
-        } else {
-            Err(no_shard(index, cluster.shards.len()))
-        }
-    }
-
-    /// The nodes of a shard.
-    pub async fn nodes(
-        &self,
-        namespace: &str,
-        name: &str,
-        index: usize,
-        reveal: bool,
-    ) -> Result<Vec<NodeView>, ShardsError> {
-        Ok(self.shard(namespace, name, index, reveal).await?.nodes)
-    }
-
     /// Deletes a cluster from the store. Its nodes and their data stay as they are.
     pub async fn delete_cluster(&self, namespace: &str, name: &str) -> Result<(), ShardsError> {
         // Without a quorum, requests fail here side by side instead of in turn.
-        self.find(namespace, name).await?;
-        let deleted = self.change_namespace(|| async {
-            let (cluster_ref, stored) = self.find(namespace, name).await?;
-            let mut holder = self.namespace(&cluster_ref.namespace).await?;
+        self.store.find(namespace, name).await?;
+        let deleted = self.namespaces.change_namespace(|| async {
+            let (cluster_ref, stored) = self.store.find(namespace, name).await?;
+            let mut holder = self.store.namespace(&cluster_ref.namespace).await?;
             holder.document.clusters.remove(&cluster_ref.cluster);
             let key = keys::cluster(&cluster_ref);
             let holder_key = keys::namespace(&cluster_ref.namespace);
@@ -273,7 +185,7 @@ impl Shards {
                 .delete(Space::Shards, keys::migrations(&cluster_ref))
                 .delete(Space::Shards, keys::plans(&cluster_ref))
                 .delete(Space::Shards, keys::sequences(&cluster_ref))
-                .put_guarded(&holder_key, holder.modified, &holder.document);
+                .put_if(Space::Shards, &holder_key, holder.modified, &holder.document);
             for key in keys::owned_keys(&stored.document).into_keys() {
                 txn = txn.delete(Space::Shards, key);
             }
@@ -291,19 +203,9 @@ impl Shards {
         name: &str,
         force: bool,
     ) -> Result<PushReport, ShardsError> {
-        let (cluster_ref, stored) = self.find(namespace, name).await?;
+        let (cluster_ref, stored) = self.store.find(namespace, name).await?;
         let cluster = &stored.document;
         Ok(self.nodes.push_to_all(&cluster_ref, cluster, force).await)
-    }
-
-    pub(crate) async fn find(
-        &self,
-        namespace: &str,
-        name: &str,
-    ) -> Result<(ClusterRef, Stored<Cluster>), ShardsError> {
-        let cluster_ref = parse_cluster(namespace, name, "cluster")?;
-        let stored = self.store.cluster(&cluster_ref).await?;
-        Ok((cluster_ref, stored))
     }
 
     /// Stores a new cluster, claims the addresses of its nodes, and adds it to its namespace.
@@ -316,16 +218,16 @@ impl Shards {
             self.store.check_upgraded()?;
         }
         let prepare = || async {
-            let mut holder = self.namespace(&cluster_ref.namespace).await?;
+            let mut holder = self.store.namespace(&cluster_ref.namespace).await?;
             if !holder.document.clusters.insert(cluster_ref.cluster.clone()) {
                 return Err(exists(cluster_ref));
             }
             let holder_key = keys::namespace(&cluster_ref.namespace);
             let mut txn = Txn::new()
-                .put_guarded(&keys::cluster(cluster_ref), Revision::ZERO, cluster)
-                .put_guarded(&holder_key, holder.modified, &holder.document);
+                .put_if(Space::Shards, &keys::cluster(cluster_ref), Revision::ZERO, cluster)
+                .put_if(Space::Shards, &holder_key, holder.modified, &holder.document);
             for (key, addr) in keys::owned_keys(cluster) {
-                txn = self.claim(txn, cluster_ref, &key, addr).await?;
+                txn = self.inspector.claim(txn, cluster_ref, &key, addr).await?;
             }
             Ok(txn)
         };
@@ -333,20 +235,11 @@ impl Shards {
             // A dry run, so that a request that is refused changes no server.
             prepare().await.map(drop)?;
             let nodes = cluster.nodes().map(|(_, node)| node).collect();
-            self.remove_stale_tags(cluster, nodes).await?;
+            self.inspector.remove_stale_tags(cluster, nodes).await?;
         }
         let commit = || async { Ok(self.store.commit(prepare().await?).await?) };
-        self.change_namespace(commit).await.map(drop)
+        self.namespaces.change_namespace(commit).await.map(drop)
     }
-}
-
-/// The warning for nodes that Sentinels watch.
-pub(super) fn sentinels_warning(seen: &[ProbeResult]) -> Option<String> {
-    let count =
-        seen.iter().flatten().map(|probe| probe.sentinels).max().filter(|count| *count > 0)?;
-    Some(format!(
-        "Sentinels still act on its nodes ({count} connected), and may undo a failover: stop them once the clients ask Portolan"
-    ))
 }
 
 fn exists(ClusterRef { namespace, cluster }: &ClusterRef) -> ShardsError {

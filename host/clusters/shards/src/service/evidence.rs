@@ -6,17 +6,17 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::timeout;
 
+use super::Inventory;
 use crate::model::Cluster;
 use crate::names::ClusterRef;
 use crate::nodes::Rehearsal;
-use crate::shards::Shards;
 
 /// How many nodes one question may send this member to. The routine rehearsals see to the others.
 pub const NODES_AT_ONCE: usize = 64;
 /// A rehearsal that takes longer proves nothing.
 const PATIENCE: Duration = Duration::from_secs(6);
 
-impl Shards {
+impl Inventory {
     /// A recent rehearsal of each cluster, if there is one or can be now. With `afresh`, those that have found something
     /// are repeated, and the others too if they are few. With `compares`, each has compared the replicas with their masters.
     pub async fn rehearsals(

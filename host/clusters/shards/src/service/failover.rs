@@ -18,8 +18,9 @@ use crate::events::{EventKind, NewEvent};
 use crate::migration::Migrations;
 use crate::model::{Cluster, Node};
 use crate::names::ClusterRef;
+use crate::nodes::Nodes;
 use crate::probed::{ProbeResult, ProbedShard};
-use crate::shards::Shards;
+use crate::store::ClusterStore;
 
 /// How long the replica may take to catch up, unless the request says so.
 const CATCH_UP: Duration = Duration::from_secs(1);
@@ -76,7 +77,7 @@ fn or_default(ms: u64, default: Duration) -> Duration {
 /// A failover that was checked, with the cluster that it is based on.
 #[derive(Clone, Copy)]
 pub(super) struct Failover<'a> {
-    pub(super) shards: &'a Shards,
+    pub(super) failovers: &'a Failovers,
     pub(super) cluster_ref: &'a ClusterRef,
     pub(super) cluster: &'a Cluster,
     pub(super) index: usize,
@@ -85,7 +86,14 @@ pub(super) struct Failover<'a> {
     pub(super) request: &'a FailoverRequest,
 }
 
-impl Shards {
+/// Replaces masters and drains nodes when an operator asks for it.
+#[derive(Clone)]
+pub struct Failovers {
+    pub(crate) store: ClusterStore,
+    pub(crate) nodes: Nodes,
+}
+
+impl Failovers {
     /// Makes a replica the master, once it has all writes of the old one. Returns the id of the new master.
     /// After an error, the master is unchanged.
     pub async fn fail_over(
@@ -96,7 +104,7 @@ impl Shards {
         request: &FailoverRequest,
     ) -> Result<(NodeId, PushReport), ShardsError> {
         request.check()?;
-        let (cluster_ref, stored) = self.find(namespace, name).await?;
+        let (cluster_ref, stored) = self.store.find(namespace, name).await?;
         let mut cluster = stored.document;
         cluster.shard(index)?;
         let mut seen = self.nodes.probe_all(&cluster).await;
@@ -116,7 +124,7 @@ impl Shards {
                 .map_err(|error| blocker.map_or(error, ShardsError::Conflict))?,
         };
         let failover = Failover {
-            shards: self,
+            failovers: self,
             cluster_ref: &cluster_ref,
             cluster: &cluster,
             index,
@@ -240,7 +248,7 @@ impl Failover<'_> {
         others: &[Self],
         change: impl Fn(&mut Cluster) -> Result<Vec<NewEvent>, ShardsError> + Send + Sync,
     ) -> Result<Cluster, ShardsError> {
-        let (store, change) = (&self.shards.store, &change);
+        let (store, change) = (&self.failovers.store, &change);
         // The leader often updates what is known of the nodes. Such a change is no reason to abort.
         until_settled(|| async move {
             let now = store.cluster(self.cluster_ref).await?;
@@ -286,7 +294,7 @@ impl Failover<'_> {
 
     /// Replaces a master that is down, or has less than the replica.
     async fn replace(self, theirs: &Probe) -> Result<PushReport, ShardsError> {
-        let Shards { store, nodes, .. } = self.shards;
+        let Failovers { store, nodes } = self.failovers;
         let mut readings = stored_readings(store, self.cluster_ref).await.into_iter();
         let known = readings.find(|(id, _)| *id == self.master.id);
         let (sequence, had) = (theirs.sequence, known.and_then(|(_, it)| it.goal_for(theirs)));
@@ -306,7 +314,7 @@ impl Failover<'_> {
 
     /// Has Redis or Valkey nodes change their roles: the master pauses its writes until the replica has them.
     async fn let_nodes_hand_over(self) -> Result<PushReport, ShardsError> {
-        let nodes = &self.shards.nodes;
+        let nodes = &self.failovers.nodes;
         let (ours, theirs) =
             self.wait_until(|ours, theirs| theirs.sequence >= ours.sequence).await?;
         let is_behind = theirs.sequence < ours.sequence;
@@ -333,7 +341,7 @@ impl Failover<'_> {
         {
             return Ok(pushed);
         }
-        let probe = self.shards.nodes.probe(self.cluster, replica).await;
+        let probe = self.failovers.nodes.probe(self.cluster, replica).await;
         if probe.is_ok_and(|probe| probe.role == Role::Master) {
             return Ok(pushed);
         }
@@ -343,7 +351,7 @@ impl Failover<'_> {
             "{} has not taken over shard {index}, and {} is still its master: {reason}",
             replica.addr, self.master.addr
         );
-        let reverted = self.shards.store.update(self.cluster_ref, |cluster| {
+        let reverted = self.failovers.store.update(self.cluster_ref, |cluster| {
             // Clients may have been sent to one that a round has confirmed meanwhile.
             let is_open = uses_gossip || cluster.nodes().any(|(_, it)| it.is_appointed());
             match is_open.then(|| cluster.revert_failover(index, &replica.id)).flatten() {
@@ -357,7 +365,7 @@ impl Failover<'_> {
         let after = reverted.await?;
         if !uses_gossip {
             // That lifts the fence.
-            self.shards
+            self.failovers
                 .nodes
                 .push_to(self.cluster_ref, &after, false, |it| it.id == self.master.id)
                 .await;
@@ -374,7 +382,7 @@ impl Failover<'_> {
         let patience = self.request.sync_timeout();
         let deadline = Instant::now() + patience;
         let ask = async |node: &Node| {
-            let seen = self.shards.nodes.probe(self.cluster, node).await;
+            let seen = self.failovers.nodes.probe(self.cluster, node).await;
             seen.map_err(ShardsError::node(&node.addr))
         };
         loop {

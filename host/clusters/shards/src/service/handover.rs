@@ -16,9 +16,9 @@ impl Failover<'_> {
     /// of being sent back and forth.
     pub(super) async fn hand_over(self, before: &Probe) -> Result<PushReport, ShardsError> {
         let Self { cluster_ref, master, replica, request, .. } = self;
-        let nodes = &self.shards.nodes;
+        let nodes = &self.failovers.nodes;
         self.keeps_its_keys().await?;
-        let mut can_fence = self.shards.store.is_upgraded();
+        let mut can_fence = self.failovers.store.is_upgraded();
         let access = nodes.secrets.access(self.cluster, master)?;
         let engine = nodes.engine(self.cluster);
         let paused = match self.cluster.mode {
@@ -67,7 +67,7 @@ impl Failover<'_> {
     async fn prepare_fence(self) -> Result<bool, ShardsError> {
         let failed = || ShardsError::node(&self.master.addr);
         let (engine, access) =
-            self.shards.nodes.reach(self.cluster, self.master).map_err(failed())?;
+            self.failovers.nodes.reach(self.cluster, self.master).map_err(failed())?;
         match engine.check_fence(&access).await {
             Ok(()) => self.wait_until(|_, theirs| theirs.is_linked).await.map(|_| true),
             Err(NodeError::Unsupported(_)) if self.request.force => Ok(false),
@@ -97,14 +97,14 @@ impl Failover<'_> {
         let fenced = fenced.await?;
         let waited = self.fence_and_wait(&fenced, before).await;
         let ended = self
-            .shards
+            .failovers
             .store
             .update(cluster_ref, |cluster| self.end_handover(cluster, &fenced, &waited));
         let after = ended.await?;
         if self.is_stored_in(&after) {
             return Ok(after);
         }
-        self.shards.nodes.push_to(cluster_ref, &after, false, |it| it.id == master.id).await;
+        self.failovers.nodes.push_to(cluster_ref, &after, false, |it| it.id == master.id).await;
         Err(waited.err().unwrap_or_else(|| self.overtaken()))
     }
 
@@ -158,7 +158,7 @@ impl Failover<'_> {
         fenced: &Cluster,
         before: &Probe,
     ) -> Result<(Probe, Probe), ShardsError> {
-        let nodes = &self.shards.nodes;
+        let nodes = &self.failovers.nodes;
         let desired = nodes.desired(self.cluster_ref, fenced).await;
         // A master whose disk is full takes a topology and may answer with an error. Its probe shows the fence.
         let pushed = nodes.push(self.cluster_ref, &desired, self.master, false).await;
@@ -183,8 +183,8 @@ impl Failover<'_> {
     /// A source that has sent slots deletes their keys when it is fenced, and so do its replicas. They may be needed
     /// until the slots have their new owner, which takes a moment.
     async fn keeps_its_keys(self) -> Result<(), ShardsError> {
-        let nodes = &self.shards.nodes;
-        for job in self.shards.store.under_way(self.cluster_ref).await {
+        let nodes = &self.failovers.nodes;
+        for job in self.failovers.store.under_way(self.cluster_ref).await {
             let ends = job.ends(self.cluster).filter(|(from, _)| *from == self.index);
             let Some(target) = ends.and_then(|(_, to)| self.cluster.shards[to].master()) else {
                 continue;
@@ -203,9 +203,9 @@ impl Failover<'_> {
 
     /// A fenced master would still complete an import, and take writes to its slots.
     async fn end_import(self, cluster: &Cluster) -> Result<(), ShardsError> {
-        let nodes = &self.shards.nodes;
+        let nodes = &self.failovers.nodes;
         let engine = nodes.engine(cluster);
-        for job in self.shards.store.under_way(self.cluster_ref).await {
+        for job in self.failovers.store.under_way(self.cluster_ref).await {
             let ends = job.ends(cluster).filter(|(_, to)| *to == self.index);
             let Some(source) = ends.and_then(|(from, _)| cluster.shards[from].master()) else {
                 continue;

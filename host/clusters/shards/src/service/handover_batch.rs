@@ -10,6 +10,7 @@ use portolan_engine::{EngineKind, NodeId, Probe, Role};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::Failovers;
 use super::failover::{Failover, FailoverRequest};
 use crate::control::unchecked;
 use crate::error::ShardsError;
@@ -17,7 +18,6 @@ use crate::migration::Migrations;
 use crate::model::{Cluster, Node, Outage};
 use crate::names::ClusterRef;
 use crate::nodes::{PushReport, Unreached};
-use crate::shards::Shards;
 
 /// How many shards share a commit. Fenced masters wait for the slowest among them.
 const BATCH: usize = 10;
@@ -39,9 +39,9 @@ impl HandoverReport {
     }
 }
 
-/// Makes these replicas the masters of their shards. It begins no batch after `stop`.
+/// Makes these replicas the masters of their failovers. It begins no batch after `stop`.
 pub(super) async fn hand_over_all(
-    shards: &Shards,
+    failovers: &Failovers,
     cluster_ref: &ClusterRef,
     successors: &[NodeId],
     stop: &CancellationToken,
@@ -49,7 +49,7 @@ pub(super) async fn hand_over_all(
 ) -> Result<(), ShardsError> {
     let request = &FailoverRequest::default();
     for successors in successors.chunks(BATCH) {
-        let store = &shards.store;
+        let store = &failovers.store;
         let (stored, (_, queue)) =
             tokio::try_join!(store.cluster(cluster_ref), store.queue(cluster_ref))?;
         let (cluster, mut planned) = (&stored.document, vec![]);
@@ -60,7 +60,7 @@ pub(super) async fn hand_over_all(
                 && let Some(master) = cluster.shards[index].master()
             {
                 planned.push(Failover {
-                    shards,
+                    failovers,
                     cluster_ref,
                     cluster,
                     index,
@@ -86,7 +86,7 @@ pub(super) async fn hand_over_all(
         }
         let ids: Vec<NodeId> =
             batch.iter().flat_map(|it| [it.master.id.clone(), it.replica.id.clone()]).collect();
-        let _reserved = shards.nodes.reserved.reserve(ids);
+        let _reserved = failovers.nodes.reserved.reserve(ids);
         match cluster.uses_gossip() {
             true => switch_roles(&batch, &before, report).await?,
             false => fence_and_switch(&batch, &before, report).await?,
@@ -100,15 +100,15 @@ async fn check_ready(
     failover: Failover<'_>,
     queue: &Migrations,
 ) -> Result<(Probe, Probe), ShardsError> {
-    let Failover { shards, cluster_ref, cluster, master, replica, .. } = failover;
+    let Failover { failovers, cluster_ref, cluster, master, replica, .. } = failover;
     failover.check(cluster, queue)?;
     if !cluster.mode.is_sharded()
-        && let Some(blocker) = shards.nodes.blocker(cluster, replica).await
+        && let Some(blocker) = failovers.nodes.blocker(cluster, replica).await
     {
         return Err(ShardsError::Unavailable(blocker));
     }
     let keeps_up = async {
-        let first = shards.nodes.probe(cluster, master).await;
+        let first = failovers.nodes.probe(cluster, master).await;
         let goal = first.map_err(ShardsError::node(&master.addr))?.sequence;
         let request =
             &FailoverRequest { sync_timeout_ms: MAX_DELAY_MS, ..FailoverRequest::default() };
@@ -124,7 +124,7 @@ async fn check_ready(
         )));
     }
     // The rounds would take a process that they do not know for a master that was restarted.
-    let last = shards.nodes.last_answers.get(cluster_ref);
+    let last = failovers.nodes.last_answers.get(cluster_ref);
     if !last.is_some_and(
         |last| matches!(last.of(&replica.id), Some(Ok(it)) if it.process == theirs.process),
     ) {
@@ -133,7 +133,7 @@ async fn check_ready(
             replica.addr
         )));
     }
-    match unchecked(&shards.store, cluster_ref, master, &ours).await {
+    match unchecked(&failovers.store, cluster_ref, master, &ours).await {
         Some(reason) => Err(ShardsError::Unavailable(reason)),
         None => Ok((ours, theirs)),
     }
@@ -142,11 +142,11 @@ async fn check_ready(
 /// A replica of Redis or Valkey takes the epoch after the highest one that it knows. Its master would outbid that if
 /// it had a higher one, or raised its own because another master has the same.
 async fn check_epochs(failover: Failover<'_>) -> Result<(), ShardsError> {
-    let Failover { shards, cluster, master, replica, .. } = failover;
+    let Failover { failovers, cluster, master, replica, .. } = failover;
     if !cluster.uses_gossip() {
         return Ok(());
     }
-    let peers = |node| shards.nodes.peers(cluster, node);
+    let peers = |node| failovers.nodes.peers(cluster, node);
     let (ours, theirs) = tokio::join!(peers(master), peers(replica));
     let is_agreed = ours.iter().find(|it| it.id == master.id).is_some_and(|own| {
         let mut others =
@@ -178,7 +178,7 @@ async fn switch_roles(
         }
         Ok(events)
     });
-    let (nodes, after) = (&first.shards.nodes, &appointed.await?);
+    let (nodes, after) = (&first.failovers.nodes, &appointed.await?);
     let mut switches = vec![];
     for failover in batch {
         let replica = nodes.secrets.access(after, failover.replica)?;
@@ -210,7 +210,7 @@ async fn fence_and_switch(
     let [first, others @ ..] = batch else {
         return Ok(());
     };
-    let (Shards { store, nodes, .. }, cluster_ref) = (first.shards, first.cluster_ref);
+    let (Failovers { store, nodes }, cluster_ref) = (first.failovers, first.cluster_ref);
     let fenced = first.commit_with(others, |cluster| {
         batch.iter().for_each(|it| it.begin_handover(cluster));
         Ok(vec![])
@@ -249,8 +249,8 @@ async fn fence_and_switch(
 
 /// Has the clients of a sharded master wait instead of being sent back and forth, and returns whether it can do that.
 async fn pause(failover: Failover<'_>) -> bool {
-    let Failover { shards, cluster, master, request, .. } = failover;
-    match shards.nodes.reach(cluster, master) {
+    let Failover { failovers, cluster, master, request, .. } = failover;
+    match failovers.nodes.reach(cluster, master) {
         Ok((engine, access)) if cluster.mode.is_sharded() => {
             engine.pause(&access, request.pause_timeout()).await.is_ok()
         }
@@ -260,8 +260,8 @@ async fn pause(failover: Failover<'_>) -> bool {
 
 /// Tells both nodes how their handover has ended. Returns since when clients can write again.
 async fn reopen(failover: Failover<'_>, after: &Cluster, is_paused: bool) -> Instant {
-    let Failover { shards, cluster_ref, master, replica, .. } = failover;
-    let nodes = &shards.nodes;
+    let Failover { failovers, cluster_ref, master, replica, .. } = failover;
+    let nodes = &failovers.nodes;
     if after.engine == EngineKind::Redis {
         // Its fence is a pause, in which clients wait until the old master has been told, too.
         let is_either = |it: &Node| it.id == replica.id || it.id == master.id;

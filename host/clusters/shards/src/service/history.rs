@@ -3,15 +3,15 @@
 use futures_util::stream::Stream;
 use portolan_consensus::{Consistency, Journal};
 
+use super::Inventory;
 use crate::error::ShardsError;
 use crate::events::{Event, EventKind};
 use crate::keys;
-use crate::shards::Shards;
 
-impl Shards {
+impl Inventory {
     /// The events of a cluster, oldest first.
     pub async fn events(&self, namespace: &str, name: &str) -> Result<Vec<Event>, ShardsError> {
-        let (cluster_ref, _) = self.find(namespace, name).await?;
+        let (cluster_ref, _) = self.store.find(namespace, name).await?;
         let key = keys::events(&cluster_ref);
         let events = self.store.load::<Journal<EventKind>>(&key, Consistency::Linearizable).await?;
         Ok(events.map_or_else(Vec::new, |stored| stored.document.entries.into()))
@@ -25,7 +25,7 @@ impl Shards {
         name: &str,
         after: Option<u64>,
     ) -> Result<impl Stream<Item = Event> + Send + use<>, ShardsError> {
-        let (cluster_ref, stored) = self.find(namespace, name).await?;
+        let (cluster_ref, stored) = self.store.find(namespace, name).await?;
         let group = &self.store.group;
         Ok(group.follow(&cluster_ref, stored.modified, after))
     }

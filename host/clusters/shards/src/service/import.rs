@@ -6,15 +6,15 @@ use portolan_engine::{
     Topology,
 };
 
-use super::clusters::{sentinels_warning, shards_of};
+use super::clusters::shards_of;
+use super::inventory::sentinels_warning;
 use super::replica_sets::carry_over;
-use super::{NewNodes, PushReport, SentinelSource, parse_cluster, parse_name};
+use super::{NewNodes, Provisioner, PushReport, SentinelSource, parse_cluster, parse_name};
 use crate::error::ShardsError;
 use crate::model::Cluster;
 use crate::nodes::Unreached;
 use crate::options::ClusterSettings;
 use crate::probed::ProbeResult;
-use crate::shards::Shards;
 
 /// A running cluster to import.
 #[derive(Clone, Default)]
@@ -27,7 +27,7 @@ pub struct ImportRequest {
     pub sentinel: Option<SentinelSource>,
 }
 
-impl Shards {
+impl Provisioner {
     /// Imports a cluster as the first of the given nodes that is in one knows it, or else their replica set. No node
     /// changes its role. Returns which nodes can be reached at the addresses that they announce. An error stores nothing.
     pub async fn import_cluster(
@@ -37,7 +37,7 @@ impl Shards {
         request: ImportRequest,
     ) -> Result<PushReport, ShardsError> {
         let cluster_ref = parse_cluster(namespace, name, "cluster")?;
-        self.namespace(&cluster_ref.namespace).await?;
+        self.store.namespace(&cluster_ref.namespace).await?;
         let sealed_tls = self.nodes.secrets.seal_tls(request.tls.as_ref())?;
         let (from, tls) = (&request.nodes, self.nodes.secrets.tls(sealed_tls.as_ref())?);
         let mut seeds = from.nodes.clone();
@@ -45,7 +45,7 @@ impl Shards {
         if let Some(sentinel) = &request.sentinel {
             let theirs = sentinel.master_name.as_deref().unwrap_or(name);
             parse_name(theirs, "sentinel.master_name")?;
-            self.check_sentinel_name(&cluster_ref, theirs).await?;
+            self.inspector.check_sentinel_name(&cluster_ref, theirs).await?;
             let watched = sentinel.watched(theirs, tls.as_ref()).await?;
             seeds.extend(watched.nodes.iter().map(NodeAddr::to_string));
             settings.sentinel_name = (theirs != name).then(|| theirs.to_owned());
@@ -121,7 +121,7 @@ impl Shards {
             addrs.push(seed);
         }
         if let Some(kind) = standalone {
-            return self.discover(kind, addrs, from, tls).await;
+            return self.inspector.discover(kind, addrs, from, tls).await;
         }
         let nobody = || ShardsError::invalid("nodes", "name a node of the cluster");
         Err(first_error.unwrap_or_else(nobody))

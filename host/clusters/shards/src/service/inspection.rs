@@ -3,20 +3,20 @@
 use std::collections::{HashMap, HashSet};
 
 use futures_util::future::try_join_all;
-use portolan_consensus::documents::Stored;
-use portolan_consensus::{Consistency, Revision, Txn};
+use portolan_consensus::documents::{PutDocument as _, Stored};
+use portolan_consensus::{Consistency, Revision, Space, Txn};
 use portolan_engine::{ClusterMode, EngineKind, Inspection, NodeAccess, NodeAddr, NodeId, NodeTls};
 use tokio::net::lookup_host;
 
-use super::NewNodes;
 use super::replica_sets::follows;
+use super::{Inventory, NewNodes};
 use crate::error::ShardsError;
 use crate::keys;
 use crate::model::NewNode;
 use crate::names::ClusterRef;
+use crate::nodes::Nodes;
 use crate::placement::Placement;
-use crate::shards::Shards;
-use crate::store::ShardsTxn;
+use crate::store::ClusterStore;
 
 /// What a cluster expects of new nodes.
 pub(super) struct Admission {
@@ -28,7 +28,15 @@ pub(super) struct Admission {
     pub(super) master: Option<NodeAddr>,
 }
 
-impl Shards {
+/// Checks servers before they become nodes.
+#[derive(Clone)]
+pub(crate) struct Inspector {
+    pub(crate) store: ClusterStore,
+    pub(crate) nodes: Nodes,
+    pub(crate) inventory: Inventory,
+}
+
+impl Inspector {
     /// Adds to `txn` that the cluster owns `key`: an address or an id of the node `addr`.
     pub(super) async fn claim(
         &self,
@@ -38,7 +46,7 @@ impl Shards {
         addr: &NodeAddr,
     ) -> Result<Txn, ShardsError> {
         self.check_free(key, addr).await?;
-        Ok(txn.put_guarded(key, Revision::ZERO, owner))
+        Ok(txn.put_if(Space::Shards, key, Revision::ZERO, owner))
     }
 
     pub(super) async fn check_free(&self, key: &str, addr: &NodeAddr) -> Result<(), ShardsError> {

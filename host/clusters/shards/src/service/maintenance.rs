@@ -5,12 +5,11 @@ use std::time::Duration;
 use portolan_engine::{NodeId, Role};
 use tokio::time::{Instant, sleep};
 
-use super::FailoverRequest;
+use super::{FailoverRequest, Failovers};
 use crate::error::ShardsError;
 use crate::events::EventKind;
 use crate::model::{Cluster, Outage};
 use crate::names::ClusterRef;
-use crate::shards::Shards;
 
 /// How long a replica may take to catch up with a master that is drained, in milliseconds.
 const CATCH_UP_MS: u64 = 4_000;
@@ -18,12 +17,12 @@ const CATCH_UP_MS: u64 = 4_000;
 const MAX_WAIT: Duration = Duration::from_secs(60);
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
-impl Shards {
+impl Failovers {
     /// Keeps a node out of failovers, alarms and the readers' record. A master hands over first, without a loss.
     /// `node` is an id or an address.
     ///
     /// # Errors
-    /// Those of [`Shards::fail_over`], unless `force` drains a master that stays one.
+    /// Those of [`Self::fail_over`], unless `force` drains a master that stays one.
     pub async fn drain_node(
         &self,
         namespace: &str,
@@ -31,7 +30,7 @@ impl Shards {
         node: &str,
         force: bool,
     ) -> Result<(), ShardsError> {
-        let (cluster_ref, stored) = self.find(namespace, name).await?;
+        let (cluster_ref, stored) = self.store.find(namespace, name).await?;
         self.store.check_upgraded()?;
         let (index, node) = stored.document.find_node(node)?;
         if node.role == Role::Master {
@@ -79,7 +78,7 @@ impl Shards {
                 format!("{} is more than {}", timeout.as_millis(), MAX_WAIT.as_millis()),
             ));
         }
-        let (cluster_ref, stored) = self.find(namespace, name).await?;
+        let (cluster_ref, stored) = self.store.find(namespace, name).await?;
         let (_, node) = stored.document.find_node(node)?;
         if !node.is_drained {
             return Ok(());

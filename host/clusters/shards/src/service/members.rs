@@ -2,22 +2,20 @@
 
 use std::collections::{HashMap, HashSet};
 
-use portolan_consensus::documents::until_settled;
+use portolan_consensus::documents::{PutDocument as _, until_settled};
 use portolan_consensus::{Space, Txn};
 use portolan_engine::{ClusterState, NodeAddr, NodeError, NodeId, Role, Topology, check_identity};
 
 use super::clusters::shards_of;
 use super::inspection::Admission;
-use super::{NewNodes, PushReport};
+use super::{NewNodes, Provisioner, PushReport};
 use crate::error::ShardsError;
 use crate::events::{EventKind, NewEvent};
 use crate::keys;
 use crate::model::{Cluster, NewNode, Node, Shard};
 use crate::names::ClusterRef;
-use crate::shards::Shards;
-use crate::store::ShardsTxn;
 
-impl Shards {
+impl Provisioner {
     /// Adds a shard without slots. An error stores nothing.
     pub async fn create_shard(
         &self,
@@ -25,7 +23,7 @@ impl Shards {
         name: &str,
         nodes: NewNodes,
     ) -> Result<PushReport, ShardsError> {
-        let cluster = self.find(namespace, name).await?.1.document;
+        let cluster = self.store.find(namespace, name).await?.1.document;
         cluster.check_sharded()?;
         let nodes = self.joining_nodes(&cluster, nodes).await?;
         self.change(namespace, name, |cluster| cluster.add_shard(nodes.clone())).await
@@ -38,7 +36,7 @@ impl Shards {
         name: &str,
         index: usize,
     ) -> Result<PushReport, ShardsError> {
-        let (cluster_ref, cluster) = self.find(namespace, name).await?;
+        let (cluster_ref, cluster) = self.store.find(namespace, name).await?;
         cluster.document.check_sharded()?;
         let id = cluster.document.shard(index)?.id;
         let (_, queue) = self.store.queue(&cluster_ref).await?;
@@ -65,7 +63,7 @@ impl Shards {
         node: NewNodes,
         role: Role,
     ) -> Result<PushReport, ShardsError> {
-        let cluster = self.find(namespace, name).await?.1.document;
+        let cluster = self.store.find(namespace, name).await?.1.document;
         cluster.shard(index)?;
         let mut nodes = self.joining_nodes(&cluster, node).await?;
         let node =
@@ -85,7 +83,7 @@ impl Shards {
             tls: self.nodes.secrets.tls(cluster.sealed_tls.as_ref())?,
             master: cluster.shard(0)?.master().map(|master| master.addr.clone()),
         };
-        let mut checked = self.new_nodes(&nodes, &admission).await;
+        let mut checked = self.inspector.new_nodes(&nodes, &admission).await;
         let needs_password =
             matches!(&checked, Err(ShardsError::Node { error: NodeError::Password(_), .. }));
         if needs_password
@@ -97,7 +95,7 @@ impl Shards {
             if nodes.username.is_empty() {
                 nodes.username = member.username.clone().unwrap_or_default();
             }
-            checked = self.new_nodes(&nodes, &admission).await;
+            checked = self.inspector.new_nodes(&nodes, &admission).await;
         }
         Ok(checked?.1)
     }
@@ -127,7 +125,7 @@ impl Shards {
     ) -> Result<PushReport, ShardsError> {
         let id: NodeId = id.parse().map_err(ShardsError::invalid_name("node id"))?;
         let addr: NodeAddr = addr.parse().map_err(ShardsError::invalid_name("addr"))?;
-        let cluster = self.find(namespace, name).await?.1.document;
+        let cluster = self.store.find(namespace, name).await?.1.document;
         let (_, node) = cluster
             .nodes()
             .find(|(_, node)| node.id == id)
@@ -153,7 +151,7 @@ impl Shards {
     /// # Errors
     /// [`ShardsError::Conflict`] while slots are moving, or if the reported topology is incomplete.
     pub async fn adopt(&self, namespace: &str, name: &str) -> Result<PushReport, ShardsError> {
-        let (cluster_ref, stored) = self.find(namespace, name).await?;
+        let (cluster_ref, stored) = self.store.find(namespace, name).await?;
         let (_, queue) = self.store.queue(&cluster_ref).await?;
         if let Some(job) = queue.jobs.iter().find(|job| job.state.is_under_way()) {
             return Err(ShardsError::Conflict(format!(
@@ -260,7 +258,7 @@ impl Shards {
     ) -> Result<(ClusterRef, Cluster, Cluster), ShardsError> {
         let change = &change;
         until_settled(|| async move {
-            let (cluster_ref, stored) = self.find(namespace, name).await?;
+            let (cluster_ref, stored) = self.store.find(namespace, name).await?;
             let before = stored.document;
             let mut after = before.clone();
             change(&mut after)?;
@@ -270,16 +268,16 @@ impl Shards {
             // Another request may have added the same node since it was checked.
             after.check().map_err(|error| ShardsError::Conflict(error.to_string()))?;
             let key = keys::cluster(&cluster_ref);
-            let mut txn = Txn::new().put_guarded(&key, stored.modified, &after);
+            let mut txn = Txn::new().put_if(Space::Shards, &key, stored.modified, &after);
             let (had, has) = (keys::owned_keys(&before), keys::owned_keys(&after));
             for (key, addr) in has.iter().filter(|(key, _)| !had.contains_key(*key)) {
-                txn = self.claim(txn, &cluster_ref, key, addr).await?;
+                txn = self.inspector.claim(txn, &cluster_ref, key, addr).await?;
             }
             for key in had.keys().filter(|key| !has.contains_key(*key)) {
                 txn = txn.delete(Space::Shards, key.as_str());
             }
             if !after.mode.is_sharded() {
-                self.remove_stale_tags(&after, gone(&after, &before)).await?;
+                self.inspector.remove_stale_tags(&after, gone(&after, &before)).await?;
             }
             self.store.commit_with(&cluster_ref, txn, &membership_events(&before, &after)).await?;
             Ok::<_, ShardsError>((cluster_ref, before, after))

@@ -1,6 +1,6 @@
 //! The operations on a cluster's migrations.
 
-use portolan_consensus::documents::until_settled;
+use portolan_consensus::documents::{PutDocument as _, until_settled};
 use portolan_consensus::{Space, Txn};
 use portolan_engine::{EngineKind, Role, SlotRange};
 use portolan_types::now_ms;
@@ -9,8 +9,8 @@ use crate::error::ShardsError;
 use crate::keys;
 use crate::migration::{JobState, JobView, parts};
 use crate::model::Cluster;
-use crate::shards::Shards;
-use crate::store::ShardsTxn;
+use crate::nodes::Nodes;
+use crate::store::ClusterStore;
 
 /// An operator's change to a migration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,7 +34,14 @@ pub struct MigrationRequest {
     pub force: bool,
 }
 
-impl Shards {
+/// Queues and steers migrations of slots.
+#[derive(Clone)]
+pub struct Migrator {
+    pub(crate) store: ClusterStore,
+    pub(crate) nodes: Nodes,
+}
+
+impl Migrator {
     /// Queues the migration of slots to a shard. Returns the ids of the migrations: one for
     /// each part that has one owner. An error queues nothing.
     pub async fn migrate_slots(
@@ -49,7 +56,7 @@ impl Shards {
             return Err(ShardsError::invalid("force", "this needs all members to be upgraded"));
         }
         until_settled(|| async {
-            let (cluster_ref, cluster) = self.find(namespace, name).await?;
+            let (cluster_ref, cluster) = self.store.find(namespace, name).await?;
 match slot_only { true => cluster.document.check_sharded()?, false => cluster.document.check_migrates()? }
             let target_id = cluster.document.shard(target)?.id;
             if slot_only && cluster.document.engine == EngineKind::Redis {
@@ -80,7 +87,7 @@ match slot_only { true => cluster.document.check_sharded()?, false => cluster.do
             let cluster_key = keys::cluster(&cluster_ref);
             let txn = Txn::new()
                 .guard(Space::Shards, cluster_key, cluster.modified)
-                .put_guarded(&key, revision, &queue);
+                .put_if(Space::Shards, &key, revision, &queue);
             self.store.commit(txn).await?;
             Ok::<_, ShardsError>(ids)
         })
@@ -114,7 +121,7 @@ match slot_only { true => cluster.document.check_sharded()?, false => cluster.do
         namespace: &str,
         name: &str,
     ) -> Result<Vec<JobView>, ShardsError> {
-        let (cluster_ref, _) = self.find(namespace, name).await?;
+        let (cluster_ref, _) = self.store.find(namespace, name).await?;
         let jobs = self.store.queue(&cluster_ref).await?.1.jobs;
         let now_ms = now_ms();
         Ok(jobs.into_iter().map(|job| JobView::of(job, now_ms)).collect())
@@ -132,7 +139,7 @@ match slot_only { true => cluster.document.check_sharded()?, false => cluster.do
         action: JobAction,
     ) -> Result<JobView, ShardsError> {
         until_settled(|| async {
-            let (cluster_ref, cluster) = self.find(namespace, name).await?;
+            let (cluster_ref, cluster) = self.store.find(namespace, name).await?;
             let (revision, mut queue) = self.store.queue(&cluster_ref).await?;
             let job = queue
                 .get_mut(id)
@@ -164,7 +171,7 @@ match slot_only { true => cluster.document.check_sharded()?, false => cluster.do
             job.enter(state);
             let job = job.clone();
             let key = keys::migrations(&cluster_ref);
-            let txn = Txn::new().put_guarded(&key, revision, &queue);
+            let txn = Txn::new().put_if(Space::Shards, &key, revision, &queue);
             self.store.commit(txn).await?;
             Ok(JobView::of(job, now_ms()))
         })

@@ -1,20 +1,26 @@
 //! Creates, lists and deletes namespaces.
 
-use portolan_consensus::documents::{LostRace, Stored, until_settled};
+use std::sync::Arc;
+
+use portolan_consensus::documents::{LostRace, PutDocument as _, until_settled};
 use portolan_consensus::{Consistency, Revision, Space, Txn};
+use tokio::sync::Mutex;
 
 use super::parse_name;
 use crate::error::ShardsError;
 use crate::keys;
 use crate::model::Namespace;
-use crate::names::Name;
-use crate::shards::Shards;
-use crate::store::ShardsTxn;
+use crate::store::ClusterStore;
 
-/// How often a change of a namespace's clusters may lose against one at another member.
-const MAX_RACES: usize = 1_000;
+/// Creates, lists and deletes namespaces.
+#[derive(Clone)]
+pub struct Namespaces {
+    pub(crate) store: ClusterStore,
+    /// Held while a cluster is added to a namespace or removed from it.
+    pub(crate) turn: Arc<Mutex<()>>,
+}
 
-impl Shards {
+impl Namespaces {
     /// Creates a namespace.
     ///
     /// # Errors
@@ -22,10 +28,10 @@ impl Shards {
     pub async fn create_namespace(&self, name: &str) -> Result<(), ShardsError> {
         let name = parse_name(name, "namespace")?;
         let key = keys::namespace(&name);
-        if self.find_namespace(&name).await?.is_some() {
+        if self.store.find_namespace(&name).await?.is_some() {
             return Err(ShardsError::Exists(format!("namespace {name}")));
         }
-        let txn = Txn::new().put_guarded(&key, Revision::ZERO, &Namespace::default());
+        let txn = Txn::new().put_if(Space::Shards, &key, Revision::ZERO, &Namespace::default());
         match self.store.commit(txn).await {
             Err(error) if error.is_lost_race() => {
                 Err(ShardsError::Exists(format!("namespace {name}")))
@@ -43,7 +49,7 @@ impl Shards {
 
     /// Checks that a namespace exists.
     pub async fn check_namespace(&self, name: &str) -> Result<(), ShardsError> {
-        self.namespace(&parse_name(name, "namespace")?).await.map(drop)
+        self.store.namespace(&parse_name(name, "namespace")?).await.map(drop)
     }
 
     /// Deletes a namespace that holds no clusters.
@@ -53,7 +59,7 @@ impl Shards {
     pub async fn delete_namespace(&self, name: &str) -> Result<(), ShardsError> {
         let name = parse_name(name, "namespace")?;
         until_settled(|| async {
-            let stored = self.namespace(&name).await?;
+            let stored = self.store.namespace(&name).await?;
             if let Some(cluster) = stored.document.clusters.first() {
                 return Err(ShardsError::NotEmpty(format!(
                     "namespace {name} still has {} clusters, among them {cluster}: delete them first",
@@ -78,24 +84,7 @@ impl Shards {
     where
         A: Future<Output = Result<T, ShardsError>>,
     {
-        let _turn = self.namespace_lock.lock().await;
-        for _ in 0..MAX_RACES {
-            match attempt().await {
-                Err(error) if error.is_lost_race() => {}
-                settled => return settled,
-            }
-        }
-        attempt().await
-    }
-
-    pub(super) async fn namespace(&self, name: &Name) -> Result<Stored<Namespace>, ShardsError> {
-        self.find_namespace(name)
-            .await?
-            .ok_or_else(|| ShardsError::NotFound(format!("namespace {name}")))
-    }
-
-    async fn find_namespace(&self, name: &Name) -> Result<Option<Stored<Namespace>>, ShardsError> {
-        let key = keys::namespace(name);
-        Ok(self.store.load(&key, Consistency::Linearizable).await?)
+        let _turn = self.turn.lock().await;
+        until_settled(attempt).await
     }
 }

@@ -4,12 +4,11 @@ use portolan_engine::{EngineKind, NodeError, NodeFigures};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::parse_cluster;
+use super::{Inventory, parse_cluster};
 use crate::error::ShardsError;
 use crate::events::Event;
 use crate::model::{Cluster, Node};
 use crate::names::ClusterRef;
-use crate::shards::Shards;
 use crate::store::no_cluster;
 use crate::views::{NodeView, ShardView};
 
@@ -34,7 +33,7 @@ pub struct NodeDetails {
     pub events: Vec<Event>,
 }
 
-impl Shards {
+impl Inventory {
     /// The node with this id or address. Only the nodes of its shard are asked.
     ///
     /// # Errors

@@ -1,16 +1,19 @@
 //! Asks policies for plans, and applies them.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use portolan_consensus::documents::{Stored, until_settled};
+use portolan_consensus::documents::{PutDocument as _, Stored, until_settled};
 use portolan_consensus::{Revision, Space, Txn};
 use portolan_engine::{NodeError, NodeId, Probe, Statistics};
+use portolan_plugins::Adopter;
 use portolan_sandbox::migration::Trigger;
 use portolan_types::now_ms;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::Configurator;
 use crate::automatic::Automatic;
 use crate::error::ShardsError;
 use crate::events::EventKind;
@@ -18,11 +21,13 @@ use crate::keys;
 use crate::migration::Migrations;
 use crate::model::Cluster;
 use crate::names::ClusterRef;
-use crate::plans::{Explanation, PlanState, PlanView, snapshot};
-use crate::plans::{LoadSample, MoveChecks, Plan, PlanRequest, Plans, SnapshotInputs};
-use crate::policy::PolicyFailure;
-use crate::shards::Shards;
-use crate::store::ShardsTxn;
+use crate::nodes::Nodes;
+use crate::plans::{
+    Explanation, LoadSample, MoveChecks, Plan, PlanRequest, PlanState, PlanView, Plans,
+    SnapshotInputs, snapshot,
+};
+use crate::policy::{Policies, PolicyFailure};
+use crate::store::ClusterStore;
 
 /// How long a node may take to report its load.
 const STATISTICS: Duration = Duration::from_secs(5);
@@ -52,7 +57,17 @@ impl PlanInputs {
     }
 }
 
-impl Shards {
+/// Has policies make plans, and applies them.
+#[derive(Clone)]
+pub struct Balancer {
+    pub(crate) store: ClusterStore,
+    pub(crate) nodes: Nodes,
+    pub(crate) configurator: Configurator,
+    pub(crate) policies: Arc<dyn Policies>,
+    pub(crate) adopter: Adopter,
+}
+
+impl Balancer {
     /// Asks a policy for a plan and stores it. Applies it too if `apply` is set.
     ///
     /// # Errors
@@ -64,7 +79,7 @@ impl Shards {
         request: PlanRequest,
         apply: bool,
     ) -> Result<PlanView, ShardsError> {
-        let (cluster_ref, stored) = self.find(namespace, name).await?;
+        let (cluster_ref, stored) = self.store.find(namespace, name).await?;
         stored.document.check_migrates()?;
         let binding = cluster_ref.to_string();
         let valid = self.policies.validate(&request.policy, &binding, &request.settings);
@@ -106,7 +121,7 @@ impl Shards {
 
     /// A cluster's plans, oldest first.
     pub async fn plans(&self, namespace: &str, name: &str) -> Result<Vec<PlanView>, ShardsError> {
-        let (cluster_ref, stored) = self.find(namespace, name).await?;
+        let (cluster_ref, stored) = self.store.find(namespace, name).await?;
         let (_, queue) = self.store.queue(&cluster_ref).await?;
         let (_, plans) = self.stored_plans(&cluster_ref).await?;
         let plans = plans.entries.iter();
@@ -199,8 +214,8 @@ impl Shards {
             let cluster_key = keys::cluster(&cluster_ref);
             let txn = Txn::new()
                 .guard(Space::Shards, cluster_key, inputs.stored.modified)
-                .put_guarded(&keys::plans(&cluster_ref), revision, &plans)
-                .put_guarded(&queue_key, inputs.queue_revision, &inputs.queue);
+                .put_if(Space::Shards, &keys::plans(&cluster_ref), revision, &plans)
+                .put_if(Space::Shards, &queue_key, inputs.queue_revision, &inputs.queue);
             self.store.commit_with(&cluster_ref, txn, &[(EventKind::Plan, text)])
                 .await?;
             Ok(view)
@@ -214,7 +229,7 @@ impl Shards {
         namespace: &str,
         name: &str,
     ) -> Result<Option<Automatic>, ShardsError> {
-        Ok(self.find(namespace, name).await?.1.document.automatic)
+        Ok(self.store.find(namespace, name).await?.1.document.automatic)
     }
 
     /// Sets how a cluster is balanced automatically; none turns it off.
@@ -228,20 +243,22 @@ impl Shards {
         automatic: Option<Automatic>,
     ) -> Result<(), ShardsError> {
         if let Some(automatic) = &automatic {
-            self.find(namespace, name).await?.1.document.check_migrates()?;
+            self.store.find(namespace, name).await?.1.document.check_migrates()?;
             automatic.check().map_err(|(at, message)| ShardsError::invalid(at, message))?;
             let binding = format!("{namespace}/{name}");
             let valid = self.policies.validate(&automatic.policy, &binding, &automatic.settings);
             valid.await.map_err(policy_error)?;
-            let adopted = self.policies.adopt(&automatic.policy, &binding);
-            adopted.await.map_err(policy_error)?;
+            let adopted =
+                self.adopter.adopt(&automatic.policy, &format!("the cluster {binding}")).await;
+            adopted.map_err(|reason| policy_error(PolicyFailure::Failed(reason)))?;
         }
-        self.note(namespace, name, |cluster| {
-            cluster.automatic.clone_from(&automatic);
-            Ok(())
-        })
-        .await
-        .map(drop)
+        self.configurator
+            .note(namespace, name, |cluster| {
+                cluster.automatic.clone_from(&automatic);
+                Ok(())
+            })
+            .await
+            .map(drop)
     }
 
     /// How long a slot stays where it is after it has moved, depending on what triggered the plan.
@@ -256,7 +273,7 @@ impl Shards {
     }
 
     async fn inputs(&self, namespace: &str, name: &str) -> Result<PlanInputs, ShardsError> {
-        let (cluster_ref, stored) = self.find(namespace, name).await?;
+        let (cluster_ref, stored) = self.store.find(namespace, name).await?;
         let (queue_revision, queue) = self.store.queue(&cluster_ref).await?;
         let probes = self.nodes.probe_all(&stored.document).await;
         let ids = stored.document.nodes().map(|(_, node)| node.id.clone());
@@ -313,7 +330,7 @@ impl Shards {
         revision: Revision,
         plans: &Plans,
     ) -> Result<(), ShardsError> {
-        let txn = Txn::new().put_guarded(&keys::plans(cluster_ref), revision, plans);
+        let txn = Txn::new().put_if(Space::Shards, &keys::plans(cluster_ref), revision, plans);
         Ok(self.store.commit(txn).await.map(drop)?)
     }
 

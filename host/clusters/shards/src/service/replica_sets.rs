@@ -14,14 +14,13 @@ use serde::{Deserialize, Serialize};
 use tokio::net::lookup_host;
 use zeroize::Zeroizing;
 
-use super::NewNodes;
+use super::{Inspector, NewNodes};
 use crate::error::ShardsError;
 use crate::keys;
 use crate::model::{Cluster, Node, Shard};
 use crate::names::ClusterRef;
 use crate::options::{ClusterSettings, ShardsOptions};
 use crate::probed::ProbeResult;
-use crate::shards::Shards;
 
 /// The most that `failover_after` may be.
 const MAX_FAILOVER_AFTER: u32 = 1_000;
@@ -125,7 +124,7 @@ pub(super) async fn unknown_replicas_warning(
     ))
 }
 
-impl Shards {
+impl Inspector {
     /// The replica set that the `seeds` belong to, and a warning for each node that does not answer.
     pub(super) async fn discover(
         &self,
@@ -254,7 +253,7 @@ impl Shards {
         owner: &ClusterRef,
         name: &str,
     ) -> Result<(), ShardsError> {
-        for (other, cluster) in self.topologies().await? {
+        for (other, cluster) in self.inventory.topologies().await? {
             let theirs =
                 cluster.settings.sentinel_name.as_deref().unwrap_or(other.cluster.as_str());
             if other != *owner && !cluster.mode.is_sharded() && theirs == name {

@@ -7,8 +7,8 @@ use portolan_consensus::Member;
 use portolan_engine::{NodeAddr, NodeId, Probe, Role};
 use serde::{Deserialize, Serialize};
 
+use super::Inventory;
 use crate::names::ClusterRef;
-use crate::shards::Shards;
 
 /// The question is empty, and the answer has the reports of all nodes.
 const TOPIC: &str = "shards/instances";
@@ -38,7 +38,7 @@ impl From<&Probe> for InstanceReport {
     }
 }
 
-impl Shards {
+impl Inventory {
     /// Makes a member answer when others ask for its reports.
     pub(crate) fn answer_with_reports(&self, member: &Member) {
         let answers = self.nodes.last_answers.clone();

@@ -3,20 +3,31 @@
 use portolan_consensus::Feature;
 use portolan_engine::{EngineKind, NodeError};
 
+use super::{Inspector, Provisioner};
 use crate::error::ShardsError;
 use crate::model::{Cluster, ShardTraits};
+use crate::nodes::Nodes;
 use crate::options::{ClusterSettings, ShardsOptions};
 use crate::placement::Placement;
-use crate::shards::Shards;
+use crate::store::ClusterStore;
 
-impl Shards {
+/// Changes the settings of clusters and of their nodes.
+#[derive(Clone)]
+pub struct Configurator {
+    pub(crate) store: ClusterStore,
+    pub(crate) nodes: Nodes,
+    pub(crate) inspector: Inspector,
+    pub(crate) provisioner: Provisioner,
+}
+
+impl Configurator {
     /// The settings in which a cluster differs from the daemon's options, and the options that result.
     pub async fn settings(
         &self,
         namespace: &str,
         name: &str,
     ) -> Result<(ClusterSettings, ShardsOptions), ShardsError> {
-        let settings = self.find(namespace, name).await?.1.document.settings;
+        let settings = self.store.find(namespace, name).await?.1.document.settings;
         let effective = self.nodes.options.with(&settings);
         Ok((settings, effective))
     }
@@ -30,7 +41,7 @@ impl Shards {
     ) -> Result<ShardsOptions, ShardsError> {
         settings.check().map_err(|(at, message)| ShardsError::invalid(at, message))?;
         let effective = self.nodes.options.with(&settings);
-        let (cluster_ref, stored) = self.find(namespace, name).await?;
+        let (cluster_ref, stored) = self.store.find(namespace, name).await?;
         let Cluster { engine, mode, settings: former, .. } = stored.document;
         if settings.min_replicas_to_write.is_some() && engine == EngineKind::Kvrocks {
             return Err(ShardsError::invalid(
@@ -49,11 +60,12 @@ impl Shards {
             if mode.is_sharded() {
                 return Err(ShardsError::invalid("sentinel_name", "this is only for replica sets"));
             }
-            self.check_sentinel_name(
-                &cluster_ref,
-                settings.sentinel_name.as_deref().unwrap_or(name),
-            )
-            .await?;
+            self.inspector
+                .check_sentinel_name(
+                    &cluster_ref,
+                    settings.sentinel_name.as_deref().unwrap_or(name),
+                )
+                .await?;
         }
         self.note(namespace, name, |cluster| {
             cluster.settings = settings.clone();
@@ -127,7 +139,7 @@ impl Shards {
         username: Option<&str>,
         password: &str,
     ) -> Result<(), ShardsError> {
-        let mut cluster = self.find(namespace, name).await?.1.document;
+        let mut cluster = self.store.find(namespace, name).await?.1.document;
         self.seal_all(&mut cluster, username, password)?;
         let seen = self.nodes.probe_all(&cluster).await;
         let nodes = cluster.nodes().zip(seen);
@@ -170,7 +182,7 @@ impl Shards {
         name: &str,
         change: impl Fn(&mut Cluster) -> Result<(), ShardsError> + Send + Sync,
     ) -> Result<Cluster, ShardsError> {
-        let (_, _, cluster) = self.commit_change(namespace, name, change).await?;
+        let (_, _, cluster) = self.provisioner.commit_change(namespace, name, change).await?;
         Ok(cluster)
     }
 }

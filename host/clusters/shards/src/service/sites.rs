@@ -10,6 +10,7 @@ use portolan_consensus::documents::until_settled;
 use portolan_engine::{NodeError, NodeId, Role, Severity};
 use tokio_util::sync::CancellationToken;
 
+use super::Failovers;
 use super::handover_batch::{HandoverReport, hand_over_all};
 use crate::control::{SiteLoss, stored_readings};
 use crate::error::ShardsError;
@@ -25,14 +26,14 @@ use crate::surveys::NodeAnswers;
 /// Forecasts for one cluster, and moves its masters between sites. It moves them only on the leader.
 #[derive(Clone, Copy)]
 pub struct ClusterAtSites<'a> {
-    shards: &'a Shards,
+    failovers: &'a Failovers,
     cluster_ref: &'a ClusterRef,
 }
 
 impl<'a> ClusterAtSites<'a> {
     /// For this cluster. Methods that take a [`Cluster`] expect its stored document.
     pub fn new(shards: &'a Shards, cluster_ref: &'a ClusterRef) -> Self {
-        Self { shards, cluster_ref }
+        Self { failovers: &shards.failovers, cluster_ref }
     }
 
     /// What the controller would do after the loss of a site. Nodes are asked `afresh`, or if no round has probed this topology.
@@ -78,7 +79,7 @@ impl<'a> ClusterAtSites<'a> {
         self.check_upgraded()?;
         let mut step = until_settled(|| self.take_step(relocation, force)).await?;
         if !step.successors.is_empty() {
-            hand_over_all(self.shards, self.cluster_ref, &step.successors, stop, report).await?;
+            hand_over_all(self.failovers, self.cluster_ref, &step.successors, stop, report).await?;
             step = until_settled(|| self.take_step(relocation, force)).await?;
         }
         let waiting = step.cluster.nodes().filter(|(_, it)| step.successors.contains(&it.id));
@@ -101,7 +102,7 @@ impl<'a> ClusterAtSites<'a> {
         to: &[String],
         report: &mut HandoverReport,
     ) -> Result<(), ShardsError> {
-        let Shards { store, nodes, .. } = self.shards;
+        let Failovers { store, nodes } = self.failovers;
         if let Some(cluster) = store.here(self.cluster_ref).await?.map(|it| it.document)
             && nodes.options.with(&cluster.settings).automatic_failover
             && cluster
@@ -112,7 +113,7 @@ impl<'a> ClusterAtSites<'a> {
         {
             let successors = self.answers(&cluster).await.survey(&cluster).joining(from, to);
             hand_over_all(
-                self.shards,
+                self.failovers,
                 self.cluster_ref,
                 &successors,
                 &CancellationToken::new(),
@@ -126,7 +127,7 @@ impl<'a> ClusterAtSites<'a> {
     /// Stores the sites that failovers prefer, the best first.
     pub async fn prefer(self, sites: &[String]) -> Result<(), ShardsError> {
         self.check_upgraded()?;
-        let stored = self.shards.store.update(self.cluster_ref, |cluster| {
+        let stored = self.failovers.store.update(self.cluster_ref, |cluster| {
             cluster.preferred_sites = sites.to_vec();
             Ok(vec![])
         });
@@ -138,7 +139,7 @@ impl<'a> ClusterAtSites<'a> {
         self,
         site_of: impl Fn(&Node) -> Option<String> + Send + Sync,
     ) -> Result<(), ShardsError> {
-        let stored = self.shards.store.update(self.cluster_ref, |cluster| {
+        let stored = self.failovers.store.update(self.cluster_ref, |cluster| {
             for node in cluster.shards.iter_mut().flat_map(|it| &mut it.nodes) {
                 node.found_at = site_of(node);
             }
@@ -152,7 +153,7 @@ impl<'a> ClusterAtSites<'a> {
         let Some(master) = shard.master().filter(|_| !shard.is_handing_over()) else {
             return false;
         };
-        self.shards.nodes.probe(cluster, master).await.is_ok_and(|it| {
+        self.failovers.nodes.probe(cluster, master).await.is_ok_and(|it| {
             it.role == Role::Master
                 && it.write_refusal.is_none()
                 && !it.is_fenced
@@ -162,7 +163,7 @@ impl<'a> ClusterAtSites<'a> {
 
     /// Checks that the master of a shard takes a write. No data changes.
     pub async fn test_write(self, cluster: &Cluster, shard: &Shard) -> Result<(), ShardsError> {
-        let nodes = &self.shards.nodes;
+        let nodes = &self.failovers.nodes;
         let (Some(master), Some(slots)) = (shard.master(), shard.slots.ranges().first()) else {
             return Ok(());
         };
@@ -182,7 +183,7 @@ impl<'a> ClusterAtSites<'a> {
     }
 
     fn check_upgraded(self) -> Result<(), ShardsError> {
-        match self.shards.store.group.supports(Feature::Evacuations) {
+        match self.failovers.store.group.supports(Feature::Evacuations) {
             true => Ok(()),
             false => Err(ShardsError::Conflict(
                 "moving masters between sites needs all members to be upgraded".into(),
@@ -191,7 +192,7 @@ impl<'a> ClusterAtSites<'a> {
     }
 
     fn last_answers(self, cluster: &Cluster) -> Option<Arc<NodeAnswers>> {
-        self.shards.nodes.last_answers.get(self.cluster_ref).filter(|it| it.are_of(cluster))
+        self.failovers.nodes.last_answers.get(self.cluster_ref).filter(|it| it.are_of(cluster))
     }
 
     async fn answers(self, cluster: &Cluster) -> Arc<NodeAnswers> {
@@ -202,7 +203,7 @@ impl<'a> ClusterAtSites<'a> {
     }
 
     async fn ask(self, cluster: &Cluster) -> NodeAnswers {
-        let Shards { store, nodes, .. } = self.shards;
+        let Failovers { store, nodes } = self.failovers;
         let seen = nodes.probe_all(cluster).await;
         let settings = nodes.failover_settings(cluster, &seen).await;
         let stored = stored_readings(store, self.cluster_ref).await;
@@ -219,8 +220,8 @@ impl<'a> ClusterAtSites<'a> {
         answers: &NodeAnswers,
         loss: SiteLoss<'_>,
     ) -> Vec<ShardOutlook> {
-        let moving = self.shards.store.under_way(self.cluster_ref).await;
-        let options = self.shards.nodes.options.with(&cluster.settings);
+        let moving = self.failovers.store.under_way(self.cluster_ref).await;
+        let options = self.failovers.nodes.options.with(&cluster.settings);
         loss.forecast(answers.survey(cluster), &answers.readings, &moving, &options)
     }
 
@@ -259,7 +260,7 @@ impl<'a> ClusterAtSites<'a> {
         relocation: Relocation<'_>,
         force: bool,
     ) -> Result<RelocationStep, ShardsError> {
-        let store = &self.shards.store;
+        let store = &self.failovers.store;
         let probed = store.cluster(self.cluster_ref).await?;
         let mut answers = self.ask(&probed.document).await;
         self.pass_over_cramped(&probed.document, &mut answers, relocation).await;
@@ -296,7 +297,7 @@ impl<'a> ClusterAtSites<'a> {
             if could_succeed && seen.is_ok() {
                 asked.push(async move {
                     let mut all =
-                        self.shards.nodes.objections(cluster, master, node).await.into_iter();
+                        self.failovers.nodes.objections(cluster, master, node).await.into_iter();
                     if let Some(worst) = all.find(|it| it.severity == Severity::NoRoom) {
                         *seen = Err(NodeError::Unsupported(worst.text));
                     }
@@ -315,7 +316,7 @@ impl<'a> ClusterAtSites<'a> {
             let former =
                 shard.answering().find(|(it, _)| shard.shard.replaced.as_ref() == Some(&it.id));
             if let Some((node, _)) = former.filter(|_| is_moving)
-                && let Ok((engine, access)) = self.shards.nodes.reach(survey.cluster, node)
+                && let Ok((engine, access)) = self.failovers.nodes.reach(survey.cluster, node)
             {
                 resumed.push(async move { engine.resume(&access).await });
             }
@@ -327,7 +328,7 @@ impl<'a> ClusterAtSites<'a> {
     /// Has masters stop counting on drained replicas, and those leave or join the nodes' own elections. The rounds
     /// try again where a node misses that.
     async fn announce(self, before: Survey<'_>, after: &Cluster) -> Result<(), ShardsError> {
-        let Shards { store, nodes, .. } = self.shards;
+        let Failovers { store, nodes } = self.failovers;
         let differs =
             |index| after.required_replicas(index) != before.cluster.required_replicas(index);
         if (0..after.shards.len().min(before.cluster.shards.len())).any(differs) {
@@ -356,7 +357,7 @@ impl<'a> ClusterAtSites<'a> {
 
     /// Tells a node whether it is barred. Returns its id if it takes part in elections again.
     async fn bar(self, cluster: &Cluster, node: &Node) -> Option<NodeId> {
-        let nodes = &self.shards.nodes;
+        let nodes = &self.failovers.nodes;
         nodes.probe(cluster, node).await.ok()?;
         let (engine, access) = nodes.reach(cluster, node).ok()?;
         engine.bar(&access, node.is_barred()).await.ok()?;

@@ -9,12 +9,12 @@ use portolan_types::now_ms;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
+use super::Inventory;
 use crate::error::ShardsError;
 use crate::keys;
 use crate::migration::{JobView, Migrations};
 use crate::model::Cluster;
 use crate::names::ClusterRef;
-use crate::shards::Shards;
 use crate::views::ClusterView;
 
 /// How many clusters are asked at a time. The replies of thousands of nodes at once would take much memory.
@@ -33,7 +33,7 @@ pub struct ClusterStatus {
     pub jobs: Vec<JobView>,
 }
 
-impl Shards {
+impl Inventory {
     /// All clusters that this member has stored, with the current state of their nodes as it sees them.
     pub async fn status(&self) -> Result<Vec<ClusterStatus>, ShardsError> {
         let cluster_refs = self.store.cluster_refs().await?;

@@ -1,14 +1,12 @@
 //! Sets and replaces how a cluster's nodes are reached over TLS.
 
-use futures_util::future::join_all;
 use portolan_engine::{NodeError, NodeTls, TlsSettings};
 
+use super::Configurator;
 use crate::error::ShardsError;
-use crate::model::{Cluster, Node};
-use crate::shards::Shards;
-use crate::views::{CertificateUsage, CertificateView};
+use crate::model::Cluster;
 
-impl Shards {
+impl Configurator {
     /// Replaces a cluster's settings for TLS; none for connections in clear. All members use them from their next
     /// request on.
     ///
@@ -21,7 +19,7 @@ impl Shards {
         settings: Option<TlsSettings>,
         force: bool,
     ) -> Result<(), ShardsError> {
-        let cluster = self.find(namespace, name).await?.1.document;
+        let cluster = self.store.find(namespace, name).await?.1.document;
         if let Some(Err(error)) = settings.as_ref().map(NodeTls::new) {
             // Here the settings are the whole request, and not its field `tls`.
             return Err(ShardsError::invalid(error.field, error.reason));
@@ -56,27 +54,7 @@ impl Shards {
         namespace: &str,
         name: &str,
     ) -> Result<Option<TlsSettings>, ShardsError> {
-        let sealed = self.find(namespace, name).await?.1.document.sealed_tls;
+        let sealed = self.store.find(namespace, name).await?.1.document.sealed_tls;
         sealed.map(|sealed| self.nodes.secrets.open_tls(&sealed)).transpose()
-    }
-
-    /// The certificates that these nodes present.
-    pub(super) async fn node_certificates(
-        &self,
-        cluster: &Cluster,
-        nodes: &[&Node],
-    ) -> Vec<CertificateView> {
-        let Ok(Some(tls)) = &self.nodes.secrets.tls(cluster.sealed_tls.as_ref()) else {
-            return vec![];
-        };
-        let patience = self.nodes.options.with(&cluster.settings).probe_timeout();
-        let asked = nodes.iter().map(|node| async move {
-            let info = tls.certificate_of(&node.addr, patience).await?;
-            Some(CertificateView {
-                name: node.addr.to_string(),
-                ..CertificateView::of(CertificateUsage::Node, &info)
-            })
-        });
-        join_all(asked).await.into_iter().flatten().collect()
     }
 }

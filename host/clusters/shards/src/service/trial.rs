@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use portolan_sandbox::Plugin;
 
+use super::Balancer;
 use crate::automatic::Automatic;
 use crate::error::ShardsError;
-use crate::shards::Shards;
 
-impl Shards {
+impl Balancer {
     /// The settings for automatic balancing of all clusters that have it, by `namespace/cluster`, as this
     /// member knows them.
     pub async fn automatics(&self) -> Result<BTreeMap<String, Automatic>, ShardsError> {

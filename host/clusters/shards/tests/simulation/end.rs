@@ -58,7 +58,7 @@ async fn follow_advice(stage: &Stage) -> SlotSet {
         };
         let slots = [SlotRange::single(other).unwrap()];
         let shards = &stage.shards;
-        let asked = shards.migrate_slots(
+        let asked = shards.migrator.migrate_slots(
             NAMESPACE,
             CLUSTER,
             &slots,
@@ -102,7 +102,7 @@ async fn end_losses(stage: &Stage) -> Result<(), String> {
         if let Some(loss) = &shard.loss {
             let answer = match loss.kept_by {
                 Some(_) => fail_over(stage, shard.id, index, false).await,
-                None => stage.shards.accept_loss(NAMESPACE, CLUSTER, index).await,
+                None => stage.shards.configurator.accept_loss(NAMESPACE, CLUSTER, index).await,
             };
             result = Err(format!("shard {index} has {loss:?}: {answer:?}"));
         }
@@ -117,7 +117,8 @@ async fn end_jobs(stage: &Stage, resumed: &mut Vec<u64>) -> Result<(), String> {
             let often = resumed.iter().filter(|id| **id == job.id).count() >= RESUMED;
             let action = [JobAction::Resume, JobAction::Cancel][usize::from(often)];
             resumed.push(job.id);
-            let changed = stage.shards.change_migration(NAMESPACE, CLUSTER, job.id, action);
+            let changed =
+                stage.shards.migrator.change_migration(NAMESPACE, CLUSTER, job.id, action);
             // The migration may have changed its state just now.
             let _ = changed.await;
         }

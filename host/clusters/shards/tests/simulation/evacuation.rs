@@ -75,7 +75,12 @@ fn a_site_leaves_and_returns_without_a_loss_whenever_its_leader_dies() {
         println!("PORTOLAN_SEED={seed}");
         simulate(async {
             let (mut random, (stage, nodes)) = (StdRng::seed_from_u64(seed), begin(seed, 2).await);
-            stage.shards.drain_node(NAMESPACE, CLUSTER, nodes[1].as_str(), false).await.unwrap();
+            stage
+                .shards
+                .failovers
+                .drain_node(NAMESPACE, CLUSTER, nodes[1].as_str(), false)
+                .await
+                .unwrap();
 
             for (relocation, expected) in [(LEAVE, "ddrMddrM"), (RETURN, "MdrrMrrr")] {
                 for _ in 0..2 {
@@ -125,7 +130,7 @@ async fn a_dead_site_is_evacuated_by_failover_and_returns_when_its_nodes_do() {
     assert_eq!(roles(&stage), "ddMr");
 
     // The operator keeps one of them out of service.
-    stage.shards.drain_node(NAMESPACE, CLUSTER, nodes[1].as_str(), false).await.unwrap();
+    stage.shards.failovers.drain_node(NAMESPACE, CLUSTER, nodes[1].as_str(), false).await.unwrap();
     stage.twin.restart(&nodes[0]);
     complete(&stage, RETURN, false).await;
     assert_eq!(roles(&stage), "Mdrr");

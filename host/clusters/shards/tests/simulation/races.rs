@@ -14,7 +14,7 @@ async fn queue_migration(stage: &Stage) -> Vec<NodeAddr> {
     stage.create(EngineKind::Kvrocks, &nodes, 2).await;
     let slots = [SlotRange::new(0, 8_000).unwrap()];
     let request = MigrationRequest { target: 1, ..Default::default() };
-    let queued = stage.shards.migrate_slots(NAMESPACE, CLUSTER, &slots, request);
+    let queued = stage.shards.migrator.migrate_slots(NAMESPACE, CLUSTER, &slots, request);
     queued.await.unwrap();
     addrs(&stage.stored(), 0)
 }

@@ -148,11 +148,16 @@ async fn configure(stage: &Stage, random: &mut StdRng) {
         safe_mode_percent: Some(pick(random, &[0, 20, 60])),
         ..ClusterSettings::default()
     };
-    stage.shards.set_settings(NAMESPACE, CLUSTER, settings).await.unwrap();
+    stage.shards.configurator.set_settings(NAMESPACE, CLUSTER, settings).await.unwrap();
     let followers: Vec<_> = (0..2).filter_map(|_| site(random, 0.4)).collect();
     stage.at_sites().prefer(&followers).await.unwrap();
     for replica in replicas(stage).iter().filter(|_| random.random_bool(0.1)) {
-        stage.shards.drain_node(NAMESPACE, CLUSTER, replica.as_str(), false).await.unwrap();
+        stage
+            .shards
+            .failovers
+            .drain_node(NAMESPACE, CLUSTER, replica.as_str(), false)
+            .await
+            .unwrap();
     }
     stage.elect(Duration::ZERO);
     sleep(Duration::from_millis(1_500)).await;

@@ -83,8 +83,8 @@ impl Stage {
             replicas: per_shard,
             engine: Some(kind),
         };
-        self.shards.create_namespace(NAMESPACE).await.unwrap();
-        self.shards.create_cluster(NAMESPACE, request).await.unwrap();
+        self.shards.namespaces.create_namespace(NAMESPACE).await.unwrap();
+        self.shards.provisioner.create_cluster(NAMESPACE, request).await.unwrap();
     }
 
     /// Ends the leader at once, wherever it is. After an `election`, the next one starts with nothing but the store.

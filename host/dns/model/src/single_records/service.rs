@@ -1,9 +1,11 @@
 //! The port to a service with single records.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use portolan_quota::QuotaAccount;
 
 use super::weights::Weights;
 use crate::{DomainName, LineCode, ProviderError, RecordKey, RecordType, RecordValue, ZoneName};
@@ -70,7 +72,12 @@ pub enum RecordRequest {
 
 /// An account at a service with single records.
 #[async_trait]
-pub trait RecordService: Send + Sync {
+pub trait RecordService: Send + Sync + Sized + 'static {
+    /// As [`DnsProvider::charged_to`](crate::DnsProvider::charged_to).
+    fn charged_to(&self, _account: Arc<QuotaAccount>) -> Option<Self> {
+        None
+    }
+
     /// Checks the settings, and returns what the service supports. Sends no request.
     async fn describe(&self) -> Result<Description, ProviderError>;
 

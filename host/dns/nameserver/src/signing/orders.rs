@@ -18,10 +18,11 @@ use crate::options::Options;
 const MOST_PARENT_SERVERS: usize = 16;
 
 /// Manages the keys of the zones of the provider `local`. Works on every member, whether or not it answers queries.
+#[derive(Clone)]
 pub struct ZoneSigning {
     pub(super) member: Member,
     pub(super) documents: Documents,
-    pub(super) parents: Box<dyn Parents>,
+    pub(super) parents: Arc<dyn Parents>,
     /// How often the leader asks the parent of a zone that waits for it.
     pub(super) interval: Duration,
     pub(super) answers_queries: bool,
@@ -40,13 +41,19 @@ impl ZoneSigning {
         let signing = Arc::new(Self {
             documents: Documents::new(member.clone(), Space::Steering),
             member,
-            parents,
+            parents: parents.into(),
             interval,
             answers_queries: options.listen.is_some(),
             has_secondaries: !options.transfer.is_empty() || !options.notify.is_empty(),
         });
         signing.answer_members();
         signing
+    }
+
+    /// The same, read and written through another handle.
+    #[must_use]
+    pub fn through(&self, member: &Member) -> Self {
+        Self { member: member.clone(), documents: self.documents.through(member), ..self.clone() }
     }
 
     /// All signed zones.
@@ -156,7 +163,7 @@ impl ZoneSigning {
     ) -> Result<SigningView, DnssecError> {
         let txn = txn.put_if(Space::Steering, &ZoneKeys::key(zone), read, keys);
         self.documents.commit(txn).await?;
-        tracing::info!(%zone, phase = ?keys.phase(), "an order about the signing of a zone is stored");
+        self.member.side_effect(|| tracing::info!(%zone, phase = ?keys.phase(), "an order about the signing of a zone is stored"));
         Ok(keys.view(zone))
     }
 

@@ -13,10 +13,10 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use portolan_consensus::Consistency::{Linearizable, Stale};
-use portolan_consensus::Feature;
-use portolan_consensus::Space;
-use portolan_consensus::documents::{Stored, check_revision, until_settled};
+use portolan_consensus::documents::Stored;
+use portolan_consensus::{Feature, Space};
 use portolan_dns::{BindingName, DnsProvider, ProviderError, ZoneName};
+use portolan_plugins::Adopter;
 use portolan_sandbox::{Access, BindingLimits, HostGrant, Proxy, RotatingCredentials};
 use portolan_steering_store::{
     Binding, SteeringError, SteeringStore, binding_name, delete_if, keys, put_if, revision_of,
@@ -146,6 +146,7 @@ impl BindingView {
 pub struct Bindings {
     pub(super) store: SteeringStore,
     pub(super) connections: Arc<Connections>,
+    pub(super) adopter: Adopter,
 }
 
 impl Bindings {
@@ -190,8 +191,7 @@ impl Bindings {
     ) -> Result<BindingView, SteeringError> {
         let name = binding_name(name)?;
         // Each attempt parses the body again, because secrets are not cloned.
-        until_settled(|| async {
-            let current = self.load_expected(&name, revision).await?;
+        self.change(&name, revision, |current| async {
             self.replace(&name, current, input::parse(body.clone())?, force).await
         })
         .await
@@ -207,8 +207,7 @@ impl Bindings {
     ) -> Result<BindingView, SteeringError> {
         let name = binding_name(name)?;
         input::check_patch(&patch)?;
-        until_settled(|| async {
-            let current = self.load_expected(&name, revision).await?;
+        self.change(&name, revision, |current| async {
             let stored = current.clone().ok_or_else(|| no_binding(&name))?;
             let view = BindingView::new(name.clone(), stored);
             let document = view.patched(&patch)?;
@@ -219,8 +218,7 @@ impl Bindings {
 
     /// Makes a binding the first provider of a zone.
     pub async fn add_zone(&self, name: &BindingName, zone: &ZoneName) -> Result<(), SteeringError> {
-        until_settled(|| async {
-            let current = self.load_expected(name, None).await?;
+        self.change(name, None, |current| async {
             let stored = current.clone().ok_or_else(|| no_binding(name))?;
             match self.store.serving(zone, Stale).await? {
                 Some((serving, _)) if serving == *name => return Ok(()),
@@ -247,8 +245,7 @@ impl Bindings {
         force: bool,
     ) -> Result<(), SteeringError> {
         let name = binding_name(name)?;
-        until_settled(|| async {
-            let current = self.load_expected(&name, revision).await?;
+        self.change(&name, revision, |current| async {
             let stored = current.ok_or_else(|| no_binding(&name))?;
             let key = keys::binding(&name);
             let mut txn =
@@ -257,21 +254,22 @@ impl Bindings {
                 txn = release_zone(&self.store, txn, &name, zone, force).await?;
             }
             self.store.commit(txn).await?;
-            tracing::info!(binding = %name, force, "provider binding deleted");
+            self.store
+                .member
+                .side_effect(|| tracing::info!(binding = %name, force, "provider binding deleted"));
             Ok(())
         })
         .await
     }
 
-    /// Loads the binding for a change, and checks that it is at the revision that the request named, if any.
-    async fn load_expected(
+    /// As [`Documents::change`](portolan_consensus::documents::Documents::change).
+    async fn change<T, A: Future<Output = Result<T, SteeringError>>>(
         &self,
         name: &BindingName,
-        named: Option<Revision>,
-    ) -> Result<Option<Stored<Binding>>, SteeringError> {
-        let current = self.store.load_binding(name, Linearizable).await?;
-        check_revision(format!("provider {name}"), named, revision_of(&current))?;
-        Ok(current)
+        expected: Option<Revision>,
+        decide: impl Fn(Option<Stored<Binding>>) -> A,
+    ) -> Result<T, SteeringError> {
+        self.store.change(&keys::binding(name), &format!("provider {name}"), expected, decide).await
     }
 
     async fn replace(
@@ -327,9 +325,12 @@ impl Bindings {
         }
         // After the claims, whose guards fail if another binding joins one of the zones meanwhile.
         self.check_beside(name, &binding, is_local).await?;
-        self.connections.providers.adopt(&binding.plugin, name).await?;
+        let adopted = self.adopter.adopt(&binding.plugin, &format!("the provider {name}")).await;
+        adopted.map_err(|reason| SteeringError::invalid("plugin", reason))?;
         let revision = self.store.commit(txn).await?;
-        tracing::info!(binding = %name, plugin = %binding.plugin, "provider binding set");
+        self.store.member.side_effect(
+            || tracing::info!(binding = %name, plugin = %binding.plugin, "provider binding set"),
+        );
         let stored =
             Stored { document: binding, created: created.unwrap_or(revision), modified: revision };
         Ok(BindingView::new(name.clone(), stored))

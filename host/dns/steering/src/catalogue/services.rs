@@ -9,10 +9,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portolan_consensus::Consistency::{Linearizable, Stale};
-use portolan_consensus::documents::{Stored, check_revision, encode, until_settled};
+use portolan_consensus::documents::{Stored, encode};
 use portolan_consensus::{Space, Txn};
 use portolan_dns::{Desired, DnsProvider as _, LineCode, RecordKey, ServiceName, SiteCode};
 use portolan_lines::Service;
+use portolan_plugins::Adopter;
 use portolan_steering_store::{
     DesiredSets, EventKind, NameDocument as _, NameWrite, OwnedSets, Scope, ServicesAt,
     SteeringError, SteeringStore, ZoneCopy, ZoneServices, delete_if, keys, per_name, put_if,
@@ -67,6 +68,7 @@ pub struct Services {
     pub policies: Policies,
     pub(super) store: SteeringStore,
     pub(super) connections: Arc<Connections>,
+    pub(super) adopter: Adopter,
 }
 
 impl Services {
@@ -97,8 +99,7 @@ impl Services {
     ) -> Result<ServiceView, SteeringError> {
         let name = service_name(name)?;
         let service = parse(&name, body)?;
-        until_settled(|| async {
-            let current = self.load_expected(&name, revision).await?;
+        self.change(&name, revision, |current| async {
             self.replace(current, service.clone()).await
         })
         .await
@@ -113,8 +114,7 @@ impl Services {
     ) -> Result<ServiceView, SteeringError> {
         let name = service_name(name)?;
         input::check_patch(&patch)?;
-        until_settled(|| async {
-            let current = self.load_expected(&name, revision).await?;
+        self.change(&name, revision, |current| async {
             let stored = current.clone().ok_or_else(|| SteeringError::no_service(&name))?;
             let document = input::patched(&stored.document, &patch)?;
             self.replace(current, parse(&name, document)?).await
@@ -146,8 +146,7 @@ impl Services {
         keep_records: bool,
     ) -> Result<(), SteeringError> {
         let name = service_name(name)?;
-        until_settled(|| async {
-            let current = self.load_expected(&name, revision).await?;
+        self.change(&name, revision, |current| async {
             let stored = current.ok_or_else(|| SteeringError::no_service(&name))?;
             let key = keys::service(&name);
             let txn = delete_if(key, stored.modified).delete(Space::Steering, keys::owners(&name));
@@ -203,15 +202,16 @@ impl Services {
         Ok(per_name::write(txn, copy, &write))
     }
 
-    async fn load_expected(
+    /// As [`Documents::change`](portolan_consensus::documents::Documents::change).
+    async fn change<T, A: Future<Output = Result<T, SteeringError>>>(
         &self,
         name: &ServiceName,
-        named: Option<Revision>,
-    ) -> Result<Option<Stored<Service>>, SteeringError> {
-        let current = self.store.load_service(name, Linearizable).await?;
-        let what = format!("the service {name}");
-        check_revision(&what, named, revision_of(&current))?;
-        Ok(current)
+        expected: Option<Revision>,
+        decide: impl Fn(Option<Stored<Service>>) -> A,
+    ) -> Result<T, SteeringError> {
+        self.store
+            .change(&keys::service(name), &format!("the service {name}"), expected, decide)
+            .await
     }
 
     /// Stores a service in place of `current`, if there is one.
@@ -236,9 +236,15 @@ impl Services {
             }
             txn = self.index(txn, &service, true).await?;
         }
-        self.policies.adopt(&service).await?;
+        if let Some(policy) = &service.policy {
+            let user = format!("the service {}", service.name);
+            let adopted = self.adopter.adopt(&policy.plugin, &user).await;
+            adopted.map_err(|reason| SteeringError::invalid("policy.plugin", reason))?;
+        }
         let modified = self.store.commit(record(&self.store, txn)).await?;
-        tracing::info!(service = %service.name, zone = %service.zone, "service set");
+        self.store.member.side_effect(
+            || tracing::info!(service = %service.name, zone = %service.zone, "service set"),
+        );
         let created = current.map_or(modified, |stored| stored.created);
         self.view(Stored { document: service, created, modified }).await
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use portolan_consensus::Consistency::{self, Linearizable, Stale};
 use portolan_consensus::Space;
-use portolan_consensus::documents::{Stored, check_revision, until_settled};
+use portolan_consensus::documents::{Stored, until_settled};
 use portolan_dns::{Family, LineCode, SiteCode, ZoneName};
 use portolan_lines::{EvacuatedSite, HealthView as _, Intent, Site, SiteState, uplinks};
 use portolan_steering_store::{
@@ -145,11 +145,8 @@ impl Sites {
     ) -> Result<SiteView, SteeringError> {
         let code = site_code(code)?;
         let site = parse(&code, body)?;
-        until_settled(|| async {
-            let current = self.load_expected(&code, revision).await?;
-            self.replace(current, site.clone()).await
-        })
-        .await
+        self.change(&code, revision, |current| async { self.replace(current, site.clone()).await })
+            .await
     }
 
     /// Changes a site by a JSON merge patch (RFC 7396).
@@ -161,8 +158,7 @@ impl Sites {
     ) -> Result<SiteView, SteeringError> {
         let code = site_code(code)?;
         input::check_patch(&patch)?;
-        until_settled(|| async {
-            let current = self.load_expected(&code, revision).await?;
+        self.change(&code, revision, |current| async {
             let stored = current.clone().ok_or_else(|| no_site(&code))?;
             let mut document = input::patched(&stored.document, &patch)?;
             // A merge patch removes a field, which then gets its default. But here `null` is a value: never
@@ -184,8 +180,7 @@ impl Sites {
         force: bool,
     ) -> Result<(), SteeringError> {
         let code = site_code(code)?;
-        until_settled(|| async {
-            let current = self.load_expected(&code, revision).await?;
+        self.change(&code, revision, |current| async {
             let stored = current.ok_or_else(|| no_site(&code))?;
             let evacuation = self.check_in_service(&stored.document.code).await?;
             if !force {
@@ -256,14 +251,14 @@ impl Sites {
         Ok(self.store.load(&key, Linearizable).await?)
     }
 
-    async fn load_expected(
+    /// As [`Documents::change`](portolan_consensus::documents::Documents::change).
+    async fn change<T, A: Future<Output = Result<T, SteeringError>>>(
         &self,
         code: &SiteCode,
-        named: Option<Revision>,
-    ) -> Result<Option<Stored<Site>>, SteeringError> {
-        let current = self.load(code).await?;
-        check_revision(format!("the site {code}"), named, revision_of(&current))?;
-        Ok(current)
+        expected: Option<Revision>,
+        decide: impl Fn(Option<Stored<Site>>) -> A,
+    ) -> Result<T, SteeringError> {
+        self.store.change(&keys::site(code), &format!("the site {code}"), expected, decide).await
     }
 
     /// Stores a site in place of `current`, if there is one.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
 use portolan_consensus::documents::encode;
-use portolan_consensus::{Author, Feature, Space, Txn, current_author};
+use portolan_consensus::{Author, Feature, Space, Txn};
 use portolan_dns::ZoneName;
 use portolan_steering_store::{SteeringError, SteeringStore, keys};
 use portolan_types::{Revision, now_ms};
@@ -61,7 +61,7 @@ impl Recorder {
         Self {
             store: store.clone(),
             is_enabled: store.member.has_feature(Feature::ChangeHistory),
-            author: current_author(),
+            author: store.member.author(),
             kind: ChangeKind::Edit,
             revert: None,
             committed: Mutex::default(),

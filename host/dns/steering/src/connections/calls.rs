@@ -1,4 +1,4 @@
-//! Calls of a provider, at the rate of its queue and with the priority of the caller's ticket, within a deadline, with metrics.
+//! Calls of a provider, at the rate of its queue and with the priority of their ticket, within a deadline, with metrics.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use portolan_dns::{
     BindingName, Caps, Change, DnsProvider, DomainName, Line, LineMap, Observation, Outcome,
     PerItem, ProviderError, RecordPage, RecordSet, ZoneName, ZonePage, observe, observe_names,
 };
-use portolan_sandbox::quota::{Priority, QuotaAccount};
+use portolan_quota::{Priority, QuotaAccount};
 use portolan_steering_store::{Scope, SteeringError};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -33,6 +33,7 @@ pub struct ProviderCalls {
     /// Where the calls of the binding wait.
     pub queue: Arc<BindingQueue>,
     pub(crate) meter: Arc<CallMeter>,
+    pub(super) ticket: Arc<Ticket>,
     /// The revision of the binding that the provider is connected for.
     pub watch: BindingWatch,
     /// After this many pages, reading a zone is given up.
@@ -42,6 +43,17 @@ pub struct ProviderCalls {
 }
 
 impl ProviderCalls {
+    /// The same calls with another ticket. They begin with that of a plan, which a request waits for.
+    #[must_use]
+    pub fn with_ticket(self, ticket: Arc<Ticket>) -> Self {
+        Self { ticket, ..self }
+    }
+
+    /// The provider, with requests that count against an account.
+    fn charged(&self, account: Arc<QuotaAccount>) -> Arc<dyn DnsProvider> {
+        self.provider.charged_to(account).unwrap_or_else(|| Arc::clone(&self.provider))
+    }
+
     /// The error of a failed call, with the binding and the name of the call.
     pub fn failed(&self, call: &'static str, error: ProviderError) -> SteeringError {
         SteeringError::Provider { binding: self.binding.clone(), call, error }
@@ -66,7 +78,7 @@ impl ProviderCalls {
         &self,
         read: impl Future<Output = Result<T, ProviderError>>,
     ) -> Result<T, ProviderError> {
-        let (ticket, mut read) = (Ticket::current(), pin!(read));
+        let (ticket, mut read) = (&self.ticket, pin!(read));
         let (mut left, mut paced) = (self.deadline, ticket.paced());
         while !left.is_zero() {
             if let Ok(result) = timeout(left, &mut read).await {
@@ -84,26 +96,20 @@ impl ProviderCalls {
 
     /// How many changes go into one write.
     pub fn batch(&self, caps: &Caps) -> usize {
-        let priority = Ticket::current().priority;
-        self.queue.pacer.batch(priority, caps.changes_per_call) as usize
+        self.queue.pacer.batch(self.ticket.priority, caps.changes_per_call) as usize
     }
 
     /// Waits until the quota has room for a write of this many changes. That can take long, so it comes before the
     /// last look at whether the write is still allowed.
     pub async fn wait_to_write(&self, changes: usize) -> Result<(), ProviderError> {
-        let ticket = Ticket::current();
         let requests = u32::try_from(changes).unwrap_or(u32::MAX);
-        *ticket.next_write.lock() = Some(self.share(&ticket, requests).await?);
+        *self.ticket.next_write.lock() = Some(self.share(requests).await?);
         Ok(())
     }
 
     /// Waits until the ticket's share of the quota has room for this many requests.
-    async fn share(
-        &self,
-        ticket: &Ticket,
-        requests: u32,
-    ) -> Result<Arc<QuotaAccount>, ProviderError> {
-        let pacer = &self.queue.pacer;
+    async fn share(&self, requests: u32) -> Result<Arc<QuotaAccount>, ProviderError> {
+        let (ticket, pacer) = (&self.ticket, &self.queue.pacer);
         if ticket.priority != Priority::Plan {
             let admitted = ticket.pace(pacer.admit(ticket.priority, requests)).await;
             return admitted.ok_or_else(|| ProviderError::Transient(ticket.give_way()));
@@ -117,24 +123,18 @@ impl ProviderCalls {
         })
     }
 
-    async fn paced<T>(
-        &self,
-        call: &'static str,
-        answer: impl Future<Output = Result<T, ProviderError>>,
-    ) -> Result<T, ProviderError> {
-        let ticket = Ticket::current();
-        let account = self.share(&ticket, 1).await?;
-        self.in_turn(call, &ticket, account, answer).await
+    /// The provider for one request, once the ticket's share has room for it.
+    async fn paced(&self) -> Result<Arc<dyn DnsProvider>, ProviderError> {
+        Ok(self.charged(self.share(1).await?))
     }
 
     /// Makes a call in its turn. A failover in the same zone cuts it off.
     async fn in_turn<T>(
         &self,
         call: &'static str,
-        ticket: &Ticket,
-        account: Arc<QuotaAccount>,
         answer: impl Future<Output = Result<T, ProviderError>>,
     ) -> Result<T, ProviderError> {
+        let ticket = &self.ticket;
         tokio::select! {
             biased;
             () = ticket.interrupted(), if self.is_remote() => {
@@ -150,19 +150,19 @@ impl ProviderCalls {
         };
         tokio::select! {
             biased;
-            answer = self.measured(call, account.scope(answer)) => answer,
+            answer = self.measured(call, answer) => answer,
             () = cut_off, if self.is_remote() => Err(ProviderError::UnknownOutcome(ticket.give_way())),
         }
     }
 
-    /// Makes a call of a failover that has already waited for its turn.
-    pub async fn at_once<T>(
+    /// Makes the changes of a failover that has already waited for its turn.
+    pub async fn apply_at_once(
         &self,
-        call: &'static str,
-        answer: impl Future<Output = Result<T, ProviderError>>,
-    ) -> Result<T, ProviderError> {
-        let account = self.queue.pacer.quotas.account(Priority::Failover, 0);
-        self.measured(call, account.scope(answer)).await
+        zone: &ZoneName,
+        changes: &[Change],
+    ) -> Result<PerItem<Outcome>, ProviderError> {
+        let provider = self.charged(self.queue.pacer.quotas.account(Priority::Failover, 0));
+        self.measured("apply", provider.apply(zone, changes)).await
     }
 
     async fn measured<T>(
@@ -201,11 +201,11 @@ impl DnsProvider for ProviderCalls {
     }
 
     async fn zones(&self, cursor: Option<&str>) -> Result<ZonePage, ProviderError> {
-        self.paced("zones", self.provider.zones(cursor)).await
+        self.in_turn("zones", self.paced().await?.zones(cursor)).await
     }
 
     async fn lines(&self, zone: &ZoneName) -> Result<Vec<Line>, ProviderError> {
-        self.paced("lines", self.provider.lines(zone)).await
+        self.in_turn("lines", self.paced().await?.lines(zone)).await
     }
 
     async fn read(
@@ -214,7 +214,7 @@ impl DnsProvider for ProviderCalls {
         name: Option<&DomainName>,
         cursor: Option<&str>,
     ) -> Result<RecordPage, ProviderError> {
-        self.paced("read", self.provider.read(zone, name, cursor)).await
+        self.in_turn("read", self.paced().await?.read(zone, name, cursor)).await
     }
 
     async fn normalize(
@@ -223,10 +223,8 @@ impl DnsProvider for ProviderCalls {
         desired: &[RecordSet],
     ) -> Result<PerItem<RecordSet>, ProviderError> {
         // It seldom sends a request, so it does not wait for the quota.
-        let ticket = Ticket::current();
-        let account = self.queue.pacer.quotas.account(ticket.priority, 0);
-        let normalized = self.provider.normalize(zone, desired);
-        self.in_turn("normalize", &ticket, account, normalized).await
+        let provider = self.charged(self.queue.pacer.quotas.account(self.ticket.priority, 0));
+        self.in_turn("normalize", provider.normalize(zone, desired)).await
     }
 
     async fn apply(
@@ -234,9 +232,12 @@ impl DnsProvider for ProviderCalls {
         zone: &ZoneName,
         changes: &[Change],
     ) -> Result<PerItem<Outcome>, ProviderError> {
+        let (ticket, quotas) = (&self.ticket, &self.queue.pacer.quotas);
+        let account = ticket.next_write.lock().take();
+        let provider = self.charged(account.unwrap_or_else(|| quotas.account(ticket.priority, 0)));
         // A provider of single records first reads the zone, page by page.
         let bounded = async {
-            let applying = timeout(self.deadline, self.provider.apply(zone, changes));
+            let applying = timeout(self.deadline, provider.apply(zone, changes));
             let reason = match self.watch.unless_changed(applying).await {
                 Some(Ok(results)) => return results,
                 Some(Err(_)) => self.overdue(),
@@ -244,9 +245,6 @@ impl DnsProvider for ProviderCalls {
             };
             Err(ProviderError::UnknownOutcome(reason))
         };
-        let (ticket, quotas) = (Ticket::current(), &self.queue.pacer.quotas);
-        let account = ticket.next_write.lock().take();
-        let account = account.unwrap_or_else(|| quotas.account(ticket.priority, 0));
-        self.in_turn("apply", &ticket, account, bounded).await
+        self.in_turn("apply", bounded).await
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use portolan_consensus::Member;
 use portolan_dns::BindingName;
-use portolan_sandbox::quota::{Priority, Quotas};
+use portolan_quota::{Priority, Quotas};
 use tokio::time::timeout;
 
 use super::Connections;

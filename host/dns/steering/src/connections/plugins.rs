@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use portolan_dns::{
-    BindingName, Caps, Change, ConnectError, DnsProvider, DomainName, Features, InvalidValue, Line,
-    LineCode, LineMap, Outcome, PerItem, ProviderError, Providers, RecordData, RecordKey,
-    RecordPage, RecordSet, RecordType, RecordValue, Recorder, SetId, UnsealedBinding, Zone,
-    ZoneName, ZonePage,
+    Caps, Change, ConnectError, DnsProvider, DomainName, Features, InvalidValue, Line, LineCode,
+    LineMap, Outcome, PerItem, ProviderError, Providers, RecordData, RecordKey, RecordPage,
+    RecordSet, RecordType, RecordValue, Recorder, SetId, UnsealedBinding, Zone, ZoneName, ZonePage,
 };
+use portolan_quota::QuotaAccount;
 use portolan_sandbox::{
     self as sandbox, BindingError, CallError, CnameSupport, DnsPlugin, Grants, HostGrant, Plugin,
     PluginState, PluginStatus, Plugins, Tape,
@@ -52,12 +52,6 @@ impl Providers for PluginProviders {
 
     async fn prepare(&self, plugin: &str) {
         self.0.prepare(plugin).await;
-    }
-
-    async fn adopt(&self, plugin: &str, binding: &BindingName) -> Result<(), ConnectError> {
-        let adopted = self.0.adopt(plugin, format!("the provider {binding}"));
-        let refused = |reason| refuse("plugin".to_owned(), reason);
-        adopted.await.map_err(refused)
     }
 
     async fn credentials_fault(&self, plugin: &str, rotating: Value) -> Option<String> {
@@ -203,6 +197,7 @@ fn missing(plugins: &Plugins, name: &str) -> ConnectError {
 }
 
 /// The plugin of one binding.
+#[derive(Clone)]
 struct PluginProvider {
     plugin: DnsPlugin,
     line_map: LineMap,
@@ -211,6 +206,10 @@ struct PluginProvider {
 
 #[async_trait]
 impl DnsProvider for PluginProvider {
+    fn charged_to(&self, account: Arc<QuotaAccount>) -> Option<Arc<dyn DnsProvider>> {
+        Some(Arc::new(Self { plugin: self.plugin.charged_to(account), ..self.clone() }))
+    }
+
     fn line_map(&self) -> LineMap {
         self.line_map.clone()
     }

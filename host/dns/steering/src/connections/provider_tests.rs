@@ -14,7 +14,7 @@ use portolan_consensus::Consistency::Linearizable;
 use portolan_consensus::documents::Stored;
 use portolan_dns::suite::{Place, run_live};
 use portolan_dns::{BindingName, ZoneName};
-use portolan_sandbox::quota::Priority;
+use portolan_quota::Priority;
 use portolan_steering_store::{Binding, SteeringError};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -165,7 +165,8 @@ impl Connections {
             "zone_in_use": zone,
         });
         let (provider, recorded) = self.providers.connect_recorded(unsealed)?;
-        let provider = self.calls(name, stored, provider);
+        // Unlike a plan, a change waits for its share of the quota as long as that takes.
+        let provider = self.calls(name, stored, provider).with_ticket(Ticket::of(Priority::Change));
         let view = ProviderTest {
             plugin: stored.document.plugin.clone(),
             zone: zone.clone(),
@@ -197,8 +198,7 @@ impl Connections {
                 Err(broken) => view.failure = Some(broken.to_string()),
             }
         };
-        // Unlike a plan, a change waits for its share of the quota as long as that takes.
-        tokio::spawn(Ticket::new(Priority::Change, BTreeSet::new()).scope(work));
+        tokio::spawn(work);
         Ok(run)
     }
 }

@@ -15,7 +15,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use portolan_consensus::documents::Stored;
 use portolan_dns::{DnsProvider, ProviderError};
-use portolan_sandbox::quota::Priority;
+use portolan_quota::Priority;
 use portolan_steering_store::{Binding, SteeringOptions};
 use portolan_types::Revision;
 use rand::Rng as _;

@@ -12,13 +12,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use portolan_dns::DomainName;
-use portolan_sandbox::quota::{Priority, QuotaAccount};
+use portolan_quota::{Priority, QuotaAccount};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-
-tokio::task_local! {
-    static TICKET: Arc<Ticket>;
-}
 
 /// The ticket of one round.
 pub struct Ticket {
@@ -55,20 +51,9 @@ impl Ticket {
         })
     }
 
-    /// Gives all calls within `work` the priority of a failover.
-    pub fn failover<F: Future>(work: F) -> impl Future<Output = F::Output> {
-        Self::new(Priority::Failover, BTreeSet::new()).scope(work)
-    }
-
-    /// Makes it the ticket of all calls within `work`.
-    pub fn scope<F: Future>(self: Arc<Self>, work: F) -> impl Future<Output = F::Output> {
-        TICKET.scope(self, work)
-    }
-
-    /// The ticket of the enclosing scope. Calls outside of any serve a request, and count as a plan's.
-    pub fn current() -> Arc<Self> {
-        let ticket = TICKET.try_with(Arc::clone);
-        ticket.unwrap_or_else(|_| Self::new(Priority::Plan, BTreeSet::new()))
+    /// A ticket for work that is no round.
+    pub fn of(priority: Priority) -> Arc<Self> {
+        Self::new(priority, BTreeSet::new())
     }
 
     /// Whether the round makes the changes at a name.

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use portolan_consensus::documents::check_revision;
 use portolan_consensus::{ClusterKey, Consistency, Member, Worker};
 use portolan_networks::{LineMatch, LineTable};
 use portolan_types::{Revision, Trouble, now_ms};
@@ -26,13 +25,14 @@ use crate::line_data::store::change;
 use crate::line_data::view::LineSourceView;
 
 /// The imported line data on this member.
+#[derive(Clone)]
 pub struct LineData {
     pub(crate) member: Member,
     pub(crate) current: watch::Sender<Arc<Current>>,
     /// That of `current`. It changes less often.
     table: watch::Sender<Arc<LineTable>>,
     /// Merging takes time and memory, so one task does it and the others wait for its result.
-    refreshing: Mutex<()>,
+    refreshing: Arc<Mutex<()>>,
 }
 
 impl LineData {
@@ -43,8 +43,14 @@ impl LineData {
             member,
             table: watch::Sender::new(Arc::clone(&current.merged.table)),
             current: watch::Sender::new(Arc::new(current)),
-            refreshing: Mutex::default(),
+            refreshing: Arc::default(),
         })
+    }
+
+    /// The same, read and written through another handle.
+    #[must_use]
+    pub(crate) fn through(&self, member: &Member) -> Self {
+        Self { member: member.clone(), ..self.clone() }
     }
 
     /// Reads this member's copy of the store, so that its first answers are on the right lines.
@@ -120,7 +126,7 @@ impl LineData {
         self.get(name).await
     }
 
-    /// As [`Self::put`], without the answer. A draft of the store must use this: a view would put its networks in force.
+    /// As [`Self::put`], without the answer. A draft of the store has no views.
     pub async fn set(
         &self,
         name: &str,
@@ -129,8 +135,7 @@ impl LineData {
     ) -> Result<(), LineDataError> {
         check_name(name)?;
         let spec = LineSourceSpec::parse(body)?;
-        let decide = |old: Option<Source>, actual: Revision| {
-            check_revision("the line source", expected, actual)?;
+        let decide = |old: Option<Source>| {
             let mut source = old.unwrap_or_default();
             let subscription = self.subscription(name, &spec, source.subscription.as_ref())?;
             if subscription != source.subscription {
@@ -139,7 +144,7 @@ impl LineData {
             (source.priority, source.subscription) = (spec.priority, subscription);
             Ok(Some(source))
         };
-        change(&self.member, name, None, decide).await
+        change(&self.member, name, expected, None, decide).await
     }
 
     /// Replaces the networks of a source, which need not exist, with those of a file.
@@ -157,7 +162,7 @@ impl LineData {
         if version.count() == 0 {
             return Err(LineDataError::invalid("body", "the file has no networks"));
         }
-        let decide = |old: Option<Source>, _: Revision| {
+        let decide = |old: Option<Source>| {
             let mut source = old.unwrap_or_default();
             if let Some(doubt) = source.doubt(&version).filter(|_| !import.force) {
                 return Err(LineDataError::Conflict(format!(
@@ -168,7 +173,7 @@ impl LineData {
             source.switch_to(version.clone());
             Ok(Some(source))
         };
-        change(&self.member, name, Some((&version, &networks)), decide).await?;
+        change(&self.member, name, None, Some((&version, &networks)), decide).await?;
         tracing::info!(source = name, networks = version.count(), "line data imported");
         self.get(name).await
     }
@@ -201,12 +206,11 @@ impl LineData {
         name: &str,
         expected: Option<Revision>,
     ) -> Result<(), LineDataError> {
-        let decide = |old: Option<Source>, actual: Revision| {
-            old.ok_or_else(|| LineDataError::NotFound(name.to_owned()))?;
-            check_revision("the line source", expected, actual)?;
-            Ok(None)
-        };
-        change(&self.member, name, None, decide).await
+        let missing = || LineDataError::NotFound(name.to_owned());
+        let key = format!("{SOURCES}{name}");
+        self.member.get(SPACE, &key, Consistency::Linearizable).await?.ok_or_else(missing)?;
+        let decide = |old: Option<Source>| old.map(|_| None).ok_or_else(missing);
+        change(&self.member, name, expected, None, decide).await
     }
 
     /// Changes a source that exists. `edit` returns whether it can; `lack` says why not.
@@ -216,14 +220,14 @@ impl LineData {
         edit: impl Fn(&mut Source) -> bool + Sync,
         lack: &str,
     ) -> Result<LineSourceView, LineDataError> {
-        let decide = |old: Option<Source>, _: Revision| {
+        let decide = |old: Option<Source>| {
             let mut source = old.ok_or_else(|| LineDataError::NotFound(name.to_owned()))?;
             match edit(&mut source) {
                 true => Ok(Some(source)),
                 false => Err(LineDataError::Conflict(format!("the line source {name} {lack}"))),
             }
         };
-        change(&self.member, name, None, decide).await?;
+        change(&self.member, name, None, None, decide).await?;
         self.get(name).await
     }
 
@@ -236,7 +240,8 @@ impl LineData {
         &self,
         consistency: Consistency,
     ) -> Result<Arc<Current>, LineDataError> {
-        let state = self.member.state(consistency).await?;
+        // The networks of a draft must not come into force.
+        let state = self.member.direct().state(consistency).await?;
         let _alone = self.refreshing.lock().await;
         let known = self.current();
         if known.revision >= state.revision() {

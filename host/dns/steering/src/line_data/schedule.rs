@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use portolan_consensus::{Consistency, Member, Txn, Worker};
 use portolan_networks::ReadOptions;
-use portolan_types::{Revision, now_ms};
+use portolan_types::now_ms;
 use tokio::time::{sleep, timeout};
 
 use crate::line_data::current::Current;
@@ -80,7 +80,7 @@ impl LineData {
         subscription: &Subscription,
         result: Result<Upload<'_>, &str>,
     ) -> Result<(), LineDataError> {
-        let decide = |mut source: Option<Source>, _: Revision| {
+        let decide = |mut source: Option<Source>| {
             // An operator may have deleted the source meanwhile, or given it another URL.
             let same = source.as_mut().filter(|it| it.subscription.as_ref() == Some(subscription));
             if let Some(source) = same {
@@ -89,7 +89,7 @@ impl LineData {
             }
             Ok(source)
         };
-        change(&self.member, name, result.ok(), decide).await
+        change(&self.member, name, None, result.ok(), decide).await
     }
 }
 

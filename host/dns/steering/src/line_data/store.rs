@@ -1,7 +1,7 @@
 //! Writes line sources. New networks are written chunk by chunk beside the old ones. Then one transaction names them
 //! in the source and deletes the old ones, so no member ever has a part of them in force.
 
-use portolan_consensus::documents::{Documents, PutDocument as _, until_settled};
+use portolan_consensus::documents::{Documents, PutDocument as _, Stored, revision_of};
 use portolan_consensus::{Consistency, Error as StoreError, Feature, Member, Txn};
 use portolan_networks::{MAX_NETWORKS, PackedNetworks};
 use portolan_types::Revision;
@@ -14,23 +14,23 @@ const MAX_SOURCES: usize = 64;
 /// Networks that a change may name, with their version.
 pub(crate) type Upload<'a> = (&'a Version, &'a PackedNetworks);
 
-/// Changes a source, which `decide` gets if it exists, with its revision. No result deletes it.
+/// Changes a source, which `decide` gets if it exists. No result deletes it.
 ///
 /// Chunks that a failure leaves behind are named by no source, and the leader deletes them later.
 pub(crate) async fn change(
     member: &Member,
     name: &str,
+    expected: Option<Revision>,
     upload: Option<Upload<'_>>,
-    decide: impl Fn(Option<Source>, Revision) -> Result<Option<Source>, LineDataError> + Sync,
+    decide: impl Fn(Option<Source>) -> Result<Option<Source>, LineDataError> + Sync,
 ) -> Result<(), LineDataError> {
     let documents = Documents::new(member.clone(), SPACE);
     let key = format!("{SOURCES}{name}");
     let chunks = tokio::sync::OnceCell::new();
-    until_settled(|| async {
-        let stored = documents.load::<Source>(&key, Consistency::Linearizable).await?;
-        let revision = stored.as_ref().map_or(Revision::ZERO, |it| it.modified);
+    let commit = |stored: Option<Stored<Source>>| async {
+        let revision = revision_of(&stored);
         let old = stored.map(|it| it.document);
-        let new = decide(old.clone(), revision)?;
+        let new = decide(old.clone())?;
         if new == old {
             return Ok(());
         }
@@ -44,7 +44,7 @@ pub(crate) async fn change(
                 check_limits(&documents, name, old.as_ref(), new).await?;
                 Txn::new().put_if(SPACE, &key, revision, new)
             }
-            None => Txn::new().guard(SPACE, key.as_str(), revision).delete(SPACE, key.as_str()),
+            None => Txn::new().delete_if(SPACE, &key, revision),
         };
         let is_kept =
             |version: &Version| new.iter().flat_map(Source::versions).any(|it| it == version);
@@ -59,8 +59,8 @@ pub(crate) async fn change(
         }
         documents.commit(txn).await?;
         Ok(())
-    })
-    .await
+    };
+    documents.change(&key, "the line source", expected, commit).await
 }
 
 /// Refuses a source that takes all of them past their limits.

@@ -31,6 +31,7 @@ const RETRY: Duration = Duration::from_secs(1);
 const CONFIRMATIONS: u32 = 2;
 
 /// Keeps the detected and the pushed addresses of sites in the store.
+#[derive(Clone)]
 pub struct AddressTracker {
     /// Where they are kept.
     pub store: SteeringStore,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use portolan_consensus::{Consistency, Worker};
+use portolan_consensus::{Consistency, Member, Worker};
 use portolan_dns::ServiceName;
 use portolan_lines::{Service, ServicePolicy};
 use portolan_sandbox::steering::{NoSteeringPolicy, SteeringPolicy};
@@ -41,6 +41,12 @@ impl Policies {
             tried: None,
             advices: watch::Sender::default(),
         }
+    }
+
+    /// The same, read and written through another handle.
+    #[must_use]
+    pub(crate) fn through(&self, member: &Member) -> Self {
+        Self { store: self.store.through(member), ..self.clone() }
     }
 
     /// Says where policies come from. Only the first call counts.
@@ -93,20 +99,6 @@ impl Policies {
             _ => SteeringError::invalid("policy.plugin", error.to_string()),
         })?;
         policy.validate(&settings(wanted)).await.map_err(refusal)
-    }
-
-    /// Has the group trust the component of a service's policy, if this is its first use.
-    ///
-    /// # Errors
-    /// Why the plugin must not be used.
-    pub async fn adopt(&self, service: &Service) -> Result<(), SteeringError> {
-        let Some((policy, plugins)) = service.policy.as_ref().zip(self.plugins.get()) else {
-            return Ok(());
-        };
-        let name = &service.name;
-        let adopted = plugins.adopt(&policy.plugin, format!("the service {name}"));
-        let refused = |reason| SteeringError::invalid("policy.plugin", reason);
-        adopted.await.map_err(refused)
     }
 
     /// The services that have a policy, each with it.

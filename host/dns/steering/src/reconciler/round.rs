@@ -10,10 +10,11 @@ mod pipeline;
 mod send;
 mod troubles;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_consensus::Error;
-use portolan_sandbox::quota::Priority;
+use portolan_quota::Priority;
 use portolan_steering_store::{Scope, SteeringError, ZoneCopy, ZoneState};
 use portolan_types::now_ms;
 use tokio::time::Instant;
@@ -59,15 +60,15 @@ pub(super) struct Round<'a> {
     pub(super) reconciler: &'a Reconciler,
     pub(super) gauges: &'a ZoneGauges,
     pub(super) copy: &'a ZoneCopy,
+    pub(super) ticket: Arc<Ticket>,
     /// Cancelled when this member no longer leads.
     pub(super) term: &'a CancellationToken,
 }
 
 impl Round<'_> {
-    /// Brings a zone, or a part of it, to the desired state, as far as possible now. It has the priority of the
-    /// current [`Ticket`].
+    /// Brings a zone, or a part of it, to the desired state, as far as possible now.
     pub(super) async fn run(&self, scope: Scope, memory: &mut ZoneMemory) -> NextRound {
-        let (zone, ticket) = (&self.copy.zone, Ticket::current());
+        let (zone, ticket) = (&self.copy.zone, &self.ticket);
         let (connections, options) = (&self.reconciler.connections, &self.reconciler.options);
         let least = Duration::from_millis(options.interval_ms);
         let ended = self.try_round(scope.clone(), memory).await;
@@ -139,7 +140,7 @@ impl Round<'_> {
         let (binding, revision) = self.reconciler.connections.queue_of(self.copy).await?;
         memory.status.provider = Some(binding.clone());
         let queue = self.reconciler.connections.queue(&binding);
-        let ticket = Ticket::current();
+        let ticket = &self.ticket;
         let slot = ticket.queue(queue.enter(revision, ticket.priority)).await;
         let _slot = slot.ok_or(EarlyEnd::GaveWay)?.map_err(EarlyEnd::Postponed)?;
         let mut parts = Pipeline::new(self, scope);

@@ -14,7 +14,7 @@ use portolan_consensus::documents::decode;
 use portolan_consensus::{Consistency, Event, Record, Space, Watch, WatchError, Worker};
 use portolan_dns::{BindingName, DomainName, ServiceName, ZoneName};
 use portolan_lines::{Service, Target};
-use portolan_sandbox::quota::Priority;
+use portolan_quota::Priority;
 use portolan_steering_store::{
     ActiveCopy, ApplyRequest, CopyIndex, DesiredSets, NameDocument as _, ServicesAt, SteeringError,
     ZoneCopy, keys, split_old_documents,
@@ -402,10 +402,14 @@ impl Scheduler {
                 cause.leads_to(&span);
             }
             let round = self.running.spawn(async move {
-                let round =
-                    Round { reconciler: &reconciler, gauges: &gauges, copy: &this, term: &term };
-                let round = round.run(scope, &mut memory);
-                let next = ticket.scope(round).instrument(span).await;
+                let round = Round {
+                    reconciler: &reconciler,
+                    gauges: &gauges,
+                    copy: &this,
+                    ticket,
+                    term: &term,
+                };
+                let next = round.run(scope, &mut memory).instrument(span).await;
                 (memory, next)
             });
             self.rounds.insert(round.id(), (copy, round));

@@ -1,6 +1,7 @@
 //! The status of each copy of a zone: live on the leader, and stored for the other members.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 use portolan_consensus::Consistency::Stale;
@@ -13,15 +14,16 @@ use portolan_steering_store::{
 use portolan_types::{Trouble, TroubleKind, now_ms};
 
 /// The statuses of all zones, at each of their providers.
+#[derive(Clone)]
 pub(crate) struct ZoneStatuses {
     store: SteeringStore,
     /// The status of each copy, while this member leads.
-    live: Mutex<BTreeMap<ZoneCopy, ZoneStatus>>,
+    live: Arc<Mutex<BTreeMap<ZoneCopy, ZoneStatus>>>,
 }
 
 impl ZoneStatuses {
     pub(crate) fn new(store: &SteeringStore) -> Self {
-        Self { store: store.clone(), live: Mutex::default() }
+        Self { store: store.clone(), live: Arc::default() }
     }
 
     /// The status of each copy of the zones with desired records, at one provider or at all, in the order of the zones.

@@ -10,6 +10,7 @@ use portolan_dns::{
     Change, DnsProvider as _, DomainName, LineCode, Outcome, ProviderError, RecordData, RecordKey,
     RecordSet, RecordType, RecordValue, SetId, ZoneName, canonical, observe,
 };
+use portolan_quota::Priority;
 use portolan_steering_store::{Scope, SteeringError};
 use portolan_survivor::{
     CallResult, LineKey, ProtocolPlan, Quorum, RecordOwner, SiteName, ZoneReading,
@@ -80,7 +81,7 @@ impl ZoneClient {
         names: &BTreeSet<DomainName>,
     ) -> Result<BTreeMap<RecordKey, RecordSet>, ProviderError> {
         if names.len() > NAMES_ONE_BY_ONE {
-            let whole = Ticket::failover(calls.observe(&self.zone, &Scope::Zone)).await?;
+            let whole = calls.observe(&self.zone, &Scope::Zone).await?;
             return Ok(whole.sets);
         }
         let mut sets = BTreeMap::new();
@@ -96,7 +97,7 @@ impl ZoneClient {
         name: &DomainName,
     ) -> Result<BTreeMap<RecordKey, RecordSet>, ProviderError> {
         let read = observe(calls, &self.zone, Some(name), calls.max_pages);
-        let read = timeout(self.deadline, Ticket::failover(read)).await;
+        let read = timeout(self.deadline, read).await;
         let read = read.map_err(|_| ProviderError::Transient(format!("no answer on {name}")))?;
         Ok(read?.sets)
     }
@@ -196,7 +197,7 @@ impl ZoneClient {
         if monotonic_ms() > not_after_ms || !still() {
             return CallResult::NotDone;
         }
-        let sent = calls.at_once("apply", calls.provider.apply(&self.zone, changes));
+        let sent = calls.apply_at_once(&self.zone, changes);
         match timeout(self.deadline, sent).await {
             Err(_) | Ok(Err(ProviderError::UnknownOutcome(_))) => CallResult::Unknown,
             Ok(Err(error)) => self.not_done("apply", &error),
@@ -227,7 +228,7 @@ impl ZoneClient {
         let (name, binding) = connections.binding_of(&self.zone, Stale).await?;
         let calls = connections.connect(&name, &binding)?;
         match calls.is_remote() {
-            true => Ok(calls),
+            true => Ok(calls.with_ticket(Ticket::of(Priority::Failover))),
             false => Err(SteeringError::needs_the_group(&self.zone)),
         }
     }

@@ -227,6 +227,7 @@ fn steering_on(
 ) -> (Arc<Steering>, Registry) {
     let registry = Registry::new();
     let mut ports = Ports {
+        adopter: Default::default(),
         line_data: crate::LineData::new(member.clone()),
         providers: Arc::new(Twins(Arc::clone(twin))),
         clusters: Arc::clone(clusters) as Arc<dyn Clusters>,

@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::documents::{Document, DocumentError, Documents, Stored, encode};
+use crate::documents::{Contention, Document, DocumentError, Documents, Stored, encode};
 use crate::{Consistency, Error, Revision, Txn, Watch, WatchError};
 
 /// How many events a journal keeps.
@@ -84,6 +84,7 @@ impl Documents {
         if events.is_empty() {
             return self.commit(change).await;
         }
+        let mut contention = Contention::default();
         loop {
             let stored = self.journal(key, Consistency::Linearizable).await?;
             let revision = stored.as_ref().map_or(Revision::ZERO, |it| it.modified);
@@ -96,11 +97,14 @@ impl Documents {
                 key,
                 encode(&journal),
             );
-            match self.commit(txn).await {
-                // Another event was added each time, which cannot go on for long.
-                Err(DocumentError::Store(Error::GuardFailed { key: lost, .. }))
-                    if *lost == *key => {}
-                committed => return committed,
+            let committed = self.commit(txn).await;
+            // Only a race for the journal is run again here: the caller has decided on the other keys.
+            let has_lost = matches!(
+                &committed,
+                Err(DocumentError::Store(Error::GuardFailed { key: lost, .. })) if **lost == *key
+            );
+            if !has_lost || !contention.may_retry().await {
+                return committed;
             }
         }
     }

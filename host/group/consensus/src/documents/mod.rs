@@ -5,7 +5,6 @@ pub(crate) mod journal;
 mod race;
 
 use portolan_store::{Consistency, Record, Revision, Space, Txn};
-
 pub use portolan_types::Document;
 
 pub use crate::documents::envelope::{DocumentError, Stored, decode, encode};
@@ -23,6 +22,38 @@ impl Documents {
     /// The documents that `member` holds in `space`.
     pub fn new(member: Member, space: Space) -> Self {
         Self { member, space }
+    }
+
+    /// The same documents, read and written through another handle.
+    #[must_use]
+    pub fn through(&self, member: &Member) -> Self {
+        Self::new(member.clone(), self.space)
+    }
+
+    /// Changes the document at `key`, as a request does. `decide` gets it if it exists, and commits. It runs again when
+    /// it loses a race.
+    ///
+    /// # Errors
+    /// Those of `decide`, and [`DocumentError::Changed`] if the document, which is `what`, is not at the `expected`
+    /// revision.
+    pub async fn change<D, T, E, A>(
+        &self,
+        key: &str,
+        what: &str,
+        expected: Option<Revision>,
+        decide: impl Fn(Option<Stored<D>>) -> A,
+    ) -> Result<T, E>
+    where
+        D: Document,
+        E: From<DocumentError> + LostRace,
+        A: Future<Output = Result<T, E>>,
+    {
+        until_settled(|| async {
+            let current = self.load(key, Consistency::Linearizable).await?;
+            check_revision(what, expected, revision_of(&current))?;
+            decide(current).await
+        })
+        .await
     }
 
     /// Reads one document.
@@ -91,18 +122,31 @@ impl Documents {
     }
 }
 
+/// The revision of a document; zero if there is none.
+pub fn revision_of<D>(stored: &Option<Stored<D>>) -> Revision {
+    stored.as_ref().map_or(Revision::ZERO, |it| it.modified)
+}
+
 /// Writes of documents in a transaction.
 pub trait PutDocument {
     /// Writes a document. The transaction fails unless `key` is still at the revision `read`, which is zero for a new
     /// key.
     #[must_use]
     fn put_if(self, space: Space, key: &str, read: Revision, document: &impl Document) -> Self;
+
+    /// Deletes a document. The transaction fails unless `key` is still at the revision `read`.
+    #[must_use]
+    fn delete_if(self, space: Space, key: &str, read: Revision) -> Self;
 }
 
 impl PutDocument for Txn {
     fn put_if(self, space: Space, key: &str, read: Revision, document: &impl Document) -> Self {
         let guarded = self.guard(space, key, read);
         guarded.put(space, key, encode(document))
+    }
+
+    fn delete_if(self, space: Space, key: &str, read: Revision) -> Self {
+        self.guard(space, key, read).delete(space, key)
     }
 }
 

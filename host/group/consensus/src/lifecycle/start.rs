@@ -123,7 +123,7 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
         leader_contact: Default::default(),
         stop: CancellationToken::new(),
     };
-    let member = Member(Arc::new(Inner {
+    let member = Member::of(Arc::new(Inner {
         core,
         limits: options.limits,
         read_gate,

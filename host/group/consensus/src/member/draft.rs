@@ -1,28 +1,25 @@
-//! A private copy of the store, on which a task can try changes.
+//! A private copy of the store, on which a request can try changes.
 //!
-//! Within [`StoreDraft::run`], the reads and transactions of a [`Member`](crate::Member) go to the copy. So the code of
-//! any domain checks a change after others that were not made yet, and several changes can become one transaction.
-//! Code that has another effect than a transaction, or fills a cache, must ask [`is_drafting`] or stay outside.
+//! The reads and transactions of [`StoreDraft::member`] go to the copy. So the code of any domain checks a change after
+//! others that were not made yet, and several changes can become one transaction. Any other effect of a change, such as
+//! a line in the log, belongs into [`Member::side_effect`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
-use portolan_store::{Op, Record, Revision, State, Txn};
+use portolan_store::{Consistency, Op, Record, Revision, State, Txn};
 
 use crate::error::Error;
-
-tokio::task_local! {
-    static DRAFT: StoreDraft;
-}
+use crate::member::{Destination, Inner, Member};
 
 /// Far above any revision of the log, and never the same twice: a cache takes no version of a draft for another.
 static NEXT_REVISION: AtomicU64 = AtomicU64::new(1 << 62);
 
 /// A copy of the store, with the transactions that were made on it. Clones share it.
 #[derive(Clone)]
-pub struct StoreDraft(Arc<Mutex<Versions>>);
+pub struct StoreDraft(Arc<Mutex<Versions>>, Arc<Inner>);
 
 struct Versions {
     base: State,
@@ -38,31 +35,40 @@ pub struct Savepoint {
     bytes: u64,
 }
 
-/// Whether the calling task works on a draft.
-pub fn is_drafting() -> bool {
-    DRAFT.try_with(|_| ()).is_ok()
-}
+impl Member {
+    /// A draft that begins with all that the group has acknowledged.
+    ///
+    /// # Errors
+    /// As a linearizable read ([`Member::get`]).
+    pub async fn draft(&self) -> Result<StoreDraft, Error> {
+        let base = self.state(Consistency::Linearizable).await?;
+        let now = Savepoint { state: base.clone(), transactions: 0, bytes: 0 };
+        let versions = Versions { base, now, transactions: Vec::new() };
+        Ok(StoreDraft(Arc::new(Mutex::new(versions)), Arc::clone(&self.0)))
+    }
 
-/// Reads the draft of the calling task, if it has one.
-pub(super) fn read<T>(read: impl FnOnce(&State) -> T) -> Option<T> {
-    DRAFT.try_with(|draft| read(&draft.0.lock().now.state)).ok()
-}
+    /// Does what goes with a transaction outside of the store. A draft leaves it out.
+    pub fn side_effect<T>(&self, effect: impl FnOnce() -> T) -> Option<T> {
+        (!matches!(self.1, Destination::Draft(_))).then(effect)
+    }
 
-/// Applies a transaction to the draft of the calling task, if it has one.
-pub(super) fn write(txn: &Txn) -> Option<Result<Revision, Error>> {
-    DRAFT.try_with(|draft| draft.0.lock().apply(txn)).ok()
+    /// Reads the draft of this handle, if it has one.
+    pub(super) fn read_draft<T>(&self, read: impl FnOnce(&State) -> T) -> Option<T> {
+        match &self.1 {
+            Destination::Draft(draft) => Some(read(&draft.0.lock().now.state)),
+            Destination::Leader | Destination::Hook(_) => None,
+        }
+    }
 }
 
 impl StoreDraft {
-    /// A draft that begins with what [`Member::state`](crate::Member::state) has returned.
-    pub fn new(base: State) -> Self {
-        let now = Savepoint { state: base.clone(), transactions: 0, bytes: 0 };
-        Self(Arc::new(Mutex::new(Versions { base, now, transactions: Vec::new() })))
+    /// The handle that reads and writes this draft.
+    pub fn member(&self) -> Member {
+        Member(Arc::clone(&self.1), Destination::Draft(self.clone()))
     }
 
-    /// Runs `work` on this draft. Tasks that it spawns work on the store.
-    pub fn run<F: Future>(&self, work: F) -> impl Future<Output = F::Output> + use<F> {
-        DRAFT.scope(self.clone(), work)
+    pub(super) fn apply(&self, txn: &Txn) -> Result<Revision, Error> {
+        self.0.lock().apply(txn)
     }
 
     /// The draft as it is now.
@@ -156,30 +162,33 @@ mod tests {
     async fn a_draft_changes_nothing_until_it_is_committed_as_one() {
         let data = tempfile::tempdir().unwrap();
         let member = start_ready(data.path()).await;
-        let put = |key: &str, read: Revision| {
-            let guarded = Txn::new().guard(Space::User, key, read);
-            member.txn(guarded.put(Space::User, key, "v"))
+        let draft = member.draft().await.unwrap();
+        // In a task of its own, as a domain may spawn one.
+        let put = async |key: &str, read: Revision| {
+            let txn = Txn::new().guard(Space::User, key, read).put(Space::User, key, "v");
+            let drafted = draft.member();
+            tokio::spawn(async move { drafted.txn(txn).await }).await.unwrap()
         };
-        let keys = async || {
+        let keys = async |member: &Member| {
             let page = member.scan(Space::User, Scan::prefix(""), Linearizable);
             Vec::from_iter(page.await.unwrap().items.iter().map(|it| it.0.to_string()))
         };
-        let draft = StoreDraft::new(member.state(Linearizable).await.unwrap());
-        let work = async {
-            let first = put("a", Revision::ZERO).await.unwrap().revision;
-            put("a", Revision::ZERO).await.unwrap_err();
-            put("a", first).await.unwrap();
-            let savepoint = draft.savepoint();
-            put("undone", Revision::ZERO).await.unwrap();
-            draft.restore(savepoint);
-            put("b", Revision::ZERO).await.unwrap();
-            keys().await
-        };
-        assert_eq!(draft.run(work).await, ["a", "b"]);
-        assert!(keys().await.is_empty() && !is_drafting());
+        let first = put("a", Revision::ZERO).await.unwrap().revision;
+        put("a", Revision::ZERO).await.unwrap_err();
+        put("a", first).await.unwrap();
+        let savepoint = draft.savepoint();
+        put("undone", Revision::ZERO).await.unwrap();
+        draft.restore(savepoint);
+        put("b", Revision::ZERO).await.unwrap();
+        assert_eq!(keys(&draft.member()).await, ["a", "b"]);
+        assert!(keys(&member).await.is_empty());
+        assert_eq!(
+            [draft.member(), member.clone()].map(|it| it.side_effect(|| 1)),
+            [None, Some(1)]
+        );
 
         member.txn(draft.transaction()).await.unwrap();
-        assert_eq!(keys().await, ["a", "b"]);
+        assert_eq!(keys(&member).await, ["a", "b"]);
         let again = member.txn(draft.transaction()).await;
         assert!(matches!(again, Err(Error::GuardFailed { .. })));
     }

@@ -10,7 +10,8 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tracing::Instrument as _;
 
-use super::hook::{self, Committer};
+use super::Destination;
+use super::hook::Committer;
 use crate::error::Error;
 use crate::member::read_gate::PendingRead;
 use crate::member::{Member, REQUEST_TIMEOUT, WeakMember, unexpected};
@@ -26,8 +27,11 @@ const RETRY: Duration = Duration::from_millis(25);
 impl Member {
     /// Has the leader carry out a request, whichever member leads.
     pub(crate) async fn submit(&self, request: Forward) -> Result<ForwardReply, Error> {
-        match (request, hook::current()) {
-            (Forward::Write(txn), Some(hook)) => {
+        match (request, &self.1) {
+            (Forward::Write(txn), Destination::Draft(draft)) => {
+                draft.apply(&txn).map(ForwardReply::Written)
+            }
+            (Forward::Write(txn), Destination::Hook(hook)) => {
                 let written = hook.write(Arc::unwrap_or_clone(txn), Committer(self));
                 written.await.map(ForwardReply::Written)
             }

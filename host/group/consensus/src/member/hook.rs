@@ -1,34 +1,30 @@
-//! A hook for all transactions of one task.
+//! A hook for all transactions of one handle.
 //!
 //! A request may write through any domain crate. The API adds the guards of the client's token to those writes, and
-//! tells the audit about them, without each crate passing the client along.
+//! tells the audit about them.
 
 use std::sync::Arc;
 
-use futures_util::future::{BoxFuture, Either};
+use futures_util::future::BoxFuture;
 use portolan_store::{Revision, Txn};
 
 use crate::error::Error;
-use crate::member::{Member, unexpected};
+use crate::member::{Destination, Member, unexpected};
 use crate::peers::{Forward, ForwardReply};
 
-tokio::task_local! {
-    static HOOK: Arc<dyn WriteHook>;
-}
-
-/// Stands between a task and the leader.
+/// Stands between a handle and the leader.
 pub trait WriteHook: Send + Sync {
-    /// Is called for each transaction of the task, and passes it on to `next`.
+    /// Is called for each transaction of the handle, and passes it on to `next`.
     fn write<'a>(&'a self, txn: Txn, next: Committer<'a>)
     -> BoxFuture<'a, Result<Revision, Error>>;
 
-    /// For whom the task writes.
+    /// For whom the handle writes.
     fn author(&self) -> Option<Author> {
         None
     }
 }
 
-/// For whom a task writes.
+/// For whom a handle writes.
 #[derive(Debug, Clone)]
 pub struct Author {
     /// The client's name, as in the audit.
@@ -37,17 +33,12 @@ pub struct Author {
     pub via: Option<&'static str>,
 }
 
-/// For whom the calling task writes. None in the daemon's own work.
-pub fn current_author() -> Option<Author> {
-    current()?.author()
-}
-
 /// The way from a [`WriteHook`] to the leader.
 #[derive(Clone, Copy)]
 pub struct Committer<'a>(pub(super) &'a Member);
 
 impl Committer<'_> {
-    /// The member through which the task writes.
+    /// The handle that writes.
     pub fn member(&self) -> &Member {
         self.0
     }
@@ -64,22 +55,18 @@ impl Committer<'_> {
     }
 }
 
-/// Runs `work`, whose transactions pass `hook`.
-pub fn with_write_hook<F: Future>(
-    hook: Arc<dyn WriteHook>,
-    work: F,
-) -> impl Future<Output = F::Output> {
-    HOOK.scope(hook, work)
-}
-
-/// Gives `work` the hook of the calling task, if it has one. For work that a request spawns.
-pub fn inherit_write_hook<F: Future>(work: F) -> impl Future<Output = F::Output> {
-    match current() {
-        Some(hook) => Either::Left(with_write_hook(hook, work)),
-        None => Either::Right(work),
+impl Member {
+    /// A handle whose transactions pass `hook`.
+    #[must_use]
+    pub fn with_hook(&self, hook: Arc<dyn WriteHook>) -> Self {
+        Self(Arc::clone(&self.0), Destination::Hook(hook))
     }
-}
 
-pub(super) fn current() -> Option<Arc<dyn WriteHook>> {
-    HOOK.try_with(Arc::clone).ok()
+    /// For whom this handle writes. None in the daemon's own work.
+    pub fn author(&self) -> Option<Author> {
+        match &self.1 {
+            Destination::Hook(hook) => hook.author(),
+            Destination::Leader | Destination::Draft(_) => None,
+        }
+    }
 }

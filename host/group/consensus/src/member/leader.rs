@@ -36,7 +36,8 @@ impl Member {
             Forward::HandOver(to) => {
                 transfer::hand_over_as_leader(self.core(), to).await.map(ForwardReply::HandedOver)
             }
-            change => self.membership().change_as_leader(change).await,
+            // It goes on when its client has left, and is the same whichever member was asked.
+            change => self.direct().membership().change_as_leader(change).await,
         }
     }
 

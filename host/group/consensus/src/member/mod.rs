@@ -27,6 +27,7 @@ use portolan_store::{
 };
 use tokio::sync::watch;
 
+pub(crate) use self::core::Core;
 use crate::certificates::CertificateManager;
 use crate::certificates::renewal::RenewalTask;
 use crate::documents::Documents;
@@ -35,6 +36,8 @@ use crate::history::HistoryChecker;
 use crate::history::match_index::MatchIndexes;
 use crate::lifecycle::{self, Lifecycle, LifecycleState};
 use crate::member::contents::Contents;
+use crate::member::draft::StoreDraft;
+use crate::member::hook::WriteHook;
 use crate::member::read_gate::ReadGate;
 use crate::member::workers::Workers;
 use crate::member::write_gate::WriteGate;
@@ -47,8 +50,6 @@ use crate::options::{Limits, Options};
 use crate::peers::{Forward, ForwardReply, RpcHandlers};
 use crate::upgrade::Versions;
 
-pub(crate) use self::core::Core;
-
 /// How long a read or a write may take, including the wait for a leader.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// A leader that is silent for this long counts as gone: it sends several messages a second.
@@ -58,8 +59,21 @@ pub(crate) const SILENCE: Duration = Duration::from_secs(3);
 const MAX_TXN_BYTES: u64 = 8 << 20;
 
 /// A handle to this daemon's member; clones share it.
+///
+/// A handle also says where its reads and writes go: through a [hook](Member::with_hook), or to a
+/// [draft](StoreDraft::member). Each domain has a method `through`, which binds it to such a handle. The binding goes
+/// wherever the domain's value goes, also into a task that it spawns.
 #[derive(Clone)]
-pub struct Member(pub(crate) Arc<Inner>);
+pub struct Member(pub(crate) Arc<Inner>, Destination);
+
+/// Where the transactions of a handle go.
+#[derive(Clone)]
+enum Destination {
+    Leader,
+    Hook(Arc<dyn WriteHook>),
+    /// Its reads go there too.
+    Draft(StoreDraft),
+}
 
 /// The [`Core`], and the state of each part. The fields of that state are private to the part.
 pub(crate) struct Inner {
@@ -85,7 +99,7 @@ pub(crate) struct WeakMember(Weak<Inner>);
 
 impl WeakMember {
     pub(crate) fn upgrade(&self) -> Option<Member> {
-        self.0.upgrade().map(Member)
+        self.0.upgrade().map(Member::of)
     }
 
     /// The member, unless it is gone or was told to stop.
@@ -135,6 +149,16 @@ impl Member {
     ) -> BoxFuture<'static, Result<Member, StartError>> {
         // Behind `dyn`, the Raft core is compiled here, and not once more in every crate that starts a member.
         Box::pin(lifecycle::start::start(options, versions))
+    }
+
+    pub(crate) fn of(inner: Arc<Inner>) -> Self {
+        Self(inner, Destination::Leader)
+    }
+
+    /// The handle for the daemon's own work, which has no hook and no draft.
+    #[must_use]
+    pub fn direct(&self) -> Self {
+        Self::of(Arc::clone(&self.0))
     }
 
     /// Adds, promotes, moves and removes members.
@@ -226,13 +250,13 @@ impl Member {
 
     /// Reads one key as this member has applied it, without waiting.
     pub fn peek(&self, space: Space, key: &str) -> Option<Record> {
-        let drafted = draft::read(|state| state.get(space, key));
+        let drafted = self.read_draft(|state| state.get(space, key));
         drafted.unwrap_or_else(|| self.core().store.get(space, key))
     }
 
     /// When a key was last put, as this member has applied it; zero if it does not exist.
     pub fn modified(&self, space: Space, key: &str) -> Revision {
-        let drafted = draft::read(|state| state.modified(space, key));
+        let drafted = self.read_draft(|state| state.modified(space, key));
         drafted.unwrap_or_else(|| self.core().store.modified(space, key))
     }
 
@@ -247,7 +271,7 @@ impl Member {
         consistency: Consistency,
     ) -> Result<Page, Error> {
         self.catch_up(consistency).await?;
-        let drafted = draft::read(|state| state.scan(space, &scan));
+        let drafted = self.read_draft(|state| state.scan(space, &scan));
         Ok(drafted.unwrap_or_else(|| self.core().store.scan(space, &scan)))
     }
 
@@ -257,7 +281,7 @@ impl Member {
     /// As [`Member::get`].
     pub async fn state(&self, consistency: Consistency) -> Result<State, Error> {
         self.catch_up(consistency).await?;
-        Ok(draft::read(State::clone).unwrap_or_else(|| self.core().store.state()))
+        Ok(self.read_draft(State::clone).unwrap_or_else(|| self.core().store.state()))
     }
 
     /// Everything in the store, including all that was acknowledged before this call.
@@ -277,8 +301,8 @@ impl Member {
     /// certainly did not happen; [`Error::UnknownOutcome`] when it may have.
     pub async fn txn(&self, txn: Txn) -> Result<Committed, Error> {
         self.check(&txn)?;
-        if let Some(drafted) = draft::write(&txn) {
-            return drafted.map(|revision| Committed { revision });
+        if let Destination::Draft(draft) = &self.1 {
+            return draft.apply(&txn).map(|revision| Committed { revision });
         }
         self.core().check_history()?;
         backpressure::check_ahead(self, txn.bytes()).await?;
@@ -338,7 +362,7 @@ impl Member {
 
     /// Waits until this member has applied everything that is acknowledged.
     pub(crate) async fn catch_up(&self, consistency: Consistency) -> Result<(), Error> {
-        if consistency == Consistency::Stale || draft::is_drafting() {
+        if consistency == Consistency::Stale || matches!(self.1, Destination::Draft(_)) {
             return Ok(());
         }
         self.core().check_history()?;

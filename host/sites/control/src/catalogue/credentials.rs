@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
 use super::{NamedDocument, all_hooks, delete, find, put, view};
+use crate::sites::Sites;
 use crate::store::{SPACE, SiteStore};
 
 /// The documents with secrets.
@@ -59,9 +60,16 @@ impl SealedCredential {
 }
 
 /// The credentials of hooks.
-pub struct Credentials(pub(crate) SiteStore);
+pub struct Credentials<'a>(pub(crate) &'a SiteStore);
 
-impl Credentials {
+impl Sites {
+    /// The secrets that hooks send.
+    pub fn credentials(&self) -> Credentials<'_> {
+        Credentials(&self.store)
+    }
+}
+
+impl Credentials<'_> {
     /// All credentials, by name.
     pub async fn list(&self) -> Result<Vec<Stored<CredentialView>>, SitesError> {
         let all = self.0.list::<SealedCredential>(SealedCredential::KEYS, Linearizable).await?;
@@ -70,12 +78,12 @@ impl Credentials {
 
     /// One credential, without its value.
     pub async fn show(&self, name: &str) -> Result<Stored<CredentialView>, SitesError> {
-        find::<SealedCredential>(&self.0, name, None).await.map(view)
+        find::<SealedCredential>(self.0, name).await.map(view)
     }
 
     /// One credential with its value, which must reach no reply.
     pub async fn open(&self, name: &str) -> Result<Credential, SitesError> {
-        let sealed = find::<SealedCredential>(&self.0, name, None).await?.document;
+        let sealed = find::<SealedCredential>(self.0, name).await?.document;
         let value = sealed.open(&self.key()?).ok_or_else(|| {
             SitesError::Conflict(format!(
                 "the credential {name} is sealed with another cluster key: set it again"
@@ -108,7 +116,7 @@ impl Credentials {
         if_match: Option<Revision>,
     ) -> Result<Stored<CredentialView>, SitesError> {
         let (shown, key) = (credential.check()?, self.key()?);
-        let stored = put(&self.0, &shown.name, if_match, |before: Option<&SealedCredential>| {
+        let stored = put(self.0, &shown.name, if_match, |before: Option<&SealedCredential>| {
             let sealed_value =
                 match before.filter(|it| it.open(&key).as_ref() == Some(&credential.value)) {
                     Some(same) => same.sealed_value.clone(),
@@ -123,7 +131,7 @@ impl Credentials {
 
     /// Deletes a credential that no hook names.
     pub async fn delete(&self, name: &str, if_match: Option<Revision>) -> Result<(), SitesError> {
-        for hook in all_hooks(&self.0).await? {
+        for hook in all_hooks(self.0).await? {
             if hook.call.is_some_and(|it| it.credential.as_deref() == Some(name)) {
                 return Err(SitesError::Conflict(format!(
                     "the hook {} sends the credential {name}: change or delete it first",
@@ -131,7 +139,7 @@ impl Credentials {
                 )));
             }
         }
-        delete::<SealedCredential>(&self.0, name, if_match).await
+        delete::<SealedCredential>(self.0, name, if_match).await
     }
 
     fn key(&self) -> Result<ClusterKey, SitesError> {

@@ -5,8 +5,8 @@ use portolan_consensus::Revision;
 use portolan_consensus::documents::Stored;
 use portolan_site_model::{Hook, SitesError};
 
-use super::{Credentials, NamedDocument, check_site, delete, find, put};
-use crate::forecaster::Forecaster;
+use super::{NamedDocument, check_site, delete, find, put};
+use crate::sites::Sites;
 use crate::store::SiteStore;
 
 impl NamedDocument for Hook {
@@ -15,20 +15,24 @@ impl NamedDocument for Hook {
 }
 
 /// The hooks of all sites. A plan keeps its hooks as they were when it was made.
-pub struct Hooks {
-    pub(crate) store: SiteStore,
-    pub(crate) forecaster: Forecaster,
+pub struct Hooks<'a>(&'a Sites);
+
+impl Sites {
+    /// The operator's own steps.
+    pub fn hooks(&self) -> Hooks<'_> {
+        Hooks(self)
+    }
 }
 
-impl Hooks {
+impl Hooks<'_> {
     /// All hooks, by name.
     pub async fn list(&self) -> Result<Vec<Stored<Hook>>, SitesError> {
-        self.store.list(Hook::KEYS, Linearizable).await
+        self.0.store.list(Hook::KEYS, Linearizable).await
     }
 
     /// One hook.
     pub async fn show(&self, name: &str) -> Result<Stored<Hook>, SitesError> {
-        find(&self.store, name, None).await
+        find(&self.0.store, name).await
     }
 
     /// Creates or replaces a hook. Its credential must exist, and be for its server.
@@ -38,16 +42,16 @@ impl Hooks {
         if_match: Option<Revision>,
     ) -> Result<Stored<Hook>, SitesError> {
         hook.check()?;
-        check_site(&self.forecaster, "site", hook.site.as_deref()).await?;
+        check_site(self.0, "site", hook.site.as_deref()).await?;
         if let Some(call) = &hook.call {
-            Credentials(self.store.clone()).of(call).await?;
+            self.0.credentials().of(call).await?;
         }
-        put(&self.store, &hook.name, if_match, |_| Ok(hook.clone())).await
+        put(&self.0.store, &hook.name, if_match, |_| Ok(hook.clone())).await
     }
 
     /// Deletes a hook.
     pub async fn delete(&self, name: &str, if_match: Option<Revision>) -> Result<(), SitesError> {
-        delete::<Hook>(&self.store, name, if_match).await
+        delete::<Hook>(&self.0.store, name, if_match).await
     }
 }
 

@@ -8,8 +8,7 @@ use portolan_types::{Document, now_ms};
 use serde::{Deserialize, Serialize};
 
 use super::{NamedDocument, check_site, delete, find, put, view};
-use crate::forecaster::Forecaster;
-use crate::store::SiteStore;
+use crate::sites::Sites;
 
 /// A window, and how far its schedule has been followed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -38,21 +37,25 @@ impl From<ScheduledWindow> for WindowView {
 }
 
 /// The windows of all sites.
-pub struct Windows {
-    pub(crate) store: SiteStore,
-    pub(crate) forecaster: Forecaster,
+pub struct Windows<'a>(&'a Sites);
+
+impl Sites {
+    /// The schedules.
+    pub fn windows(&self) -> Windows<'_> {
+        Windows(self)
+    }
 }
 
-impl Windows {
+impl Windows<'_> {
     /// All windows, by name.
     pub async fn list(&self) -> Result<Vec<Stored<WindowView>>, SitesError> {
-        let all = self.store.list::<ScheduledWindow>(ScheduledWindow::KEYS, Linearizable).await?;
+        let all = self.0.store.list::<ScheduledWindow>(ScheduledWindow::KEYS, Linearizable).await?;
         Ok(all.into_iter().map(view).collect())
     }
 
     /// One window.
     pub async fn show(&self, name: &str) -> Result<Stored<WindowView>, SitesError> {
-        find::<ScheduledWindow>(&self.store, name, None).await.map(view)
+        find::<ScheduledWindow>(&self.0.store, name).await.map(view)
     }
 
     /// Creates or replaces a window. A run that has begun ends as it was planned.
@@ -62,16 +65,16 @@ impl Windows {
         if_match: Option<Revision>,
     ) -> Result<Stored<WindowView>, SitesError> {
         window.check()?;
-        check_site(&self.forecaster, "site", Some(&window.site)).await?;
-        check_site(&self.forecaster, "to", window.to.as_deref()).await?;
+        check_site(self.0, "site", Some(&window.site)).await?;
+        check_site(self.0, "to", window.to.as_deref()).await?;
         let stored =
-            put(&self.store, &window.name, if_match, |before: Option<&ScheduledWindow>| {
+            put(&self.0.store, &window.name, if_match, |before: Option<&ScheduledWindow>| {
                 if let Some(same) = before.filter(|it| it.window == window) {
                     return Ok(same.clone());
                 }
                 let after_ms = now_ms();
                 // Files of the desired state keep windows that are over, and must still apply to a new group.
-                if window.next_after(after_ms)?.is_none() && !portolan_consensus::is_drafting() {
+                if window.next_after(after_ms)?.is_none() && !self.0.takes_files {
                     return Err(SitesError::invalid(
                         "at",
                         format!("has passed in {}", window.time_zone),
@@ -84,6 +87,6 @@ impl Windows {
 
     /// Deletes a window. A run that has begun ends as it was planned.
     pub async fn delete(&self, name: &str, if_match: Option<Revision>) -> Result<(), SitesError> {
-        delete::<ScheduledWindow>(&self.store, name, if_match).await
+        delete::<ScheduledWindow>(&self.0.store, name, if_match).await
     }
 }

@@ -104,7 +104,7 @@ pub(crate) async fn try_out(
         named.iter().map(|(_, (cluster_ref, cluster))| (*cluster_ref, Arc::as_ref(cluster))),
     );
     let compares = trials.iter().any(|it| it.is_for_leader());
-    let rehearsals = shards.rehearsals(&asked, effort > Effort::Routine, compares).await;
+    let rehearsals = shards.inventory.rehearsals(&asked, effort > Effort::Routine, compares).await;
     let finding = |trial: &Trial| {
         let index = named.binary_search_by_key(&trial.cluster()?, |it| it.0).ok()?;
         let rehearsal = rehearsals[index].as_deref()?;
@@ -125,10 +125,12 @@ fn judge(
     let node = |addr: &str| cluster.find_node(addr).ok().map(|it| it.1);
     let about = |addr: &str, state, text: &str| Finding::new(state, format!("{addr} {text}"));
     Some(match trial {
-        Trial::Commands { is_automatic: true, .. } if !shards.fails_over(cluster) => Finding::new(
-            Proof::Failed,
-            "automatic failover is switched off in a member's options".to_owned(),
-        ),
+        Trial::Commands { is_automatic: true, .. } if !shards.inventory.fails_over(cluster) => {
+            Finding::new(
+                Proof::Failed,
+                "automatic failover is switched off in a member's options".to_owned(),
+            )
+        }
         Trial::Commands { nodes, .. } => {
             let outcomes =
                 nodes.iter().map(|addr| Some((addr, rehearsal.outcome_at(&node(addr)?.id)?)));

@@ -23,18 +23,23 @@ use crate::data::{evidence, stalls};
 /// All clusters, as sites see them.
 pub struct SiteData {
     shards: Arc<Shards>,
-    clusters: ClusterCache,
+    clusters: Arc<ClusterCache>,
 }
 
 impl SiteData {
     /// The clusters that `shards` keeps in the store of `member`.
     pub fn new(member: Member, shards: Arc<Shards>) -> Self {
-        Self { shards, clusters: ClusterCache::new(member) }
+        Self { shards, clusters: Arc::new(ClusterCache::new(member)) }
     }
 }
 
 #[async_trait]
 impl Data for SiteData {
+    fn through(self: Arc<Self>, member: &Member) -> Arc<dyn Data> {
+        let shards = Arc::new(self.shards.through(member));
+        Arc::new(Self { shards, clusters: Arc::clone(&self.clusters) })
+    }
+
     async fn nodes(&self) -> Result<BTreeMap<String, Vec<SiteNode>>, SitesError> {
         let mut sites: BTreeMap<String, Vec<SiteNode>> = BTreeMap::new();
         for (cluster_ref, cluster) in &self.clusters.current().await?.readable {
@@ -148,7 +153,7 @@ impl Data for SiteData {
         let mut differences = Vec::from_iter(differences);
         for name in BTreeSet::from_iter(expected.iter().map(|it| &it.cluster)) {
             let (namespace, cluster) = name.split_once('/').unwrap_or_default();
-            let events = match self.shards.events(namespace, cluster).await {
+            let events = match self.shards.inventory.events(namespace, cluster).await {
                 Err(ShardsError::NotFound(_)) => continue,
                 events => events.map_err(|error| SitesError::Unavailable(error.to_string()))?,
             };

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use portolan_consensus::Consistency::Stale;
-use portolan_consensus::{Worker, with_write_hook};
+use portolan_consensus::Worker;
 use portolan_site_model::{PlanState, SitesError};
 use portolan_types::now_ms;
 use tokio::time::timeout;
@@ -41,7 +41,8 @@ async fn turn(
                 Some(claimed) => claimed,
                 None => *fence.insert(Fence::claim(store).await?),
             };
-            with_write_hook(Arc::new(claimed), Box::pin(take_step(sites, plan.id, term))).await?;
+            let fenced = sites.through(&store.member.with_hook(Arc::new(claimed)));
+            Box::pin(take_step(&fenced, plan.id, term)).await?;
         }
         PlanState::AwaitingApproval if until_ms > Some(now_ms()) => return Ok(until_ms),
         PlanState::AwaitingApproval => {

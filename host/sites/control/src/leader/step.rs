@@ -281,7 +281,7 @@ impl<'a> StepRun<'a> {
         let Some((hook, call)) = hook.and_then(|hook| Some((hook, hook.call.as_ref()?))) else {
             return Err(SitesError::Conflict("the step has no call".into()));
         };
-        let credential = sites.credentials.of(call).await?;
+        let credential = sites.credentials().of(call).await?;
         sites.store.member.confirm_leadership().await?;
         sites
             .forecaster

@@ -25,15 +25,15 @@ async fn the_documents_of_level_2_are_read_whole_and_their_plan_goes_on() {
     assert_eq!(json!(east.evacuation), stored("state")["evacuation"]);
     assert_eq!(json!([east.readiness]), stored("readiness")["sites"]);
     assert_eq!(
-        &json!(sites.hooks.show("promote").await.unwrap().document),
+        &json!(sites.hooks().show("promote").await.unwrap().document),
         stored("hooks/promote")
     );
     assert_eq!(
-        json!(sites.windows.show("night").await.unwrap().document.window),
+        json!(sites.windows().show("night").await.unwrap().document.window),
         stored("windows/night")["window"]
     );
-    assert_eq!(sites.credentials.show("db").await.unwrap().document.header, "x-key");
-    assert_refused(sites.credentials.open("db").await, "another cluster key");
+    assert_eq!(sites.credentials().show("db").await.unwrap().document.header, "x-key");
+    assert_refused(sites.credentials().open("db").await, "another cluster key");
     Fence::claim(&sites.store).await.unwrap();
 
     stage.act(7, PlanAction::Skip).await.unwrap();

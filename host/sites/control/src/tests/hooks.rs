@@ -30,18 +30,18 @@ async fn server(statuses: &'static [u16]) -> (String, Requests) {
 async fn set_hook(stage: &Stage, fields: Value) -> Result<(), SitesError> {
     let mut hook = json!({"name": "promote", "when": "before", "phase": "data"});
     hook.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
-    stage.sites.hooks.set(parsed(hook), None).await.map(drop)
+    stage.sites.hooks().set(parsed(hook), None).await.map(drop)
 }
 
 #[tokio::test]
 async fn a_call_is_repeated_with_its_key_and_a_growing_fence_and_its_secret_is_nowhere() {
     let (stage, (origin, requests)) = (Stage::new().await, server(&[503, 409, 200, 204]).await);
     let credential = json!({"name": "db", "origin": origin, "value": "Bearer hunter2"});
-    stage.sites.credentials.set(parsed(credential), None).await.unwrap();
+    stage.sites.credentials().set(parsed(credential), None).await.unwrap();
     let call = |url: &str| json!({"call": {"url": url, "credential": "db", "allow_private": true}});
     assert_refused(set_hook(&stage, call("https://other.example.test/")).await, "is sent only to");
     set_hook(&stage, call(&format!("{origin}/promote"))).await.unwrap();
-    assert_refused(stage.sites.credentials.delete("db", None).await, "the hook promote");
+    assert_refused(stage.sites.credentials().delete("db", None).await, "the hook promote");
 
     let id = stage.start(Evacuate).await;
     assert!(stage.ends(id, Failed).await.reason.unwrap().contains("409"));

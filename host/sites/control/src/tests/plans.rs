@@ -1,4 +1,4 @@
-use portolan_consensus::{Space, Txn, with_write_hook};
+use portolan_consensus::{Space, Txn};
 use portolan_site_model::Direction::{Evacuate, Return};
 use portolan_site_model::PlanAction::{Apply, Pause, Resume, Rollback, Skip};
 use portolan_site_model::PlanState::{Done, Failed, Refused, RolledBack};
@@ -145,11 +145,9 @@ async fn a_former_leader_writes_nothing_in_any_domain() {
     let store = &stage.sites.store;
     let (former, present) =
         (Fence::claim(store).await.unwrap(), Fence::claim(store).await.unwrap());
-    let write = |fence: Fence| {
-        with_write_hook(
-            Arc::new(fence),
-            store.member.txn(Txn::new().put(Space::Shards, "key", "value")),
-        )
+    let write = async |fence: Fence| {
+        let fenced = store.member.with_hook(Arc::new(fence));
+        fenced.txn(Txn::new().put(Space::Shards, "key", "value")).await
     };
     assert!(write(former).await.is_err());
     assert!(write(present).await.is_ok());

@@ -1,9 +1,11 @@
 //! Three sites, of which `east` has a line and a master.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
+use portolan_consensus::Member;
 use tokio_util::sync::CancellationToken;
 
 use super::*;
@@ -27,6 +29,10 @@ impl Twin {
 
 #[async_trait]
 impl Traffic for Twin {
+    fn through(self: Arc<Self>, _: &Member) -> Arc<dyn Traffic> {
+        self
+    }
+
     async fn sites(&self) -> Result<Vec<TrafficSite>, SitesError> {
         let site = |name: &'static str| TrafficSite {
             name: name.into(),
@@ -91,6 +97,10 @@ impl Traffic for Twin {
 
 #[async_trait]
 impl Data for Twin {
+    fn through(self: Arc<Self>, _: &Member) -> Arc<dyn Data> {
+        self
+    }
+
     async fn nodes(&self) -> Result<BTreeMap<String, Vec<SiteNode>>, SitesError> {
         Ok(BTreeMap::new())
     }

@@ -35,7 +35,7 @@ async fn a_window_opens_once_and_the_next_leader_closes_it() {
     let mut moves = stage.twin.moves();
     moves.dedup();
     assert_eq!(moves, ["lines: drain", "lines: return"]);
-    let view = stage.sites.windows.show("night").await.unwrap().document;
+    let view = stage.sites.windows().show("night").await.unwrap().document;
     assert_eq!((view.next_ms, view.last_plan), (None, Some(1)));
 }
 
@@ -64,7 +64,7 @@ async fn a_window_neither_opens_hours_late_nor_returns_what_an_operator_has_take
     assert!(stage.ends(3, Refused).await.reason.unwrap().contains("already"));
     assert_eq!(stage.twin.moves(), ["lines: drain"]);
     assert_refused(
-        stage.sites.windows.set(window(json!({"at": "2020-01-01 00:00"})), None).await,
+        stage.sites.windows().set(window(json!({"at": "2020-01-01 00:00"})), None).await,
         "has passed",
     );
 }

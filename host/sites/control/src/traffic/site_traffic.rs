@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use portolan_consensus::Member;
 use portolan_consensus::documents::DocumentError;
 use portolan_site_model::{
     AddressBook, ClusterName, DataForecast, DataSites, Effort, Finding, Followers, LineMove, Need,
@@ -17,18 +18,19 @@ use crate::traffic::forecast::TrafficForecaster;
 use crate::traffic::{differences, evacuation, followers, provider_trial, sites, spares, verify};
 
 /// DNS steering, as evacuations and forecasts use it.
+#[derive(Clone)]
 pub struct SiteTraffic {
     steering: Arc<Steering>,
-    forecaster: TrafficForecaster,
-    followers: FollowerCache,
+    forecaster: Arc<TrafficForecaster>,
+    followers: Arc<FollowerCache>,
 }
 
 impl SiteTraffic {
     /// The port on top of this member's steering, which must be running for lines to move.
     pub fn new(steering: Arc<Steering>) -> Self {
         Self {
-            forecaster: TrafficForecaster::new(Arc::clone(&steering)),
-            followers: FollowerCache::default(),
+            forecaster: Arc::new(TrafficForecaster::new(Arc::clone(&steering))),
+            followers: Arc::default(),
             steering,
         }
     }
@@ -36,6 +38,10 @@ impl SiteTraffic {
 
 #[async_trait]
 impl Traffic for SiteTraffic {
+    fn through(self: Arc<Self>, member: &Member) -> Arc<dyn Traffic> {
+        Arc::new(Self { steering: Arc::new(self.steering.through(member)), ..Self::clone(&self) })
+    }
+
     async fn sites(&self) -> Result<Vec<TrafficSite>, SitesError> {
         let snapshot = self.steering.store.current_snapshot().await;
         Ok(sites::all(&snapshot.map_err(sites_error)?, self.steering.member().addresses()))

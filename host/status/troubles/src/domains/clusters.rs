@@ -25,7 +25,7 @@ impl ConditionSource for Shards {
     type Error = ShardsError;
 
     async fn conditions(&self, _: MemberId) -> Result<(Self::View, Conditions), Self::Error> {
-        let clusters = self.status().await?;
+        let clusters = self.inventory.status().await?;
         let warnings = clusters.iter().flat_map(|cluster| {
             let warnings = cluster.view.warnings.iter();
             warnings.map(|warning| (cluster.name.as_str(), warning.as_str()))

@@ -136,7 +136,7 @@ impl Searcher<'_> {
 
     async fn clusters_or_nodes(&self, kind: HitKind) -> Result<Vec<Hit>, Unreadable> {
         let mut hits = Vec::new();
-        for (name, cluster) in self.shards.topologies().await? {
+        for (name, cluster) in self.shards.inventory.topologies().await? {
             if !self.may_read(Scope::Shards, &name.to_string()) {
                 continue;
             }

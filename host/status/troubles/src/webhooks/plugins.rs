@@ -51,11 +51,8 @@ impl Webhooks {
             return Err(SteeringError::Unavailable(reason.to_owned()).into());
         }
         self.sender.check(webhook, version).await?;
-        if let Some(plugins) = self.sender.plugins() {
-            let adopted = plugins.adopt(&binding.plugin, user(webhook)).await;
-            adopted.map_err(|reason| WebhookError::new("plugin", reason))?;
-        }
-        Ok(())
+        let adopted = self.adopter.adopt(&binding.plugin, &user(webhook)).await;
+        Ok(adopted.map_err(|reason| WebhookError::new("plugin", reason))?)
     }
 
     /// A webhook that was sealed with another key sends nothing, so it must not stand in the way of a plugin.

@@ -7,9 +7,10 @@ use std::{
 
 use parking_lot::Mutex;
 use portolan_credentials::Credentials;
+use portolan_quota::QuotaAccount;
 
 use super::HttpError;
-use crate::{Limits, quota::QuotaAccount};
+use crate::Limits;
 
 /// The remaining requests, bytes and time of one call, for all interfaces together, its credentials,
 /// and the last request that was denied to it.

@@ -12,9 +12,6 @@ pub trait Trust: Send + Sync {
     /// The digest of the only version that may run under this name; none leaves it to the files.
     fn digest(&self, name: &str) -> Option<String>;
 
-    /// Something, such as `the provider ali`, begins to use this version of a plugin.
-    fn adopt(&self, version: Plugin, user: String) -> Verdict<'_>;
-
     /// Whether a new version may take the place of the one that its file had before.
     fn admit(&self, version: Plugin) -> Verdict<'_>;
 }

@@ -44,7 +44,7 @@ pub(super) async fn write(
     name: &str,
     wanted: &Placements,
 ) -> Result<(), DesiredError> {
-    let stored = of_all(&shards.cluster(namespace, name, false).await?);
+    let stored = of_all(&shards.inventory.cluster(namespace, name, false).await?);
     // The path of a field is split at dots, so the address is named in the message.
     let refusal = |addr: &str, why: &str| InvalidField::new("placement", format!("{addr}: {why}"));
     if let Some(addr) = wanted.keys().find(|addr| !stored.contains_key(*addr)) {
@@ -57,7 +57,7 @@ pub(super) async fn write(
             continue;
         }
         let change = |placement: &mut Placement| placement.clone_from(&after);
-        if let Err(error) = shards.place_node(namespace, name, addr, change).await {
+        if let Err(error) = shards.configurator.place_node(namespace, name, addr, change).await {
             let refused = DesiredError::from(error).into_refusal()?;
             return Err(refusal(addr, &refused.message).into());
         }

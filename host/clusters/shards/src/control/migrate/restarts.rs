@@ -4,8 +4,8 @@
 //! checked it. And if both ends of a Kvrocks migration forget an attempt, its target may have served the slots for a
 //! moment. The source keeps them, and the next attempt replaces their keys at the target, so an event counts that.
 
-use portolan_consensus::Txn;
-use portolan_consensus::documents::Stored;
+use portolan_consensus::documents::{PutDocument as _, Stored};
+use portolan_consensus::{Space, Txn};
 use portolan_engine::{MigrationState, Role};
 
 use super::Migrator;
@@ -16,7 +16,6 @@ use crate::events::writes_lost;
 use crate::keys;
 use crate::migration::{ImportProcess, Job, Migrations};
 use crate::model::Cluster;
-use crate::store::ShardsTxn;
 
 impl Migrator<'_> {
     /// The reason to wait if the master of a shard was restarted and is not checked yet.
@@ -111,7 +110,7 @@ impl Migrator<'_> {
             return Ok(false);
         }
         let key = keys::migrations(self.cluster_ref);
-        let txn = Txn::new().put_guarded(&key, stored.modified, &queue);
+        let txn = Txn::new().put_if(Space::Shards, &key, stored.modified, &queue);
         self.store.commit_with(self.cluster_ref, txn, &events).await?;
         Ok(true)
     }

@@ -128,25 +128,27 @@ impl Operation {
                 fail_over(stage, cluster.shards[shard].id, shard, force).await?;
             }
             Self::Migrate(slots, request) => {
-                shards.migrate_slots(ns, name, &[slots], request).await?;
+                shards.migrator.migrate_slots(ns, name, &[slots], request).await?;
             }
             Self::ChangeMigration(id, action) => {
-                shards.change_migration(ns, name, id, action).await?;
+                shards.migrator.change_migration(ns, name, id, action).await?;
             }
             Self::AddNode(shard, ref node) => {
                 let node = stage.new_nodes(std::slice::from_ref(node));
-                shards.create_node(ns, name, shard, node, Role::Slave).await?;
+                shards.provisioner.create_node(ns, name, shard, node, Role::Slave).await?;
             }
             Self::DeleteNode(shard, ref addr) => {
                 let (_, node) = cluster.nodes().find(|(_, it)| it.addr == *addr).unwrap();
-                shards.delete_node(ns, name, shard, node.id.as_str()).await?;
+                shards.provisioner.delete_node(ns, name, shard, node.id.as_str()).await?;
             }
             Self::AddShard(ref nodes) => {
-                shards.create_shard(ns, name, stage.new_nodes(nodes)).await?;
+                shards.provisioner.create_shard(ns, name, stage.new_nodes(nodes)).await?;
             }
-            Self::DeleteShard(shard) => drop(shards.delete_shard(ns, name, shard).await?),
-            Self::Sync { force } => drop(shards.sync(ns, name, force).await?),
-            Self::AcceptLoss(shard) => shards.accept_loss(ns, name, shard).await?,
+            Self::DeleteShard(shard) => {
+                drop(shards.provisioner.delete_shard(ns, name, shard).await?)
+            }
+            Self::Sync { force } => drop(shards.provisioner.sync(ns, name, force).await?),
+            Self::AcceptLoss(shard) => shards.configurator.accept_loss(ns, name, shard).await?,
         }
         Ok(())
     }
@@ -162,7 +164,7 @@ pub(crate) async fn fail_over(
     let reasons = &stage.history.reasons;
     let request = FailoverRequest { force, ..FailoverRequest::default() };
     reasons.lock().asked.push(id);
-    let answer = stage.shards.fail_over(NAMESPACE, CLUSTER, shard, &request);
+    let answer = stage.shards.failovers.fail_over(NAMESPACE, CLUSTER, shard, &request);
     let answer = answer.await;
     let asked = &mut reasons.lock().asked;
     if let Some(at) = asked.iter().position(|it| *it == id) {

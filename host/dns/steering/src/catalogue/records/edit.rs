@@ -202,7 +202,9 @@ impl Records {
             revision = attempt.recorder.commit(txn, index + 1 == count).await?;
         }
         if count > 0 {
-            tracing::info!(%zone, changed = changes.len(), "desired records set");
+            self.store.member.side_effect(
+                || tracing::info!(%zone, changed = changes.len(), "desired records set"),
+            );
         }
         Ok(Edited { changes, revision, provider: read.provider.clone() })
     }

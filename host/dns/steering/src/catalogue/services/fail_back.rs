@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_consensus::Consistency::Linearizable;
-use portolan_consensus::documents::until_settled;
 use portolan_dns::{LineCode, SiteCode};
 use portolan_steering_store::{EventKind, SteeringError, keys, put_if};
 use portolan_types::Revision;
@@ -29,10 +28,10 @@ impl Services {
         revision: Option<Revision>,
     ) -> Result<ReleasedLines, SteeringError> {
         let name = service_name(name)?;
-        until_settled(|| async {
-            let service = self.load_expected(&name, revision).await?;
-            service.ok_or_else(|| SteeringError::no_service(&name))?;
-            let Some(stored) = self.store.load_owners(&name, Linearizable).await? else {
+        let name = &name;
+        self.change(name, revision, |service| async move {
+            service.ok_or_else(|| SteeringError::no_service(name))?;
+            let Some(stored) = self.store.load_owners(name, Linearizable).await? else {
                 return Ok(ReleasedLines::default());
             };
             let mut owners = stored.document;
@@ -44,7 +43,7 @@ impl Services {
             if !lines.is_empty() {
                 let codes: Vec<&str> = lines.keys().map(LineCode::as_str).collect();
                 let text = format!("{name}: an operator fails back {}", codes.join(", "));
-                let txn = put_if(keys::owners(&name), stored.modified, &owners);
+                let txn = put_if(keys::owners(name), stored.modified, &owners);
                 let events = [(EventKind::Line, text)];
                 self.store.events().commit(txn, &events).await?;
             }

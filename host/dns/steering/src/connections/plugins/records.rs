@@ -11,6 +11,7 @@ use portolan_dns::{
     DnsProvider, DomainName, InvalidValue, LineCode, ProviderError, RecordKey, RecordType,
     RecordValue, SetId, ZoneName,
 };
+use portolan_quota::QuotaAccount;
 use portolan_sandbox::records::{DnsRecord, RecordsPlugin};
 use portolan_sandbox::{Grants, Plugin};
 
@@ -27,6 +28,10 @@ struct PluginRecords {
 
 #[async_trait]
 impl RecordService for PluginRecords {
+    fn charged_to(&self, account: Arc<QuotaAccount>) -> Option<Self> {
+        Some(Self { plugin: self.plugin.charged_to(account) })
+    }
+
     async fn describe(&self) -> Result<Description, ProviderError> {
         let service = self.plugin.describe().await.map_err(reading)?;
         if service.min_ttl > service.max_ttl {

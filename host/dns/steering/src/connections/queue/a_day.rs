@@ -7,8 +7,9 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use portolan_sandbox::quota::Priority::{self, Change, Failover, Plan, Regular};
-use portolan_sandbox::{Manifest, Rate};
+use portolan_quota::Priority::{self, Change, Failover, Plan, Regular};
+use portolan_quota::Rate;
+use portolan_sandbox::Manifest;
 use portolan_steering_store::SteeringOptions;
 use portolan_types::Revision;
 use rand::rngs::StdRng;

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_sandbox::quota::{Priority, QuotaAccount, Quotas};
+use portolan_quota::{Priority, QuotaAccount, Quotas};
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 

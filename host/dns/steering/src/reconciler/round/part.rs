@@ -15,7 +15,7 @@ use tracing::Instrument as _;
 use super::outcome::is_made;
 use super::send::SentChanges;
 use super::{Round, troubles};
-use crate::connections::{Ticket, backoff};
+use crate::connections::backoff;
 use crate::planner::{OwnershipIndex, Survey, ended_abnormally};
 use crate::reconciler::zone_memory::ZoneMemory;
 
@@ -72,8 +72,9 @@ impl Round<'_> {
     pub(super) fn survey_part(&self, scope: Scope) -> impl Future<Output = SurveyedPart> + use<> {
         let (planner, copy) = (Arc::clone(&self.reconciler.planner), self.copy.clone());
         let (began, part) = (Instant::now(), scope.clone());
-        let survey = async move { planner.survey(&copy, part, Consistency::Stale).await };
-        let survey = Ticket::current().scope(survey);
+        let ticket = Arc::clone(&self.ticket);
+        let survey =
+            async move { planner.survey_with(ticket, &copy, part, Consistency::Stale).await };
         let task = AbortOnDropHandle::new(tokio::spawn(survey.in_current_span()));
         async move {
             let survey = task.await;
@@ -112,7 +113,7 @@ impl Round<'_> {
         self.gauges.planned(self.copy, planned, memory.refused());
 
         // A failover leaves other changes, which may be thousands, to the round after it.
-        let (ticket, due) = (Ticket::current(), sorted.due.len());
+        let (ticket, due) = (&self.ticket, sorted.due.len());
         sorted.due.retain(|action| ticket.covers(&action.key.name));
         let is_partial = sorted.due.len() < due;
 

@@ -8,12 +8,11 @@ use std::vec::IntoIter;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use portolan_sandbox::quota::Priority;
+use portolan_quota::Priority;
 use portolan_steering_store::{Scope, SteeringError};
 
 use super::Round;
 use super::part::{ChangedPart, SurveyedPart};
-use crate::connections::Ticket;
 use crate::reconciler::zone_memory::ZoneMemory;
 
 /// How many parts are being read at the same time.
@@ -43,7 +42,7 @@ impl<'a> Pipeline<'a> {
 
     /// The next part whose results are to be noted.
     pub(super) async fn next(&mut self, memory: &mut ZoneMemory) -> Option<Changed> {
-        let is_failover = Ticket::current().priority == Priority::Failover;
+        let is_failover = self.round.ticket.priority == Priority::Failover;
         let mut goes_on = self.changed.is_empty();
         while goes_on && let Some(part) = self.next_read().await {
             let scope = part.scope.clone();

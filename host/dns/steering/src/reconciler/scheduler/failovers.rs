@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use portolan_consensus::documents::decode;
 use portolan_consensus::{Event, Member};
 use portolan_lines::{Intent, Owner, Owners, Site};
-use portolan_sandbox::quota::Priority;
+use portolan_quota::Priority;
 use portolan_steering_store::{DetectedAddresses, SteeringError, SteeringSnapshot, keys};
 use portolan_types::Revision;
 

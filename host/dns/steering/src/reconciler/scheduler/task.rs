@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_dns::{DomainName, ZoneName};
-use portolan_sandbox::quota::Priority;
+use portolan_quota::Priority;
 use portolan_steering_store::Scope;
 use portolan_trace::Cause;
 use tokio::time::Instant;

@@ -12,7 +12,7 @@ use portolan_dns::{
     Providers, RecordPage, RecordSet, UnsealedBinding, ZoneName, ZonePage,
 };
 use portolan_health::{DetectOptions, Detector, ProbeOptions, Prober};
-use portolan_sandbox::quota::QuotaAccount;
+use portolan_quota::QuotaAccount;
 use portolan_steering_store::SteeringOptions;
 use prometheus::Registry;
 use serde_json::{Value, json};
@@ -35,6 +35,7 @@ struct Metered {
     twin: Arc<Twin>,
     is_limited: Arc<AtomicBool>,
     requests: Arc<AtomicUsize>,
+    account: Option<Arc<QuotaAccount>>,
 }
 
 impl Metered {
@@ -44,7 +45,7 @@ impl Metered {
         }
         let rate = serde_json::from_value(json!({"requests": QUOTA, "seconds": 86_400})).unwrap();
         for _ in 0..requests {
-            let account = QuotaAccount::current().unwrap();
+            let account = self.account.as_ref().unwrap();
             account.take(&[rate], Duration::ZERO).await.unwrap();
             self.requests.fetch_add(1, SeqCst);
         }
@@ -63,6 +64,10 @@ impl Providers for Metered {
 
 #[async_trait]
 impl DnsProvider for Metered {
+    fn charged_to(&self, account: Arc<QuotaAccount>) -> Option<Arc<dyn DnsProvider>> {
+        Some(Arc::new(Self { account: Some(account), ..self.clone() }))
+    }
+
     async fn describe(&self) -> Result<Caps, ProviderError> {
         self.twin.describe().await
     }
@@ -122,7 +127,8 @@ impl Stage {
         twin.set_caps(|caps| caps.changes_per_call = 5);
         let rig = Rig::start_with(Arc::clone(&twin), SteeringOptions::default()).await;
         rig.bind(&names.iter().map(String::as_str).collect::<Vec<_>>()).await;
-        let vendor = Metered { twin, is_limited: Arc::default(), requests: Arc::default() };
+        let vendor =
+            Metered { twin, is_limited: Arc::default(), requests: Arc::default(), account: None };
         let mut stage = Self { rig, vendor };
         stage.elect();
         for zone in &names {
@@ -138,6 +144,7 @@ impl Stage {
     /// A leader that knows nothing yet.
     fn elect(&mut self) {
         let ports = Ports {
+            adopter: Default::default(),
             line_data: crate::LineData::new(self.rig.member.clone()),
             providers: Arc::new(self.vendor.clone()),
             clusters: Arc::new(NoClusters),

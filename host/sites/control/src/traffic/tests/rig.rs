@@ -147,6 +147,7 @@ impl Rig {
         let outside =
             Outside { twin: Arc::clone(&twin), dead: Arc::default(), stale: Arc::default() };
         let ports = Ports {
+            adopter: Default::default(),
             providers: Arc::new(Twins(Arc::clone(&twin))),
             clusters: Arc::new(outside.clone()),
             prober: Box::new(outside.clone()),

@@ -1,0 +1,141 @@
+//! Shows clusters, their shards and their nodes.
+
+use futures_util::future::join_all;
+
+use super::replica_sets::unknown_replicas_warning;
+use super::{parse_cluster, parse_name};
+use crate::error::ShardsError;
+use crate::model::{Cluster, Node, no_shard};
+use crate::names::ClusterRef;
+use crate::nodes::Nodes;
+use crate::probed::ProbeResult;
+use crate::store::ClusterStore;
+use crate::views::{CertificateUsage, CertificateView, ClusterView, NodeView, ShardView};
+
+/// Shows clusters and their nodes, and changes nothing.
+#[derive(Clone)]
+pub struct Inventory {
+    pub(crate) store: ClusterStore,
+    pub(crate) nodes: Nodes,
+}
+
+impl Inventory {
+    /// The names of the clusters in a namespace, in order.
+    pub async fn clusters(&self, namespace: &str) -> Result<Vec<String>, ShardsError> {
+        let namespace = parse_name(namespace, "namespace")?;
+        let clusters = self.store.namespace(&namespace).await?.document.clusters;
+        Ok(clusters.into_iter().map(String::from).collect())
+    }
+
+    /// A cluster, with its passwords if `reveal` is set.
+    pub async fn cluster(
+        &self,
+        namespace: &str,
+        name: &str,
+        reveal: bool,
+    ) -> Result<ClusterView, ShardsError> {
+        Ok(self.viewed(namespace, name, reveal).await?.0)
+    }
+
+    pub(super) async fn viewed(
+        &self,
+        namespace: &str,
+        name: &str,
+        reveal: bool,
+    ) -> Result<(ClusterView, Cluster), ShardsError> {
+        let (cluster_ref, stored) = self.store.find(namespace, name).await?;
+        let (_, queue) = self.store.queue(&cluster_ref).await?;
+        let moving = queue.jobs.iter().find(|job| job.state.is_under_way());
+        let view = ClusterView::of(name, &stored.document, moving, &self.nodes.secrets, reveal)?;
+        Ok((view, stored.document))
+    }
+
+    /// A cluster with the current state of its nodes, as this member sees them.
+    pub async fn cluster_with_status(
+        &self,
+        namespace: &str,
+        name: &str,
+        reveal: bool,
+    ) -> Result<ClusterView, ShardsError> {
+        let (mut view, cluster) = self.viewed(namespace, name, reveal).await?;
+        self.look(&parse_cluster(namespace, name, "cluster")?, &mut view, &cluster).await;
+        Ok(view)
+    }
+
+    /// Adds the current state of the nodes to a cluster's view.
+    pub(super) async fn look(
+        &self,
+        cluster_ref: &ClusterRef,
+        view: &mut ClusterView,
+        cluster: &Cluster,
+    ) {
+        let seen = self.nodes.probe_all(cluster).await;
+        for (view, shard) in view.shards.iter_mut().zip(cluster.probed(&seen)) {
+            view.add_status(shard);
+        }
+        let nodes = view.shards.iter_mut().flat_map(|shard| &mut shard.nodes);
+        for (node, _) in nodes.zip(&seen).filter(|(_, seen)| seen.is_ok()) {
+            node.failover_blockers = self.nodes.blockers.of(cluster_ref, &node.id);
+        }
+        let answering = cluster.nodes().zip(&seen).filter(|(_, seen)| seen.is_ok());
+        let answering: Vec<&Node> = answering.map(|((_, node), _)| node).collect();
+        if let Some(tls) = &mut view.tls {
+            tls.certificates.extend(self.node_certificates(cluster, &answering).await);
+        }
+        view.warnings = self.nodes.warnings(cluster, answering).await;
+        view.warnings.extend(sentinels_warning(&seen));
+        view.warnings.extend(unknown_replicas_warning(cluster_ref, cluster, &seen).await);
+    }
+
+    /// One shard of a cluster.
+    pub async fn shard(
+        &self,
+        namespace: &str,
+        name: &str,
+        index: usize,
+        reveal: bool,
+    ) -> Result<ShardView, ShardsError> {
+        let mut cluster = self.cluster(namespace, name, reveal).await?;
+        if index < cluster.shards.len() {
+            Ok(cluster.shards.swap_remove(index))
+        } else {
+            Err(no_shard(index, cluster.shards.len()))
+        }
+    }
+
+    /// The nodes of a shard.
+    pub async fn nodes(
+        &self,
+        namespace: &str,
+        name: &str,
+        index: usize,
+        reveal: bool,
+    ) -> Result<Vec<NodeView>, ShardsError> {
+        Ok(self.shard(namespace, name, index, reveal).await?.nodes)
+    }
+
+    /// The certificates that these nodes present.
+    async fn node_certificates(&self, cluster: &Cluster, nodes: &[&Node]) -> Vec<CertificateView> {
+        let Ok(Some(tls)) = &self.nodes.secrets.tls(cluster.sealed_tls.as_ref()) else {
+            return vec![];
+        };
+        let patience = self.nodes.options.with(&cluster.settings).probe_timeout();
+        let asked = nodes.iter().map(|node| async move {
+            let info = tls.certificate_of(&node.addr, patience).await?;
+            Some(CertificateView {
+                name: node.addr.to_string(),
+                ..CertificateView::of(CertificateUsage::Node, &info)
+            })
+        });
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+}
+
+/// The warning for nodes that Sentinels watch.
+pub(super) fn sentinels_warning(seen: &[ProbeResult]) -> Option<String> {
+    let count =
+        seen.iter().flatten().map(|probe| probe.sentinels).max().filter(|count| *count > 0)?;
+    Some(format!(
+        "Sentinels still act on its nodes ({count} connected), and may undo a failover: stop them once the clients ask Portolan"
+    ))
+}
