@@ -15,7 +15,7 @@ fn access(addr: &str) -> NodeAccess {
 
 async fn refusal(node: &NodeAccess) -> Result<String, String> {
     match Redis::new("test").probe(node).await {
-        Err(NodeError::Refused(words)) => Ok(words),
+        Err(NodeError::Refused(words)) => Ok(words.to_string()),
         answer => Err(format!("{answer:?}")),
     }
 }

@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
+use portolan_sandbox::{DnsPlugin, Grants, ProviderError};
+use portolan_types::Message;
+use serde_json::{Value, json};
+
 use crate::common::{
     dns::{DnsStub, secret},
     load, options, provider_error, sandbox, sandbox_resolving, tell,
 };
-use portolan_sandbox::{DnsPlugin, Grants, ProviderError};
-use serde_json::{Value, json};
 
 /// Grants for these hosts, with the secret of `lab.key` as the credential `key`.
 fn grants(hosts: Value) -> Arc<Grants> {
@@ -22,7 +24,7 @@ async fn error(plugin: &DnsPlugin, command: &str) -> ProviderError {
 
 async fn denied(plugin: &DnsPlugin, command: &str) -> String {
     match error(plugin, command).await {
-        ProviderError::Denied(text) => text,
+        ProviderError::Denied(text) => text.to_string(),
         other => panic!("not denied: {other:?}"),
     }
 }
@@ -168,7 +170,7 @@ async fn answers_are_believed_by_their_signatures() {
         "{}: BADKEY: the server does not know the key `lab.key` (hmac-sha256)",
         stub.grant()
     );
-    assert_eq!(refused, ProviderError::Auth(expected));
+    assert_eq!(refused, ProviderError::Auth(Message::verbatim(expected)));
     let refused = error(&plugin, &ask("refused")).await;
     assert!(
         matches!(&refused, ProviderError::NotFound(text) if text.starts_with("5: dns://") && text.contains("REFUSED")),

@@ -3,16 +3,17 @@
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
+use portolan_sandbox::{Grants, ProviderError};
+use serde_json::json;
+
 use crate::common::{
     SECRET, Stub, component, grants, load, manifest, options, provider_error, sandbox,
     sandbox_resolving, tell,
 };
-use portolan_sandbox::{Grants, ProviderError};
-use serde_json::json;
 
 fn denied(result: Result<(String, String), portolan_sandbox::CallError>) -> String {
     match provider_error(result) {
-        ProviderError::Denied(text) => text,
+        ProviderError::Denied(text) => text.to_string(),
         other => panic!("not denied: {other:?}"),
     }
 }

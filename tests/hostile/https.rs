@@ -2,10 +2,11 @@
 
 use std::path::Path;
 
-use crate::common::{SECRET, Stub, grants, load, options, provider_error, sandbox_resolving, tell};
 use portolan_sandbox::{DnsPlugin, ProviderError, Sandbox, SandboxOptions};
 use portolan_stub::Authority;
 use serde_json::json;
+
+use crate::common::{SECRET, Stub, grants, load, options, provider_error, sandbox_resolving, tell};
 
 /// The name in the server's certificate, and another name for the same server.
 const NAME: &str = "api.test";
@@ -33,7 +34,7 @@ fn send(name: &str, stub: &Stub) -> String {
 fn handshake_error(result: Result<(String, String), portolan_sandbox::CallError>) -> String {
     match provider_error(result) {
         // Not sent, so it may be tried again.
-        ProviderError::Transient(text) => text,
+        ProviderError::Transient(text) => text.to_string(),
         other => panic!("not a failed handshake: {other:?}"),
     }
 }

@@ -329,7 +329,7 @@ impl Trust for OneVersion {
     fn admit(&self, _version: Plugin) -> Verdict<'_> {
         let admitted = match *self.0.lock().unwrap() {
             Some(_) => Ok(()),
-            None => Err("the provider ali".to_owned()),
+            None => Err("the provider ali".into()),
         };
         Box::pin(async move { admitted })
     }

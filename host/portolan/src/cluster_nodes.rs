@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use portolan_lines::{ClusterTarget, NodeRole};
 use portolan_shards::{CLUSTER_PREFIX, Node, Shards};
 use portolan_steering::{Clusters, NodesUnknown, PlacedNode};
+use portolan_types::{ToMessage as _, message};
 
 /// The clusters that this daemon manages, as steering sees them.
 pub(crate) struct ClusterNodes(pub(crate) Arc<Shards>);
@@ -15,12 +16,15 @@ pub(crate) struct ClusterNodes(pub(crate) Arc<Shards>);
 impl Clusters for ClusterNodes {
     async fn nodes(&self, target: &ClusterTarget) -> Result<Vec<IpAddr>, NodesUnknown> {
         let topology = self.0.inventory.topology(&target.namespace, &target.cluster).await;
-        let all = topology.map_err(|it| NodesUnknown(it.to_string()))?.shards;
+        let all = topology.map_err(|it| NodesUnknown(it.to_message()))?.shards;
         let shards = match target.shard {
             None => &all[..],
             Some(index) => all.get(index..=index).ok_or_else(|| {
                 let (cluster, count) = (&target.cluster, all.len());
-                NodesUnknown(format!("{cluster} has {count} shards, and no shard {index}"))
+                NodesUnknown(message!(
+                    "daemon-shards-no-shard",
+                    "{cluster} has {count} shards, and no shard {index}"
+                ))
             })?,
         };
         let nodes = shards.iter().flat_map(|shard| match target.role {
@@ -55,9 +59,10 @@ impl Clusters for ClusterNodes {
 
 fn address(node: &Node) -> Result<IpAddr, NodesUnknown> {
     node.addr.host().parse().map_err(|_| {
-        NodesUnknown(format!(
-            "the node {} has a host name, and the record needs an IP address",
-            node.addr
+        NodesUnknown(message!(
+            "daemon-node-host-name-record-needs",
+            "the node {addr} has a host name, and the record needs an IP address",
+            addr = node.addr
         ))
     })
 }

@@ -20,6 +20,7 @@ use portolan::{
 use portolan_commands::session::terminal::print_error;
 use portolan_commands::session::{ClientError, Connection};
 use portolan_trace::Export;
+use portolan_types::Joined as _;
 use prometheus::Registry;
 use serde_json::{Value, json};
 
@@ -101,11 +102,12 @@ fn fail(error: &ClientError, as_json: bool) -> ExitCode {
 fn check(options: &Options, connection: &Connection) -> anyhow::Result<()> {
     let loaded = options.load()?;
     let lines = portolan_nameserver::LinesReport::check(&loaded.config.dns);
-    let warnings = Vec::from_iter(loaded.warnings.iter().chain(&lines.warnings));
+    let warnings = loaded.warnings.iter().map(String::as_str);
+    let warnings = Vec::from_iter(warnings.chain(lines.warnings.iter().map(|it| it.as_str())));
     for warning in &warnings {
         print_error(&format!("portolan: {warning}"));
     }
-    anyhow::ensure!(lines.faults.is_empty(), "[dns] {}", lines.faults.join("\n"));
+    anyhow::ensure!(lines.faults.is_empty(), "[dns] {}", lines.faults.joined("\n"));
     let json = json!({"valid": true, "warnings": warnings});
     Ok(connection.print("the configuration is valid", &json)?)
 }

@@ -12,6 +12,7 @@ use portolan_sandbox::Plugin;
 use portolan_shards::Shards;
 use portolan_steering::Steering;
 use portolan_troubles::Webhooks;
+use portolan_types::{Message, message};
 
 /// The users of plugins in this daemon.
 pub(crate) struct PluginUsers {
@@ -26,25 +27,25 @@ impl PluginUsers {
     }
 }
 
-fn provider(name: impl Display) -> String {
-    format!("the provider {name}")
+fn provider(name: impl Display) -> Message {
+    message!("daemon-provider", "the provider {name}")
 }
 
-fn service(name: impl Display) -> String {
-    format!("the service {name}")
+fn service(name: impl Display) -> Message {
+    message!("dns-service", "the service {name}")
 }
 
-fn cluster(name: impl Display) -> String {
-    format!("the cluster {name}")
+fn cluster(name: impl Display) -> Message {
+    message!("daemon-cluster", "the cluster {name}")
 }
 
 fn failed(error: impl Display) -> PluginsError {
-    PluginsError::Failed(error.to_string())
+    PluginsError::Failed(Message::verbatim(error))
 }
 
 #[async_trait]
 impl Users for PluginUsers {
-    async fn all(&self, member: &Member) -> Result<BTreeMap<String, Vec<String>>, PluginsError> {
+    async fn all(&self, member: &Member) -> Result<BTreeMap<String, Vec<Message>>, PluginsError> {
         let (steering, shards, webhooks) = self.through(member);
         let bindings = steering.store.load_bindings(Consistency::Stale).await;
         let bindings = bindings.map_err(failed)?.into_iter();
@@ -55,7 +56,7 @@ impl Users for PluginUsers {
         let webhooks = webhooks.plugin_users().await.map_err(failed)?;
         let services = steering.policies.users().await.map_err(failed)?;
         let services = services.into_iter().map(|(name, it)| (it.plugin, service(name)));
-        let mut users: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        let mut users: BTreeMap<String, Vec<Message>> = BTreeMap::new();
         for (plugin, user) in bindings.chain(services).chain(clusters).chain(webhooks) {
             users.entry(plugin).or_default().push(user);
         }

@@ -11,6 +11,7 @@ use portolan_commands::session::Connection;
 use portolan_commands::session::terminal::Inert;
 use portolan_consensus::{ClusterKey, Restoration};
 use portolan_keyring::Secrets;
+use portolan_types::Message;
 use serde_json::json;
 
 use crate::keys::read_key;
@@ -93,7 +94,7 @@ impl Restore {
                 secrets.len()
             )?;
             for secret in secrets {
-                writeln!(out, "- {}", Inert::from(secret))?;
+                writeln!(out, "- {}", Inert::from(secret.as_str()))?;
             }
         }
         Ok(())
@@ -101,7 +102,7 @@ impl Restore {
 }
 
 /// Reads the whole backup. Returns its rows, and the names of the secrets that the key does not open.
-fn read(file: &Path, key: &ClusterKey) -> anyhow::Result<(Restoration, Summary, Vec<String>)> {
+fn read(file: &Path, key: &ClusterKey) -> anyhow::Result<(Restoration, Summary, Vec<Message>)> {
     let (mut restoration, mut secrets) = (Restoration::default(), Secrets::new(key));
     let documents = sealed_documents();
     let summary = read_file(file, |space, key, record| {

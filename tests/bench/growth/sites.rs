@@ -46,7 +46,7 @@ impl Probes for Sites {
     async fn probe(&self, address: IpAddr, _: &Check, _: Duration) -> Result<Probed, ProbeFailure> {
         self.probes.fetch_add(1, Relaxed);
         match address < Ipv4Addr::from(FIRST + self.dead.load(Relaxed)) {
-            true => Err(ProbeFailure::Down("connection refused".to_owned())),
+            true => Err(ProbeFailure::Down("connection refused".into())),
             false => Ok(Probed { took: Duration::ZERO }),
         }
     }

@@ -8,11 +8,13 @@ use axum::extract::Request;
 use axum::response::Response;
 use futures_util::StreamExt as _;
 use http::{HeaderName, Method, header};
+use portolan_types::messages::json::Written;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 use tower::ServiceExt as _;
 
 use crate::failure::Failure;
+use crate::messages::Heard;
 use crate::visitor::Visitor;
 
 /// The largest answer that a page is made from: the API's limit for the records of a zone.
@@ -37,7 +39,7 @@ impl Api {
     }
 
     pub(crate) async fn get(&self, visitor: &Visitor, path: &str) -> Result<Answer, Failure> {
-        read(self.send(visitor.request(Method::GET, path)?).await).await
+        read(self.send(visitor.request(Method::GET, path)?).await, &visitor.heard).await
     }
 
     /// The visitor's name and role. It fails if the guard does not let the visitor in.
@@ -53,11 +55,13 @@ impl Api {
     }
 }
 
-pub(crate) async fn read(response: Response) -> Result<Answer, Failure> {
+pub(crate) async fn read(mut response: Response, heard: &Heard) -> Result<Answer, Failure> {
     let status = response.status();
     let etag = text_of(&response, header::ETAG);
     let kind = text_of(&response, header::CONTENT_TYPE).unwrap_or_default();
+    let messages = response.extensions_mut().remove::<Written>();
     let bytes = to_bytes(response.into_body(), ANSWER_BYTES).await?;
+    heard.add(messages.iter().flat_map(Written::take));
     let body = if kind.starts_with("application/json") {
         serde_json::from_slice(&bytes).map_err(axum::Error::new)?
     } else {

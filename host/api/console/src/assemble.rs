@@ -44,15 +44,15 @@ pub(crate) async fn assemble(
             }
             Err(failure) if index == 0 => {
                 status = failure.status();
-                context["missing"] = failure.view();
+                context["missing"] = failure.view(visitor);
             }
-            Err(failure) => context["errors"][&name] = failure.view(),
+            Err(failure) => context["errors"][&name] = failure.view(visitor),
         }
     }
     for (name, answer) in fetch(api, DETAILS_WITHIN, visitor, (page.details)(&context)).await {
         match answer {
             Ok(answer) => context["details"][&name] = answer.body,
-            Err(failure) => context["errors"][&name] = failure.view(),
+            Err(failure) => context["errors"][&name] = failure.view(visitor),
         }
     }
     render(visitor, status, page.template, context).await

@@ -1,39 +1,49 @@
 //! Why a page, a part of it or a form has failed.
 
 use http::StatusCode;
+use portolan_types::messages::json::message_with_id;
+use portolan_types::{Message, ToMessage, message};
 use serde_json::{Value, json};
 
+use crate::visitor::Visitor;
+
 /// An error of the API, or of the console on the way there.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, ToMessage)]
 pub(crate) enum Failure {
-    #[error("{}", with_place(.at.as_deref(), .message))]
+    #[error("{placed}", placed = with_place(.at.as_deref(), .message))]
     Refused {
         status: StatusCode,
         code: String,
-        message: String,
+        message: Message,
         /// The field that it is about, or else its place in the request.
         at: Option<String>,
     },
     #[error("a form must come from a page of this console")]
+    #[message("console-form-must-come-page")]
     Foreign,
     #[error("{field}: {reason}")]
-    Field { field: String, reason: String },
+    Field { field: String, reason: Message },
     #[error("the form is incomplete or larger than {0} bytes")]
+    #[message("console-form-incomplete-larger-than-bytes", count)]
     TooLarge(usize),
     #[error("the form did not arrive within {0} s")]
+    #[message("console-form-not-arrive-within", number)]
     SlowForm(u64),
     #[error("no answer within {0} s")]
+    #[message("console-no-answer-within", number)]
     NoAnswer(u64),
     #[error("the answer cannot be read: {0}")]
+    #[message("console-answer-cannot-read", error)]
     Unreadable(#[from] axum::Error),
     #[error("the console has no such page")]
+    #[message("console-no-such-page")]
     NoPage,
 }
 
-fn with_place(at: Option<&str>, message: &str) -> String {
+fn with_place(at: Option<&str>, message: &Message) -> Message {
     match at {
-        Some(at) if !message.contains(at) => format!("{at}: {message}"),
-        _ => message.to_owned(),
+        Some(at) if !message.contains(at) => message!("{at}: {message}"),
+        _ => message.clone(),
     }
 }
 
@@ -44,13 +54,14 @@ impl Failure {
         Self::Refused {
             status,
             code: part("code").unwrap_or_default(),
-            message: part("message").unwrap_or_else(|| status.to_string()),
+            message: message_with_id::deserialize(&body["error"])
+                .unwrap_or_else(|_| Message::verbatim(status)),
             at: part("field").or_else(|| part("at")),
         }
     }
 
-    pub(crate) fn field(field: &str, reason: impl ToString) -> Self {
-        Self::Field { field: field.to_owned(), reason: reason.to_string() }
+    pub(crate) fn field(field: &str, reason: impl ToMessage) -> Self {
+        Self::Field { field: field.to_owned(), reason: reason.to_message() }
     }
 
     pub(crate) fn status(&self) -> StatusCode {
@@ -76,16 +87,16 @@ impl Failure {
     }
 
     /// What was wrong, without the place.
-    pub(crate) fn reason(&self) -> String {
+    pub(crate) fn reason(&self) -> Message {
         match self {
-            Self::Refused { message, .. } => message.clone(),
-            Self::Field { reason, .. } => reason.clone(),
-            _ => self.to_string(),
+            Self::Refused { message: reason, .. } | Self::Field { reason, .. } => reason.clone(),
+            _ => self.to_message(),
         }
     }
 
     /// What templates see of it.
-    pub(crate) fn view(&self) -> Value {
+    pub(crate) fn view(&self, visitor: &Visitor) -> Value {
+        visitor.heard.add([self.to_message(), self.reason()]);
         let code = match self {
             Self::Refused { code, .. } => Some(code),
             _ => None,

@@ -27,6 +27,7 @@ use std::collections::BTreeMap;
 use axum::body::{Body, Bytes};
 use axum::extract::Request;
 use http::{HeaderValue, header};
+use portolan_types::{Message, message};
 use serde_json::Value;
 use tokio::sync::SemaphorePermit;
 
@@ -91,7 +92,12 @@ impl Input {
 
 impl Form {
     fn new(pairs: Vec<(String, String)>) -> Result<Self, Failure> {
-        let wrong = || Failure::field("form", "its fields are not those of a page");
+        let wrong = || {
+            Failure::field(
+                "form",
+                message!("console-fields-not-those-page", "its fields are not those of a page"),
+            )
+        };
         let mut form = Self::default();
         let mut open = Vec::new();
         for (name, value) in &pairs {
@@ -196,7 +202,12 @@ impl Form {
 
     /// The request, or that of the preview. `document` is its body, unless the form has a file or a text for that.
     pub(crate) fn request(&self, visitor: &Visitor, document: &Value) -> Result<Request, Failure> {
-        let wrong = || Failure::field("request", "expected a method and a path");
+        let wrong = || {
+            Failure::field(
+                "request",
+                message!("console-expected-method-path", "expected a method and a path"),
+            )
+        };
         let line = self.get("preview").or(self.get("request"));
         let (method, path) = line
             .and_then(|line| line.split_once(' '))
@@ -214,7 +225,9 @@ impl Form {
         }
         for name in HEADERS {
             if let Some(value) = self.get(&format!("header:{name}")) {
-                let value = value.parse().map_err(|error| Failure::field(name, error))?;
+                let value = value
+                    .parse()
+                    .map_err(|error| Failure::field(name, Message::verbatim(error)))?;
                 request.headers_mut().insert(name, value);
             }
         }

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use minijinja::value::Kwargs;
 use minijinja::{Environment, Error, State, Value};
 
-use crate::{files, format, sentences};
+use crate::{files, format, messages};
 
 static CHINESE: LazyLock<BTreeMap<&str, &str>> = LazyLock::new(|| {
     let lines = files::CHINESE.lines();
@@ -58,7 +58,7 @@ impl Language {
 /// Adds all that depends on the visitor's language.
 pub(crate) fn register(templates: &mut Environment<'static>) {
     templates.add_function("t", translate);
-    templates.add_filter("say", sentences::say);
+    templates.add_filter("say", messages::say);
     templates
         .add_filter("duration", |state: &State, ms: f64| format::duration(ms, Language::of(state)));
     templates

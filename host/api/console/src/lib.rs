@@ -7,7 +7,7 @@
 //! - `visit` answers a page, `submit` its forms, and `assemble` gathers what the page shows. `session` signs in and out,
 //!   and `relay` passes streams on.
 //! - `visitor` reads a browser's request, `form` turns its form into a request, and `api` sends that.
-//! - `render` fills the templates of `files`, with `language`, `sentences`, `format`, `lists`, `rights`, `slots` and `metrics`.
+//! - `render` fills the templates of `files`, with `language`, `messages`, `format`, `lists`, `rights`, `slots` and `metrics`.
 
 #![forbid(unsafe_code)]
 
@@ -20,13 +20,13 @@ mod form;
 mod format;
 mod language;
 mod lists;
+mod messages;
 mod metrics;
 mod pages;
 mod relay;
 mod render;
 mod rights;
 mod router;
-mod sentences;
 mod session;
 mod slots;
 mod submit;

@@ -5,7 +5,9 @@ use std::sync::LazyLock;
 
 use axum::response::{Html, IntoResponse as _, Response};
 use http::StatusCode;
-use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior, Value, escape_formatter};
+use minijinja::{
+    Environment, Error, ErrorKind, UndefinedBehavior, Value, context, escape_formatter,
+};
 use portolan_types::TroubleKind;
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -32,10 +34,13 @@ pub(crate) async fn render(
     context["query"] = json!(visitor.query);
     context["here"] = visitor.here().into();
     context["now_ms"] = portolan_types::now_ms().into();
+    let heard = Value::from_object(visitor.heard.clone());
     let thread = THREADS.acquire().await;
     let rendered = spawn_blocking(move || {
         let _thread = thread;
-        TEMPLATES.get_template(template)?.render(context)
+        TEMPLATES
+            .get_template(template)?
+            .render(context! { heard, ..Value::from_serialize(context) })
     });
     let error = match rendered.await {
         Ok(Ok(page)) => return (status, Html(page)).into_response(),

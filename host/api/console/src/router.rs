@@ -107,7 +107,8 @@ mod tests {
         let request = Request::get("https://member:1/ui/kv/key?key=greeting")
             .header("cookie", "portolan-token-2=other")
             .header("cookie", "portolan-token-1=own%3B");
-        let page = crate::api::read(send(request, "").await).await.unwrap().body;
+        let page =
+            crate::api::read(send(request, "").await, &Default::default()).await.unwrap().body;
         let expected = "greeting from afar at member:1 with Bearer own;";
         assert!(page.as_str().unwrap().contains(expected), "{page}");
     }

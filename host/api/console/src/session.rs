@@ -66,7 +66,7 @@ pub(crate) async fn change(
 /// The page for a visitor who does not get to `next`.
 pub(crate) async fn refuse(visitor: &Visitor, failure: &Failure, next: &str) -> Response {
     let status = failure.status();
-    let context = json!({"refusal": failure.view(), "next": url::local(next)});
+    let context = json!({"refusal": failure.view(visitor), "next": url::local(next)});
     if status != StatusCode::UNAUTHORIZED {
         return render(visitor, status, "refused.html", context).await;
     }

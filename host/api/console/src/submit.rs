@@ -63,7 +63,7 @@ pub(crate) async fn submit(api: &Api, page: &Page, visitor: &Visitor, body: Body
             context["result_etag"] = etag.into();
         }
         Err(failure) => {
-            context["failure"] = failure.view();
+            context["failure"] = failure.view(visitor);
             context["failure"]["field"] = places.field_of(&form, &failure).into();
             refused = Some(failure.status());
         }
@@ -86,7 +86,7 @@ async fn confirm(
     for (name, answer) in fetch(api, page.patience, visitor, sources).await {
         match answer {
             Ok(answer) => context["details"][&name] = answer.body,
-            Err(failure) => context["errors"][&name] = failure.view(),
+            Err(failure) => context["errors"][&name] = failure.view(visitor),
         }
     }
     render(visitor, StatusCode::OK, "confirm.html", context).await
@@ -119,7 +119,7 @@ async fn act(
     {
         draft.keep_only_changes(&document);
     }
-    api::read(response).await.map(Some)
+    api::read(response, &visitor.heard).await.map(Some)
 }
 
 /// Whether a change of a cluster has not reached all of its nodes.

@@ -8,9 +8,11 @@ use axum::extract::{FromRequestParts, Request};
 use http::request::Parts;
 use http::{HeaderValue, Method, header};
 use percent_encoding::percent_decode_str;
+use portolan_types::Message;
 
 use crate::failure::Failure;
 use crate::language::Language;
+use crate::messages::Heard;
 use crate::url;
 
 /// The headers by which the API's guard decides.
@@ -20,6 +22,7 @@ pub(crate) struct Visitor {
     parts: Parts,
     pub(crate) query: BTreeMap<String, String>,
     pub(crate) token: Option<String>,
+    pub(crate) heard: Heard,
 }
 
 impl<S: Sync> FromRequestParts<S> for Visitor {
@@ -31,6 +34,7 @@ impl<S: Sync> FromRequestParts<S> for Visitor {
             query: form_urlencoded::parse(query.as_bytes()).into_owned().collect(),
             parts: parts.clone(),
             token: None,
+            heard: Heard::default(),
         };
         let token = visitor.cookie(&visitor.token_cookie());
         visitor.token =
@@ -55,10 +59,12 @@ impl Visitor {
             request = request.header(header::HOST, authority.as_str());
         }
         let request = request.body(Body::empty());
-        let mut request = request.map_err(|error| Failure::field("request", error))?;
+        let mut request =
+            request.map_err(|error| Failure::field("request", Message::verbatim(error)))?;
         if let Some(token) = &self.token {
             let bearer = HeaderValue::try_from(format!("Bearer {token}"));
-            let mut bearer = bearer.map_err(|error| Failure::field("token", error))?;
+            let mut bearer =
+                bearer.map_err(|error| Failure::field("token", Message::verbatim(error)))?;
             bearer.set_sensitive(true);
             request.headers_mut().insert(header::AUTHORIZATION, bearer);
         }

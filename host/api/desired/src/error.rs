@@ -8,12 +8,13 @@ use portolan_dnssec::DnssecError;
 use portolan_plugins::PluginsError;
 use portolan_shards::ShardsError;
 use portolan_site_model::SitesError;
+use portolan_steering::SteeringError;
 use portolan_steering::line_data::LineDataError;
-use portolan_steering::{ErrorKind, SteeringError};
 use portolan_troubles::WebhooksError;
+use portolan_types::{ErrorKind, ToMessage};
 
 /// Why a desired state is not exported, compared or applied. Only [`Self::Interrupted`] has changed anything.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, ToMessage)]
 pub enum DesiredError {
     /// The state is wrong.
     #[error(transparent)]
@@ -53,7 +54,7 @@ impl DesiredError {
     /// # Errors
     /// The error itself, if the state is not its cause.
     pub(crate) fn into_refusal(self) -> Result<InvalidField, Self> {
-        let whole = |error: &dyn ToString| Ok(InvalidField::new("", error.to_string()));
+        let whole = |error: &dyn ToMessage| Ok(InvalidField::new("", error.to_message()));
         match self {
             Self::Invalid(field) => Ok(field),
             Self::Access(AccessError::Invalid { at, message })
@@ -100,7 +101,7 @@ impl DesiredError {
 /// The field that the check of an entry by itself has refused.
 pub(crate) fn refused_field(error: impl Into<DesiredError>) -> InvalidField {
     let refusal = error.into().into_refusal();
-    refusal.unwrap_or_else(|other| InvalidField::new("", other.to_string()))
+    refusal.unwrap_or_else(|other| InvalidField::new("", other.to_message()))
 }
 
 impl From<StoreError> for DesiredError {

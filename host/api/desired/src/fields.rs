@@ -1,7 +1,7 @@
 //! The fields of an entry as JSON, and what sections do to bring them into one form.
 
 use portolan_dns::{DomainName, InvalidField, ZoneName};
-use portolan_types::{Objects, from_json};
+use portolan_types::{Objects, ToMessage as _, from_json};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
@@ -12,8 +12,9 @@ pub(crate) type Fields = Map<String, Value>;
 pub(crate) fn parse<T: DeserializeOwned>(value: &Value) -> Result<T, InvalidField> {
     // Keeping track of the path takes longer than reading, and a zone has many record sets.
     T::deserialize(Objects(value)).or_else(|_| {
-        from_json(value)
-            .map_err(|error| InvalidField::new(error.path().to_string(), error.inner().to_string()))
+        from_json(value).map_err(|error| {
+            InvalidField::new(error.path().to_string(), error.inner().to_message())
+        })
     })
 }
 

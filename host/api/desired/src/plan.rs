@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use portolan_access::{Scope, Target, Verb};
 use portolan_api_types::desired::{StateChange, StateDiff, StateProblem, UnlistedEntries};
 use portolan_dns::{Desired, DomainName, RecordKey, ZoneName};
+use portolan_types::{Message, message};
 use secrecy::{ExposeSecret as _, SecretString};
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
@@ -25,7 +26,7 @@ pub(crate) struct Stored {
 }
 
 /// Says why the client may not do something.
-pub(crate) type Denial<'a> = &'a dyn Fn(Scope, Verb, Target<'_>) -> Option<String>;
+pub(crate) type Denial<'a> = &'a dyn Fn(Scope, Verb, Target<'_>) -> Option<Message>;
 
 /// What is to change.
 #[derive(Default)]
@@ -129,8 +130,13 @@ impl Planner<'_> {
             let own = named.or(entry.as_ref()).and_then(|it| unreadable(&name, it));
             // The refusal would name the other zone.
             let other = before.as_ref().and_then(|it| unreadable(&name, it));
-            let other = other
-                .map(|_| format!("a {} of another zone has this name; choose another", info.noun));
+            let other = other.map(|_| {
+                message!(
+                    "apply-another-zone-name",
+                    "a {noun} of another zone has this name; choose another",
+                    noun = info.noun
+                )
+            });
             if let Some(why) = own.or(other) {
                 self.plan.diff.problems.push(StateProblem::denied(&path, "", why));
                 continue;
@@ -190,7 +196,7 @@ impl Planner<'_> {
         let is_named = |zone: &str| self.named_zones.contains(zone);
         !info.is_settings
             && (info.rights != Rights::ByZone || entry.text("zone").is_some_and(is_named))
-            && entry.users.iter().all(|it| self.leaving.contains(it))
+            && entry.users.iter().all(|it| self.leaving.contains(it.as_str()))
     }
 
     fn compare_entry(

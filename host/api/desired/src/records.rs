@@ -6,6 +6,7 @@ use std::collections::btree_map::Entry;
 use portolan_api_types::desired::StateProblem;
 use portolan_dns::{Desired, DomainName, InvalidField, RecordKey, Ttl, ZoneName};
 use portolan_steering::RecordSpec;
+use portolan_types::message;
 use serde_json::{Value, json};
 
 use crate::fields::{Fields, parse, relative};
@@ -73,7 +74,11 @@ impl WantedRecords {
                 Ok(())
             }
             Entry::Occupied(first) => {
-                let message = format!("{} is defined twice; join the values", set.key);
+                let message = message!(
+                    "apply-defined-twice",
+                    "{key} is defined twice; join the values",
+                    key = set.key
+                );
                 Err(StateProblem::twice(&path(index), path(first.get().0), message))
             }
         }

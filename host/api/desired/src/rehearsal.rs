@@ -6,6 +6,7 @@ use portolan_api_types::desired::StateProblem;
 use portolan_consensus::StoreDraft;
 use portolan_dns::{DomainName, InvalidField, ZoneName};
 use portolan_steering::SteeringError;
+use portolan_types::message;
 
 use crate::commit::edit;
 use crate::error::DesiredError;
@@ -18,8 +19,6 @@ use crate::wanted::zones_in;
 
 /// How many wrong record sets are looked for in one step. Each costs another try.
 const MOST_WRONG_SETS: usize = 50;
-
-const ONLY_PRUNE: &str = "; the group has a record set or a service at this name that the files leave out, and only --prune deletes it";
 
 /// The steps in an order that works, and the problems of those that work in none. `context` is on `draft`.
 pub(crate) async fn rehearse<'a>(
@@ -91,7 +90,11 @@ impl Rehearsal<'_> {
         };
         let Some(after) = &change.after else {
             let (noun, name) = (change.section.info().noun, &change.name);
-            refusal.message = format!("cannot prune the {noun} {name}: {}", refusal.message);
+            refusal.message = message!(
+                "apply-cannot-prune",
+                "cannot prune the {noun} {name}: {message}",
+                message = refusal.message
+            );
             self.refuse(&change.path, refusal, None);
             return Ok(false);
         };
@@ -171,8 +174,10 @@ impl Rehearsal<'_> {
     ) -> bool {
         let is_unserved = refusal.message == SteeringError::not_served(zone).to_string();
         if is_unserved && !self.zones_in_doubt.contains(zone) {
-            let message =
-                format!("no provider serves the zone {zone}; add it to the `zones` of one");
+            let message = message!(
+                "apply-no-provider-serves-zone-add",
+                "no provider serves the zone {zone}; add it to the `zones` of one"
+            );
             self.problems.push(StateProblem::new(path, at, message));
         }
         is_unserved
@@ -182,10 +187,13 @@ impl Rehearsal<'_> {
     fn refuse(&mut self, path: &[String], refusal: InvalidField, name: Option<&DomainName>) {
         let mut message = refusal.message;
         if name.is_some_and(|name| self.plan.unpruned.contains(name)) {
-            message.push_str(ONLY_PRUNE);
+            message = message!(
+                "apply-group-record-set-service-name",
+                "{message}; the group has a record set or a service at this name that the files leave out, and only --prune deletes it"
+            );
         }
         if message.contains("?force=true") {
-            message.push_str(" (`apply` forces nothing)");
+            message = message!("apply-forces-nothing", "{message} (`apply` forces nothing)");
         }
         self.problems.push(StateProblem::new(path, &refusal.at, message));
     }

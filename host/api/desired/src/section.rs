@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use futures_util::future::BoxFuture;
 use portolan_access::{Scope, Target};
 use portolan_dns::InvalidField;
-use portolan_types::Revision;
+use portolan_types::{Message, Revision};
 use schemars::SchemaGenerator;
 use secrecy::{ExposeSecret as _, SecretString};
 use serde_json::Value;
@@ -134,7 +134,7 @@ pub(crate) struct SectionEntry {
     /// The revision of the stored document, if only operators change it.
     pub(crate) revision: Option<Revision>,
     /// Who needs it, so that it is not pruned: `the provider ali`.
-    pub(crate) users: Vec<String>,
+    pub(crate) users: Vec<Message>,
 }
 
 impl SectionEntry {
@@ -230,7 +230,7 @@ pub(crate) trait Section: Sync {
     fn schema(&self, generator: &mut SchemaGenerator) -> Value;
 
     /// A name as the store spells it.
-    fn name(&self, written: &str) -> Result<String, String> {
+    fn name(&self, written: &str) -> Result<String, Message> {
         Ok(written.to_owned())
     }
 

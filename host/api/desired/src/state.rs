@@ -16,6 +16,7 @@ use portolan_sites::Sites;
 use portolan_steering::{Steering, SteeringError};
 use portolan_steering_store::{DesiredSets, Scope as Names};
 use portolan_troubles::Webhooks;
+use portolan_types::{Message, ToMessage as _, message};
 
 use crate::commit::commit;
 use crate::error::DesiredError;
@@ -141,7 +142,8 @@ impl DesiredState {
     ) -> Result<StateDiff, DesiredError> {
         let StateRequest { state, prune, expect } = request;
         let wanted = tokio::task::spawn_blocking(|| Wanted::parse(state)).await;
-        let wanted = wanted.map_err(|error| SteeringError::Unavailable(error.to_string()))?;
+        let wanted =
+            wanted.map_err(|error| SteeringError::Unavailable(Message::verbatim(error)))?;
         let awaited = self.awaited_source(&wanted).await?;
         let refused = self.refused_sets(who, &wanted).await;
         let draft = self.steering.member().draft().await?;
@@ -229,7 +231,7 @@ impl DesiredState {
 
 fn compare(wanted: Wanted, stored: Stored, prune: bool, who: &Identity) -> Plan {
     plan(wanted, stored, prune, &|scope, verb, target| {
-        who.may(scope, verb, target).err().map(|it| it.to_string())
+        who.may(scope, verb, target).err().map(|it| it.to_message())
     })
 }
 
@@ -239,10 +241,14 @@ fn refuse(problems: &[StateProblem]) -> Result<(), DesiredError> {
         return Ok(());
     };
     let others = match problems.len() - 1 {
-        0 => String::new(),
-        count => format!(", and a diff lists {count} more"),
+        0 => Message::default(),
+        count => message!("apply-diff-lists-more", ", and a diff lists {count} more"),
     };
-    let message = format!("{}; nothing was changed{others}", first.message);
+    let message = message!(
+        "apply-nothing-was-changed",
+        "{message}; nothing was changed{others}",
+        message = first.message
+    );
     let field = InvalidField::new(first.path.join("."), message);
     Err(match first.denied {
         true => DesiredError::Denied(field),

@@ -2,6 +2,7 @@ use std::{env, fs};
 
 use portolan_access::{Scope, Target, Verb};
 use portolan_api_types::desired::StateDiff;
+use portolan_types::Message;
 use serde_json::{Value, json};
 
 use crate::plan::{Denial, Plan, Stored, plan};
@@ -142,7 +143,7 @@ fn a_changed_secret_is_named_but_only_to_who_may_replace_it() {
     assert_eq!(changed.changes[0].secrets, ["credentials.key"]);
     assert!(!json!(changed).to_string().contains("s3cret"));
 
-    let reader = |_: Scope, verb: Verb, _: Target<'_>| (verb == Verb::Write).then(String::new);
+    let reader = |_: Scope, verb: Verb, _: Target<'_>| (verb == Verb::Write).then(Message::default);
     let unseen = planned_for(&reader, &state("old"), &state("s3cret"), false).diff;
     assert_eq!((unseen.changes.len(), unseen.notes.len()), (0, 1));
     assert_eq!(unseen.fingerprint, changed.fingerprint);

@@ -12,6 +12,7 @@ use portolan_dns::{
 use portolan_quota::QuotaAccount;
 use portolan_sandbox::Plugin;
 use portolan_steering::connect_to;
+use portolan_types::message;
 use tokio::sync::watch;
 
 /// Which providers are asked about lines and contents. The catalogue accepts what it cannot ask about.
@@ -76,7 +77,10 @@ struct TrialProvider {
 }
 
 fn not_asked<T>() -> Result<T, ProviderError> {
-    let reason = "the provider is not asked while a desired state is checked";
+    let reason = message!(
+        "apply-provider-not-asked-while-desired",
+        "the provider is not asked while a desired state is checked"
+    );
     Err(ProviderError::Transient(reason.to_owned()))
 }
 

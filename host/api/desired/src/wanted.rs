@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_api_types::desired::StateProblem;
 use portolan_dns::{InvalidField, ZoneName};
+use portolan_types::message;
 use serde_json::Value;
 
 use crate::fields::Fields;
@@ -47,8 +48,16 @@ impl Wanted {
                     continue;
                 }
                 (Some(_), Value::Null) => continue,
-                (Some(it), _) => format!("expected a map with each {} by its name", it.info().noun),
-                (None, _) => format!("is no section; there are {}", section_names().join(", ")),
+                (Some(it), _) => message!(
+                    "apply-expected-map-each-name",
+                    "expected a map with each {noun} by its name",
+                    noun = it.info().noun
+                ),
+                (None, _) => message!(
+                    "apply-is-no-section-there-are",
+                    "is no section; there are {section_names}",
+                    section_names = section_names().join(", ")
+                ),
             };
             if wanted.problems.len() < MOST_PROBLEMS {
                 wanted.problems.push(StateProblem::new(&path, "", message));
@@ -76,12 +85,17 @@ impl Wanted {
             (Ok(name), Value::Object(fields)) => (name, fields),
             (Ok(name), Value::Null) => (name, Fields::new()),
             (name, _) => {
-                let message = name.err().unwrap_or_else(|| "expected its fields".to_owned());
+                let message = name.err().unwrap_or_else(|| {
+                    message!("apply-expected-its-fields", "expected its fields")
+                });
                 return self.problems.push(StateProblem::new(&path, "", message));
             }
         };
         if let Some(first) = self.sections.get(key).and_then(|it| it.get(&name)) {
-            let message = format!("{name} is defined twice, in two spellings");
+            let message = message!(
+                "apply-defined-twice-two-spellings",
+                "{name} is defined twice, in two spellings"
+            );
             let problem = StateProblem::twice(&path, first.path.clone(), message);
             return self.problems.push(problem);
         }

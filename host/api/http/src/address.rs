@@ -2,6 +2,8 @@
 
 use std::net::IpAddr;
 
+use portolan_types::ToMessage;
+
 /// Checks that `text` is a `host:port` that another member can dial.
 ///
 /// The host is a name, an IPv4 address, or an IPv6 address in brackets. Port 0 and the unspecified addresses
@@ -39,7 +41,7 @@ pub fn check_address(text: &str) -> Result<(), AddressError> {
 }
 
 /// What is wrong with an address.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("{address:?} is not an address of the form host:port: {reason}")]
 pub struct AddressError {
     address: String,

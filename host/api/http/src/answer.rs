@@ -3,6 +3,7 @@
 use axum::body::Body;
 use axum::response::Response;
 use http::{HeaderValue, StatusCode, header};
+use portolan_types::messages::json::{Written, for_clients};
 use serde::Serialize;
 
 /// A JSON answer that ends with a newline, so that the prompt after a `curl` by hand begins on its own line.
@@ -16,10 +17,15 @@ pub(crate) fn exact<T: Serialize + ?Sized>(status: StatusCode, value: &T) -> Res
 }
 
 fn write<T: Serialize + ?Sized>(status: StatusCode, value: &T, end: &str) -> Response {
-    match serde_json::to_vec(value) {
+    let (json, messages) = for_clients(|| serde_json::to_vec(value));
+    match json {
         Ok(mut body) => {
             body.extend_from_slice(end.as_bytes());
-            raw(status, body)
+            let mut response = raw(status, body);
+            if !messages.is_empty() {
+                response.extensions_mut().insert(Written::from(messages));
+            }
+            response
         }
         Err(error) => {
             tracing::error!(%error, "cannot encode an answer as JSON");

@@ -6,6 +6,7 @@ use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
 use portolan_consensus::{MemberId, MembershipChange};
+use portolan_types::ToMessage as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -33,7 +34,7 @@ pub(crate) async fn add_learner(
         &body,
         r#"[<id>, "<host>:<port>"], and the standby's code as a third item beyond loopback"#,
     )?;
-    check_address(&address).map_err(|error| ApiError::invalid(error.to_string()).at("[1]"))?;
+    check_address(&address).map_err(|error| ApiError::invalid(error.to_message()).at("[1]"))?;
     let change = add_standby(&state.member, &client, id, address, code, "[2]").await?;
     Ok(NewMembership { change })
 }

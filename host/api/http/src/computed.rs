@@ -1,5 +1,6 @@
 //! Work that must not hold the thread of its caller, which may be the one that sends heartbeats.
 
+use portolan_types::Message;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use tokio_util::task::AbortOnDropHandle;
@@ -15,7 +16,7 @@ pub(crate) async fn computed<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, ApiError> + Send + 'static,
 ) -> Result<T, ApiError> {
     let done = spawn_blocking(work).await;
-    done.map_err(|error| ApiError::internal(error.to_string()))?
+    done.map_err(|error| ApiError::internal(Message::verbatim(error)))?
 }
 
 /// Encodes so many bytes of keys and values: at once if they are few, and otherwise on another thread.
@@ -35,5 +36,5 @@ pub(crate) async fn encoded<T: Send + 'static>(
         })
         .await
     }));
-    task.await.map_err(|error| ApiError::internal(error.to_string()))?
+    task.await.map_err(|error| ApiError::internal(Message::verbatim(error)))?
 }

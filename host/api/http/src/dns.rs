@@ -22,6 +22,7 @@ use portolan_api_types::dns::{
     Verifications, ZoneHistory, ZoneList, ZonePlans, ZoneStatuses,
 };
 use portolan_nameserver::{PLUGIN, delete_zone, served_zones};
+use portolan_types::message;
 use serde_json::Value;
 
 use crate::identity::Client;
@@ -127,18 +128,23 @@ pub(crate) async fn remove_zone(
 ) -> Result<NoContent, ApiError> {
     let (zone, provider) = state.steering.catalogue.bindings.serving(&zone, PLUGIN).await?;
     if let Some(provider) = provider {
-        let text = format!(
+        let text = message!(
+            "api-provider-serves-remove-zone-provider",
             "the provider {provider} serves {zone}; remove the zone from that provider first"
         );
         return Err(ApiError::new(StatusCode::CONFLICT, "conflict", text));
     }
     let served = served_zones(&state.member).await?;
     if !served.contains(&zone) {
-        let text = format!("the embedded DNS server does not answer for {zone}");
+        let text = message!(
+            "api-embedded-dns-server-not-answer",
+            "the embedded DNS server does not answer for {zone}"
+        );
         return Err(ApiError::not_found(text));
     }
     if state.signing.get(&zone).await?.is_some() {
-        let text = format!(
+        let text = message!(
+            "api-signed-run",
             "{zone} is signed; run `portolan dns dnssec disable {zone}`, and wait until that has ended"
         );
         return Err(ApiError::new(StatusCode::CONFLICT, "conflict", text));

@@ -10,6 +10,7 @@ use portolan_access::Scope;
 use portolan_dns::{DomainName, SiteCode};
 use portolan_health::{DyndnsError, DyndnsUpdate};
 use portolan_steering::PushOutcome;
+use portolan_types::{ToMessage as _, message};
 use schemars::JsonSchema;
 use serde_json::json;
 
@@ -55,9 +56,9 @@ async fn update(State(state): Shared, client: Client, uri: Uri) -> Response {
     let update = match DyndnsUpdate::parse(uri.query().unwrap_or_default(), client.address) {
         Ok(update) => update,
         Err(error @ DyndnsError::TooManyHosts) => {
-            return refusal("numhost", &ApiError::invalid(error.to_string()));
+            return refusal("numhost", &ApiError::invalid(error.to_message()));
         }
-        Err(error) => return failed(&ApiError::invalid(error.to_string())),
+        Err(error) => return failed(&ApiError::invalid(error.to_message())),
     };
     let outcome = match state.steering.addresses.push(&code, &update).await {
         Ok(outcome) => outcome,
@@ -66,7 +67,8 @@ async fn update(State(state): Shared, client: Client, uri: Uri) -> Response {
     let lines = update.hostnames.iter().map(|name| line(name.as_ref(), &outcome));
     let lines = Vec::from_iter(lines).join("\n");
     if outcome.hostnames.is_empty() {
-        let reason = format!(
+        let reason = message!(
+            "api-site-must-exist-hostname-must",
             "the site {code} must exist, and `hostname` must be {code}.ANY.DOMAIN or the name of a service at the site"
         );
         return refusal(&lines, &ApiError::not_found(reason));

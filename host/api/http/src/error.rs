@@ -10,6 +10,8 @@ use std::borrow::Cow;
 
 use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, StatusCode, header};
+use portolan_types::Message;
+use portolan_types::messages::json::message_with_id;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -25,7 +27,9 @@ pub struct ApiError {
     /// A stable word in snake case that a program can match on.
     pub code: &'static str,
     /// What was wrong, on what, and what to do.
-    pub message: String,
+    #[serde(flatten, with = "message_with_id")]
+    #[schemars(with = "message_with_id::Fields")]
+    pub message: Message,
     /// Where in the request it was wrong: `line 1 column 8`, a field's path, a record's key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<String>,
@@ -50,7 +54,7 @@ pub(crate) struct FullerError {
 
 impl ApiError {
     /// An error that concerns the request as a whole.
-    pub fn new(status: StatusCode, code: &'static str, message: impl Into<String>) -> Self {
+    pub fn new(status: StatusCode, code: &'static str, message: impl Into<Message>) -> Self {
         Self {
             status,
             code,
@@ -70,22 +74,22 @@ impl ApiError {
     }
 
     /// Nothing has that name.
-    pub fn not_found(message: impl Into<String>) -> Self {
+    pub fn not_found(message: impl Into<Message>) -> Self {
         Self::new(StatusCode::NOT_FOUND, "not_found", message)
     }
 
     /// Well-formed, but not something that this route accepts.
-    pub fn invalid(message: impl Into<String>) -> Self {
+    pub fn invalid(message: impl Into<Message>) -> Self {
         Self::new(StatusCode::UNPROCESSABLE_ENTITY, "invalid", message)
     }
 
     /// The path, the query or a header is malformed.
-    pub(crate) fn bad_request(message: impl Into<String>) -> Self {
+    pub(crate) fn bad_request(message: impl Into<Message>) -> Self {
         Self::new(StatusCode::BAD_REQUEST, "bad_request", message)
     }
 
     /// A failure of this member, which the client cannot mend.
-    pub(crate) fn internal(message: impl Into<String>) -> Self {
+    pub(crate) fn internal(message: impl Into<Message>) -> Self {
         Self::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", message)
     }
 
@@ -168,8 +172,11 @@ mod tests {
     fn what_may_have_happened_is_never_told_as_if_it_had_not() {
         let what = || "the write".to_owned();
         for error in [
-            StoreError::Interrupted { what: what(), reason: "this member is shutting down".into() },
-            StoreError::UnknownOutcome { what: what(), waited_ms: 9 },
+            StoreError::Interrupted {
+                what: Message::verbatim(what()),
+                reason: "this member is shutting down".into(),
+            },
+            StoreError::UnknownOutcome { what: Message::verbatim(what()), waited_ms: 9 },
         ] {
             let told = ApiError::from(error);
             assert_eq!((told.status.as_u16(), told.code), (504, "unknown_outcome"));

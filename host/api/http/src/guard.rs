@@ -13,6 +13,7 @@ use http::{Method, StatusCode, Uri};
 use portolan_access::{Access, Clearance, Identity, LoginError, Permit, Scope, Target, Verb};
 use portolan_consensus::Member;
 use portolan_dns::ZoneName;
+use portolan_types::{Message, message};
 
 use crate::audited::{Audited, pairs};
 use crate::connection::Connection;
@@ -201,7 +202,10 @@ impl Guard {
             Some(_) => Err(ApiError::new(
                 StatusCode::FORBIDDEN,
                 "cross_site",
-                "a page of another site may not use this API through a browser",
+                message!(
+                    "api-page-another-site-may-not",
+                    "a page of another site may not use this API through a browser"
+                ),
             )),
         }
     }
@@ -371,7 +375,9 @@ fn parameters<const N: usize>(
     *request = Request::from_parts(parts, body);
     let found = match found {
         Some(Ok(found)) => found,
-        Some(Err(error)) => return Err(ApiError::bad_request(error.body_text()).at("path")),
+        Some(Err(error)) => {
+            return Err(ApiError::bad_request(Message::verbatim(error.body_text())).at("path"));
+        }
         None => return Ok(None),
     };
     let value = |name: &str| {

@@ -6,6 +6,7 @@ use axum::extract::{Request, State};
 use axum::response::{Html, IntoResponse, Response};
 use http::StatusCode;
 use portolan_access::LoginError;
+use portolan_types::{Message, ToMessage as _, message};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -32,7 +33,7 @@ pub(crate) struct Ready {
     /// Mix-ups of members, such as another process that answers for one. The member works, but needs an
     /// operator's attention.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    warnings: Vec<String>,
+    warnings: Vec<Message>,
 }
 
 /// `GET /readyz`: 200 if the member knows a leader and has caught up with it, otherwise 503 with the reason.
@@ -41,18 +42,20 @@ pub(crate) async fn readyz(
     request: Request,
 ) -> Result<Json<Ready>, ApiError> {
     let has_details = may_read_details(&state.access, request).await?;
-    let not_ready = |reason: String| {
+    let not_ready = |reason: Message| {
         let reason = match has_details {
             true => reason,
-            false => "this member is not ready; clients that may read the status get the reason"
-                .to_owned(),
+            false => message!(
+                "api-member-not-ready",
+                "this member is not ready; clients that may read the status get the reason"
+            ),
         };
         ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", reason)
     };
     let ready = state.member.lifecycle().ready().await;
-    ready.map_err(|reason| not_ready(reason.to_string()))?;
+    ready.map_err(|reason| not_ready(reason.to_message()))?;
     if !state.access.is_ready() {
-        return Err(not_ready(LoginError::NotReady.to_string()));
+        return Err(not_ready(LoginError::NotReady.to_message()));
     }
     let ready = Ready {
         status: "ready",

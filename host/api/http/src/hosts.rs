@@ -14,6 +14,7 @@ use std::str::FromStr;
 use axum::extract::Request;
 use http::{HeaderValue, StatusCode, Version, header};
 use portolan_consensus::Member;
+use portolan_types::{Message, ToMessage, message};
 
 use crate::ApiError;
 use crate::connection::Connection;
@@ -91,7 +92,7 @@ enum Host {
 }
 
 /// Text that is neither a name nor an address.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("{0:?} is not a host: expected a name or an address, with an optional port")]
 pub struct NoHost(String);
 
@@ -199,7 +200,10 @@ fn asked(request: &Request) -> Result<Vec<HostName>, ApiError> {
     let mut headers = request.headers().get_all(header::HOST).iter();
     let (host, second) = (headers.next(), headers.next());
     if second.is_some() {
-        return Err(bad_host("the request has several Host headers".to_owned()));
+        return Err(bad_host(message!(
+            "api-request-several-host-headers",
+            "the request has several Host headers"
+        )));
     }
     let target = request.uri().authority().map(|target| target.as_str());
     let names_host = match request.version() {
@@ -208,11 +212,14 @@ fn asked(request: &Request) -> Result<Vec<HostName>, ApiError> {
         _ => host.is_some() || target.is_some(),
     };
     if !names_host {
-        return Err(bad_host("the request has no Host header".to_owned()));
+        return Err(bad_host(message!(
+            "api-request-no-host-header",
+            "the request has no Host header"
+        )));
     }
     let host = host.map(text);
     let named = host.into_iter().chain(target.map(Cow::Borrowed));
-    named.map(|name| name.parse().map_err(|error: NoHost| bad_host(error.to_string()))).collect()
+    named.map(|name| name.parse().map_err(|error: NoHost| bad_host(error.to_message()))).collect()
 }
 
 /// The origin of the page that sends the request, if a page does.
@@ -233,7 +240,7 @@ fn text(value: &HeaderValue) -> Cow<'_, str> {
     String::from_utf8_lossy(value.as_bytes())
 }
 
-fn bad_host(reason: String) -> ApiError {
+fn bad_host(reason: Message) -> ApiError {
     ApiError::new(StatusCode::BAD_REQUEST, "bad_host", reason).at("host")
 }
 
@@ -241,10 +248,8 @@ fn not_ours(host: &HostName) -> ApiError {
     ApiError::new(
         StatusCode::MISDIRECTED_REQUEST,
         "unknown_host",
-        format!(
-            "this member does not answer to the host {host}: use one of its addresses, or add the name to \
-             the option hosts of its configuration (PORTOLAN_HOSTS) if a proxy or a name of yours leads here"
-        ),
+        message!("api-member-not-answer-host-use", "this member does not answer to the host {host}: use one of its addresses, or add the name to \
+             the option hosts of its configuration (PORTOLAN_HOSTS) if a proxy or a name of yours leads here"),
     )
     .at("host")
 }
@@ -253,10 +258,8 @@ fn foreign(origin: &str) -> ApiError {
     ApiError::new(
         StatusCode::FORBIDDEN,
         "cross_site",
-        format!(
-            "a page of another site ({origin:?}) may not use this API through a browser; if the site is \
-             yours and behind a proxy, add its name to the option hosts (PORTOLAN_HOSTS)"
-        ),
+        message!("api-page-another-site-may-not-use", "a page of another site ({origin:?}) may not use this API through a browser; if the site is \
+             yours and behind a proxy, add its name to the option hosts (PORTOLAN_HOSTS)"),
     )
     .at("origin")
 }

@@ -10,8 +10,8 @@ use axum::extract::{FromRequest, Request};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use http::StatusCode;
-use portolan_types::Objects;
 use portolan_types::text::{Kind, decode, tree_bytes};
+use portolan_types::{Objects, message};
 use schemars::JsonSchema;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
@@ -163,13 +163,16 @@ fn refusal(body: &[u8], expected: &str, unexpected: &serde_json::Error) -> ApiEr
     // parsed once more.
     if let Err(malformed) = serde_json::from_slice::<IgnoredAny>(body) {
         let (reason, place) = reason_and_place(&malformed);
-        let text = format!("malformed JSON: {reason}");
+        let text = message!("api-malformed-json", "malformed JSON: {reason}");
         return ApiError::new(StatusCode::BAD_REQUEST, "malformed_json", text).at(place);
     }
     let (reason, place) = reason_and_place(unexpected);
     let text = match expected {
-        "" => format!("unexpected JSON: {reason}"),
-        _ => format!("unexpected JSON: {reason}; expected {expected}"),
+        "" => message!("api-unexpected-json", "unexpected JSON: {reason}"),
+        _ => message!(
+            "api-unexpected-json-expected",
+            "unexpected JSON: {reason}; expected {expected}"
+        ),
     };
     ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, "unexpected_json", text).at(place)
 }

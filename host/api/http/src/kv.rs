@@ -12,6 +12,7 @@ use portolan_access::{Scope, Target, Verb};
 use portolan_api_types::kv::{Item, Page};
 use portolan_consensus::{Consistency, Error as StoreError, Key, Revision};
 use portolan_kv::{Comparison, Expectation, KeyOperation, LeaseId, Listing, Transaction};
+use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -74,7 +75,8 @@ pub(crate) async fn list(
     client.may(Scope::Keys, Verb::Read, Target::Prefix(&query.prefix))?;
     let limit = query.limit.unwrap_or(USUAL_PAGE);
     if !(1..=LARGEST_PAGE).contains(&limit) {
-        let text = format!("a page has from 1 to {LARGEST_PAGE} keys, not {limit}");
+        let text =
+            message!("api-page-keys-not", "a page has from 1 to {LARGEST_PAGE} keys, not {limit}");
         return Err(ApiError::invalid(text).at("limit"));
     }
     let listing = Listing {
@@ -117,7 +119,10 @@ pub(crate) async fn get(
     let Some(item) = item else {
         // Only now: a key may be older than the limit.
         check_length(&state, &key)?;
-        return Err(ApiError::not_found(format!("there is no key {key:?}")));
+        return Err(ApiError::not_found(message!(
+            "api-there-is-no-key",
+            "there is no key {key:?}"
+        )));
     };
     let media_type = str::from_utf8(&item.value).map_or(BINARY, |_| TEXT);
     // A browser must never run a value as a page or a script of the console's origin.
@@ -172,7 +177,7 @@ fn check_length(state: &ApiState, key: &str) -> Result<(), StoreError> {
         return Ok(());
     }
     Err(StoreError::TooLarge {
-        what: "key".to_owned(),
+        what: Message::word("key"),
         bytes: key.len() as u64,
         limit: limit as u64,
     })
@@ -208,9 +213,13 @@ async fn change_at(
     let outcome = state.kv.transact(&transaction).await?;
     let found = match &outcome.items[..] {
         _ if outcome.succeeded => return Ok(outcome.revision),
-        [Some(item)] => format!("exists, with revision {}", item.revision),
-        _ => "does not exist".to_owned(),
+        [Some(item)] => message!(
+            "api-key-exists-with-revision",
+            "exists, with revision {revision}",
+            revision = item.revision
+        ),
+        _ => message!("api-key-does-not-exist", "does not exist"),
     };
-    let text = format!("the key {key:?} {found}; nothing was changed");
+    let text = message!("api-key-nothing-changed", "the key {key:?} {found}; nothing was changed");
     Err(ApiError::new(StatusCode::PRECONDITION_FAILED, "changed_meanwhile", text))
 }

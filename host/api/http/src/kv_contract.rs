@@ -11,6 +11,7 @@ use futures_util::stream;
 use http::{HeaderName, StatusCode, Uri};
 use portolan_access::{Identity, Scope, Target, Verb, decide};
 use portolan_consensus::{Consistency, Key, Limits, Record, Space, State as Keys, Txn};
+use portolan_types::message;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
@@ -241,7 +242,10 @@ fn consistency(uri: &Uri) -> Result<Consistency, ApiError> {
         Some(other) => Err(ApiError::new(
             StatusCode::BAD_REQUEST,
             "unknown_consistency",
-            format!("consistency is \"linearizable\" or \"stale\", not {other:?}"),
+            message!(
+                "api-consistency-linearizable-stale-not",
+                "consistency is \"linearizable\" or \"stale\", not {other:?}"
+            ),
         )
         .at("query")),
     }

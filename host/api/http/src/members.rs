@@ -5,6 +5,7 @@ use axum::response::NoContent;
 use portolan_api_types::group::{ChangedMember, Leader, Members, NewAddress, NewMember};
 use portolan_consensus::{Error as StoreError, Member, MemberId, MembershipChange, StandbyCode};
 use portolan_troubles::MemberRole;
+use portolan_types::{ToMessage as _, message};
 
 use crate::identity::Client;
 use crate::json::Json;
@@ -41,7 +42,7 @@ pub(crate) async fn add_standby(
     at: &str,
 ) -> Result<MembershipChange, ApiError> {
     let code = code.map(|code| code.parse::<StandbyCode>()).transpose();
-    let code = code.map_err(|error| ApiError::invalid(error.to_string()).at(at))?;
+    let code = code.map_err(|error| ApiError::invalid(error.to_message()).at(at))?;
     audit_address(member, client, id, Some(&address));
     Ok(match code {
         Some(code) => member.invitations().add_standby(id, address, &code).await?,
@@ -118,7 +119,7 @@ async fn hand_over(member: &Member, to: Option<MemberId>) -> Result<Json<Leader>
 }
 
 fn check(address: &str) -> Result<(), ApiError> {
-    check_address(address).map_err(|error| ApiError::invalid(error.to_string()).at("address"))
+    check_address(address).map_err(|error| ApiError::invalid(error.to_message()).at("address"))
 }
 
 fn changed(
@@ -145,5 +146,8 @@ fn refused(member: &Member, error: StoreError) -> ApiError {
 /// The error for an id that no member has.
 pub(crate) fn no_such_member(member: &Member, id: MemberId) -> ApiError {
     let members: Vec<MemberId> = member.addresses().into_keys().collect();
-    ApiError::not_found(format!("member {id} is not in the group, whose members are {members:?}"))
+    ApiError::not_found(message!(
+        "api-member-not-group-whose-members",
+        "member {id} is not in the group, whose members are {members:?}"
+    ))
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use http::StatusCode;
 use portolan_access::{MemoryUse, RequestMemory};
+use portolan_types::message;
 use tokio::time::timeout;
 
 use crate::ApiError;
@@ -28,7 +29,8 @@ pub(crate) async fn take(
         return Err(ApiError::new(
             StatusCode::PAYLOAD_TOO_LARGE,
             "too_large",
-            format!(
+            message!(
+                "api-request-many-values-reading-take",
                 "the request has so many values that reading it would take {needed} MiB of memory, and a client may \
                  have {share} MiB; send it in parts"
             ),

@@ -5,6 +5,7 @@ use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, StatusCode, header};
 use hyper::body::Body as _;
 use portolan_consensus::{Member, MetricsView};
+use portolan_types::message;
 use prometheus::{IntGauge, Opts, Registry, TextEncoder};
 use serde::Serialize;
 use serde::de::IgnoredAny;
@@ -85,9 +86,12 @@ pub(crate) fn describe_raft(operation: &mut Operation<'_>) {
 }
 
 fn prometheus_text(registry: &Registry) -> Result<Response, ApiError> {
-    let text = TextEncoder::new()
-        .encode_to_string(&registry.gather())
-        .map_err(|error| ApiError::internal(format!("cannot encode the metrics: {error}")))?;
+    let text = TextEncoder::new().encode_to_string(&registry.gather()).map_err(|error| {
+        ApiError::internal(message!(
+            "api-cannot-encode-metrics",
+            "cannot encode the metrics: {error}"
+        ))
+    })?;
     Ok(([(header::CONTENT_TYPE, prometheus::TEXT_FORMAT)], text).into_response())
 }
 

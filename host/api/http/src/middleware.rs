@@ -11,6 +11,7 @@ use axum::response::{IntoResponse as _, Response};
 use futures_util::FutureExt;
 use http::{Method, StatusCode, header};
 use portolan_access::{Identity, Scope, Target, Verb};
+use portolan_types::message;
 use tokio::time::Instant;
 use tracing::{Instrument as _, Span};
 
@@ -74,14 +75,18 @@ impl Route {
     fn without_handler(&self, request: &Request) -> Response {
         let (method, path) = (request.method(), request.uri().path());
         if self.handlers.is_empty() {
-            return ApiError::not_found(format!("there is nothing at {method} {path}"))
-                .into_response();
+            return ApiError::not_found(message!(
+                "api-there-is-nothing-at",
+                "there is nothing at {method} {path}"
+            ))
+            .into_response();
         }
         let allowed = self.handlers.iter().map(|(method, _)| match *method {
             Method::GET => "GET,HEAD",
             _ => method.as_str(),
         });
-        let text = format!(
+        let text = message!(
+            "api-not-support-allow-header-lists",
             "{path} does not support {method}; the Allow header lists the methods that it supports"
         );
         let error = ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed", text);
@@ -191,9 +196,10 @@ async fn contained(
         Err(_) => Err(ApiError::new(
             StatusCode::GATEWAY_TIMEOUT,
             "unknown_outcome",
-            format!(
-                "no answer within {} s; whether the request took effect is not known",
-                HANDLER_TIME.as_secs()
+            message!(
+                "api-no-answer-within-whether-request",
+                "no answer within {seconds} s; whether the request took effect is not known",
+                seconds = HANDLER_TIME.as_secs()
             ),
         )),
     }

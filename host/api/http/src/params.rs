@@ -5,6 +5,7 @@ use axum::extract::{FromRequestParts, Path, Query};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, header};
 use portolan_consensus::{Consistency, Revision};
+use portolan_types::Message;
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 
@@ -20,7 +21,7 @@ impl<S: Send + Sync, T: DeserializeOwned + Send> FromRequestParts<S> for Names<T
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, ApiError> {
         let path = Path::<T>::from_request_parts(parts, state).await;
         path.map(|Path(names)| Self(names))
-            .map_err(|error| ApiError::bad_request(error.body_text()).at("path"))
+            .map_err(|error| ApiError::bad_request(Message::verbatim(error.body_text())).at("path"))
     }
 }
 
@@ -32,14 +33,14 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for Params<T> {
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, ApiError> {
         let query = Query::<T>::from_request_parts(parts, state).await;
-        query
-            .map(|Query(options)| Self(options))
-            .map_err(|error| wrong_query(parts.uri.query().unwrap_or_default(), error.body_text()))
+        query.map(|Query(options)| Self(options)).map_err(|error| {
+            wrong_query(parts.uri.query().unwrap_or_default(), Message::verbatim(error.body_text()))
+        })
     }
 }
 
 /// axum has the wrong parameter only in its message, between colons.
-fn wrong_query(query: &str, message: String) -> ApiError {
+fn wrong_query(query: &str, message: Message) -> ApiError {
     let mut names = query.split('&').filter_map(|pair| pair.split('=').next());
     let named = message.split(": ").nth(1);
     ApiError {

@@ -14,6 +14,7 @@ use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use portolan_consensus::{Member, PEER_PROTOCOL, TLS_REQUIRED};
 use portolan_listener::Slot;
+use portolan_types::message;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 use crate::connection::Connection;
@@ -44,7 +45,8 @@ pub(crate) async fn upgrade(State(state): Shared, mut request: Request) -> Respo
     }
     let asked = request.headers().get(header::UPGRADE);
     if asked.is_none_or(|protocol| protocol.as_bytes() != PEER_PROTOCOL.as_bytes()) {
-        let text = format!(
+        let text = message!(
+            "api-endpoint-only-members",
             "this endpoint is only for members: expected the header Upgrade: {PEER_PROTOCOL}"
         );
         let error = ApiError::new(StatusCode::UPGRADE_REQUIRED, "upgrade_required", text);

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use http::{StatusCode, header};
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use portolan_access::{MemoryUse, Permit, RequestMemory};
+use portolan_types::message;
 use tokio::time::{Instant, Interval, interval_at};
 
 use crate::ApiError;
@@ -68,7 +69,8 @@ pub(crate) async fn count(
 }
 
 fn unsent(status: StatusCode) -> ApiError {
-    let text = format!(
+    let text = message!(
+        "api-request-ended-status-answers-not",
         "the request has ended with the status {status}, but answers that are not read fill the memory, so its own \
          was dropped"
     );

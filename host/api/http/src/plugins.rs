@@ -14,7 +14,7 @@ use portolan_api_types::resource::Force;
 use portolan_plugins::{Accepted, Digest, Log};
 use portolan_sandbox::{Package, PluginState, PluginStatus};
 use portolan_troubles::{PluginFact, Reports, differing_from, short_digest};
-use portolan_types::InvalidValue;
+use portolan_types::{InvalidValue, Message, message};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -83,7 +83,8 @@ pub(crate) async fn log(
 }
 
 fn unknown(name: &str) -> ApiError {
-    ApiError::not_found(format!(
+    ApiError::not_found(message!(
+        "api-member-no-plugin-get-v1",
         "this member has no plugin {name}; GET /api/v1/plugins lists its plugins"
     ))
 }
@@ -91,7 +92,7 @@ fn unknown(name: &str) -> ApiError {
 async fn view(
     state: &ApiState,
     reports: &Reports,
-    users: Option<&BTreeMap<String, Vec<String>>>,
+    users: Option<&BTreeMap<String, Vec<Message>>>,
     status: PluginStatus,
 ) -> PluginView {
     let trusted = state.plugins.record(&status.name);
@@ -227,16 +228,18 @@ fn chosen(name: &str, held: &BTreeSet<String>, beginning: &str) -> Result<Digest
     let fitting = held.iter().filter(|digest| digest.starts_with(beginning));
     match fitting.collect::<Vec<_>>()[..] {
         [digest] => digest.parse().map_err(ApiError::invalid),
-        [] => Err(ApiError::not_found(format!(
+        [] => Err(ApiError::not_found(message!(
+            "api-no-version-plugin-waits-accepted",
             "no version of the plugin {name} waits to be accepted, or none with this digest; `portolan plugin \
              list` shows all"
         ))),
         ref several => {
             let several: Vec<&str> = several.iter().map(|digest| short_digest(digest)).collect();
-            let text = format!(
+            let text = message!(
+                "api-several-versions-plugin-wait-accepted",
                 "several versions of the plugin {name} wait to be accepted: name one with `--digest` \
-                 (`?digest=`): {}",
-                several.join(", ")
+                 (`?digest=`): {several}",
+                several = several.join(", ")
             );
             Err(ApiError::new(StatusCode::CONFLICT, "ambiguous", text))
         }

@@ -5,6 +5,7 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderName, Method, StatusCode, header};
 use portolan_consensus::Revision;
 use portolan_consensus::documents::Contention;
+use portolan_types::message;
 
 use crate::ApiError;
 use crate::openapi::{Argument, Operation};
@@ -46,7 +47,10 @@ impl Tags {
         }
         let tags = Self::parse(&lines.join(","), name == header::IF_NONE_MATCH);
         tags.map(Some).ok_or_else(|| {
-            let text = "expected *, or ETags of earlier answers: \"12\"";
+            let text = message!(
+                "api-expected-etags-earlier-answers",
+                "expected *, or ETags of earlier answers: \"12\""
+            );
             ApiError::bad_request(text).at(name.as_str())
         })
     }
@@ -123,7 +127,10 @@ impl Preconditions {
                 settled => return settled,
             }
             if !contention.may_retry().await {
-                let text = "others keep changing it; nothing was changed: try again";
+                let text = message!(
+                    "api-others-keep-changing-nothing-changed",
+                    "others keep changing it; nothing was changed: try again"
+                );
                 return Err(ApiError::new(StatusCode::CONFLICT, "changed_meanwhile", text));
             }
         }
@@ -150,10 +157,15 @@ impl Preconditions {
 
 fn failed(current: Option<Revision>) -> ApiError {
     let found = match current {
-        Some(revision) => format!("it exists, with revision {revision}"),
-        None => "it does not exist".to_owned(),
+        Some(revision) => {
+            message!("api-it-exists-with-revision", "it exists, with revision {revision}")
+        }
+        None => message!("api-it-does-not-exist", "it does not exist"),
     };
-    let text = format!("If-Match or If-None-Match does not hold: {found}; nothing was changed");
+    let text = message!(
+        "api-if-match-if-none-match",
+        "If-Match or If-None-Match does not hold: {found}; nothing was changed"
+    );
     ApiError::new(StatusCode::PRECONDITION_FAILED, "changed_meanwhile", text)
 }
 

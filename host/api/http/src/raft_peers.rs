@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::extract::State;
 use portolan_consensus::{Error as StoreError, MemberId};
+use portolan_types::ToMessage as _;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -59,7 +60,7 @@ pub(crate) async fn change(
     match change.operation {
         Operation::Add => {
             check_address(&change.peer)
-                .map_err(|error| ApiError::invalid(error.to_string()).at("peer"))?;
+                .map_err(|error| ApiError::invalid(error.to_message()).at("peer"))?;
             member.membership().add_learner(change.id, change.peer).await?;
             member.membership().promote(change.id).await?;
         }

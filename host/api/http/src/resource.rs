@@ -7,6 +7,7 @@ use axum::response::NoContent;
 use portolan_access::Verb;
 use portolan_consensus::Revision;
 use portolan_desired::{Managed, Patchable, Visitor};
+use portolan_types::message;
 use schemars::JsonSchema;
 use serde_json::{Value, json};
 
@@ -113,7 +114,10 @@ async fn get<R: Managed, G: Rights<R>>(
 
 /// The error for one that a client may not see.
 pub(crate) fn hidden(noun: &str, name: &str) -> ApiError {
-    ApiError::not_found(format!("no {noun} of the zones that this role may read is called {name}"))
+    ApiError::not_found(message!(
+        "api-no-zones-role-may-read",
+        "no {noun} of the zones that this role may read is called {name}"
+    ))
 }
 
 async fn put<R: Managed, G: Rights<R>>(

@@ -3,6 +3,7 @@
 use axum::extract::State;
 use portolan_api_types::search::{LONGEST_TEXT, MOST_HITS, SearchQuery, SearchResults};
 use portolan_troubles::search::Searcher;
+use portolan_types::message;
 
 use crate::identity::Client;
 use crate::json::Json;
@@ -20,11 +21,17 @@ pub(crate) async fn run(
     let (text, limit) = (query.find.trim(), query.limit.unwrap_or(USUAL_HITS));
     let length = text.chars().count();
     if !(1..=LONGEST_TEXT).contains(&length) {
-        let text = format!("a search has from 1 to {LONGEST_TEXT} characters, not {length}");
+        let text = message!(
+            "api-search-characters-not",
+            "a search has from 1 to {LONGEST_TEXT} characters, not {length}"
+        );
         return Err(ApiError::invalid(text).at("find"));
     }
     if !(1..=MOST_HITS).contains(&limit) {
-        let text = format!("a search shows from 1 to {MOST_HITS} hits of a kind, not {limit}");
+        let text = message!(
+            "api-search-shows-hits-kind-not",
+            "a search shows from 1 to {MOST_HITS} hits of a kind, not {limit}"
+        );
         return Err(ApiError::invalid(text).at("limit"));
     }
     let searcher = Searcher {

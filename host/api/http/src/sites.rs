@@ -5,6 +5,7 @@ use portolan_api_types::sites::{
     CheckOptions, Direction, ExpectedStep, Forecast, ForecastList, Plan, PlanAction, PlanRequest,
     PlanView, SitePlanList, SiteView, WholeSiteList,
 };
+use portolan_types::message;
 
 use crate::identity::Client;
 use crate::json::{self, Json};
@@ -36,7 +37,9 @@ pub(crate) async fn check(
 ) -> Result<Json<Forecast>, ApiError> {
     let forecasts = state.sites.check(Some(&site), options.providers.unwrap_or(true));
     let forecast = forecasts.await?.pop().map(Json);
-    forecast.ok_or_else(|| ApiError::not_found(format!("there is no site {site}")))
+    forecast.ok_or_else(|| {
+        ApiError::not_found(message!("api-there-is-no-site", "there is no site {site}"))
+    })
 }
 
 /// `GET /api/v1/site-check`

@@ -9,6 +9,7 @@ use axum::response::{IntoResponse, Response};
 use futures_util::{Stream, StreamExt as _};
 use http::HeaderMap;
 use portolan_consensus::{JournalEvent, Kind};
+use portolan_types::messages::json::for_clients;
 use schemars::JsonSchema;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -54,7 +55,8 @@ impl<L: Serialize, E: Serialize + 'static> Journal<L, E> {
         entries: impl Stream<Item = E> + Send + 'static,
         head: fn(&E) -> Event,
     ) -> Self {
-        let events = entries.map(move |entry| head(&entry).json_data(&entry).unwrap_or_default());
+        let events = entries
+            .map(move |entry| for_clients(|| head(&entry).json_data(&entry)).0.unwrap_or_default());
         let events = Sse::new(events.map(Ok::<_, Infallible>));
         let keep_alive = KeepAlive::new().interval(KEEP_ALIVE);
         Self(events.keep_alive(keep_alive).into_response(), PhantomData)

@@ -2,11 +2,13 @@
 
 use std::io;
 use std::marker::PhantomData;
+use std::sync::Arc;
 
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use futures_util::{Stream, StreamExt as _, stream};
 use http::StatusCode;
+use portolan_types::messages::json::{Written, for_clients};
 use schemars::JsonSchema;
 use serde::Serialize;
 use tokio::runtime::Handle;
@@ -16,7 +18,7 @@ use crate::answer::raw;
 use crate::openapi::{Operation, Reply};
 
 /// 200, with the JSON of a `T`: an object whose only field is a list.
-pub(crate) struct Streamed<T>(Body, PhantomData<T>);
+pub(crate) struct Streamed<T>(Body, Written, PhantomData<T>);
 
 impl<T> Streamed<T> {
     /// Items are made and encoded on the caller's runtime, as fast as the client reads them. If that fails, the
@@ -27,19 +29,25 @@ impl<T> Streamed<T> {
     ) -> Self {
         let runtime = Handle::current();
         let head = format!("{{\"{field}\":[").into_bytes();
+        let written = Written::default();
+        let adding = Arc::new(written.clone());
         let pieces = stream::try_unfold(Some((items, "")), move |rest| {
-            let piece = AbortOnDropHandle::new(runtime.spawn(next_piece(rest)));
+            let piece =
+                AbortOnDropHandle::new(runtime.spawn(next_piece(rest, Arc::clone(&adding))));
             async { piece.await? }
         });
         let body = Body::from_stream(stream::iter([Ok(head)]).chain(pieces));
-        Self(body, PhantomData)
+        Self(body, written, PhantomData)
     }
 }
 
 /// The items that are left, and what goes before the next one. None after the end of the list.
 type Rest<S> = Option<(S, &'static str)>;
 
-async fn next_piece<S>(rest: Rest<S>) -> io::Result<Option<(Vec<u8>, Rest<S>)>>
+async fn next_piece<S>(
+    rest: Rest<S>,
+    written: Arc<Written>,
+) -> io::Result<Option<(Vec<u8>, Rest<S>)>>
 where
     S: Stream<Item: Serialize> + Unpin,
 {
@@ -50,13 +58,17 @@ where
         return Ok(Some((b"]}\n".to_vec(), None)));
     };
     let mut piece = separator.as_bytes().to_vec();
-    serde_json::to_writer(&mut piece, &item)?;
+    let (encoded, messages) = for_clients(|| serde_json::to_writer(&mut piece, &item));
+    encoded?;
+    written.add(messages);
     Ok(Some((piece, Some((items, ",")))))
 }
 
 impl<T> IntoResponse for Streamed<T> {
     fn into_response(self) -> Response {
-        raw(StatusCode::OK, self.0)
+        let mut response = raw(StatusCode::OK, self.0);
+        response.extensions_mut().insert(self.1);
+        response
     }
 }
 

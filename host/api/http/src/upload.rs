@@ -15,6 +15,7 @@ use http::{Request, StatusCode, header};
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as HttpBody, Frame, Incoming, SizeHint};
 use portolan_access::{MemoryUse, RequestMemory};
+use portolan_types::message;
 use tokio::runtime::Handle;
 use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -46,7 +47,11 @@ pub(crate) async fn receive(
         Err(_) => Err(ApiError::new(
             StatusCode::REQUEST_TIMEOUT,
             "slow_body",
-            format!("the request's body did not arrive within {} s", ARRIVES_WITHIN.as_secs()),
+            message!(
+                "api-request-body-not-arrive-within",
+                "the request's body did not arrive within {seconds} s",
+                seconds = ARRIVES_WITHIN.as_secs()
+            ),
         )),
     }
 }
@@ -100,7 +105,8 @@ async fn room_for(length: usize, memory: Option<&RequestMemory>) -> Result<usize
 }
 
 fn broken(error: &axum::Error) -> ApiError {
-    let reason = format!("the request's body ended early: {error}");
+    let reason =
+        message!("api-request-body-ended-early", "the request's body ended early: {error}");
     ApiError::new(StatusCode::BAD_REQUEST, "incomplete_body", reason)
 }
 
@@ -108,7 +114,10 @@ fn too_large(limit: usize) -> ApiError {
     ApiError::new(
         StatusCode::PAYLOAD_TOO_LARGE,
         "too_large",
-        format!("the request's body is larger than the {limit} bytes that this route accepts"),
+        message!(
+            "api-request-body-larger-than-bytes",
+            "the request's body is larger than the {limit} bytes that this route accepts"
+        ),
     )
 }
 

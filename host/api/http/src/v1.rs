@@ -14,6 +14,7 @@ use http::{StatusCode, header};
 use portolan_access::AuditEntry;
 use portolan_cocoa::DeploymentRole;
 use portolan_cocoa::wire::{NodeAnswer, NodeCall};
+use portolan_types::Joined as _;
 
 pub use self::secret::ContractSecret;
 use crate::audited::Audited;
@@ -98,7 +99,7 @@ async fn apply_push(state: &ApiState, request: Request) -> Result<NodeAnswer, Ap
             }
             let mut answer = NodeAnswer::new(NodeAnswer::DONE);
             if !applied.left_out.is_empty() {
-                let rest = applied.left_out.join("; ");
+                let rest = applied.left_out.joined("; ");
                 answer.status_string.push_str(&format!(" Left out: {rest}"));
             }
             Ok(answer)

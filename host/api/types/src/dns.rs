@@ -308,7 +308,7 @@ pub fn events() -> Call<DnsEventList> {
 /// Whether a record set is in its desired state at the provider: the plan neither changes it, nor waits for its last
 /// change to show.
 pub fn is_settled(action: &ActionView) -> bool {
-    action.action == ActionKind::None && action.reason != Action::WAITING
+    action.action == ActionKind::None && action.reason != Action::waiting()
 }
 
 pub(crate) fn zone_path(zone: &ZoneName) -> String {

@@ -4,6 +4,7 @@ use http::Method;
 use portolan_plugins::{Accepted, Digest, Log, VersionDiff};
 use portolan_sandbox::PluginStatus;
 use portolan_troubles::DifferingPlugin;
+use portolan_types::Message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -35,7 +36,7 @@ pub struct PluginView {
     pub held: Option<VersionDiff>,
     /// Who uses the plugin, such as `the provider ali`; absent if the member cannot tell.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub users: Option<Vec<String>>,
+    pub users: Option<Vec<Message>>,
     /// The members on which another version runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub elsewhere: Vec<DifferingPlugin>,

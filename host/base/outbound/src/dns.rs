@@ -4,7 +4,8 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use hickory_proto::op::{Message, MessageType};
+use hickory_proto::op::{Message as DnsMessage, MessageType};
+use portolan_types::{Message, ToMessage as _, message};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UdpSocket;
 use tokio::time::timeout;
@@ -23,9 +24,9 @@ const ATTEMPTS: u32 = 2;
 /// Why there is no response, in a few words.
 pub async fn exchange(
     server: SocketAddr,
-    query: &Message,
+    query: &DnsMessage,
     patience: Duration,
-) -> Result<Message, String> {
+) -> Result<DnsMessage, Message> {
     exchange_from(&Egress::default(), server, query, patience).await
 }
 
@@ -36,31 +37,38 @@ pub async fn exchange(
 pub async fn exchange_from(
     egress: &Egress,
     server: SocketAddr,
-    query: &Message,
+    query: &DnsMessage,
     patience: Duration,
-) -> Result<Message, String> {
-    let bytes = query.to_vec().map_err(|error| error.to_string())?;
-    let silent = || format!("no answer within {} ms", patience.as_millis());
+) -> Result<DnsMessage, Message> {
+    let bytes = query.to_vec().map_err(Message::verbatim)?;
+    let silent = || {
+        message!("dial-no-answer-within-ms", "no answer within {ms} ms", ms = patience.as_millis())
+    };
     let response = over_udp(egress, server, query, &bytes, patience).await;
-    let response = response.map_err(|error| error.to_string())?;
+    let response = response.map_err(|error| error.to_message())?;
     let response = response.ok_or_else(silent)?;
     if !response.metadata.truncation {
         return Ok(response);
     }
     let whole = match timeout(patience, over_tcp(egress, server, query, &bytes)).await {
-        Ok(response) => response.map_err(|error| error.to_string()),
+        Ok(response) => response.map_err(|error| error.to_message()),
         Err(_) => Err(silent()),
     };
-    whole.map_err(|why| format!("its answer is too long for a datagram, and TCP fails: {why}"))
+    whole.map_err(|why| {
+        message!(
+            "dial-answer-too-long-datagram-tcp",
+            "its answer is too long for a datagram, and TCP fails: {why}"
+        )
+    })
 }
 
 async fn over_udp(
     egress: &Egress,
     server: SocketAddr,
-    query: &Message,
+    query: &DnsMessage,
     bytes: &[u8],
     patience: Duration,
-) -> io::Result<Option<Message>> {
+) -> io::Result<Option<DnsMessage>> {
     let socket = egress.udp(server).await?;
     for _ in 0..ATTEMPTS {
         socket.send(bytes).await?;
@@ -72,7 +80,7 @@ async fn over_udp(
 }
 
 /// Receives the response to this query, and ignores anything else.
-async fn receive(socket: &UdpSocket, query: &Message) -> io::Result<Message> {
+async fn receive(socket: &UdpSocket, query: &DnsMessage) -> io::Result<DnsMessage> {
     let mut buffer = [0; DATAGRAM_BYTES as usize];
     loop {
         let length = socket.recv(&mut buffer).await?;
@@ -85,20 +93,22 @@ async fn receive(socket: &UdpSocket, query: &Message) -> io::Result<Message> {
 async fn over_tcp(
     egress: &Egress,
     server: SocketAddr,
-    query: &Message,
+    query: &DnsMessage,
     bytes: &[u8],
-) -> io::Result<Message> {
+) -> io::Result<DnsMessage> {
     let length = u16::try_from(bytes.len()).map_err(io::Error::other)?;
     let mut stream = egress.tcp(server).await?;
     let framed = [&length.to_be_bytes(), bytes].concat();
     stream.write_all(&framed).await?;
     let mut response = vec![0; stream.read_u16().await?.into()];
     stream.read_exact(&mut response).await?;
-    response_to(query, &response).ok_or_else(|| io::Error::other("it answers another query"))
+    response_to(query, &response).ok_or_else(|| {
+        io::Error::other(message!("dial-answers-another-query", "it answers another query"))
+    })
 }
 
-fn response_to(query: &Message, bytes: &[u8]) -> Option<Message> {
-    Message::from_vec(bytes).ok().filter(|message| {
+fn response_to(query: &DnsMessage, bytes: &[u8]) -> Option<DnsMessage> {
+    DnsMessage::from_vec(bytes).ok().filter(|message| {
         message.metadata.message_type == MessageType::Response
             && message.metadata.id == query.metadata.id
             && message.queries == query.queries

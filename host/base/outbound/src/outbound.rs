@@ -9,6 +9,7 @@ use std::time::Duration;
 use ipnet::IpNet;
 use portolan_tls::public_https;
 use portolan_types::address::{Family, is_global};
+use portolan_types::{Message, ToMessage, message};
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::redirect::Policy;
 use rustls::ClientConfig;
@@ -36,35 +37,39 @@ pub fn is_allowed(address: IpAddr, networks: Option<&[IpNet]>) -> bool {
 }
 
 /// A host that a client may not dial.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum OutOfReach {
     /// It has a private address.
     #[error("{0} is not a global address; set `allow_private` to permit it")]
+    #[message("dial-not-global-address", ip_addr)]
     Private(IpAddr),
     /// It has a private address that this member's configuration does not allow.
     #[error(
         "{0} is in no private network that this member allows: its operator can add one to private_networks \
          in the configuration"
     )]
+    #[message("dial-no-private-network-member-allows", ip_addr)]
     NotAllowed(IpAddr),
     /// It has no address of the family that is wanted.
     #[error("{host} has no {family} address")]
+    #[message("dial-has-no-address")]
     Family { host: String, family: Family },
 }
 
 /// Why a client cannot be set up.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum SetupError {
     /// An option is wrong.
     #[error("{option}: {reason}")]
     Option {
         /// Which: `extra_ca_file`, `commands.router`.
         option: String,
-        reason: String,
+        reason: Message,
     },
     /// The system provides no client.
     #[error("no HTTP client: {0}")]
-    Client(String),
+    #[message("dial-no-http-client", reason)]
+    Client(Message),
 }
 
 impl SetupError {
@@ -77,7 +82,7 @@ impl SetupError {
     }
 
     /// A wrong option.
-    pub fn option(option: impl Into<String>, reason: impl Into<String>) -> Self {
+    pub fn option(option: impl Into<String>, reason: impl Into<Message>) -> Self {
         Self::Option { option: option.into(), reason: reason.into() }
     }
 }
@@ -146,7 +151,7 @@ impl Outbound {
     /// [`SetupError::Option`], if the file has no certificates.
     pub fn new(extra_ca_file: Option<&Path>) -> Result<Self, SetupError> {
         let tls = public_https(extra_ca_file)
-            .map_err(|error| SetupError::option("extra_ca_file", error.to_string()))?;
+            .map_err(|error| SetupError::option("extra_ca_file", Message::verbatim(error)))?;
         Ok(Self { tls })
     }
 
@@ -157,7 +162,7 @@ impl Outbound {
     /// [`SetupError::Client`].
     pub fn client(&self, reach: Reach, timeout: Duration) -> Result<reqwest::Client, SetupError> {
         let client = self.builder(reach, timeout).build();
-        client.map_err(|error| SetupError::Client(error.to_string()))
+        client.map_err(|error| SetupError::Client(Message::verbatim(error)))
     }
 
     /// The same, for a caller that has more to set.
@@ -177,16 +182,20 @@ impl Outbound {
 }
 
 /// Why a request failed, in a few words, without its URL, which may be a secret.
-pub fn why(error: reqwest::Error, timeout: Duration) -> String {
+pub fn why(error: reqwest::Error, timeout: Duration) -> Message {
     if error.is_timeout() {
-        return format!("no answer within {} ms", timeout.as_millis());
+        return message!(
+            "dial-no-answer-within-ms",
+            "no answer within {ms} ms",
+            ms = timeout.as_millis()
+        );
     }
     let error = error.without_url();
     let mut cause: &dyn StdError = &error;
     while let Some(deeper) = cause.source() {
         cause = deeper;
     }
-    cause.to_string()
+    Message::verbatim(cause)
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use opentelemetry::trace::TracerProvider as _;
 use opentelemetry_otlp::{ExporterBuildError, SpanExporter, WithExportConfig as _};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
+use portolan_types::ToMessage;
 use serde::{Deserialize, Serialize};
 use tracing::{Level, Subscriber};
 use tracing_subscriber::Layer;
@@ -58,7 +59,7 @@ impl TraceOptions {
 }
 
 /// Why spans cannot be exported.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, ToMessage)]
 pub enum ExportError {
     /// The share is no share.
     #[error("trace.sample_percent is {0}; it must be from 0 to 100")]

@@ -1,14 +1,20 @@
 //! The few types that every domain uses, so that none has to import the Raft group for them.
 //!
 //! [`text`] and [`secret_file`] read files as people save them. [`address`] tells public addresses from special ones.
+//! [`messages`] has what the daemon says to people.
 
 #![forbid(unsafe_code)]
+
+// For the code of the macros.
+extern crate self as portolan_types;
 
 pub mod address;
 mod clock;
 mod document;
+mod error_kind;
 mod ids;
 mod invalid;
+pub mod messages;
 mod objects;
 pub mod secret_file;
 pub mod text;
@@ -17,8 +23,11 @@ mod word;
 
 pub use clock::{ClockHold, VirtualClock, now_ms, time_of_day, unix_ms};
 pub use document::Document;
+pub use error_kind::ErrorKind;
 pub use ids::{MemberId, Revision};
 pub use invalid::InvalidValue;
+pub use messages::{Joined, Message, ToMessage};
 pub use objects::{Objects, from_json, object};
+pub use portolan_message_macros::{ToMessage, message};
 pub use trouble::{Trouble, TroubleKind};
 pub use word::LaterWord;

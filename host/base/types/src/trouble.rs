@@ -3,6 +3,9 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::Message;
+use crate::messages::json::message_with_id;
+
 /// Something that needs an operator's attention. What an operator asked for is at most a notice, and work in
 /// progress is no trouble.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -13,7 +16,9 @@ pub struct Trouble {
     /// subject together identify the trouble.
     pub subject: String,
     /// What is wrong, and what to do if that is not obvious.
-    pub message: String,
+    #[serde(flatten, with = "message_with_id")]
+    #[schemars(with = "message_with_id::Fields")]
+    pub message: Message,
     /// When it began, if that is known. Milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since_ms: Option<u64>,
@@ -21,8 +26,8 @@ pub struct Trouble {
 
 impl Trouble {
     /// A trouble of which it is not known when it began.
-    pub fn new(kind: TroubleKind, subject: impl ToString, message: impl Into<String>) -> Self {
-        Self { kind, subject: subject.to_string(), message: message.into(), since_ms: None }
+    pub fn new(kind: TroubleKind, subject: impl ToString, message: Message) -> Self {
+        Self { kind, subject: subject.to_string(), message, since_ms: None }
     }
 
     /// The same trouble, which began at this time.

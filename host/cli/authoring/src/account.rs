@@ -145,7 +145,8 @@ impl AccountFlags {
             fields,
         };
         Ok(UnsealedBinding {
-            binding: BindingName::parse(BINDING).map_err(|it| AuthorError::Argument(it.0))?,
+            binding: BindingName::parse(BINDING)
+                .map_err(|it| AuthorError::Argument(it.0.to_string()))?,
             plugin: plugin.manifest().name.clone(),
             settings: recording.settings.clone().into(),
             credentials,

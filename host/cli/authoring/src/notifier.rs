@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_alerts::{BoundNotifier, Condition, Digest, Message, MessageState, Webhook};
+use portolan_alerts::{Alert, BoundNotifier, Condition, Digest, MessageState, Webhook};
 use portolan_dns::UnsealedBinding;
 use portolan_dns::suite::Broken;
 use portolan_sandbox::notify::NotifyError;
@@ -162,14 +162,14 @@ fn webhook(account: UnsealedBinding) -> Value {
     webhook
 }
 
-fn alarm(state: MessageState, number: usize, summary: &str) -> Message {
+fn alarm(state: MessageState, number: usize, summary: &str) -> Alert {
     let condition = Condition {
         kind: "test".to_owned(),
         subject: format!("{BINDING}-{number}"),
         summary: summary.to_owned(),
         since_ms: SINCE_MS,
     };
-    Message { state, condition }
+    Alert { state, condition }
 }
 
 fn test_message() -> Digest {

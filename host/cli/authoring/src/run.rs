@@ -147,7 +147,7 @@ async fn read(
     name: Option<&str>,
 ) -> Result<Items, AuthorError> {
     let name = name.map(|name| DomainName::in_zone(name, zone));
-    let name = name.transpose().map_err(|it| AuthorError::Argument(it.0))?;
+    let name = name.transpose().map_err(|it| AuthorError::Argument(it.0.to_string()))?;
     let observed = observe(provider, zone, name.as_ref(), MAX_PAGES).await?;
     let items = observed.sets.into_values().map(|set| {
         let json = json!({"key": set.key, "data": set.data});

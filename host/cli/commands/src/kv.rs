@@ -154,7 +154,7 @@ impl Run for Put {
             (None, lease) => lease
                 .map(|id| id.parse())
                 .transpose()
-                .map_err(|InvalidValue(reason)| ClientError::Failed(reason))?,
+                .map_err(|InvalidValue(reason)| ClientError::Failed(reason.to_string()))?,
         };
         let step = TxnStep::put(self.key.as_str().into(), &value, lease);
         change(session, &self.key, self.if_revision, step).await

@@ -139,7 +139,7 @@ fn members_table(members: &[MemberStatus], width: Option<u16>) -> String {
             ("VERSION", or_empty(member.version.as_deref())),
             ("COMMIT", or_empty(member.commit.as_deref())),
             ("CERTIFICATE UNTIL", or_empty(until)),
-            ("STATE", member.state.clone()),
+            ("STATE", member.state.to_string()),
         ]
     });
     labelled_table(rows, width)

@@ -10,7 +10,7 @@ mod workers;
 use clap::Args;
 use portolan_api_types::client::{CallError, Reply};
 use portolan_troubles::Status as StatusReport;
-use portolan_types::Trouble;
+use portolan_types::{Joined as _, Message, Trouble};
 
 use crate::table::time;
 use crate::terminal::for_display;
@@ -83,10 +83,10 @@ fn status_text(report: &StatusReport, width: Option<u16>) -> String {
     parts.join("\n\n")
 }
 
-fn warnings_text(warnings: &[String]) -> String {
+fn warnings_text(warnings: &[Message]) -> String {
     match warnings {
         [] => String::new(),
-        warnings => format!("Warnings:\n  {}", warnings.join("\n  ")),
+        warnings => format!("Warnings:\n  {}", warnings.joined("\n  ")),
     }
 }
 

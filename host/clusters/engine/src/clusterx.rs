@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use portolan_types::message;
 use tokio::time::timeout;
 
 use crate::engine::Engine;
@@ -210,5 +211,7 @@ pub(crate) trait Clusterx: Engine {
 pub(crate) fn id_at<'a>(probe: &'a Probe, topology: &Topology) -> Result<&'a NodeId, NodeError> {
     let has_topology = probe.cluster_state == ClusterState::At(topology.version);
     let id = probe.id.as_ref().filter(|_| has_topology);
-    id.ok_or_else(|| NodeError::Refused("it has another topology".into()))
+    id.ok_or_else(|| {
+        NodeError::Refused(message!("node-it-has-another-topology", "it has another topology"))
+    })
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use portolan_types::{Message, message};
 
 use crate::failover::{FailoverSettings, RoleSwitch};
 use crate::figures::NodeFigures;
@@ -40,7 +41,7 @@ pub trait Engine: Send + Sync {
     }
 
     /// The settings of a node that invite the loss of data, each as the end of a sentence about the node.
-    async fn risks(&self, _: &NodeAccess) -> Result<Vec<String>, NodeError> {
+    async fn risks(&self, _: &NodeAccess) -> Result<Vec<Message>, NodeError> {
         Ok(vec![])
     }
 
@@ -99,7 +100,10 @@ pub trait Engine: Send + Sync {
 
     /// How a node is set up.
     async fn profile(&self, _: &NodeAccess) -> Result<Profile, NodeError> {
-        Err(NodeError::Unsupported("does not show its settings".into()))
+        Err(NodeError::Unsupported(message!(
+            "node-not-show-settings",
+            "does not show its settings"
+        )))
     }
 
     /// Lets a held replica follow its master again. It must have this topology already. Idempotent.

@@ -1,5 +1,7 @@
 //! Reads texts in the format of `INFO`.
 
+use portolan_types::message;
+
 use crate::node::{ClusterState, NodeError, Probe};
 use crate::topology::Role;
 
@@ -56,11 +58,20 @@ pub(crate) fn replication(text: &str) -> Result<ReplicationInfo, NodeError> {
     let (role, offset) = match field(text, "role") {
         Some("slave") => (Role::Slave, "slave_repl_offset"),
         Some("master") => (Role::Master, "master_repl_offset"),
-        other => return Err(NodeError::InvalidReply(format!("INFO: role {other:?}"))),
+        other => {
+            return Err(NodeError::InvalidReply(message!(
+                "node-info-role",
+                "INFO: role {other:?}"
+            )));
+        }
     };
     // A replica that has never heard from its master reports -1.
-    let sequence: i64 = number(text, offset)
-        .ok_or_else(|| NodeError::InvalidReply(format!("INFO replication without {offset}")))?;
+    let sequence: i64 = number(text, offset).ok_or_else(|| {
+        NodeError::InvalidReply(message!(
+            "node-info-replication-without",
+            "INFO replication without {offset}"
+        ))
+    })?;
     Ok(ReplicationInfo {
         role,
         is_linked: role == Role::Slave && field(text, "master_link_status") == Some("up"),
@@ -91,7 +102,8 @@ pub(crate) fn without_cluster_mode(info: &str) -> NodeError {
     let found =
         servers.find_map(|server| Some((server, field(info, &format!("{server}_version"))?)));
     let (server, version) = found.unwrap_or_default();
-    NodeError::WrongServer(format!(
+    NodeError::WrongServer(message!(
+        "node-without-cluster-mode",
         "is {server} {version} without cluster mode: start it with `cluster-enabled yes`, or create a replica set"
     ))
 }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use portolan_types::Message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -24,10 +25,10 @@ impl EngineKind {
     }
 
     /// The unit in which a node's replication progress is counted.
-    pub fn unit_of_lag(self) -> &'static str {
+    pub fn unit_of_lag(self) -> Message {
         match self {
-            Self::Kvrocks => "writes",
-            Self::Redis => "bytes",
+            Self::Kvrocks => Message::word("writes"),
+            Self::Redis => Message::word("bytes"),
         }
     }
 

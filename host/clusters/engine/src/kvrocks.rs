@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
+use portolan_types::{Message, message};
 
 use self::text::{parse_nodes, parse_version};
 use crate::clusterx::Clusterx;
@@ -87,8 +88,14 @@ impl Engine for Kvrocks {
         let server = self.text(node, &["INFO", "server"]).await?;
         if field(&server, "kvrocks_version").is_none() {
             let what = match field(&server, "redis_version") {
-                Some(version) => format!("is a Redis-like server {version}, not Kvrocks"),
-                None => "is not Kvrocks: its INFO names no kvrocks_version".into(),
+                Some(version) => message!(
+                    "node-redis-like-server-not-kvrocks",
+                    "is a Redis-like server {version}, not Kvrocks"
+                ),
+                None => message!(
+                    "node-not-kvrocks",
+                    "is not Kvrocks: its INFO names no kvrocks_version"
+                ),
             };
             return Err(NodeError::WrongServer(what));
         }
@@ -107,7 +114,7 @@ impl Engine for Kvrocks {
         self.read_state(node).await
     }
 
-    async fn risks(&self, node: &NodeAccess) -> Result<Vec<String>, NodeError> {
+    async fn risks(&self, node: &NodeAccess) -> Result<Vec<Message>, NodeError> {
         risks::find(EngineKind::Kvrocks, ClusterMode::Sharded, &self.links, node).await
     }
 
@@ -264,7 +271,8 @@ impl Engine for Kvrocks {
             Err(NodeError::Refused(reason)) if reason.contains(NO_SUCH_CLIENT_COMMAND) => {
                 let server = self.text(node, &["INFO", "server"]).await?;
                 let version = field(&server, "kvrocks_version").unwrap_or("older");
-                Err(NodeError::Unsupported(format!(
+                Err(NodeError::Unsupported(message!(
+                    "node-cannot-pause-writes",
                     "cannot pause its writes: that needs Kvrocks 2.16 or later (CLIENT PAUSE), and \
                      this is {version}"
                 )))

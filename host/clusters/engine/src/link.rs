@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use portolan_types::{Message, message};
 use redis::aio::MultiplexedConnection;
 use redis::{
     AsyncConnectionConfig, Cmd, ErrorKind, FromRedisValue, Pipeline, RedisConnectionInfo,
@@ -193,7 +194,12 @@ impl NodeConnections {
             let link = match known.take() {
                 Some(link) => link,
                 None if self.reconnects => Box::pin(self.connect(node)).await?,
-                None => return Err(NodeError::Unreachable("the connection was closed".into())),
+                None => {
+                    return Err(NodeError::Unreachable(message!(
+                        "node-connection-was-closed",
+                        "the connection was closed"
+                    )));
+                }
             };
             link.unanswered_since.lock().get_or_insert_with(Instant::now);
             match query {
@@ -288,7 +294,7 @@ impl NodeConnections {
     }
 
     fn failed(&self, node: &NodeAccess, error: &RedisError) -> NodeError {
-        let text = error.to_string();
+        let text = Message::verbatim(error);
         let is_password = ["NOAUTH", "WRONGPASS", "invalid password", "Invalid password"]
             .iter()
             .any(|word| text.contains(word));
@@ -298,7 +304,9 @@ impl NodeConnections {
         }
         match error.kind() {
             ErrorKind::Server(ServerErrorKind::BusyLoading) => NodeError::Loading,
-            ErrorKind::Server(_) | ErrorKind::Extension => NodeError::Refused(said(error)),
+            ErrorKind::Server(_) | ErrorKind::Extension => {
+                NodeError::Refused(Message::verbatim(said(error)))
+            }
             ErrorKind::UnexpectedReturnType => NodeError::InvalidReply(text),
             ErrorKind::Parse => {
                 self.links.lock().remove(&node.addr);
@@ -322,7 +330,7 @@ pub(crate) fn command(words: &[&str]) -> Cmd {
 }
 
 fn unreachable(error: &RedisError) -> NodeError {
-    NodeError::Unreachable(error.to_string())
+    NodeError::Unreachable(Message::verbatim(error))
 }
 
 /// Whether a server has closed a connection that it had accepted.

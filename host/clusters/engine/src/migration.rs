@@ -1,5 +1,7 @@
 //! Migrations: slots move from one master to another.
 
+use portolan_types::Message;
+
 use crate::names::NodeId;
 use crate::node::NodeAccess;
 use crate::slots::{SlotRange, SlotSet};
@@ -59,7 +61,7 @@ pub struct Migration {
     /// How many bytes are still to move, if known.
     pub bytes_left: Option<u64>,
     /// Why it failed, in the server's words.
-    pub reason: Option<String>,
+    pub reason: Option<Message>,
 }
 
 impl Migration {

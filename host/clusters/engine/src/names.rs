@@ -5,6 +5,7 @@ use std::net::Ipv6Addr;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use portolan_types::{Message, ToMessage, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -12,9 +13,9 @@ use serde::{Deserialize, Serialize};
 const ID_LENGTH: usize = 40;
 
 /// Why a text is not an address or an id.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("{0}")]
-pub struct InvalidName(pub String);
+pub struct InvalidName(pub Message);
 
 macro_rules! text_type {
     ($(#[$doc:meta])* $name:ident, $check:ident) => {
@@ -106,7 +107,8 @@ impl NodeId {
 
 fn address(text: &str) -> Result<String, InvalidName> {
     let wrong = || {
-        InvalidName(format!(
+        InvalidName(message!(
+            "node-not-address",
             "{text:?} is not a node's address: write `host:port`, e.g. 127.0.0.1:6379 or [::1]:6379"
         ))
     };
@@ -134,7 +136,8 @@ fn node_id(text: &str) -> Result<String, InvalidName> {
     if text.len() == ID_LENGTH && text.chars().all(|c| c.is_ascii_alphanumeric()) {
         Ok(text.to_owned())
     } else {
-        Err(InvalidName(format!(
+        Err(InvalidName(message!(
+            "node-not-id-letters-digits",
             "{text:?} is not a node's id: it has {ID_LENGTH} letters and digits"
         )))
     }

@@ -1,5 +1,6 @@
 //! A node: how to reach it, and what it reports.
 
+use portolan_types::{Message, ToMessage};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
@@ -34,35 +35,42 @@ impl NodeAccess {
 }
 
 /// Why a request to a node failed.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum NodeError {
     /// No connection, or no answer in time.
     #[error("cannot be reached: {0}")]
-    Unreachable(String),
+    #[message("node-cannot-be-reached", reason)]
+    Unreachable(Message),
     /// The node expects another password.
     #[error("refuses the password: {0}")]
-    Password(String),
+    #[message("node-refuses-password", reason)]
+    Password(Message),
     /// The node and Portolan do not agree on TLS. It is alive, and may serve its clients.
     #[error("fails at TLS: {0}")]
-    Tls(String),
+    #[message("node-fails-at-tls", reason)]
+    Tls(Message),
     /// Another server answers at its address, or the node came back without its data.
     #[error("is not the node that it was: {0}")]
-    Stranger(String),
+    #[message("node-is-not-that-it-was", reason)]
+    Stranger(Message),
     /// The node is alive and reads its data from disk.
     #[error("is still loading its data")]
+    #[message("node-still-loading-data")]
     Loading,
     /// The server is not of a kind that this engine manages.
     #[error("{0}")]
-    WrongServer(String),
+    WrongServer(Message),
     /// The node replied with an error.
     #[error("answered: {0}")]
-    Refused(String),
+    #[message("node-answered", reason)]
+    Refused(Message),
     /// The node's release, or one of its settings, rules this request out.
     #[error("{0}")]
-    Unsupported(String),
+    Unsupported(Message),
     /// The node's answer does not have the expected format.
     #[error("sent an invalid reply: {0}")]
-    InvalidReply(String),
+    #[message("node-sent-invalid-reply", reason)]
+    InvalidReply(Message),
 }
 
 impl NodeError {
@@ -239,7 +247,7 @@ impl Lineage {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WriteRefusal {
     /// The server's words, or what its `INFO` shows.
-    pub reason: String,
+    pub reason: Message,
     /// Whether its own storage is the cause. Otherwise a replica in its place would refuse them, too.
     pub is_storage: bool,
 }

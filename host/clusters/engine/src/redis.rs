@@ -20,6 +20,7 @@ mod writes;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use portolan_types::{Message, message};
 use redis::{FromRedisValue, Pipeline};
 
 pub(crate) use self::hold::own_password;
@@ -107,8 +108,11 @@ impl Engine for Redis {
     async fn inspect(&self, node: &NodeAccess) -> Result<Inspection, NodeError> {
         let info: String = self.ask(node, &["INFO"]).await?;
         if field(&info, "valkey_version").or(field(&info, "redis_version")).is_none() {
-            let what = "is neither Redis nor Valkey: its INFO names no redis_version";
-            return Err(NodeError::WrongServer(what.into()));
+            let what = message!(
+                "node-neither-redis-nor-valkey",
+                "is neither Redis nor Valkey: its INFO names no redis_version"
+            );
+            return Err(NodeError::WrongServer(what));
         }
         if field(&info, "cluster_enabled") != Some("1") {
             return Err(without_cluster_mode(&info));
@@ -125,7 +129,7 @@ impl Engine for Redis {
         self.read_state(node).await
     }
 
-    async fn risks(&self, node: &NodeAccess) -> Result<Vec<String>, NodeError> {
+    async fn risks(&self, node: &NodeAccess) -> Result<Vec<Message>, NodeError> {
         risks::find(EngineKind::Redis, ClusterMode::Sharded, &self.links, node).await
     }
 
@@ -323,16 +327,20 @@ fn stranger(error: NodeError) -> NodeError {
     const NO_CLUSTER: &str = "cluster support disabled";
     const NO_COMMAND: &str = "unknown command";
     match error {
-        NodeError::Refused(reason) if reason.contains(NO_CLUSTER) => NodeError::Stranger(
+        NodeError::Refused(reason) if reason.contains(NO_CLUSTER) => NodeError::Stranger(message!(
+            "node-server-without-cluster-mode-answers",
             "a server without cluster mode answers at its address; start it with `cluster-enabled yes`"
-                .into(),
-        ),
+        )),
         NodeError::Refused(reason) if reason.to_lowercase().contains(NO_COMMAND) => {
-            NodeError::Stranger(format!("a server of another kind answers at its address: {reason}"))
+            NodeError::Stranger(message!(
+                "node-server-another-kind-answers-address",
+                "a server of another kind answers at its address: {reason}"
+            ))
         }
-        NodeError::InvalidReply(reason) => {
-            NodeError::Stranger(format!("what answers at its address is not Redis: {reason}"))
-        }
+        NodeError::InvalidReply(reason) => NodeError::Stranger(message!(
+            "node-what-answers-address-not-redis",
+            "what answers at its address is not Redis: {reason}"
+        )),
         error => error,
     }
 }

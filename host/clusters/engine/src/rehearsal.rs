@@ -4,6 +4,7 @@
 //! rehearsal makes a new one. Redis and Valkey check the name of a command and the user's rights as they queue it in a
 //! transaction, which is never carried out. The arguments are invalid all the same, for a user who has no `MULTI`.
 
+use portolan_types::message;
 use redis::{Pipeline, Value};
 use zeroize::Zeroizing;
 
@@ -80,16 +81,18 @@ pub(crate) async fn run(
         }
     }
     if !unknown.is_empty() {
-        return Err(NodeError::Unsupported(format!(
-            "does not know {}: remove the `rename-command`",
-            unknown.join(", ")
+        return Err(NodeError::Unsupported(message!(
+            "node-not-know-remove-rename-command",
+            "does not know {unknown}: remove the `rename-command`",
+            unknown = unknown.join(", ")
         )));
     }
     if !denied.is_empty() {
-        return Err(NodeError::Unsupported(format!(
-            "denies commands that a failover needs: allow them with `ACL SETUSER {} {}`",
-            node.username.as_deref().unwrap_or("default"),
-            denied.join(" ")
+        return Err(NodeError::Unsupported(message!(
+            "node-denies-commands-failover-needs",
+            "denies commands that a failover needs: allow them with `ACL SETUSER {username} {denied}`",
+            username = node.username.as_deref().unwrap_or("default"),
+            denied = denied.join(" ")
         )));
     }
     Ok(login)
@@ -137,7 +140,8 @@ pub(crate) async fn admits_replica(
     let link = NodeConnections::single(CLIENT_NAME, master).await?;
     let dry_run = command(&["ACL", "DRYRUN", user, "PSYNC", "?", "-1"]);
     match link.ask::<String>(master, &dry_run).await {
-        Ok(verdict) if verdict != "OK" => Err(NodeError::Unsupported(format!(
+        Ok(verdict) if verdict != "OK" => Err(NodeError::Unsupported(message!(
+            "node-denies-replication-user",
             "denies replication to that user: allow it with `ACL SETUSER {user} +psync +replconf +ping`"
         ))),
         _ => Ok(()),

@@ -4,6 +4,7 @@
 
 use std::collections::HashMap;
 
+use portolan_types::{Message, message};
 use redis::{Pipeline, Value, from_redis_value};
 
 use crate::info::field;
@@ -24,7 +25,7 @@ pub(crate) async fn find(
     mode: ClusterMode,
     links: &NodeConnections,
     node: &NodeAccess,
-) -> Result<Vec<String>, NodeError> {
+) -> Result<Vec<Message>, NodeError> {
     let (mut sections, mut names) = match kind {
         EngineKind::Kvrocks => {
             (vec![], vec![RSID_PSYNC, DISABLE_WAL, TLS_REPLICATION, TLS_PROTOCOLS])
@@ -83,54 +84,67 @@ impl NodeSettings {
         self.config.get(name).is_some_and(|it| it.eq_ignore_ascii_case(value))
     }
 
-    fn redis_risk(&self) -> Option<String> {
+    fn redis_risk(&self) -> Option<Message> {
         let returns = match self.is(SAVE, "") {
-            true => "empty",
-            false => "with its last snapshot",
+            true => Message::word("empty"),
+            false => message!("node-with-its-last-snapshot", "with its last snapshot"),
         };
         (field(&self.info, "aof_enabled")? != "1").then(|| {
-            format!(
-                "`appendonly` is off, so a master that crashes returns {returns}, and its replicas copy that \
-                 unless Portolan is quicker: switch it on"
-            )
+            message!("node-appendonly-off-master-crashes-returns", "`appendonly` is off, so a master that crashes returns {returns}, and its replicas copy that \
+                 unless Portolan is quicker: switch it on")
         })
     }
 
-    fn kvrocks_risks(&self) -> Vec<String> {
+    fn kvrocks_risks(&self) -> Vec<Message> {
         applicable(&[
             (
                 !self.is(RSID_PSYNC, "yes"),
-                "`use-rsid-psync` is off, so a replica follows a master that has lost its last writes and keeps \
-                 other contents: switch it on",
+                message!(
+                    "node-use-rsid-psync-off-replica",
+                    "`use-rsid-psync` is off, so a replica follows a master that has lost its last writes and keeps \
+                 other contents: switch it on"
+                ),
             ),
             (
                 self.is(DISABLE_WAL, "yes"),
-                "`rocksdb.write_options.disable_wal` is on, so a crash loses writes and replicas get none: switch \
-                 it off",
+                message!(
+                    "node-rocksdb-write-options-disable-wal",
+                    "`rocksdb.write_options.disable_wal` is on, so a crash loses writes and replicas get none: switch \
+                 it off"
+                ),
             ),
             (
                 self.is(TLS_REPLICATION, "yes") && !self.is(TLS_PROTOCOLS, "TLSv1.2"),
-                "`tls-replication` is on and not limited to TLS 1.2, so a replica can hang: set `tls-protocols TLSv1.2`",
+                message!(
+                    "node-tls-replication-not-limited-tls",
+                    "`tls-replication` is on and not limited to TLS 1.2, so a replica can hang: set `tls-protocols TLSv1.2`"
+                ),
             ),
         ])
     }
 
-    fn replica_set_risks(&self) -> Vec<String> {
+    fn replica_set_risks(&self) -> Vec<Message> {
         applicable(&[
             (
                 field(&self.info, "config_file") == Some(""),
-                "there is no configuration file, so a server that restarts forgets its role, and may take writes \
-                 until Portolan has noticed: start it with a file that it can rewrite",
+                message!(
+                    "node-no-configuration-file-server-restarts",
+                    "there is no configuration file, so a server that restarts forgets its role, and may take writes \
+                 until Portolan has noticed: start it with a file that it can rewrite"
+                ),
             ),
             (
                 self.is(READ_ONLY, "no"),
-                "`slave-read-only` is off, so a former master takes writes that nobody else gets: switch it on",
+                message!(
+                    "node-slave-read-only-off-former",
+                    "`slave-read-only` is off, so a former master takes writes that nobody else gets: switch it on"
+                ),
             ),
         ])
     }
 }
 
-fn applicable(risks: &[(bool, &str)]) -> Vec<String> {
+fn applicable(risks: &[(bool, Message)]) -> Vec<Message> {
     let risks = risks.iter().filter(|(applies, _)| *applies);
-    risks.map(|(_, text)| (*text).to_owned()).collect()
+    risks.map(|(_, text)| text.clone()).collect()
 }

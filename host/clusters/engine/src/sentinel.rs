@@ -3,6 +3,8 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use portolan_types::message;
+
 use crate::link::{NodeConnections, command};
 use crate::names::NodeAddr;
 use crate::node::{NodeAccess, NodeError};
@@ -31,20 +33,25 @@ pub async fn watched_by_sentinel(
     let link = NodeConnections::new("portolan");
     let masters: Vec<Fields> = match link.ask(sentinel, &command(&["SENTINEL", "MASTERS"])).await {
         Err(NodeError::Refused(reason)) if reason.contains("unknown command") => {
-            return Err(NodeError::WrongServer("is not a Sentinel".into()));
+            return Err(NodeError::WrongServer(message!(
+                "node-is-not-sentinel",
+                "is not a Sentinel"
+            )));
         }
         masters => masters?,
     };
     let Some(master) = masters.iter().find(|it| it.get("name").is_some_and(|it| it == name)) else {
         let names: Vec<_> = masters.iter().filter_map(|it| it.get("name")).take(LISTED).collect();
-        return Err(NodeError::WrongServer(format!(
+        return Err(NodeError::WrongServer(message!(
+            "node-watches-no-master-named",
             "watches no master named {name:?}, but {names:?}"
         )));
     };
     if master.get("flags").is_some_and(|flags| flags.contains("failover_in_progress")) {
-        return Err(NodeError::Refused(
-            "a failover is in progress; try again when it has ended".into(),
-        ));
+        return Err(NodeError::Refused(message!(
+            "node-failover-progress",
+            "a failover is in progress; try again when it has ended"
+        )));
     }
     let replicas: Vec<Fields> = link.ask(sentinel, &command(&["SENTINEL", "SLAVES", name])).await?;
     let address =
@@ -53,7 +60,9 @@ pub async fn watched_by_sentinel(
     let down_after_ms = master.get("down-after-milliseconds").and_then(|it| it.parse().ok());
     let scripts = ["notification-script", "client-reconfig-script"].into_iter();
     Ok(WatchedMaster {
-        nodes: nodes.ok_or_else(|| NodeError::InvalidReply("a node without an address".into()))?,
+        nodes: nodes.ok_or_else(|| {
+            NodeError::InvalidReply(message!("node-without-address", "a node without an address"))
+        })?,
         down_after: down_after_ms.map(Duration::from_millis),
         scripts: scripts.filter(|it| master.contains_key(*it)).collect(),
     })

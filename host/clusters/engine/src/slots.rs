@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use portolan_types::ToMessage;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -10,11 +11,12 @@ use serde::{Deserialize, Serialize};
 pub const SLOTS: u16 = 16_384;
 
 /// A text that is neither a slot nor a range of slots.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error(
     "{0:?} is not a slot range: write a slot from 0 to 16383 as \"5\", or a range from the lower to the \
      higher slot as \"5-9\""
 )]
+#[message("node-not-slot-range", name)]
 pub struct InvalidSlots(pub String);
 
 /// Slots from `first` to `last`, both included. As text `5-9`, or `5` for a single slot.

@@ -10,6 +10,7 @@ mod probe;
 mod session;
 
 use async_trait::async_trait;
+use portolan_types::{Message, message};
 
 pub use self::mark::{check_identity, tagged_anew};
 use self::session::Change;
@@ -137,7 +138,7 @@ impl Engine for Standalone {
         self.read_state(node).await
     }
 
-    async fn risks(&self, node: &NodeAccess) -> Result<Vec<String>, NodeError> {
+    async fn risks(&self, node: &NodeAccess) -> Result<Vec<Message>, NodeError> {
         risks::find(self.kind(), ClusterMode::ReplicaSet, self.links(), node).await
     }
 
@@ -165,9 +166,10 @@ impl Engine for Standalone {
 
     async fn check_fence(&self, node: &NodeAccess) -> Result<(), NodeError> {
         if self.kind() == EngineKind::Kvrocks && self.is_writable_as_replica(node).await? {
-            return Err(NodeError::Unsupported(
-                "can neither pause nor refuse writes, because it has `slave-read-only no`".into(),
-            ));
+            return Err(NodeError::Unsupported(message!(
+                "node-can-neither-pause-nor-refuse",
+                "can neither pause nor refuse writes, because it has `slave-read-only no`"
+            )));
         }
         Ok(())
     }
@@ -344,9 +346,14 @@ impl Engine for Standalone {
 /// The id under which a topology has a node. Its probe shows another one after its data directory has moved.
 fn member_at<'a>(node: &NodeAccess, topology: &'a Topology) -> Result<&'a NodeId, NodeError> {
     let member = topology.members.iter().find(|it| it.addr == node.addr);
-    member.map(|it| &it.id).ok_or_else(|| NodeError::Refused("it is not in its topology".into()))
+    member.map(|it| &it.id).ok_or_else(|| {
+        NodeError::Refused(message!("node-it-is-not-in-its", "it is not in its topology"))
+    })
 }
 
 fn no_slots() -> NodeError {
-    NodeError::WrongServer("is not in cluster mode, and has no slots".into())
+    NodeError::WrongServer(message!(
+        "node-not-cluster-mode-no-slots",
+        "is not in cluster mode, and has no slots"
+    ))
 }

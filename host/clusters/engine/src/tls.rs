@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use portolan_tls::{CertificateInfo, public_verifier, read_certificates};
+use portolan_types::{Message, ToMessage, message};
 use rustls::client::Resumption;
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject as _;
@@ -50,17 +51,17 @@ pub struct TlsSettings {
 }
 
 /// Why [`TlsSettings`] cannot be used.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("{field}: {reason}")]
 pub struct InvalidTls {
     /// The field that is wrong.
     pub field: &'static str,
     /// What is wrong with it. It quotes nothing of a text in PEM.
-    pub reason: String,
+    pub reason: Message,
 }
 
-fn invalid(field: &'static str, reason: impl ToString) -> InvalidTls {
-    InvalidTls { field, reason: reason.to_string() }
+fn invalid(field: &'static str, reason: impl ToMessage) -> InvalidTls {
+    InvalidTls { field, reason: reason.to_message() }
 }
 
 /// [`TlsSettings`] that are ready for connections. Only clones are equal, so new settings get new connections.
@@ -90,29 +91,57 @@ impl NodeTls {
         let (roots, authorities) = certificates("ca", settings.ca.as_deref())?;
         let (own, chain) = certificates("certificate", settings.certificate.as_deref())?;
         let server_name = settings.server_name.clone().map(ServerName::try_from).transpose();
-        let server_name = server_name
-            .map_err(|_| invalid("server_name", "it is neither a host name nor an IP address"))?;
+        let server_name = server_name.map_err(|_| {
+            invalid(
+                "server_name",
+                message!(
+                    "node-neither-host-name-nor-ip",
+                    "it is neither a host name nor an IP address"
+                ),
+            )
+        })?;
         let verifier = match roots.is_empty() {
-            true => public_verifier(None).map_err(|error| invalid("ca", error))?,
-            false => Arc::new(NodeVerifier::new(roots).map_err(|error| invalid("ca", error))?),
+            true => {
+                public_verifier(None).map_err(|error| invalid("ca", Message::verbatim(error)))?
+            }
+            false => Arc::new(
+                NodeVerifier::new(roots)
+                    .map_err(|error| invalid("ca", Message::verbatim(error)))?,
+            ),
         };
-        let builder = builder().map_err(|error| invalid("ca", error))?;
+        let builder = builder().map_err(|error| invalid("ca", Message::verbatim(error)))?;
         let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
         let mut config = match (&settings.key, own.is_empty()) {
             (None, true) => builder.with_no_client_auth(),
             (None, false) => {
-                return Err(invalid("key", "a client certificate needs its private key"));
+                return Err(invalid(
+                    "key",
+                    message!(
+                        "node-client-certificate-needs-private-key",
+                        "a client certificate needs its private key"
+                    ),
+                ));
             }
             (Some(_), true) => {
-                return Err(invalid("certificate", "a private key needs its client certificate"));
+                return Err(invalid(
+                    "certificate",
+                    message!(
+                        "node-private-key-needs-client-certificate",
+                        "a private key needs its client certificate"
+                    ),
+                ));
             }
             (Some(key), false) => builder.with_client_auth_cert(own, private_key(key)?).map_err(
                 |error| match error {
-                    rustls::Error::InconsistentKeys(_) => {
-                        invalid("key", "it is not the key of the client certificate")
-                    }
+                    rustls::Error::InconsistentKeys(_) => invalid(
+                        "key",
+                        message!(
+                            "node-not-key-client-certificate",
+                            "it is not the key of the client certificate"
+                        ),
+                    ),
                     rustls::Error::InvalidCertificate(_) => invalid("certificate", explain(&error)),
-                    error => invalid("key", error),
+                    error => invalid("key", Message::verbatim(error)),
                 },
             )?,
         };
@@ -202,24 +231,45 @@ pub(crate) fn protocol_error(error: &io::Error) -> Option<&rustls::Error> {
 }
 
 /// An error of TLS, with its remedy.
-pub(crate) fn explain(error: &rustls::Error) -> String {
+pub(crate) fn explain(error: &rustls::Error) -> Message {
     use rustls::AlertDescription as Alert;
     use rustls::CertificateError::{
         BadSignature, NotValidForName, NotValidForNameContext, UnknownIssuer,
     };
     use rustls::Error::{AlertReceived, InvalidCertificate};
     match error {
-        InvalidCertificate(UnknownIssuer | BadSignature) => "its certificate is from an unknown authority: give that authority as `tls.ca`".into(),
-        InvalidCertificate(NotValidForName | NotValidForNameContext { .. }) => format!("{error}: give the name in its certificate as `tls.server_name`"),
+        InvalidCertificate(UnknownIssuer | BadSignature) => message!(
+            "node-certificate-unknown-authority",
+            "its certificate is from an unknown authority: give that authority as `tls.ca`"
+        ),
+        InvalidCertificate(NotValidForName | NotValidForNameContext { .. }) => message!(
+            "node-give-name-certificate-tls-server",
+            "{error}: give the name in its certificate as `tls.server_name`"
+        ),
         // The verifier's own errors are not exported.
         InvalidCertificate(_) if error.to_string().contains("UnsupportedCertVersion") => {
-            "the certificate is of X.509 version 1: issue it again with an extension, such as subjectAltName".into()
+            message!(
+                "node-certificate-x-version-issue-again",
+                "the certificate is of X.509 version 1: issue it again with an extension, such as subjectAltName"
+            )
         }
-        AlertReceived(Alert::CertificateRequired) => "it asks for a client certificate: give `tls.certificate` and `tls.key`".into(),
-        AlertReceived(Alert::UnknownCA | Alert::BadCertificate | Alert::CertificateExpired | Alert::UnsupportedCertificate | Alert::DecryptError) => {
-            format!("it refuses the client certificate: {error}")
+        AlertReceived(Alert::CertificateRequired) => message!(
+            "node-asks-client-certificate",
+            "it asks for a client certificate: give `tls.certificate` and `tls.key`"
+        ),
+        AlertReceived(
+            Alert::UnknownCA
+            | Alert::BadCertificate
+            | Alert::CertificateExpired
+            | Alert::UnsupportedCertificate
+            | Alert::DecryptError,
+        ) => {
+            message!(
+                "node-refuses-client-certificate",
+                "it refuses the client certificate: {error}"
+            )
         }
-        _ => error.to_string(),
+        _ => Message::verbatim(error),
     }
 }
 
@@ -228,7 +278,11 @@ fn tidy(field: &'static str, text: &str) -> Result<Zeroizing<String>, InvalidTls
     if text.len() > MAX_PEM {
         return Err(invalid(
             field,
-            format!("it has {} bytes, and the limit is {MAX_PEM}", text.len()),
+            message!(
+                "node-it-has-bytes-and-limit",
+                "it has {count} bytes, and the limit is {MAX_PEM}",
+                count = text.len()
+            ),
         ));
     }
     let lines = text.split(['\r', '\n']).map(|line| line.trim_start_matches('\u{feff}').trim());
@@ -245,18 +299,27 @@ fn certificates(
     let all = read_certificates(tidy(field, text)?.as_bytes()).map_err(|_| {
         invalid(
             field,
-            "it has no whole certificate in PEM, from -----BEGIN CERTIFICATE----- to its END line",
+            message!("node-no-whole-certificate-pem-begin", "it has no whole certificate in PEM, from -----BEGIN CERTIFICATE----- to its END line"),
         )
     })?;
     let infos: Result<_, _> = all.iter().map(|der| CertificateInfo::of(der)).collect();
-    Ok((all, infos.map_err(|error| invalid(field, error))?))
+    Ok((all, infos.map_err(|error| invalid(field, Message::verbatim(error)))?))
 }
 
 fn private_key(text: &str) -> Result<PrivateKeyDer<'static>, InvalidTls> {
     PrivateKeyDer::from_pem_slice(tidy("key", text)?.as_bytes()).map_err(|_| {
         match text.contains("ENCRYPTED") {
-            true => invalid("key", "it has a passphrase: remove that with `openssl pkey`"),
-            false => invalid("key", "it has no whole private key in PEM"),
+            true => invalid(
+                "key",
+                message!(
+                    "node-passphrase-remove",
+                    "it has a passphrase: remove that with `openssl pkey`"
+                ),
+            ),
+            false => invalid(
+                "key",
+                message!("node-no-whole-private-key-pem", "it has no whole private key in PEM"),
+            ),
         }
     })
 }

@@ -1,5 +1,6 @@
 //! Automatic balancing of a cluster: when, with which policy, and how much at a time.
 
+use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -74,15 +75,21 @@ impl Automatic {
     }
 
     /// Checks the settings; the error is the wrong field and the reason.
-    pub fn check(&self) -> Result<(), (&'static str, String)> {
+    pub fn check(&self) -> Result<(), (&'static str, Message)> {
         if self.interval_s < Self::SHORTEST {
-            let text = format!("{} is below {}", self.interval_s, Self::SHORTEST);
+            let text = message!(
+                "cluster-is-below",
+                "{interval_s} is below {shortest}",
+                interval_s = self.interval_s,
+                shortest = Self::SHORTEST
+            );
             return Err(("interval_s", text));
         }
         match self.hours {
             Some(Hours { from, to }) if from > 23 || to > 24 || from == to => Err((
                 "hours",
-                format!(
+                message!(
+                    "cluster-not-range-hours",
                     "from {from} to {to} is not a range of hours: write 22 and 6 for the night"
                 ),
             )),

@@ -2,11 +2,12 @@
 
 use portolan_consensus::documents::{DocumentError, LostRace};
 use portolan_engine::{InvalidName, NodeAddr, NodeError, NodeId, SlotRange};
+use portolan_types::{ErrorKind, Message, ToMessage};
 
 use crate::names::ClusterRef;
 
 /// Why a request failed.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum ShardsError {
     /// A field of the request is wrong.
     #[error("{at}: {message}")]
@@ -14,17 +15,19 @@ pub enum ShardsError {
         /// The field in the request: `nodes[3]`.
         at: String,
         /// What is wrong with it and what to write instead.
-        message: String,
+        message: Message,
     },
     /// The named entry does not exist.
     #[error("the entry does not exist: {0}")]
-    NotFound(String),
+    #[message("cluster-entry-not-exist", reason)]
+    NotFound(Message),
     /// An entry with this name already exists.
     #[error("the entry already existed: {0}")]
-    Exists(String),
+    #[message("cluster-entry-already-existed", reason)]
+    Exists(Message),
     /// The current state does not allow the request. The sentence says what to do first.
     #[error("{0}")]
-    Conflict(String),
+    Conflict(Message),
     /// Another cluster is in the way. Only a client that may read that one is told which.
     #[error("{plain}")]
     OtherCluster {
@@ -37,9 +40,10 @@ pub enum ShardsError {
     },
     /// The entry still contains others, which must be deleted first.
     #[error("{0}")]
-    NotEmpty(String),
+    NotEmpty(Message),
     /// A request to a node failed.
     #[error("node {addr}: {error}")]
+    #[message("cluster-node")]
     Node {
         /// The node.
         addr: NodeAddr,
@@ -48,48 +52,66 @@ pub enum ShardsError {
     },
     /// It may work later without any change.
     #[error("{0}")]
-    Unavailable(String),
+    Unavailable(Message),
     /// A policy failed.
     #[error("{0}")]
-    Policy(String),
+    Policy(Message),
     /// A password in the store cannot be read.
     #[error("{0}")]
-    Secret(String),
+    Secret(Message),
     /// The store failed.
     #[error(transparent)]
     Document(#[from] DocumentError),
 }
 
 /// A rule that a cluster's topology breaks.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum TopologyError {
     /// Two shards own these slots; with the index of the second one.
     #[error("slots {0} of shard {1} have another owner too")]
+    #[message("cluster-slots-shard-another-owner-too", slots, count)]
     SharedSlots(SlotRange, usize),
     /// No shard owns so many slots.
     #[error("{0} slots have no owner")]
+    #[message("cluster-slots-no-owner", count)]
     UnownedSlots(u16),
     /// The shard with this index has so many masters instead of one.
     #[error("shard {0} has {1} masters")]
+    #[message("cluster-shard-has-masters", count, other_count)]
     Masters(usize, usize),
     /// Two nodes have this id.
     #[error("the id {0} appears twice")]
+    #[message("cluster-id-appears-twice", id)]
     DuplicateId(NodeId),
     /// Two nodes have this address.
     #[error("the address {0} appears twice")]
+    #[message("cluster-address-appears-twice", addr)]
     DuplicateAddress(NodeAddr),
 }
 
 impl ShardsError {
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Invalid { .. } => ErrorKind::Invalid,
+            Self::NotFound(_) => ErrorKind::NotFound,
+            Self::Exists(_) | Self::Conflict(_) | Self::NotEmpty(_) => ErrorKind::Conflict,
+            Self::Unavailable(_) => ErrorKind::Unavailable,
+            Self::Policy(_) | Self::Node { .. } => ErrorKind::Provider,
+            Self::OtherCluster { plain, .. } => plain.kind(),
+            Self::Document(DocumentError::Store(_)) => ErrorKind::Store,
+            Self::Secret(_) | Self::Document(_) => ErrorKind::Internal,
+        }
+    }
+
     /// An error for the field `at`.
-    pub fn invalid(at: impl Into<String>, message: impl Into<String>) -> Self {
+    pub fn invalid(at: impl Into<String>, message: impl Into<Message>) -> Self {
         Self::Invalid { at: at.into(), message: message.into() }
     }
 
     /// An error for the name in the field `at`.
     pub fn invalid_name(at: &str) -> impl FnOnce(InvalidName) -> Self {
         let at = at.to_owned();
-        move |error| Self::invalid(at, error.to_string())
+        move |error| Self::invalid(at, error.to_message())
     }
 
     /// An error from the node at `addr`.

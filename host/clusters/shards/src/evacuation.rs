@@ -4,6 +4,7 @@
 //! restores is marked at the nodes, and goes with a node that is removed.
 
 use portolan_engine::{NodeId, Role};
+use portolan_types::message;
 use serde::{Deserialize, Serialize};
 
 use crate::error::ShardsError;
@@ -142,7 +143,10 @@ impl RelocationStep {
                 node.is_kept_from_elections |= survey.cluster.uses_gossip()
                     && seen.is_ok()
                     && !survey.settings_of(&node.id).abstains;
-                self.events.push((EventKind::NodeDrained, format!("{} is drained", node.addr)));
+                self.events.push((
+                    EventKind::NodeDrained,
+                    message!("cluster-is-drained", "{addr} is drained", addr = node.addr),
+                ));
                 has_drained = true;
             }
         }
@@ -163,15 +167,22 @@ impl RelocationStep {
             let is_given_up = failure(seen).is_some();
             if node.awaits_resume(site) {
                 if !is_given_up && !has_caught_up(shard, node, seen) {
-                    result = Err(ShardsError::Unavailable(format!(
-                        "{} has not caught up with its master yet",
-                        node.addr
+                    result = Err(ShardsError::Unavailable(message!(
+                        "cluster-not-caught-up-master-yet",
+                        "{addr} has not caught up with its master yet",
+                        addr = node.addr
                     )));
                     continue;
                 }
                 self.cluster.change_node(&node.id, |node| node.set_drained(false));
-                self.events
-                    .push((EventKind::NodeResumed, format!("{} is in service again", node.addr)));
+                self.events.push((
+                    EventKind::NodeResumed,
+                    message!(
+                        "cluster-is-in-service-again",
+                        "{addr} is in service again",
+                        addr = node.addr
+                    ),
+                ));
             }
             if node.role == Role::Slave && node.awaits_role(site) && !is_given_up {
                 result = result.and(self.hand_over(shard, node));
@@ -184,9 +195,10 @@ impl RelocationStep {
 
     fn hand_over(&mut self, shard: ProbedShard<'_>, successor: &Node) -> Result<(), ShardsError> {
         if let Some((master, Err(error))) = shard.master() {
-            return Err(ShardsError::Unavailable(format!(
-                "it waits for the automatic failover: its master {} {error}",
-                master.addr
+            return Err(ShardsError::Unavailable(message!(
+                "cluster-waits-automatic-failover",
+                "it waits for the automatic failover: its master {addr} {error}",
+                addr = master.addr
             )));
         }
         self.successors.push(successor.id.clone());
@@ -205,7 +217,10 @@ fn is_in_doubt(shard: ProbedShard<'_>) -> bool {
 fn check_settled(shard: ProbedShard<'_>) -> Result<(), ShardsError> {
     let is_appointed = matches!(shard.master(), Some((_, Ok(probe))) if probe.role != Role::Master);
     match is_appointed || shard.shard.is_handing_over() {
-        true => Err(ShardsError::Unavailable("it is changing its master".into())),
+        true => Err(ShardsError::Unavailable(message!(
+            "cluster-it-is-changing-its-master",
+            "it is changing its master"
+        ))),
         false => Ok(()),
     }
 }

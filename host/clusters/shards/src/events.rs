@@ -3,6 +3,7 @@
 use std::fmt;
 
 use portolan_consensus::JournalEvent;
+use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -100,14 +101,16 @@ impl fmt::Display for EventKind {
 }
 
 /// An event that is not stored yet.
-pub(crate) type NewEvent = (EventKind, String);
+pub(crate) type NewEvent = (EventKind, Message);
 
 /// The amount of a loss that could not be counted.
-pub(crate) const UNKNOWN_AMOUNT: &str = "an unknown number of writes, or none";
+pub(crate) fn unknown_amount() -> Message {
+    message!("cluster-unknown-number-writes-none", "an unknown number of writes, or none")
+}
 
 /// The event that counts lost writes. `amount` is such as "at least 12 writes".
-pub(crate) fn writes_lost(index: usize, amount: &str, cause: &str) -> NewEvent {
-    let text = format!("shard {index} has lost {amount}: {cause}");
+pub(crate) fn writes_lost(index: usize, amount: &Message, cause: &Message) -> NewEvent {
+    let text = message!("cluster-shard-has-lost", "shard {index} has lost {amount}: {cause}");
     (EventKind::WritesLost, text)
 }
 

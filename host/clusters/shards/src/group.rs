@@ -10,7 +10,7 @@ use portolan_consensus::{
     ClusterKey, Consistency, Feature, Member, Record, Revision, Space, Txn, WatchError,
 };
 use portolan_engine::NodeId;
-use portolan_types::now_ms;
+use portolan_types::{Message, now_ms};
 use serde::{Deserialize, Serialize};
 
 use crate::events::{Event, EventKind};
@@ -43,7 +43,7 @@ pub trait Group: Send + Sync {
         &self,
         change: Txn,
         journal: &str,
-        events: &[(EventKind, String)],
+        events: &[(EventKind, Message)],
     ) -> Result<Revision, DocumentError>;
 
     /// The events of a cluster that existed at the revision `from`, after the number `after`, until it is deleted.
@@ -128,7 +128,7 @@ impl Group for Member {
         &self,
         change: Txn,
         journal: &str,
-        events: &[(EventKind, String)],
+        events: &[(EventKind, Message)],
     ) -> Result<Revision, DocumentError> {
         documents(self).commit_with(change, journal, events).await
     }

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use portolan_consensus::documents::Document;
 use portolan_engine::{NodeId, SlotRange};
-use portolan_types::now_ms;
+use portolan_types::{Message, message, now_ms};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -71,7 +71,7 @@ pub struct Job {
     /// How often it has failed.
     pub attempts: u32,
     /// Why it failed or waits.
-    pub reason: Option<String>,
+    pub reason: Option<Message>,
     /// How many of the slots have moved.
     #[serde(default)]
     pub slots_done: u16,
@@ -153,7 +153,7 @@ impl Job {
     }
 
     /// Records a failure: another attempt follows later, or none.
-    pub fn failed(&mut self, reason: String, now_ms: u64) {
+    pub fn failed(&mut self, reason: Message, now_ms: u64) {
         self.attempts += 1;
         self.reason = Some(reason);
         if self.attempts < MAX_ATTEMPTS {
@@ -310,7 +310,7 @@ pub(crate) fn parts(
     cluster: &Cluster,
     ranges: &[SlotRange],
     target: usize,
-) -> Result<Vec<SlotRange>, String> {
+) -> Result<Vec<SlotRange>, Message> {
     let mut parts = Vec::new();
     for range in ranges {
         let mut covered = 0;
@@ -320,19 +320,29 @@ pub(crate) fn parts(
                     continue;
                 };
                 if index == target {
-                    return Err(format!("shard {target} serves the slots {part} already"));
+                    return Err(message!(
+                        "cluster-shard-serves-slots-already",
+                        "shard {target} serves the slots {part} already"
+                    ));
                 }
                 covered += part.count();
                 parts.push(part);
             }
         }
         if covered != range.count() {
-            return Err(format!("some of the slots {range} have no owner"));
+            return Err(message!(
+                "cluster-some-slots-no-owner",
+                "some of the slots {range} have no owner"
+            ));
         }
     }
     parts.sort_unstable();
     match parts.windows(2).find(|pair| pair[0].overlaps(pair[1])) {
-        Some(pair) => Err(format!("the slots {} are named twice", pair[1])),
+        Some(pair) => Err(message!(
+            "cluster-slots-named-twice",
+            "the slots {pair} are named twice",
+            pair = pair[1]
+        )),
         None => Ok(parts),
     }
 }

@@ -10,6 +10,7 @@ use portolan_consensus::documents::Document;
 use portolan_engine::{
     ClusterMode, EngineKind, Forks, NodeAddr, NodeId, Role, SLOTS, SlotRange, SlotSet,
 };
+use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -17,7 +18,7 @@ pub(crate) use self::node::NewNode;
 pub use self::node::{Node, Outage};
 use crate::automatic::Automatic;
 use crate::error::{ShardsError, TopologyError};
-use crate::events::UNKNOWN_AMOUNT;
+use crate::events::unknown_amount;
 use crate::names::{ClusterRef, Name};
 use crate::options::ClusterSettings;
 
@@ -97,7 +98,7 @@ pub struct Handover {
     /// How long the successor may take to catch up.
     pub timeout_ms: u64,
     /// Why, as the end of the event's sentence.
-    pub reason: String,
+    pub reason: Message,
 }
 
 /// Acknowledged writes that a shard's master no longer has.
@@ -108,7 +109,7 @@ pub struct Loss {
     /// What is counted: `writes`, `bytes` or `keys`.
     pub unit: String,
     /// What happened.
-    pub reason: String,
+    pub reason: Message,
     /// A replica that still has them. It is kept from its master, and a failover brings them back.
     pub kept_by: Option<NodeAddr>,
     /// Whether an operator has accepted it. The leader then removes it.
@@ -117,15 +118,19 @@ pub struct Loss {
 
 impl Loss {
     /// A loss that no replica can undo.
-    pub fn new(count: u64, unit: &str, reason: String) -> Self {
+    pub fn new(count: u64, unit: &str, reason: Message) -> Self {
         Self { count, unit: unit.to_owned(), reason, kept_by: None, is_accepted: false }
     }
 
     /// Such as "at least 12 writes".
-    pub fn amount(&self) -> String {
+    pub fn amount(&self) -> Message {
         match self.count {
-            0 => UNKNOWN_AMOUNT.to_owned(),
-            count => format!("at least {count} {}", self.unit),
+            0 => unknown_amount(),
+            count => message!(
+                "cluster-at-least-count-unit",
+                "at least {count} {unit}",
+                unit = Message::word(&self.unit)
+            ),
         }
     }
 }
@@ -254,16 +259,22 @@ impl Cluster {
     /// An error for a replica set.
     pub fn check_sharded(&self) -> Result<(), ShardsError> {
         match self.mode {
-ClusterMode::Sharded => Ok(()),
-ClusterMode::ReplicaSet => Err(ShardsError::Conflict("this is a replica set: it has one shard, and its nodes know neither slots nor a topology".into())),
-}
+            ClusterMode::Sharded => Ok(()),
+            ClusterMode::ReplicaSet => Err(ShardsError::Conflict(message!(
+                "cluster-replica-set",
+                "this is a replica set: it has one shard, and its nodes know neither slots nor a topology"
+            ))),
+        }
     }
 
     /// An error if its nodes cannot send keys to one another.
     pub fn check_migrates(&self) -> Result<(), ShardsError> {
         self.check_sharded()?;
         if self.engine == EngineKind::Kvrocks && self.sealed_tls.is_some() {
-            return Err(ShardsError::Conflict("Kvrocks sends the keys of a migration only in clear, so it cannot migrate slots between TLS ports".into()));
+            return Err(ShardsError::Conflict(message!(
+                "cluster-kvrocks-sends-keys-migration-only",
+                "Kvrocks sends the keys of a migration only in clear, so it cannot migrate slots between TLS ports"
+            )));
         }
         Ok(())
     }
@@ -274,7 +285,9 @@ ClusterMode::ReplicaSet => Err(ShardsError::Conflict("this is a replica set: it 
         let found = self.nodes().find(|(_, node)| {
             node.id.as_str() == id_or_address || Some(&node.addr) == addr.as_ref()
         });
-        found.ok_or_else(|| ShardsError::NotFound(format!("node {id_or_address}")))
+        found.ok_or_else(|| {
+            ShardsError::NotFound(message!("cluster-node-id-or-address", "node {id_or_address}"))
+        })
     }
 
     /// The index of the shard with this id.
@@ -351,9 +364,10 @@ ClusterMode::ReplicaSet => Err(ShardsError::Conflict("this is a replica set: it 
 
 /// The error for an index without a shard.
 pub(crate) fn no_shard(index: usize, count: usize) -> ShardsError {
-    ShardsError::NotFound(format!(
-        "shard {index}; the cluster has the shards 0 to {}",
-        count.saturating_sub(1)
+    ShardsError::NotFound(message!(
+        "cluster-shard-has",
+        "shard {index}; the cluster has the shards 0 to {count}",
+        count = count.saturating_sub(1)
     ))
 }
 

@@ -4,6 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use portolan_engine::InvalidName;
+use portolan_types::message;
 use serde::{Deserialize, Serialize};
 
 /// The largest length of a name.
@@ -27,10 +28,14 @@ impl FromStr for Name {
     fn from_str(text: &str) -> Result<Self, InvalidName> {
         let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
         if text.is_empty() {
-            return Err(InvalidName("a name must not be empty".into()));
+            return Err(InvalidName(message!(
+                "cluster-name-must-not-empty",
+                "a name must not be empty"
+            )));
         }
         if text.len() > MAX_NAME || !text.chars().all(allowed) || text.starts_with('.') {
-            return Err(InvalidName(format!(
+            return Err(InvalidName(message!(
+                "cluster-not-name",
                 "{text:?} is not a name: use letters, digits, `-`, `_` and `.`, not `.` at the beginning, at \
                  most {MAX_NAME} of them"
             )));
@@ -79,7 +84,8 @@ impl FromStr for ClusterRef {
 
     fn from_str(text: &str) -> Result<Self, InvalidName> {
         let (namespace, cluster) = text.split_once('/').ok_or_else(|| {
-            InvalidName(format!(
+            InvalidName(message!(
+                "cluster-write-namespace-namespace-not",
                 "write the namespace and the cluster as NAMESPACE/CLUSTER, not {text:?}"
             ))
         })?;

@@ -15,6 +15,7 @@ use portolan_engine::{
     ClusterMode, ClusterState, Engine, Engines, FailoverSettings, NodeAccess, NodeError, NodeId,
     Peer, SlotRange, Transfer, check_identity,
 };
+use portolan_types::{Message, ToMessage as _, message};
 use tokio::time::timeout;
 
 pub use self::comparison::{Comparison, Link};
@@ -85,7 +86,7 @@ impl Nodes {
         node: &Node,
     ) -> Result<(&dyn Engine, NodeAccess), NodeError> {
         let access = self.secrets.access(cluster, node);
-        let access = access.map_err(|error| NodeError::Password(error.to_string()))?;
+        let access = access.map_err(|error| NodeError::Password(error.to_message()))?;
         Ok((self.engine(cluster), access))
     }
 
@@ -117,7 +118,10 @@ impl Nodes {
         let patience = self.options.with(&cluster.settings).probe_timeout();
         timeout(patience, answer).await.unwrap_or_else(|_| {
             let ms = patience.as_millis();
-            Err(NodeError::Unreachable(format!("no answer within {ms} ms")))
+            Err(NodeError::Unreachable(message!(
+                "dial-no-answer-within-ms",
+                "no answer within {ms} ms"
+            )))
         })
     }
 
@@ -134,7 +138,10 @@ impl Nodes {
     ) -> Vec<ProbeResult> {
         let probes = cluster.nodes().map(|(_, node)| async move {
             match busy.contains(&node.id) {
-                true => Err(NodeError::Unreachable("it is being held".into())),
+                true => Err(NodeError::Unreachable(message!(
+                    "cluster-it-is-being-held",
+                    "it is being held"
+                ))),
                 false => self.probe(cluster, node).await,
             }
         });
@@ -196,22 +203,26 @@ impl Nodes {
     }
 
     /// One sentence for each setting of these nodes that invites the loss of data, and for each shard in one place.
-    pub(crate) async fn warnings(&self, cluster: &Cluster, nodes: Vec<&Node>) -> Vec<String> {
+    pub(crate) async fn warnings(&self, cluster: &Cluster, nodes: Vec<&Node>) -> Vec<Message> {
         let asked = nodes.iter().map(|node| async move {
             let (engine, access) = self.reach(cluster, node)?;
             self.in_time(cluster, engine.risks(&access)).await
         });
-        let mut concerned: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+        let mut concerned: BTreeMap<Message, Vec<&str>> = BTreeMap::new();
         for (node, risks) in nodes.iter().zip(join_all(asked).await) {
             for risk in risks.unwrap_or_default() {
                 concerned.entry(risk).or_default().push(node.addr.as_str());
             }
         }
-        let warning = |(risk, addrs): (String, Vec<&str>)| {
+        let warning = |(risk, addrs): (Message, Vec<&str>)| {
             let (named, more) = addrs.split_at(addrs.len().min(NAMED));
             match more.len() {
-                0 => format!("at {}, {risk}", named.join(", ")),
-                more => format!("at {} and {more} more, {risk}", named.join(", ")),
+                0 => message!("cluster-at", "at {named}, {risk}", named = named.join(", ")),
+                more => message!(
+                    "cluster-at-and-more",
+                    "at {named} and {more} more, {risk}",
+                    named = named.join(", ")
+                ),
             }
         };
         concerned.into_iter().map(warning).chain(placement::warnings(cluster)).collect()

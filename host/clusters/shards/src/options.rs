@@ -5,6 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use portolan_engine::{EngineKind, SlotSet};
+use portolan_types::{Message, ToMessage, message};
 use schemars::JsonSchema;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -37,8 +38,9 @@ impl MaxLag {
 }
 
 /// A text that is no [`MaxLag`].
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, ToMessage)]
 #[error("{0:?} is neither a number nor one of the words `auto` and `off`")]
+#[message("cluster-neither-number-nor-one-words", name)]
 pub struct InvalidLag(String);
 
 impl FromStr for MaxLag {
@@ -161,11 +163,12 @@ pub struct ClusterSettings {
 
 impl ClusterSettings {
     /// Checks the settings; the error is the wrong field and the reason.
-    pub fn check(&self) -> Result<(), (&'static str, String)> {
+    pub fn check(&self) -> Result<(), (&'static str, Message)> {
         let within = |field, value: Option<u64>, least: u64, most: u64| match value {
-            Some(value) if !(least..=most).contains(&value) => {
-                Err((field, format!("{value} is not from {least} to {most}")))
-            }
+            Some(value) if !(least..=most).contains(&value) => Err((
+                field,
+                message!("cluster-is-not-from-to", "{value} is not from {least} to {most}"),
+            )),
             _ => Ok(()),
         };
         for (field, name) in
@@ -174,7 +177,7 @@ impl ClusterSettings {
             name.as_deref()
                 .map(str::parse::<Name>)
                 .transpose()
-                .map_err(|error| (field, error.to_string()))?;
+                .map_err(|error| (field, error.to_message()))?;
         }
         within("min_replicas_to_write", self.min_replicas_to_write.map(u64::from), 0, 100)?;
         let accepted = &self.accepted_differences;
@@ -186,7 +189,10 @@ impl ClusterSettings {
             (1..=100).contains(&it.len()) && it.bytes().all(is_allowed)
         };
         if !accepted.iter().all(is_name) {
-            let reason = "takes names in lower case, as `portolan site check` shows them";
+            let reason = message!(
+                "cluster-takes-names-lower-case-portolan",
+                "takes names in lower case, as `portolan site check` shows them"
+            );
             return Err(("accepted_differences", reason.to_owned()));
         }
         within("probe_interval_ms", self.probe_interval_ms, 100, 3_600_000)?;

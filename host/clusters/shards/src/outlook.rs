@@ -1,5 +1,7 @@
 //! What happens to a shard when a site is lost, is evacuated, or returns.
 
+use portolan_types::{Message, message};
+
 use crate::model::Node;
 
 /// The fate of a shard that does not simply go on.
@@ -29,7 +31,7 @@ pub struct Successor {
 pub struct Obstacle {
     pub kind: ObstacleKind,
     /// What happens, and what to do about it.
-    pub reason: String,
+    pub reason: Message,
 }
 
 /// The kind of an obstacle.
@@ -47,7 +49,7 @@ pub enum ObstacleKind {
 
 impl Obstacle {
     /// An obstacle.
-    pub fn new(kind: ObstacleKind, reason: String) -> Self {
+    pub fn new(kind: ObstacleKind, reason: Message) -> Self {
         Self { kind, reason }
     }
 
@@ -55,7 +57,10 @@ impl Obstacle {
     pub fn no_copy(site: &str) -> Self {
         Self::new(
             ObstacleKind::NoCopy,
-            format!("all of its copies are at the site {site}: add a replica elsewhere"),
+            message!(
+                "cluster-all-copies-site-add-replica",
+                "all of its copies are at the site {site}: add a replica elsewhere"
+            ),
         )
     }
 }

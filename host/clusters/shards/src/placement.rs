@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -82,12 +83,12 @@ impl Shard {
 }
 
 /// One sentence for each shard whose nodes are all in one place, and for a site that would go on alone.
-pub(crate) fn warnings(cluster: &Cluster) -> impl Iterator<Item = String> {
+pub(crate) fn warnings(cluster: &Cluster) -> impl Iterator<Item = Message> {
     in_one_place(cluster).chain(self_sufficient_site(cluster))
 }
 
 /// Masters of Redis and Valkey take writes for as long as they reach most of the masters.
-fn self_sufficient_site(cluster: &Cluster) -> Option<String> {
+fn self_sufficient_site(cluster: &Cluster) -> Option<Message> {
     if !cluster.uses_gossip() || cluster.settings.min_replicas_to_write > Some(0) {
         return None;
     }
@@ -97,14 +98,12 @@ fn self_sufficient_site(cluster: &Cluster) -> Option<String> {
     let site = sites.into_iter().find(|site| 2 * led_from(site).count() > serving().count())?;
     let can_be_replaced = led_from(site).any(|shard| shard.nodes.iter().any(|it| !it.is_at(site)));
     can_be_replaced.then(|| {
-        format!(
-            "the site {site} has the majority of the masters, so if it is cut off they go on taking writes that are \
-             lost afterwards: spread the masters, or set `min_replicas_to_write`"
-        )
+        message!("cluster-site-majority-masters-if-cut", "the site {site} has the majority of the masters, so if it is cut off they go on taking writes that are \
+             lost afterwards: spread the masters, or set `min_replicas_to_write`")
     })
 }
 
-fn in_one_place(cluster: &Cluster) -> impl Iterator<Item = String> {
+fn in_one_place(cluster: &Cluster) -> impl Iterator<Item = Message> {
     cluster.shards.iter().enumerate().filter_map(|(index, shard)| {
         let [first, _, ..] = &shard.nodes[..] else {
             return None;
@@ -113,11 +112,11 @@ fn in_one_place(cluster: &Cluster) -> impl Iterator<Item = String> {
         let mut nodes = shard.nodes.iter();
         match site {
             Some(site) if nodes.clone().all(|it| it.is_at(site)) => {
-                Some(format!("shard {index} has all copies in one place, the site {site}: add a replica elsewhere"))
+                Some(message!("cluster-shard-all-copies-one-place-site", "shard {index} has all copies in one place, the site {site}: add a replica elsewhere"))
             }
             // Nodes at different sites may be reached through one host.
             _ if shard.sites().len() < 2 && nodes.all(|it| it.addr.host() == host) => {
-                Some(format!("shard {index} has all copies in one place, the host {host}: add a replica elsewhere"))
+                Some(message!("cluster-shard-all-copies-one-place", "shard {index} has all copies in one place, the host {host}: add a replica elsewhere"))
             }
             _ => None,
         }

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use portolan_consensus::documents::Document;
 use portolan_engine::SlotRange;
 use portolan_sandbox::migration as policy;
-use portolan_types::now_ms;
+use portolan_types::{Message, now_ms};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -35,7 +35,7 @@ pub struct PlannedMove {
     /// Moves with a higher priority come first.
     pub priority: u32,
     /// The policy's code for the reason.
-    pub reason: String,
+    pub reason: Message,
     /// The reason, in a sentence.
     pub text: String,
     /// By how much the move lowers the score.
@@ -43,7 +43,7 @@ pub struct PlannedMove {
     /// The estimated amount of data, if known.
     pub estimated_bytes: Option<u64>,
     /// Why the host refuses this move; none if it accepts it.
-    pub refused: Option<String>,
+    pub refused: Option<Message>,
     /// The id of the migration that carries it out.
     pub migration: Option<u64>,
 }
@@ -58,7 +58,7 @@ pub struct RejectedMove {
     /// The id of the shard that would have got them.
     pub to_shard: Option<u64>,
     /// The policy's code for the reason.
-    pub reason: String,
+    pub reason: Message,
     /// The reason, in a sentence.
     pub text: String,
 }
@@ -87,7 +87,7 @@ pub struct Plan {
     /// The score after all moves.
     pub score_after: f64,
     /// Why there are no moves.
-    pub nothing_to_do: Vec<String>,
+    pub nothing_to_do: Vec<Message>,
     /// The moves that the policy has considered and rejected.
     pub rejected: Vec<RejectedMove>,
 }
@@ -116,7 +116,7 @@ impl Plan {
         request: &PlanRequest,
         version: u64,
         plan: policy::Plan,
-        refused: impl Fn(&PlannedMove) -> Option<String>,
+        refused: impl Fn(&PlannedMove) -> Option<Message>,
     ) -> Self {
         // The sandbox has already checked that these are ranges.
         let range = |range: policy::SlotRange| SlotRange::new(range.first, range.last);
@@ -126,7 +126,7 @@ impl Plan {
                 from_shard: proposed.from_shard,
                 to_shard: proposed.to_shard,
                 priority: proposed.priority,
-                reason: proposed.reason,
+                reason: Message::verbatim(proposed.reason),
                 text: proposed.text,
                 expected_gain: proposed.expected_gain,
                 estimated_bytes: proposed.estimated_bytes,
@@ -144,7 +144,7 @@ impl Plan {
                 slots: range(rejected.range)?,
                 from_shard: rejected.from_shard,
                 to_shard: rejected.to_shard,
-                reason: rejected.reason,
+                reason: Message::verbatim(rejected.reason),
                 text: rejected.text,
             })
         });
@@ -159,7 +159,7 @@ impl Plan {
             moves,
             score_before: plan.score_before,
             score_after: plan.score_after,
-            nothing_to_do: plan.nothing_to_do,
+            nothing_to_do: plan.nothing_to_do.into_iter().map(Message::verbatim).collect(),
             rejected: rejected.collect(),
         }
     }
@@ -253,7 +253,7 @@ mod tests {
             text: "for a test".into(),
             expected_gain: 1.0,
             estimated_bytes: None,
-            refused: refused.map(str::to_owned),
+            refused: refused.map(Message::verbatim),
             migration: None,
         }
     }

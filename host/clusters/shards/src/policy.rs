@@ -3,24 +3,25 @@
 use async_trait::async_trait;
 use portolan_sandbox::Plugins;
 use portolan_sandbox::migration::{Budget, NoPolicy, Plan, Snapshot};
+use portolan_types::{Message, ToMessage as _, message};
 use serde_json::Value;
 
 /// Why a policy returned no plan, as a sentence for the user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PolicyFailure {
     /// No policy with this name is installed.
-    Missing(String),
+    Missing(Message),
     /// The policy is being compiled or fetched, and can be used afterwards.
-    Compiling(String),
+    Compiling(Message),
     /// The settings are wrong.
-    Settings(String),
+    Settings(Message),
     /// The policy failed.
-    Failed(String),
+    Failed(Message),
 }
 
 impl From<NoPolicy> for PolicyFailure {
     fn from(error: NoPolicy) -> Self {
-        let text = error.to_string();
+        let text = error.to_message();
         match error {
             NoPolicy::Compiling { .. } | NoPolicy::Awaited { .. } => Self::Compiling(text),
             _ => Self::Missing(text),
@@ -61,7 +62,7 @@ impl Policies for Plugins {
         self.prepare(policy).await;
         let policy = self.policy(policy, binding)?;
         let valid = policy.validate(settings).await;
-        valid.map_err(|error| PolicyFailure::Settings(error.to_string()))
+        valid.map_err(|error| PolicyFailure::Settings(error.to_message()))
     }
 
     async fn propose(
@@ -75,7 +76,7 @@ impl Policies for Plugins {
         self.prepare(policy).await;
         let policy = self.policy(policy, binding)?;
         let plan = policy.plan(snapshot, settings, budget).await;
-        plan.map_err(|error| PolicyFailure::Failed(error.to_string()))
+        plan.map_err(|error| PolicyFailure::Failed(error.to_message()))
     }
 }
 
@@ -86,7 +87,10 @@ pub struct NoPolicies;
 #[async_trait]
 impl Policies for NoPolicies {
     async fn validate(&self, policy: &str, _: &str, _: &Value) -> Result<(), PolicyFailure> {
-        Err(PolicyFailure::Missing(format!("there is no policy {policy}")))
+        Err(PolicyFailure::Missing(message!(
+            "cluster-there-is-no-policy",
+            "there is no policy {policy}"
+        )))
     }
 
     async fn propose(
@@ -97,6 +101,9 @@ impl Policies for NoPolicies {
         _: &Value,
         _: Budget,
     ) -> Result<Plan, PolicyFailure> {
-        Err(PolicyFailure::Missing(format!("there is no policy {policy}")))
+        Err(PolicyFailure::Missing(message!(
+            "cluster-there-is-no-policy",
+            "there is no policy {policy}"
+        )))
     }
 }

@@ -3,6 +3,7 @@
 use portolan_consensus::Space;
 use portolan_engine::NodeId;
 use portolan_keyring::{Sealed, SealedDocuments};
+use portolan_types::message;
 
 use crate::keys;
 use crate::model::Cluster;
@@ -20,13 +21,23 @@ impl Sealed for Cluster {
     fn visit(&mut self, key: &str, secrets: &mut portolan_keyring::Secrets<'_>) {
         if let Some(sealed) = &mut self.sealed_tls {
             let mut text = sealed.to_string();
-            secrets.visit(|| format!("the TLS settings of {key}"), TLS_CONTEXT, &mut text);
+            secrets.visit(
+                || message!("cluster-tls-settings-of", "the TLS settings of {key}"),
+                TLS_CONTEXT,
+                &mut text,
+            );
             *sealed = text.into();
         }
         let in_shards = self.shards.iter_mut().flat_map(|shard| &mut shard.nodes);
         for node in in_shards.chain(&mut self.leaving) {
             if let Some(sealed) = &mut node.sealed_password {
-                let name = || format!("the password of node {}", node.addr);
+                let name = || {
+                    message!(
+                        "cluster-password-of-node",
+                        "the password of node {addr}",
+                        addr = node.addr
+                    )
+                };
                 secrets.visit(name, &context(&node.id), sealed);
             }
         }

@@ -10,6 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use parking_lot::Mutex;
 use portolan_consensus::ClusterKey;
 use portolan_engine::{NodeAccess, NodeId, NodeTls, TlsSettings};
+use portolan_types::{Message, message};
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
@@ -51,7 +52,11 @@ impl NodeSecrets {
             return Ok(None);
         };
         self.unseal(sealed, &context(&node.id), |reason| {
-            format!("the password of node {}: {reason}", node.addr)
+            message!(
+                "cluster-the-password-of-node",
+                "the password of node {addr}: {reason}",
+                addr = node.addr
+            )
         })
         .map(Some)
     }
@@ -71,10 +76,12 @@ impl NodeSecrets {
     }
 
     pub(crate) fn open_tls(&self, sealed: &str) -> Result<TlsSettings, ShardsError> {
-        let describe = |reason| format!("the TLS settings of the cluster: {reason}");
+        let describe = |reason: Message| {
+            message!("cluster-tls-settings", "the TLS settings of the cluster: {reason}")
+        };
         let plain = self.unseal(sealed, TLS_CONTEXT, describe)?;
         serde_json::from_str(&plain)
-            .map_err(|error| ShardsError::Secret(describe(error.to_string())))
+            .map_err(|error| ShardsError::Secret(describe(Message::verbatim(error))))
     }
 
     /// Sealed settings, ready for connections. The same text gives the same value, so that connections are kept.
@@ -97,12 +104,13 @@ impl NodeSecrets {
         &self,
         sealed: &str,
         context: &str,
-        describe: impl Fn(String) -> String,
+        describe: impl Fn(Message) -> Message,
     ) -> Result<Zeroizing<String>, ShardsError> {
         let broken = |reason| ShardsError::Secret(describe(reason));
-        let bytes = STANDARD.decode(sealed).map_err(|error| broken(error.to_string()))?;
-        let plain = self.key()?.open(context, &bytes).map_err(|error| broken(error.to_string()))?;
-        let text = std::str::from_utf8(&plain).map_err(|error| broken(error.to_string()))?;
+        let bytes = STANDARD.decode(sealed).map_err(|error| broken(Message::verbatim(error)))?;
+        let plain =
+            self.key()?.open(context, &bytes).map_err(|error| broken(Message::verbatim(error)))?;
+        let text = std::str::from_utf8(&plain).map_err(|error| broken(Message::verbatim(error)))?;
         Ok(Zeroizing::new(text.to_owned()))
     }
 
@@ -117,7 +125,10 @@ impl NodeSecrets {
 
     fn key(&self) -> Result<ClusterKey, ShardsError> {
         self.group.key().ok_or_else(|| {
-            ShardsError::Secret("this member has no cluster key yet: it belongs to no group".into())
+            ShardsError::Secret(message!(
+                "cluster-member-no-key-yet",
+                "this member has no cluster key yet: it belongs to no group"
+            ))
         })
     }
 }

@@ -7,6 +7,7 @@ use portolan_consensus::documents::{
 };
 use portolan_consensus::{Consistency, Feature, Revision, Space, Txn};
 use portolan_engine::NodeId;
+use portolan_types::message;
 
 use crate::error::ShardsError;
 use crate::events::NewEvent;
@@ -20,7 +21,10 @@ use crate::service::parse_cluster;
 
 /// The error for a cluster that does not exist.
 pub(crate) fn no_cluster(ClusterRef { namespace, cluster }: &ClusterRef) -> ShardsError {
-    ShardsError::NotFound(format!("cluster {cluster} in namespace {namespace}"))
+    ShardsError::NotFound(message!(
+        "cluster-in-namespace",
+        "cluster {cluster} in namespace {namespace}"
+    ))
 }
 
 /// Reads and changes documents. Clones share the group.
@@ -44,10 +48,10 @@ impl ClusterStore {
     pub(crate) fn check_upgraded(&self) -> Result<(), ShardsError> {
         match self.group.supports(Feature::ReplicaSets) {
             true => Ok(()),
-            false => Err(ShardsError::Conflict(
+            false => Err(ShardsError::Conflict(message!(
+                "cluster-replica-sets-tls-nodes-placement",
                 "replica sets, TLS to nodes, placement and drains need all members to be upgraded"
-                    .into(),
-            )),
+            ))),
         }
     }
 
@@ -102,7 +106,7 @@ impl ClusterStore {
     pub(crate) async fn namespace(&self, name: &Name) -> Result<Stored<Namespace>, ShardsError> {
         self.find_namespace(name)
             .await?
-            .ok_or_else(|| ShardsError::NotFound(format!("namespace {name}")))
+            .ok_or_else(|| ShardsError::NotFound(message!("cluster-namespace", "namespace {name}")))
     }
 
     pub(crate) async fn find_namespace(

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use portolan_engine::{FailoverSettings, NodeError, NodeId, Probe, Role};
+use portolan_types::{Message, message};
 
 use crate::model::{Cluster, Node};
 use crate::outlook::{Obstacle, ObstacleKind, ShardOutlook, Successor};
@@ -42,10 +43,7 @@ impl<'a> Survey<'a> {
             let obstacle = match &successor {
                 None => Some(self.why_it_stays(shard, master, site)),
                 Some(successor) => to.filter(|_| is_astray(&successor.node)).map(|to| {
-                    let reason = format!(
-                        "it has no replica at the site {to} that can take over: add one, or use force to have {} take over",
-                        successor.node.addr
-                    );
+                    let reason = message!("cluster-no-replica-site-can-take", "it has no replica at the site {to} that can take over: add one, or use force to have {addr} take over", addr = successor.node.addr);
                     Obstacle::new(ObstacleKind::Unfit, reason)
                 }),
             };
@@ -65,10 +63,11 @@ impl<'a> Survey<'a> {
             let mut awaited =
                 shard.nodes().filter(|(it, _)| it.awaits_role(site) || it.awaits_resume(site));
             let obstacle = awaited.find_map(|(node, seen)| {
-                let reason = format!(
-                    "{} cannot return; start it, or remove it from its shard: it {}",
-                    node.addr,
-                    failure(seen)?
+                let reason = message!(
+                    "cluster-cannot-return",
+                    "{addr} cannot return; start it, or remove it from its shard: it {failure}",
+                    addr = node.addr,
+                    failure = failure(seen)?
                 );
                 Some(Obstacle::new(ObstacleKind::Unfit, reason))
             });
@@ -114,10 +113,14 @@ impl<'a> Survey<'a> {
             return Obstacle::no_copy(site);
         };
         let reason = match self.check_fit(shard, node, seen) {
-            Err(reason) => format!("no replica at another site can take over: {reason}"),
-            Ok(_) => format!(
-                "{} cannot hand over without a loss: give it `slave-read-only yes`",
-                master.addr
+            Err(reason) => message!(
+                "cluster-no-replica-another-site-can",
+                "no replica at another site can take over: {reason}"
+            ),
+            Ok(_) => message!(
+                "cluster-cannot-hand-over-without-loss",
+                "{addr} cannot hand over without a loss: give it `slave-read-only yes`",
+                addr = master.addr
             ),
         };
         Obstacle::new(ObstacleKind::NoFailover, reason)
@@ -129,24 +132,35 @@ impl<'a> Survey<'a> {
         shard: ProbedShard<'_>,
         node: &Node,
         seen: &'p ProbeResult,
-    ) -> Result<&'p Probe, String> {
+    ) -> Result<&'p Probe, Message> {
         let addr = &node.addr;
-        let probe = seen.as_ref().map_err(|error| format!("{addr} {error}"))?;
+        let probe = seen.as_ref().map_err(|error| message!("{addr} {error}"))?;
         let limit =
             self.cluster.settings.replica_max_lag.unwrap_or_default().of(self.cluster.engine);
         let is_near = limit.is_none_or(|limit| lag(shard, probe.sequence) <= limit / 2);
         if node.is_barred() {
-            Err(format!(
+            Err(message!(
+                "cluster-drained-priority-resume-give-another",
                 "{addr} is drained or has the priority 0: resume it, or give it another priority"
             ))
         } else if probe.is_barred || self.settings_of(&node.id).abstains {
-            Err(format!("{addr} has the priority 0 or `cluster-replica-no-failover`"))
+            Err(message!(
+                "cluster-priority-replica-no-failover",
+                "{addr} has the priority 0 or `cluster-replica-no-failover`"
+            ))
         } else if node.needs_resync {
-            Err(format!("node {addr} has to be resynchronised"))
+            Err(message!(
+                "cluster-node-has-to-be-resynchronised",
+                "node {addr} has to be resynchronised"
+            ))
         } else if node.outage.is_some() && !(probe.is_linked && is_near) {
-            Err(format!("{addr} does not keep up with its master"))
+            Err(message!("cluster-not-keep-up-master", "{addr} does not keep up with its master"))
         } else if let (Role::Slave, Some(refusal)) = (probe.role, &probe.write_refusal) {
-            Err(format!("{addr} would refuse writes: {}", refusal.reason))
+            Err(message!(
+                "cluster-would-refuse-writes",
+                "{addr} would refuse writes: {reason}",
+                reason = refusal.reason
+            ))
         } else {
             Ok(probe)
         }

@@ -5,6 +5,7 @@ mod tls;
 use portolan_engine::{
     ClusterMode, ClusterState, EngineKind, NodeAddr, NodeError, NodeId, Probe, Role, SlotRange,
 };
+use portolan_types::{Message, ToMessage as _, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
@@ -39,7 +40,7 @@ pub struct ClusterView {
     pub shards: Vec<ShardView>,
     /// The settings of its nodes that invite the loss of data, if their state was requested.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Message>,
 }
 
 /// A shard.
@@ -65,7 +66,7 @@ pub struct ShardView {
     pub loss: Option<Loss>,
     /// Why it takes no writes although its master answers, if the state of its nodes was requested.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub unwritable: Option<String>,
+    pub unwritable: Option<Message>,
 }
 
 /// Slots in a migration: -1 for none, a number for one slot, text for a range.
@@ -127,7 +128,7 @@ pub struct NodeView {
     pub outage: Option<Outage>,
     /// What would keep it from taking part in a failover, with the remedy, if its state was requested.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub failover_blockers: Vec<String>,
+    pub failover_blockers: Vec<Message>,
     /// Its current state, if that was requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<NodeStatus>,
@@ -147,12 +148,12 @@ pub enum NodeStatus {
     /// It answers with an error, or is a master that refuses writes.
     Refusing {
         /// The error.
-        reason: String,
+        reason: Message,
     },
     /// It does not answer, or another server answers at its address.
     Down {
         /// The reason.
-        reason: String,
+        reason: Message,
     },
 }
 
@@ -204,7 +205,7 @@ impl NodeStatus {
             Ok(probe) => probe,
             Err(NodeError::Loading) => return Self::Loading,
             Err(error) => {
-                let reason = error.to_string();
+                let reason = error.to_message();
                 return match error.is_absence() {
                     true => Self::Down { reason },
                     false => Self::Refusing { reason },
@@ -324,17 +325,32 @@ impl ShardView {
                 _ if probe.cluster_state == ClusterState::Outside
                     && shard.cluster.mode.is_sharded() =>
                 {
-                    "has no topology".to_owned()
+                    message!("cluster-has-no-topology", "has no topology")
                 }
-                _ if probe.is_fenced && !shard.shard.is_handing_over() => "is fenced".to_owned(),
-                _ if probe.role == Role::Slave => "is still a replica".to_owned(),
+                _ if probe.is_fenced && !shard.shard.is_handing_over() => {
+                    message!("cluster-is-fenced", "is fenced")
+                }
+                _ if probe.role == Role::Slave => {
+                    message!("cluster-is-still-replica", "is still a replica")
+                }
                 _ if probe.is_cluster_down => {
-                    "answers CLUSTERDOWN: it does not reach the masters of all slots".to_owned()
+                    message!(
+                        "cluster-answers-clusterdown-not-reach-masters",
+                        "answers CLUSTERDOWN: it does not reach the masters of all slots"
+                    )
                 }
-                Some(error) => format!("refuses them: {}", error.reason),
+                Some(error) => message!(
+                    "cluster-refuses-them",
+                    "refuses them: {reason}",
+                    reason = error.reason
+                ),
                 None => return None,
             };
-            Some(format!("its master {} {state}", node.addr))
+            Some(message!(
+                "cluster-its-master-addr-state",
+                "its master {addr} {state}",
+                addr = node.addr
+            ))
         });
     }
 }
@@ -397,7 +413,7 @@ mod tests {
         assert!(master.get("link").is_none(), "{master}");
 
         let words = "BUSY running a script".to_owned();
-        let busy = state(Err(NodeError::Refused(words)));
+        let busy = state(Err(NodeError::Refused(Message::verbatim(words))));
         assert_eq!(busy["state"], "refusing");
         assert!(busy["reason"].as_str().unwrap().contains("BUSY"), "{busy}");
         for gone in [NodeError::Unreachable("x".into()), NodeError::Stranger("x".into())] {

@@ -7,6 +7,7 @@ use portolan_consensus::Consistency::Stale;
 use portolan_consensus::documents::Stored;
 use portolan_dns::{BindingName, ProviderError, ZoneName, all_zones, unicode_name};
 use portolan_steering_store::{Binding, SteeringError, binding_name};
+use portolan_types::message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -102,11 +103,13 @@ impl Adoption {
             (Some(only), None) => Ok(only),
             (Some((one, _)), Some((other, _))) => Err(SteeringError::invalid(
                 "provider",
-                format!(
+                message!(
+                    "adopt-accounts-both-zone-name-one",
                     "the accounts of {other} and {one} both have the zone {zone}; name the one that shall serve it"
                 ),
             )),
-            (None, _) => Err(SteeringError::NotFound(format!(
+            (None, _) => Err(SteeringError::NotFound(message!(
+                "adopt-no-account-known-zone-name",
                 "no account is known to have the zone {zone}; name its `provider`"
             ))),
         }

@@ -14,6 +14,7 @@ use portolan_steering::{EditOptions, RefusalView, ZoneDraft};
 use portolan_steering_store::{
     DesiredSets, OwnedSets, Scope, ServicesAt, SetEdit, SteeringError, ZoneCopy, zone_name,
 };
+use portolan_types::message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -107,7 +108,11 @@ impl Adoption {
             check_found(&drafts, &names)?;
             // The embedded DNS server reads any zone as empty, also one with a typing error.
             if added_to.is_some() && drafts[0].observed.sets.is_empty() {
-                let reason = format!("the provider has no records at {}", zone.as_str());
+                let reason = message!(
+                    "adopt-the-provider-has-no-records-at",
+                    "the provider has no records at {zone}",
+                    zone = zone.as_str()
+                );
                 return Err(SteeringError::NotFound(reason).into());
             }
             let can_pause = self.store().member.has_feature(Feature::AddressHealth);
@@ -153,7 +158,10 @@ impl Adoption {
     ) -> Result<ReleaseReport, SteeringError> {
         let zone = zone_name(zone)?;
         if spec.all != spec.names.is_empty() {
-            return Err(SteeringError::invalid("names", "give either `names` or `all`"));
+            return Err(SteeringError::invalid(
+                "names",
+                message!("adopt-give-either-names-all", "give either `names` or `all`"),
+            ));
         }
         let names = parse_names(&zone, &spec.names)?;
         let (store, scope) = (self.store(), scope_of(&names));
@@ -161,7 +169,8 @@ impl Adoption {
         let desired = store.at_names::<DesiredSets>(&zone, &scope, Stale).await?;
         if let Some(index) = names.iter().position(|name| desired.at(name).is_none()) {
             let name = &names[index];
-            let why = format!(
+            let why = message!(
+                "adopt-no-fixed-records",
                 "{name} has no fixed records; those of a service are released by deleting it with `--keep-records`"
             );
             return Err(SteeringError::invalid(format!("names[{index}]"), why));
@@ -183,7 +192,8 @@ impl Adoption {
             is_used |= owned.iter().next().is_some();
         }
         match is_used {
-            true => Err(SteeringError::Conflict(format!(
+            true => Err(SteeringError::Conflict(message!(
+                "adopt-records-services-earlier-provider-new",
                 "{zone} has records or services from an earlier provider, which a new one would get; if that is meant, \
                  run `portolan dns zone bind` first"
             ))),
@@ -223,7 +233,10 @@ impl Adoption {
 
 fn parse_names(zone: &ZoneName, names: &[String]) -> Result<Vec<DomainName>, SteeringError> {
     if names.len() > MAX_NAMES {
-        return Err(SteeringError::invalid("names", format!("has more than {MAX_NAMES} names")));
+        return Err(SteeringError::invalid(
+            "names",
+            message!("adopt-more-than-names", "has more than {MAX_NAMES} names"),
+        ));
     }
     let parse = |(index, name): (usize, &String)| {
         DomainName::in_zone(name, zone)
@@ -246,7 +259,11 @@ fn check_found(drafts: &[ZoneDraft], names: &[DomainName]) -> Result<(), Steerin
     match names.iter().position(is_missing) {
         Some(index) => Err(SteeringError::invalid(
             format!("names[{index}]"),
-            format!("the provider has no records at {}", names[index]),
+            message!(
+                "adopt-provider-no-records",
+                "the provider has no records at {names}",
+                names = names[index]
+            ),
         )),
         None => Ok(()),
     }

@@ -8,6 +8,7 @@ use portolan_dns::{BindingName, Observation, ZoneName};
 use portolan_steering::connections::{Connections, CopyBinding};
 use portolan_steering::{Steering, ZoneDraft};
 use portolan_steering_store::{Binding, Scope, SteeringError, SteeringStore, ZoneCopy, keys};
+use portolan_types::message;
 use tokio::sync::Mutex;
 
 use crate::AdoptionError;
@@ -83,7 +84,10 @@ impl Adoption {
         let mut all = self.serving(zone).await?;
         if all.is_empty() {
             if right == ClientRight::OneZone {
-                let reason = format!("no provider serves the zone {zone} yet");
+                let reason = message!(
+                    "adopt-no-provider-serves-zone-yet",
+                    "no provider serves the zone {zone} yet"
+                );
                 return Err(AdoptionError::BeyondZone(reason));
             }
             let (name, stored) = match named {
@@ -98,7 +102,10 @@ impl Adoption {
             all.sort_by_key(|(_, held)| held.name != named);
             let first = &all[0].1.name;
             if *first != named {
-                let reason = format!("{zone} is served by {first}, and not by {named}");
+                let reason = message!(
+                    "adopt-is-served-by-and-not",
+                    "{zone} is served by {first}, and not by {named}"
+                );
                 return Err(SteeringError::invalid("provider", reason).into());
             }
         }
@@ -126,7 +133,8 @@ impl Adoption {
     ) -> Result<(BindingName, Stored<Binding>), SteeringError> {
         match self.store().load_binding(&name, Linearizable).await? {
             Some(stored) => Ok((name, stored)),
-            None => Err(SteeringError::NotFound(format!(
+            None => Err(SteeringError::NotFound(message!(
+                "adopt-no-provider-called-get-api",
                 "no provider is called {name}; GET /api/v1/dns/providers lists them"
             ))),
         }

@@ -4,6 +4,7 @@ use portolan_dns::{
     Desired, DomainName, Observation, RecordKey, RecordSet, Ttl, ZoneName, at_name, cannot_coexist,
 };
 use portolan_steering_store::records::RecordSpec;
+use portolan_types::{Message, ToMessage as _, message};
 
 /// The beginning of the TXT values with which external-dns marks its records.
 const EXTERNAL_DNS: &str = "heritage=external-dns";
@@ -16,7 +17,7 @@ pub(crate) fn desired(
     set: &RecordSet,
     key: RecordKey,
     is_named: bool,
-) -> Result<Desired, String> {
+) -> Result<Desired, Message> {
     if let Some(reason) =
         never(zone, set).or_else(|| changed_by_others(observed, set).filter(|_| !is_named))
     {
@@ -24,7 +25,8 @@ pub(crate) fn desired(
     }
     let mut beside = at_name(&observed.sets, &set.key.name).map(|(key, _)| key);
     if let Some(other) = beside.find(|other| cannot_coexist(&set.key, other)) {
-        return Err(format!(
+        return Err(message!(
+            "adopt-cname-allows-no-other-records",
             "a CNAME allows no other records at its name, but the provider also has {other}"
         ));
     }
@@ -37,26 +39,32 @@ pub(crate) fn desired(
         why: None,
     };
     // What is stored must be what a request could give, or an export of the zone could not be sent back.
-    RecordSpec::from(as_read).check(zone).map_err(|error| error.to_string())
+    RecordSpec::from(as_read).check(zone).map_err(|error| error.to_message())
 }
 
 /// Why a record set is not an operator's to manage.
-fn never(zone: &ZoneName, set: &RecordSet) -> Option<&'static str> {
+fn never(zone: &ZoneName, set: &RecordSet) -> Option<Message> {
     let (name, rtype) = (&set.key.name, set.key.rtype.as_str());
     let mut labels = name.as_str().split('.');
     if name.is_apex(zone) && matches!(rtype, "SOA" | "NS") {
-        Some("the provider sets the SOA and NS records of the zone itself")
+        Some(message!(
+            "adopt-provider-sets-soa-ns-records",
+            "the provider sets the SOA and NS records of the zone itself"
+        ))
     } else if matches!(rtype, "DNSKEY" | "CDS" | "CDNSKEY" | "ZONEMD") {
-        Some("it belongs to whoever signs the zone")
+        Some(message!("adopt-belongs-whoever-signs-zone", "it belongs to whoever signs the zone"))
     } else if labels.any(|label| matches!(label, "_portolan" | "_portolan-lines")) {
-        Some("Portolan writes it outside of the desired records")
+        Some(message!(
+            "adopt-portolan-writes-outside-desired-records",
+            "Portolan writes it outside of the desired records"
+        ))
     } else {
         None
     }
 }
 
 /// Why another program is expected to change a record set. Portolan would undo each of its changes.
-fn changed_by_others(observed: &Observation, set: &RecordSet) -> Option<&'static str> {
+fn changed_by_others(observed: &Observation, set: &RecordSet) -> Option<Message> {
     let name = &set.key.name;
     let is_mark = |other: &RecordSet| {
         let mut values = other.data.values.iter();
@@ -67,9 +75,15 @@ fn changed_by_others(observed: &Observation, set: &RecordSet) -> Option<&'static
     let prefixed = DomainName::parse(&prefixed).ok();
     let has_mark = |name| at_name(&observed.sets, name).any(|(_, other)| is_mark(other));
     if set.key.rtype.is("TXT") && name.as_str().starts_with("_acme-challenge.") {
-        Some("a client of ACME changes it; to adopt it anyway, name it")
+        Some(message!(
+            "adopt-client-acme-changes-anyway-name",
+            "a client of ACME changes it; to adopt it anyway, name it"
+        ))
     } else if has_mark(name) || prefixed.as_ref().is_some_and(has_mark) {
-        Some("external-dns has marked it as its own; to adopt it anyway, name it")
+        Some(message!(
+            "adopt-external-dns-marked-own",
+            "external-dns has marked it as its own; to adopt it anyway, name it"
+        ))
     } else {
         None
     }

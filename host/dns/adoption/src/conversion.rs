@@ -12,7 +12,7 @@ use portolan_steering::{EditOptions, ZoneDraft};
 use portolan_steering_store::{
     Scope, SetEdit, SnapshotHealth, SteeringError, SteeringSnapshot, keys, zone_name,
 };
-use portolan_types::{Revision, now_ms};
+use portolan_types::{Revision, ToMessage as _, message, now_ms};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -63,7 +63,7 @@ impl Adoption {
         until_settled(|| async {
             let holders = self.serving(&zone).await?;
             if holders.is_empty() {
-                let reason = format!("no provider serves the zone {zone}; adopt its records first");
+                let reason = message!("adopt-no-provider-serves-zone-records", "no provider serves the zone {zone}; adopt its records first");
                 return Err(SteeringError::NotFound(reason).into());
             }
             let mut drafts = self.drafts(holders, &scope).await?;
@@ -136,7 +136,11 @@ fn proposal_for(
     choices: &ServiceChoices,
 ) -> Result<ServiceProposal, SteeringError> {
     if let Some(Served { service, .. }) = drafts[0].services.first() {
-        let reason = format!("the service {} already has these records", service.name);
+        let reason = message!(
+            "adopt-service-already-these-records",
+            "the service {name} already has these records",
+            name = service.name
+        );
         return Err(SteeringError::Conflict(reason));
     }
     let fixed = drafts[0].records.iter();
@@ -193,7 +197,14 @@ async fn preview(
             after: action.after.as_ref().map(|set| set.data.clone()),
         }));
         let refused = plan.refused.iter();
-        proposal.notes.extend(refused.map(|it| format!("{} at {provider}: {}", it.key, it.reason)));
+        proposal.notes.extend(refused.map(|it| {
+            message!(
+                "adopt-at-key-provider",
+                "{key} at {provider}: {reason}",
+                key = it.key,
+                reason = it.reason
+            )
+        }));
     }
     Ok(ServiceConversion { proposal, changes })
 }
@@ -204,7 +215,11 @@ fn check_within_zone(
     snapshot: &SteeringSnapshot,
 ) -> Result<(), AdoptionError> {
     if let Some(site) = proposal.sites.iter().find(|it| it.new.is_some()) {
-        let why = format!("the site {} would have to be created", site.code);
+        let why = message!(
+            "adopt-site-would-have-to-be",
+            "the site {code} would have to be created",
+            code = site.code
+        );
         return Err(AdoptionError::BeyondZone(why));
     }
     let services = snapshot.services.values().map(|it| &it.document);
@@ -214,7 +229,7 @@ fn check_within_zone(
         addresses: &snapshot.addresses(),
     };
     let beyond = beyond_its_zone(&proposal.service, &around);
-    beyond.map_or(Ok(()), |field| Err(AdoptionError::BeyondZone(field.to_string())))
+    beyond.map_or(Ok(()), |field| Err(AdoptionError::BeyondZone(field.to_message())))
 }
 
 fn check_changes(
@@ -228,7 +243,8 @@ fn check_changes(
         |data: &Option<RecordData>| data.as_ref().map_or("nothing".to_owned(), ToString::to_string);
     let (key, provider, before, after) =
         (&change.key, &change.provider, text(&change.before), text(&change.after));
-    let reason = format!(
+    let reason = message!(
+        "adopt-change-see-preview-allow-changes",
         "{key} would change at {provider} from {before} to {after}; see the preview, and allow changes if they are meant"
     );
     Err(SteeringError::Conflict(reason))
@@ -256,7 +272,8 @@ fn check_other_services(
             (assign(service, sites, &health, owners, now_ms), is_served)
         });
         if now != then {
-            return Err(SteeringError::Conflict(format!(
+            return Err(SteeringError::Conflict(message!(
+                "adopt-service-runs-all-sites-new",
                 "the service {name} runs at all sites, and the new ones would change it; name its sites in its `target` first"
             )));
         }

@@ -2,13 +2,14 @@
 
 use portolan_consensus::documents::LostRace;
 use portolan_steering_store::SteeringError;
+use portolan_types::{Message, ToMessage};
 
 /// Why a request failed.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, ToMessage)]
 pub enum AdoptionError {
     /// It needs more than the right to one zone. The text says what for.
     #[error("{0}")]
-    BeyondZone(String),
+    BeyondZone(Message),
     /// Anything else.
     #[error(transparent)]
     Steering(#[from] SteeringError),

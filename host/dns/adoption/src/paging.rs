@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use portolan_dns::TextFilter;
 use portolan_steering_store::SteeringError;
+use portolan_types::message;
 
 const USUAL_LIMIT: usize = 100;
 const MAX_LIMIT: usize = 1_000;
@@ -20,7 +21,7 @@ pub(crate) fn page(
         1..=MAX_LIMIT => Ok(offset..offset.saturating_add(limit)),
         _ => Err(SteeringError::invalid(
             "limit",
-            format!("{limit} is not between 1 and {MAX_LIMIT}"),
+            message!("adopt-is-not-between-and", "{limit} is not between 1 and {MAX_LIMIT}"),
         )),
     }
 }
@@ -29,9 +30,10 @@ pub(crate) fn page(
 pub(crate) fn text_filter(text: Option<&str>) -> Result<TextFilter, SteeringError> {
     let text = text.unwrap_or_default();
     match text.chars().count() > MAX_SEARCH {
-        true => {
-            Err(SteeringError::invalid("find", format!("has more than {MAX_SEARCH} characters")))
-        }
+        true => Err(SteeringError::invalid(
+            "find",
+            message!("adopt-more-than-characters", "has more than {MAX_SEARCH} characters"),
+        )),
         false => Ok(TextFilter::new(text)),
     }
 }

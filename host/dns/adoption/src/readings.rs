@@ -8,7 +8,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use portolan_dns::{BindingName, ZoneName};
 use portolan_steering_store::{Binding, SteeringError};
-use portolan_types::now_ms;
+use portolan_types::{message, now_ms};
 use tokio::sync::watch;
 use tracing::Instrument as _;
 
@@ -108,8 +108,12 @@ impl<T: Send + Sync + 'static> Readings<T> {
         if let Some(entry) = entries.get_mut(&key).filter(|it| it.outcome.same_channel(&receiver)) {
             entry.is_claimed = true;
         }
-        let lost =
-            || SteeringError::Unavailable("reading at the provider ended abnormally".to_owned());
+        let lost = || {
+            SteeringError::Unavailable(message!(
+                "adopt-reading-provider-ended-abnormally",
+                "reading at the provider ended abnormally"
+            ))
+        };
         outcome.unwrap_or_else(|| Err(lost()))
     }
 
@@ -158,6 +162,7 @@ fn drop_oldest<T>(entries: &mut HashMap<ReadingKey, CachedReading<T>>) {
 
 #[cfg(test)]
 mod tests {
+    use portolan_types::Message;
     use std::future::{pending, ready};
 
     use tokio::sync::oneshot;
@@ -175,7 +180,7 @@ mod tests {
             let read = ready(Ok((content, MAX_ITEMS)));
             readings.get(key(account), must_be_new, read).await.unwrap().content
         };
-        let failure = ready(Err(SteeringError::Unavailable(String::new())));
+        let failure = ready(Err(SteeringError::Unavailable(Message::default())));
         assert!(readings.get(key(1), false, failure).await.is_err());
         assert_eq!(get(1, false, 1).await, 1);
         assert_eq!(get(1, false, 2).await, 1);

@@ -8,7 +8,7 @@ use portolan_consensus::documents::{encode, until_settled};
 use portolan_consensus::{Consistency, Feature, Revision, Space, Txn};
 use portolan_dns::BindingName;
 use portolan_steering::{EventKind, Steering, SteeringError};
-use portolan_types::now_ms;
+use portolan_types::{Joined as _, Message, message, now_ms};
 use serde_json::{Value, json};
 
 use crate::contract_data::{self, ContractData, key};
@@ -50,7 +50,7 @@ pub struct PushOutcome {
     /// Whether it changed anything. Nodes push again and again.
     pub changed: bool,
     /// What could not be applied, each with the field of the request.
-    pub left_out: Vec<String>,
+    pub left_out: Vec<Message>,
 }
 
 /// Applies the nodes, services and platforms of a push, and replicates them.
@@ -170,7 +170,11 @@ async fn store_contract_data(
         encode(&data),
     );
     let is_new = !data.left_out.is_empty() && data.left_out != before.left_out;
-    let text = format!("parts of a push were left out: {}", data.left_out.join("; "));
+    let text = message!(
+        "cocoa-parts-push-left-out",
+        "parts of a push were left out: {left_out}",
+        left_out = data.left_out.joined("; ")
+    );
     let events = is_new.then_some((EventKind::Push, text));
     steering.store.events().commit(txn, events.as_slice()).await?;
     tracing::info!(

@@ -6,6 +6,7 @@ use portolan_consensus::Space;
 use portolan_consensus::documents::Document;
 use portolan_dns::{ServiceName, SiteCode};
 use portolan_keyring::{Sealed, SealedDocuments, Secrets};
+use portolan_types::{Message, message};
 use serde::{Deserialize, Serialize};
 
 use crate::vocabulary::{Isps, NetworkType};
@@ -28,7 +29,7 @@ pub(crate) struct ContractData {
     pub(crate) idle: Vec<ManagedService>,
     /// What could not be applied from the last push, and why.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) left_out: Vec<String>,
+    pub(crate) left_out: Vec<Message>,
     /// When a push first changed something, in milliseconds since 1970.
     pub(crate) created_ms: u64,
     pub(crate) updated_ms: u64,
@@ -62,7 +63,7 @@ impl Sealed for ContractData {
     fn visit(&mut self, _: &str, secrets: &mut Secrets<'_>) {
         for (node, data) in &mut self.nodes {
             if let Some(sealed) = &mut data.secret {
-                let name = || format!("the secret of the node {node}");
+                let name = || message!("cocoa-secret-of-node", "the secret of the node {node}");
                 secrets.visit(name, &context(node), sealed);
             }
         }

@@ -12,6 +12,7 @@ use portolan_health::{DetectOptions, Detector, ProbeOptions, Prober};
 use portolan_steering::{
     NoClusters, Ports, Steering, SteeringError, SteeringOptions, Verifier, VerifyOptions,
 };
+use portolan_types::Message;
 use prometheus::Registry;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -114,7 +115,7 @@ impl Rig {
 
     async fn push(&self, basic: Value) -> Result<Vec<String>, SteeringError> {
         let applied = crate::apply_push(&self.steering, &read(basic)).await;
-        applied.map(|applied| applied.left_out)
+        applied.map(|applied| applied.left_out.iter().map(Message::to_string).collect())
     }
 
     async fn answer(&self) -> Value {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use portolan_dns::{Family, LineCode};
+use portolan_types::{Message, message};
 use serde::{Deserialize, Serialize};
 
 /// The only platform that the contract knows.
@@ -33,7 +34,7 @@ pub(crate) struct Isps {
 impl Isps {
     /// Reads a node's `ISPs`. Also returns what is wrong with them: the index and a sentence. Invalid entries
     /// are left out.
-    pub(crate) fn parse(codes: &[String]) -> (Self, Vec<(usize, String)>) {
+    pub(crate) fn parse(codes: &[String]) -> (Self, Vec<(usize, Message)>) {
         let (mut isps, mut wrong) = (Self::default(), vec![]);
         for (index, code) in codes.iter().enumerate().filter(|(_, code)| *code != NONE) {
             match line(code) {
@@ -45,7 +46,10 @@ impl Isps {
         if let Some(index) = codes.iter().position(|code| code == NONE) {
             isps.none = isps.lines.is_empty();
             if !isps.none {
-                let sentence = "`None` says that the node serves no line, and it has others";
+                let sentence = message!(
+                    "cocoa-none-says-node-serves-no",
+                    "`None` says that the node serves no line, and it has others"
+                );
                 wrong.push((index, sentence.to_owned()));
             }
         }
@@ -71,11 +75,12 @@ fn line(code: &str) -> Option<LineCode> {
     Some(line).filter(is_known)
 }
 
-fn unknown_line(code: &str) -> String {
-    format!(
-        "`{}` is not a line of this contract; write {}, or {NONE} alone",
-        code.escape_debug(),
-        LINES.join(", ")
+fn unknown_line(code: &str) -> Message {
+    message!(
+        "cocoa-not-line-contract",
+        "`{code}` is not a line of this contract; write {lines}, or {NONE} alone",
+        code = code.escape_debug(),
+        lines = LINES.join(", ")
     )
 }
 
@@ -94,15 +99,16 @@ pub(crate) enum NetworkType {
 }
 
 impl NetworkType {
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, Message> {
         match text {
             "" => Ok(Self::Unset),
             "IPV4" => Ok(Self::Ipv4),
             "IPV6" => Ok(Self::Ipv6),
             "Both" => Ok(Self::Both),
-            other => Err(format!(
-                "`{}` is not a network type; write IPV4, IPV6 or Both",
-                other.escape_debug()
+            other => Err(message!(
+                "cocoa-not-network-type",
+                "`{other}` is not a network type; write IPV4, IPV6 or Both",
+                other = other.escape_debug()
             )),
         }
     }
@@ -140,7 +146,7 @@ impl NetworkType {
 mod tests {
     use super::*;
 
-    fn isps(codes: &[&str]) -> (Vec<String>, Vec<(usize, String)>) {
+    fn isps(codes: &[&str]) -> (Vec<String>, Vec<(usize, Message)>) {
         let codes: Vec<String> = codes.iter().map(ToString::to_string).collect();
         let (isps, wrong) = Isps::parse(&codes);
         (isps.codes(), wrong)

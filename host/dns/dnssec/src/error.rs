@@ -2,35 +2,50 @@
 
 use portolan_consensus::documents::{DocumentError, LostRace};
 use portolan_dns::ZoneName;
+use portolan_types::{ErrorKind, Message, ToMessage};
 
 /// Why an order about the signing of a zone is not carried out. Nothing has changed then.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, ToMessage)]
 pub enum DnssecError {
     /// The zone is not one of the provider `local`.
     #[error(
         "the embedded DNS server does not answer for {0}; give the zone to a provider with the plugin `local`, and \
          add a record"
     )]
+    #[message("dnssec-embedded-dns-server-not-answer", zone)]
     NotServed(ZoneName),
     /// The zone has no key.
     #[error("{0} is not signed; run `portolan dns dnssec enable {0}`")]
+    #[message("dnssec-not-signed", zone)]
     NotSigned(ZoneName),
     /// A field of the request is wrong.
     #[error("{at}: {message}")]
     Invalid {
         /// The path of the field.
         at: String,
-        message: String,
+        message: Message,
     },
     /// The state of the zone or the group does not allow it.
     #[error("{0}")]
-    Conflict(String),
+    Conflict(Message),
     /// It may work later.
     #[error("{0}")]
-    Unavailable(&'static str),
+    Unavailable(Message),
     /// The store does not answer, or its document cannot be read.
     #[error(transparent)]
     Document(#[from] DocumentError),
+}
+
+impl DnssecError {
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Invalid { .. } => ErrorKind::Invalid,
+            Self::NotServed(_) | Self::NotSigned(_) => ErrorKind::NotFound,
+            Self::Conflict(_) => ErrorKind::Conflict,
+            Self::Unavailable(_) => ErrorKind::Unavailable,
+            Self::Document(error) => error.kind(),
+        }
+    }
 }
 
 impl LostRace for DnssecError {

@@ -7,6 +7,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use portolan_consensus::ClusterKey;
 use portolan_dns::ZoneName;
 use portolan_keyring::Secrets;
+use portolan_types::message;
 use ring::digest::{self, SHA1_FOR_LEGACY_USE_ONLY, SHA256, SHA384};
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING as P256, EcdsaKeyPair, KeyPair as _};
@@ -45,7 +46,12 @@ impl ZoneKey {
         now_ms: u64,
     ) -> Result<Self, DnssecError> {
         let random = SystemRandom::new();
-        let failed = || DnssecError::Unavailable("this member gets no random numbers for a key");
+        let failed = || {
+            DnssecError::Unavailable(message!(
+                "dnssec-member-gets-no-random-numbers",
+                "this member gets no random numbers for a key"
+            ))
+        };
         let private = EcdsaKeyPair::generate_pkcs8(&P256, &random).map_err(|_| failed())?;
         let pair = EcdsaKeyPair::from_pkcs8(&P256, private.as_ref(), &random);
         // DNS leaves out the octet that marks an uncompressed point (RFC 6605 §4).
@@ -67,7 +73,7 @@ impl ZoneKey {
     /// Passes the private key to a rotation of the cluster key.
     pub(crate) fn visit(&mut self, zone: &str, secrets: &mut Secrets<'_>) {
         let tag = self.tag();
-        let name = || format!("the DNSSEC key {tag} of the zone {zone}");
+        let name = || message!("dnssec-key-of", "the DNSSEC key {tag} of the zone {zone}");
         secrets.visit(name, &context(zone, &self.public), &mut self.sealed);
     }
 

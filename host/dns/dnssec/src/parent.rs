@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use async_trait::async_trait;
-use hickory_proto::op::{Message, ResponseCode};
+use hickory_proto::op::{Message as DnsMessage, ResponseCode};
 use hickory_proto::rr::{Record, RecordType};
 use hickory_proto::serialize::binary::BinEncodable as _;
 use portolan_dns::ZoneName;
+use portolan_types::{Message, message};
 use serde::{Deserialize, Serialize};
 
 use crate::key::{ds_text, name_on_wire, zone_on_wire};
@@ -24,13 +25,13 @@ pub trait Parents: Send + Sync {
     ///
     /// # Errors
     /// What is wrong with it.
-    fn check(&self, server: &str) -> Result<(), String>;
+    fn check(&self, server: &str) -> Result<(), Message>;
 
     /// The DS records of a zone at these servers or, without any, at those of its parent in the public DNS.
     ///
     /// # Errors
     /// Why they cannot be found out, for the operator.
-    async fn ds(&self, zone: &ZoneName, servers: &[String]) -> Result<ParentDs, String>;
+    async fn ds(&self, zone: &ZoneName, servers: &[String]) -> Result<ParentDs, Message>;
 }
 
 /// The DS records that the parent's servers have for a zone.
@@ -47,10 +48,10 @@ impl ParentDs {
     ///
     /// # Errors
     /// When the response does not tell what the parent has.
-    pub fn add(&mut self, zone: &ZoneName, response: &Message) -> Result<(), String> {
+    pub fn add(&mut self, zone: &ZoneName, response: &DnsMessage) -> Result<(), Message> {
         let code = response.metadata.response_code;
         if !matches!(code, ResponseCode::NoError | ResponseCode::NXDomain) {
-            return Err(format!("it responds with `{code}`"));
+            return Err(message!("dnssec-it-responds-with", "it responds with `{code}`"));
         }
         let is_of_zone = |record: &Record, rtype| {
             record.record_type() == rtype && name_on_wire(record.name.iter()) == zone_on_wire(zone)
@@ -59,14 +60,18 @@ impl ParentDs {
         let mut authorities = response.authorities.iter();
         let is_child = authorities.any(|record| is_of_zone(record, RecordType::SOA));
         if is_child || !response.metadata.authoritative {
-            return Err("it is not a name server of the parent zone".to_owned());
+            return Err(message!(
+                "dnssec-not-name-server-parent-zone",
+                "it is not a name server of the parent zone"
+            ));
         }
         let (mut set, mut ttl) = (BTreeSet::new(), self.ttl);
         let records = response.answers.iter();
         for record in records.filter(|record| is_of_zone(record, RecordType::DS)) {
-            let data = record.data.to_bytes().map_err(|error| error.to_string())?;
+            let data = record.data.to_bytes().map_err(Message::verbatim)?;
             if set.len() == MOST_RECORDS || data.len() > LONGEST_RECORD {
-                return Err(format!(
+                return Err(message!(
+                    "dnssec-more-than-ds-records-one",
                     "it has more than {MOST_RECORDS} DS records, or one of more than {LONGEST_RECORD} octets"
                 ));
             }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::mem::replace;
 
 use portolan_dns::ZoneName;
+use portolan_types::{Message, message};
 
 use crate::error::DnssecError;
 use crate::key::ZoneKey;
@@ -18,11 +19,11 @@ pub struct ZoneObservation {
     /// The time after all the rest was found out. Milliseconds since 1970.
     pub now_ms: u64,
     /// What the parent has, or why it cannot be asked.
-    pub parent: Result<ParentDs, String>,
+    pub parent: Result<ParentDs, Message>,
     /// The members that have not confirmed that they have read these keys.
     pub silent: Vec<u64>,
     /// What keeps the other members from serving the zone signed.
-    pub faults: Vec<String>,
+    pub faults: Vec<Message>,
     /// The longest TTL in the zone, in seconds. It only counts if [`ZoneKeys::needs_ttl`].
     pub longest_ttl: u32,
 }
@@ -63,9 +64,10 @@ impl ZoneKeys {
     /// [`DnssecError::Conflict`] while another change is under way.
     pub fn roll(&mut self, zone: &ZoneName, key: ZoneKey) -> Result<(), DnssecError> {
         if !matches!(self.phase, AwaitingDs | Secure) {
-            return Err(DnssecError::Conflict(format!(
-                "another change of the keys of {zone} is under way: {}",
-                self.next(zone)
+            return Err(DnssecError::Conflict(message!(
+                "dnssec-another-change-keys-under-way",
+                "another change of the keys of {zone} is under way: {next}",
+                next = self.next(zone)
             )));
         }
         self.incoming = Some(key);
@@ -86,15 +88,18 @@ impl ZoneKeys {
     /// [`DnssecError::Conflict`] if the phase does not wait for the parent, or the parent can speak for itself.
     pub fn confirm(&mut self, zone: &ZoneName) -> Result<(), DnssecError> {
         let objection = match (self.phase.waits_for_parent(), &self.parent_error) {
-            (false, _) => "does not wait for its parent",
-            (true, None) => "gets no error from its parent, so the parent's answer counts",
+            (false, _) => message!("dnssec-not-wait-parent", "does not wait for its parent"),
+            (true, None) => message!(
+                "dnssec-gets-no-error-parent-parent",
+                "gets no error from its parent, so the parent's answer counts"
+            ),
             (true, Some(_)) => {
                 (self.is_confirmed, self.parent) = (true, None);
                 return Ok(());
             }
         };
         let next = self.next(zone);
-        Err(DnssecError::Conflict(format!("{zone} {objection}: {next}")))
+        Err(DnssecError::Conflict(message!("{zone} {objection}: {next}")))
     }
 
     /// Whether the next step may begin a wait, for which it needs the zone's longest TTL.
@@ -133,7 +138,7 @@ impl ZoneKeys {
     }
 
     /// Returns whether all of the parent's servers have what is wanted; none if nobody knows.
-    fn note_parent(&mut self, zone: &ZoneName, parent: Result<ParentDs, String>) -> Option<bool> {
+    fn note_parent(&mut self, zone: &ZoneName, parent: Result<ParentDs, Message>) -> Option<bool> {
         let parent = match parent {
             Ok(parent) => parent,
             Err(error) => {

@@ -105,7 +105,7 @@ fn whatever_a_resolver_has_cached_validates() {
 #[test]
 fn a_parent_that_cannot_be_asked_holds_everything_up_until_an_operator_vouches_for_it() {
     let step = |keys: ZoneKeys, second| {
-        let parent = Err("no answer".to_owned());
+        let parent = Err("no answer".into());
         keys.step(&zone(), ZoneObservation { parent, ..seen(second, &[]) })
     };
     let mut keys = ZoneKeys::new(key());

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use portolan_dns::ZoneName;
-use portolan_types::{Trouble, TroubleKind};
+use portolan_types::{Joined as _, Message, Trouble, TroubleKind, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -19,7 +19,7 @@ pub struct SigningView {
     /// Where it stands.
     pub phase: SigningPhase,
     /// What happens next, or what the operator has to do.
-    pub next: String,
+    pub next: Message,
     /// When the phase's wait for the caches of resolvers ends. Milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_ms: Option<u64>,
@@ -41,7 +41,7 @@ pub struct SigningView {
     /// The members that have to respond before the phase's wait begins.
     pub silent_members: Vec<u64>,
     /// The messages of the zone's troubles.
-    pub troubles: Vec<String>,
+    pub troubles: Vec<Message>,
 }
 
 /// A published key.
@@ -98,33 +98,54 @@ impl ZoneKeys {
     }
 
     /// What happens next, or what the operator has to do.
-    pub(crate) fn next(&self, zone: &ZoneName) -> String {
+    pub(crate) fn next(&self, zone: &ZoneName) -> Message {
         if let Some(member) = self.awaited.first() {
-            return format!(
+            return message!(
+                "dnssec-member-not-respond-may-still",
                 "member {member} does not respond, and may still answer as before; start it, or remove it"
             );
         }
         let tag = self.active.tag();
         match self.phase {
-            Signing => "unsigned answers have to expire from caches; then the DS is shown".into(),
-            AwaitingDs => format!("give the DS of the key {tag} to the registrar of {zone}"),
-            Secure => "nothing; resolvers validate the zone".into(),
-            IntroducingKey => "resolvers have to learn the new key; then its DS is shown".into(),
+            Signing => message!(
+                "dnssec-unsigned-answers-expire-caches",
+                "unsigned answers have to expire from caches; then the DS is shown"
+            ),
+            AwaitingDs => message!(
+                "dnssec-give-ds-key-registrar",
+                "give the DS of the key {tag} to the registrar of {zone}"
+            ),
+            Secure => message!("dnssec-nothing-resolvers", "nothing; resolvers validate the zone"),
+            IntroducingKey => message!(
+                "dnssec-resolvers-learn-new-key",
+                "resolvers have to learn the new key; then its DS is shown"
+            ),
             AwaitingNewDs => {
-                format!("have the registrar of {zone} replace the old DS with that of the key {tag}")
+                message!(
+                    "dnssec-registrar-replace-old-ds-key",
+                    "have the registrar of {zone} replace the old DS with that of the key {tag}"
+                )
             }
             RetiringKey => {
-                "the old DS and the old signatures have to expire from caches; then the old key is deleted".into()
+                message!(
+                    "dnssec-old-ds-old-signatures-expire",
+                    "the old DS and the old signatures have to expire from caches; then the old key is deleted"
+                )
             }
-            AwaitingDsRemoval => format!("have the registrar of {zone} remove the DS"),
-            Unsigning => "the DS has to expire from caches; then signing ends".into(),
+            AwaitingDsRemoval => {
+                message!("dnssec-registrar-remove-ds", "have the registrar of {zone} remove the DS")
+            }
+            Unsigning => message!(
+                "dnssec-ds-expire-caches",
+                "the DS has to expire from caches; then signing ends"
+            ),
         }
     }
 
     /// Why the parent cannot be asked, if that holds the phase up.
-    fn blocked_by(&self) -> Option<&str> {
+    fn blocked_by(&self) -> Option<&Message> {
         let is_needed = self.phase.waits_for_parent() && !self.is_confirmed;
-        self.parent_error.as_deref().filter(|_| is_needed)
+        self.parent_error.as_ref().filter(|_| is_needed)
     }
 
     /// What keeps resolvers from validating the zone, or the leader from going on.
@@ -134,20 +155,16 @@ impl ZoneKeys {
         let foreign = sets.find(|set| !set.is_empty() && !set.iter().any(is_ours));
         let mismatch = foreign.map(|set| {
             let tags = Vec::from_iter(set.iter().filter_map(|ds| ds.split(' ').next())).join(", ");
-            format!(
-                "the parent's DS (key {tags}) matches no key of {zone}, so validating resolvers reject all of its \
+            message!("dnssec-parent-ds-key-matches-no", "the parent's DS (key {tags}) matches no key of {zone}, so validating resolvers reject all of its \
                  answers; have the registrar remove it, or replace it with the DS that `portolan dns dnssec show \
-                 {zone}` prints"
-            )
+                 {zone}` prints")
         });
         let faults = Vec::from_iter(mismatch.into_iter().chain(self.faults.iter().cloned()));
         let broken = (!faults.is_empty())
-            .then(|| Trouble::new(TroubleKind::DnssecBroken, zone, faults.join("; ")));
+            .then(|| Trouble::new(TroubleKind::DnssecBroken, zone, faults.joined("; ")));
         let unknown = self.blocked_by().map(|why| {
-            let text = format!(
-                "the parent of {zone} cannot be asked for its DS: {why}; name its servers with `portolan dns dnssec \
-                 enable {zone} --parent-server HOST`, or vouch for it with `portolan dns dnssec confirm {zone}`"
-            );
+            let text = message!("dnssec-parent-cannot-asked-ds-name", "the parent of {zone} cannot be asked for its DS: {why}; name its servers with `portolan dns dnssec \
+                 enable {zone} --parent-server HOST`, or vouch for it with `portolan dns dnssec confirm {zone}`");
             Trouble::new(TroubleKind::NotVerified, format!("{zone} DS"), text)
         });
         broken.into_iter().chain(unknown).collect()

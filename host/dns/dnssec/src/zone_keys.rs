@@ -5,7 +5,7 @@ use hickory_proto::rr::{RData, RecordType};
 use portolan_consensus::Space;
 use portolan_dns::{ZoneName, from_key_part, to_key_part};
 use portolan_keyring::{Sealed, SealedDocuments, Secrets};
-use portolan_types::Document;
+use portolan_types::{Document, Message};
 use serde::{Deserialize, Serialize};
 
 use crate::key::ZoneKey;
@@ -42,7 +42,7 @@ pub struct ZoneKeys {
     pub(crate) parent: Option<ParentDs>,
     /// Why it could not be asked the last time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) parent_error: Option<String>,
+    pub(crate) parent_error: Option<Message>,
     /// The longest TTL that a DS of the zone has had. A parent without a DS no longer tells it. Seconds.
     pub(crate) ds_ttl: u32,
     /// Whether an operator vouches for a parent that cannot be asked.
@@ -53,7 +53,7 @@ pub struct ZoneKeys {
     pub(crate) awaited: Vec<u64>,
     /// What keeps members from serving the zone signed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) faults: Vec<String>,
+    pub(crate) faults: Vec<Message>,
 }
 
 impl Document for ZoneKeys {}

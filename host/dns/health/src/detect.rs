@@ -34,6 +34,7 @@ use std::time::Duration;
 use ipnet::IpNet;
 use portolan_dns::Family;
 use portolan_outbound::{Egress, Outbound, Reach, SetupError};
+use portolan_types::{Message, ToMessage as _, message};
 use serde::{Deserialize, Serialize};
 
 pub use self::dyndns::{DyndnsError, DyndnsUpdate};
@@ -103,10 +104,10 @@ impl Asking<'_> {
     }
 
     /// The addresses of a host that may be dialled. The error is a sentence.
-    async fn resolve(&self, host: &str) -> Result<Vec<IpAddr>, String> {
+    async fn resolve(&self, host: &str) -> Result<Vec<IpAddr>, Message> {
         let Inner { lookups, timeout, .. } = self.detector;
         let found = lookups.addresses(host, *timeout).await?;
-        self.reach().admit(host, found).map_err(|error| error.to_string())
+        self.reach().admit(host, found).map_err(|error| error.to_message())
     }
 }
 
@@ -117,14 +118,20 @@ impl Detector {
             if command.first().is_none_or(String::is_empty) {
                 return Err(SetupError::option(
                     format!("commands.{name}"),
-                    "names no program; write [\"/path/to/program\", \"argument\", …]",
+                    message!(
+                        "check-names-no-program",
+                        "names no program; write [\"/path/to/program\", \"argument\", …]"
+                    ),
                 ));
             }
         }
         if options.timeout_ms == 0 {
             return Err(SetupError::option(
                 "timeout_ms",
-                "is 0, so nothing could ever answer in time; write 5000 for five seconds",
+                message!(
+                    "check-nothing-could-ever-answer-time",
+                    "is 0, so nothing could ever answer in time; write 5000 for five seconds"
+                ),
             ));
         }
         let timeout = Duration::from_millis(options.timeout_ms);
@@ -155,7 +162,7 @@ impl Detector {
                     addresses.dedup();
                     return Ok(addresses);
                 }
-                Err(failure) => tried.push(FailedMethod { method: method.to_string(), failure }),
+                Err(failure) => tried.push(FailedMethod { method: method.to_message(), failure }),
             }
         }
         Err(DetectError { family, tried })
@@ -177,7 +184,10 @@ impl Detector {
             Detection::Dns(by) => dns::detect(&asking(by.allow_private), by).await?,
             Detection::Command(by) => return command::detect(&asking(by.allow_private), by).await,
             Detection::Push(_) => {
-                return Err(Failure::Nothing("only the router knows it".to_owned()));
+                return Err(Failure::Nothing(message!(
+                    "check-only-router-knows",
+                    "only the router knows it"
+                )));
             }
         };
         Ok(vec![found])

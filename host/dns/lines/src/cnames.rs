@@ -10,6 +10,7 @@ use portolan_dns::{
     Caps, Desired, DomainName, Family, LineCode, RecordKey, RecordType, RecordValue, Refusal,
     SiteCode, at_name,
 };
+use portolan_types::{Message, message};
 
 use crate::compose::{Composed, Served, record_key};
 use crate::fit::ZoneContext;
@@ -62,13 +63,13 @@ fn keep_cnames(composed: &mut Composed, zone: &ZoneContext<'_>) {
     let kept = composed.kept.iter();
     let cnames = kept.map(|(key, why)| (cname_key(&key.name, &key.line), why.clone()));
     let cnames = cnames.filter(|(key, _)| zone.owned.contains_key(key) && !is_replaced(key));
-    let cnames: Vec<(RecordKey, String)> = cnames.collect();
+    let cnames: Vec<(RecordKey, Message)> = cnames.collect();
     composed.kept.extend(cnames);
 }
 
 struct CnameChoice<'a> {
     desired: BTreeMap<RecordKey, Desired>,
-    kept: &'a mut BTreeMap<RecordKey, String>,
+    kept: &'a mut BTreeMap<RecordKey, Message>,
     warnings: Vec<Refusal>,
     zone: &'a ZoneContext<'a>,
     targets: &'a BTreeMap<SiteCode, CnameTarget>,
@@ -83,7 +84,8 @@ impl CnameChoice<'_> {
         };
         let obstacle = self.obstacle_at_name(served, name);
         if obstacle.is_none() && !self.caps.features.atomic_cname {
-            let reason = format!(
+            let reason = message!(
+                "line-provider-cannot-exchange-addresses-cname",
                 "the provider cannot exchange addresses and a CNAME in one step, so a line that moves to or from \
                  {host_site} has no record for a moment; the site's `host.flatten` avoids that"
             );
@@ -97,7 +99,7 @@ impl CnameChoice<'_> {
             let families = line.lineage().find_map(|line| owners.get(&line));
             let sites = families.into_iter().flat_map(BTreeMap::values);
             let sites: BTreeSet<&SiteCode> = sites.flat_map(|owner| &owner.sites).collect();
-            self.add_line(served, &cname_key(name, line), &sites, obstacle.as_deref());
+            self.add_line(served, &cname_key(name, line), &sites, obstacle.as_ref());
         }
     }
 
@@ -107,7 +109,7 @@ impl CnameChoice<'_> {
         served: &Served,
         cname: &RecordKey,
         sites: &BTreeSet<&SiteCode>,
-        obstacle: Option<&str>,
+        obstacle: Option<&Message>,
     ) {
         let Some(target) = sites.iter().find_map(|code| self.targets.get(*code)) else {
             return;
@@ -119,11 +121,14 @@ impl CnameChoice<'_> {
         let Some(addresses) = sets.find(|it| it.is_of_service()).cloned() else {
             return;
         };
-        let obstacle = obstacle.map(str::to_owned);
+        let obstacle = obstacle.cloned();
         let obstacle = obstacle.or_else(|| self.obstacle_on_line(cname, &keys, sites, target));
         if let Some(obstacle) = obstacle {
             let host = &target.name;
-            let reason = format!("has the addresses of {host}, and no CNAME to it: {obstacle}");
+            let reason = message!(
+                "line-addresses-no-cname",
+                "has the addresses of {host}, and no CNAME to it: {obstacle}"
+            );
             let key = addresses.key;
             return self.warnings.push(Refusal { key, reason });
         }
@@ -140,25 +145,28 @@ impl CnameChoice<'_> {
     }
 
     /// Why no line of a name can have a CNAME.
-    fn obstacle_at_name(&self, served: &Served, name: &DomainName) -> Option<String> {
+    fn obstacle_at_name(&self, served: &Served, name: &DomainName) -> Option<Message> {
         // A signer keeps these beside a CNAME (RFC 4035 §2.5).
         let is_harmless = |rtype: &RecordType| {
             let harmless = ["A", "AAAA", "CNAME", "RRSIG", "NSEC"];
             harmless.iter().any(|it| rtype.is(it))
         };
         let obstacle = if name.is_apex(&served.service.zone) {
-            "a zone's own name cannot have one"
+            message!("line-zone-own-name-cannot-one", "a zone's own name cannot have one")
         } else if served.service.update_only {
-            "the service has `update_only`"
+            message!("line-service-update-only", "the service has `update_only`")
         } else if !self.caps.holds(&RecordType::cname()) {
-            "the provider has no such records"
+            message!("line-provider-no-such-records", "the provider has no such records")
         } else if !self.caps.features.cname_per_line
             && self.keys_at(name).any(|key| !key.line.is_default())
         {
-            "the provider allows none beside the records of other lines"
+            message!(
+                "line-provider-allows-none-beside-records",
+                "the provider allows none beside the records of other lines"
+            )
         } else {
             let other = self.keys_at(name).find(|key| !is_harmless(&key.rtype))?;
-            return Some(format!("it would hide {other}"));
+            return Some(message!("line-it-would-hide", "it would hide {other}"));
         };
         Some(obstacle.to_owned())
     }
@@ -170,7 +178,7 @@ impl CnameChoice<'_> {
         keys: &[RecordKey],
         sites: &BTreeSet<&SiteCode>,
         target: &CnameTarget,
-    ) -> Option<String> {
+    ) -> Option<Message> {
         let wildcard = cname.name.as_str().strip_prefix('*');
         let addresses = Family::ALL.map(|family| record_key(&cname.name, family, &cname.line));
         let is_foreign = |key: &&RecordKey| {
@@ -181,16 +189,28 @@ impl CnameChoice<'_> {
         };
         let mut standing = keys.iter().filter_map(|key| self.zone.observed.sets.get(key));
         let obstacle = if sites.len() > 1 {
-            "another site serves this line too, beside it or in the other family"
+            message!(
+                "line-another-site-serves-too-beside",
+                "another site serves this line too, beside it or in the other family"
+            )
         } else if !target.resolves {
-            "that name does not resolve, so these are its last known addresses"
+            message!(
+                "line-name-not-resolve-these-last",
+                "that name does not resolve, so these are its last known addresses"
+            )
         } else if wildcard.is_some_and(|below| target.name.as_str().ends_with(below)) {
-            "the wildcard may cover that name, which would then point to itself"
+            message!(
+                "line-wildcard-may-cover-name-then",
+                "the wildcard may cover that name, which would then point to itself"
+            )
         } else if standing.any(|set| set.extras.split(' ').next() == Some("proxied")) {
-            "a new record would not be behind the provider's proxy"
+            message!(
+                "line-new-record-not-behind-provider",
+                "a new record would not be behind the provider's proxy"
+            )
         } else {
             let other = addresses.iter().find(is_foreign)?;
-            return Some(format!("{other} is not the service's"));
+            return Some(message!("line-is-not-service", "{other} is not the service's"));
         };
         Some(obstacle.to_owned())
     }

@@ -10,6 +10,7 @@ use portolan_dns::{
     Caps, Desired, DomainName, Family, LineCode, RecordKey, RecordType, RecordValue, Refusal,
     SetId, SiteCode,
 };
+use portolan_types::{Joined as _, Message, message};
 
 use crate::cnames::cname_key;
 use crate::owners::{Owner, Owners};
@@ -22,7 +23,7 @@ pub struct Served {
     /// The owners of its lines.
     pub owners: Owners,
     /// The nodes of the cluster that it follows, or why they are not known.
-    pub nodes: Option<Result<Vec<IpAddr>, String>>,
+    pub nodes: Option<Result<Vec<IpAddr>, Message>>,
 }
 
 /// The desired record sets of a zone.
@@ -31,7 +32,7 @@ pub struct Composed {
     /// Sorted by key.
     pub desired: Vec<Desired>,
     /// Record sets that stay as they are, and why.
-    pub kept: BTreeMap<RecordKey, String>,
+    pub kept: BTreeMap<RecordKey, Message>,
     /// Record sets that are refused, and why.
     pub refused: Vec<Refusal>,
 }
@@ -95,14 +96,19 @@ impl Composition<'_> {
                 let key = record_key(name, *family, line);
                 match self.values(&served.service, owner, *family) {
                     Ok(values) => {
-                        let mut why = format!("{line}: {}", owner.why);
+                        let mut why = message!("{line}: {why}", why = owner.why);
                         for address in &owner.left_out {
-                            why.push_str(&format!("; without {address}"));
+                            why = [why, message!("line-without", "; without {address}")].joined("");
                         }
                         for site in owner.sites.iter().filter(|it| self.is_too_light(owner, it)) {
-                            why.push_str(&format!(
-                                "; without {site}, as the provider has no weights"
-                            ));
+                            why = [
+                                why,
+                                message!(
+                                    "line-without-provider-no-weights",
+                                    "; without {site}, as the provider has no weights"
+                                ),
+                            ]
+                            .joined("");
                         }
                         self.want(served, key, values, why);
                     }
@@ -116,7 +122,8 @@ impl Composition<'_> {
 
     fn refuse_line(&mut self, key: &RecordKey, served: &Served) {
         let service = &served.service.name;
-        let reason = format!(
+        let reason = message!(
+            "line-provider-no-lines-service-says",
             "the provider has no lines, and the service {service} says `\"without_lines\": \
              \"refuse\"`; let it be `default`, or serve the zone with a provider that has lines"
         );
@@ -130,7 +137,7 @@ impl Composition<'_> {
         service: &Service,
         owner: &Owner,
         family: Family,
-    ) -> Result<Vec<RecordValue>, String> {
+    ) -> Result<Vec<RecordValue>, Message> {
         let mut shares = self.shares(service, owner, family);
         let mut values: Vec<RecordValue> = Vec::new();
         for code in owner.sites.iter().filter(|it| !self.is_too_light(owner, it)) {
@@ -146,7 +153,7 @@ impl Composition<'_> {
         if values.is_empty() {
             let sites: Vec<&str> = owner.sites.iter().map(SiteCode::as_str).collect();
             let sites = sites.join(", ");
-            return Err(format!("kept: no {family} address of {sites} is known"));
+            return Err(message!("line-kept-no", "kept: no {family} address of {sites} is known"));
         }
         Ok(values)
     }
@@ -195,7 +202,10 @@ impl Composition<'_> {
     }
 
     fn add_nodes(&mut self, served: &Served, name: &DomainName) {
-        let unknown = Err("the cluster's nodes are not known yet".to_owned());
+        let unknown = Err(message!(
+            "line-cluster-nodes-not-known-yet",
+            "the cluster's nodes are not known yet"
+        ));
         let nodes = served.nodes.as_ref().unwrap_or(&unknown);
         let lines = served.service.lines.clone();
         let lines = lines.unwrap_or_else(|| [LineCode::default_line()].into());
@@ -207,11 +217,14 @@ impl Composition<'_> {
                 let key = record_key(name, family, line);
                 match nodes {
                     Err(why) => {
-                        self.out.kept.insert(key, format!("kept: {why}"));
+                        self.out.kept.insert(key, message!("line-kept", "kept: {why}"));
                     }
                     // It is normal that all nodes of a cluster have addresses of one family only.
                     Ok(_) if addresses.is_empty() => {
-                        let why = format!("kept: the cluster has no {family} node for it");
+                        let why = message!(
+                            "line-kept-cluster",
+                            "kept: the cluster has no {family} node for it"
+                        );
                         self.out.kept.insert(key, why);
                     }
                     Ok(_) => {
@@ -220,7 +233,10 @@ impl Composition<'_> {
                         let mut values: Vec<RecordValue> = values.collect();
                         values.sort();
                         values.dedup();
-                        let why = "follows the cluster's topology".to_owned();
+                        let why = message!(
+                            "line-follows-cluster-topology",
+                            "follows the cluster's topology"
+                        );
                         self.want(served, key, values, why);
                     }
                 }
@@ -228,13 +244,14 @@ impl Composition<'_> {
         }
     }
 
-    fn want(&mut self, served: &Served, key: RecordKey, values: Vec<RecordValue>, why: String) {
+    fn want(&mut self, served: &Served, key: RecordKey, values: Vec<RecordValue>, why: Message) {
         let cname = cname_key(&key.name, &key.line);
         if self.desired.contains_key(&key) || self.desired.contains_key(&cname) {
-            let reason = format!(
-                "the service {} has this record set, but so does another service or the zone's \
+            let reason = message!(
+                "line-service-record-set-another-service",
+                "the service {name} has this record set, but so does another service or the zone's \
                  own list of records: remove it there, or leave the line out of the service's `lines`",
-                served.service.name
+                name = served.service.name
             );
             return self.out.refused.push(Refusal { key, reason });
         }
@@ -406,8 +423,8 @@ mod tests {
         };
         let master = follow(Ok(vec!["192.0.2.7".parse().unwrap()]));
         assert_eq!(shown(&master), ["www.example.com A 60s 192.0.2.7"]);
-        let unknown = follow(Err("the cluster c does not exist".to_owned()));
-        let whys: Vec<&String> = unknown.kept.values().collect();
+        let unknown = follow(Err("the cluster c does not exist".into()));
+        let whys: Vec<&Message> = unknown.kept.values().collect();
         assert_eq!(whys, ["kept: the cluster c does not exist"]);
         assert_eq!(follow(Ok(vec![])).kept.len(), 1);
     }

@@ -6,6 +6,7 @@ use std::str::FromStr;
 use chrono::{DateTime, NaiveTime};
 use chrono_tz::Tz;
 use portolan_dns::InvalidValue;
+use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -65,35 +66,51 @@ impl FromStr for FailBack {
         match text {
             "automatic" => Ok(Self::Automatic),
             "manual" => Ok(Self::Manual),
-            _ if text.len() > MAX_LENGTH => {
-                Err(InvalidValue(format!("is longer than {MAX_LENGTH} bytes")))
-            }
+            _ if text.len() > MAX_LENGTH => Err(InvalidValue(message!(
+                "line-longer-than-bytes",
+                "is longer than {MAX_LENGTH} bytes"
+            ))),
             _ => window(text),
         }
     }
 }
 
 fn window(text: &str) -> Result<FailBack, InvalidValue> {
-    let wrong = |part: &str, what: &str| InvalidValue(format!("`{}` {what}", part.escape_debug()));
+    let wrong = |part: &str, what: &Message| {
+        InvalidValue(message!("`{part}` {what}", part = part.escape_debug()))
+    };
     let parts = text.split_once('-');
     let parts = parts.and_then(|(from, rest)| Some((from, rest.trim().split_once(' ')?)));
     let Some((from, (to, time_zone))) = parts else {
-        let what = "is not `automatic`, `manual`, or a window with its time zone, such as \
-                    `02:00-04:00 Asia/Shanghai`";
-        return Err(wrong(text, what));
+        let what = message!(
+            "line-not-automatic-manual-window-time",
+            "is not `automatic`, `manual`, or a window with its time zone, such as \
+                    `02:00-04:00 Asia/Shanghai`"
+        );
+        return Err(wrong(text, &what));
     };
     let time = |text: &str| {
-        NaiveTime::parse_from_str(text.trim(), TIME_FORMAT)
-            .map_err(|_| wrong(text, "is not a time of the day; write 00:00 to 23:59"))
+        NaiveTime::parse_from_str(text.trim(), TIME_FORMAT).map_err(|_| {
+            wrong(
+                text,
+                &message!("line-not-time-day", "is not a time of the day; write 00:00 to 23:59"),
+            )
+        })
     };
     let (from, to) = (time(from)?, time(to)?);
     if from == to {
-        let what = "ends when it begins; for the whole day, write `automatic`";
-        return Err(wrong(text, what));
+        let what = message!(
+            "line-ends-when-begins",
+            "ends when it begins; for the whole day, write `automatic`"
+        );
+        return Err(wrong(text, &what));
     }
     let time_zone = time_zone.trim().parse().map_err(|_| {
-        let what = "is not a time zone; write its IANA name, such as `Asia/Shanghai` or `UTC`";
-        wrong(time_zone, what)
+        let what = message!(
+            "line-not-time-zone",
+            "is not a time zone; write its IANA name, such as `Asia/Shanghai` or `UTC`"
+        );
+        wrong(time_zone, &what)
     })?;
     Ok(FailBack::Window { from, to, time_zone })
 }

@@ -1,6 +1,7 @@
 //! Decides whether a line goes to a faster site than the first in its order. Pure.
 
 use portolan_dns::InvalidField;
+use portolan_types::message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -47,11 +48,15 @@ impl Fastest {
     pub(crate) fn check(&self) -> Result<(), InvalidField> {
         let Self { margin_ms, hold_ms } = *self;
         if !(1..=MAX_MARGIN_MS).contains(&margin_ms) {
-            let sentence = format!("{margin_ms} is not between 1 and {MAX_MARGIN_MS}");
+            let sentence = message!(
+                "line-is-not-between-and",
+                "{margin_ms} is not between 1 and {MAX_MARGIN_MS}"
+            );
             return Err(InvalidField::new("fastest.margin_ms", sentence));
         }
         if hold_ms > MAX_HOLD_MS {
-            let sentence = format!("{hold_ms} is more than {MAX_HOLD_MS}, a day");
+            let sentence =
+                message!("line-more-than-day", "{hold_ms} is more than {MAX_HOLD_MS}, a day");
             return Err(InvalidField::new("fastest.hold_ms", sentence));
         }
         Ok(())

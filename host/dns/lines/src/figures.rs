@@ -5,7 +5,7 @@ use std::fmt;
 use std::ops::RangeInclusive;
 
 use portolan_dns::{InvalidField, LineCode, SiteCode};
-use portolan_types::Document;
+use portolan_types::{Document, Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -24,12 +24,15 @@ pub struct Amount(f64);
 impl Eq for Amount {}
 
 impl TryFrom<f64> for Amount {
-    type Error = String;
+    type Error = Message;
 
-    fn try_from(value: f64) -> Result<Self, String> {
+    fn try_from(value: f64) -> Result<Self, Message> {
         match (0.0..=MAX_AMOUNT).contains(&value) {
             true => Ok(Self(value.abs())),
-            false => Err(format!("{value:e} is not between 0 and {MAX_AMOUNT:e}")),
+            false => Err(message!(
+                "line-is-not-between-and-value-max-amount",
+                "{value:e} is not between 0 and {MAX_AMOUNT:e}"
+            )),
         }
     }
 }
@@ -118,17 +121,22 @@ impl Figures {
     ) -> Result<Self, InvalidField> {
         if let Some(valid_ms) = report.valid_ms.filter(|it| !VALIDITIES.contains(it)) {
             let (least, most) = (VALIDITIES.start(), VALIDITIES.end());
-            let sentence = format!("{valid_ms} is not between {least} and {most}");
+            let sentence = message!(
+                "line-is-not-between-and-valid-ms-least",
+                "{valid_ms} is not between {least} and {most}"
+            );
             return Err(InvalidField::new("valid_ms", sentence));
         }
         let until_ms = report.valid_ms.map(|valid_ms| now_ms + valid_ms);
         let mut after = self.at(now_ms);
         merge(&mut after.demand, &report.demand, lines, until_ms).map_err(|line| {
-            let sentence = format!("the service has no record on the line {line}");
+            let sentence =
+                message!("line-service-no-record", "the service has no record on the line {line}");
             InvalidField::new(format!("demand.{line}"), sentence)
         })?;
         merge(&mut after.load, &report.load, sites, until_ms).map_err(|site| {
-            let sentence = format!("the service does not run at a site {site}");
+            let sentence =
+                message!("line-service-not-run-site", "the service does not run at a site {site}");
             InvalidField::new(format!("load.{site}"), sentence)
         })?;
         Ok(after)

@@ -12,6 +12,7 @@ use portolan_dns::{
     Desired, DomainName, Family, LineCode, Observation, Ownership, RecordKey, RecordSet, Refusal,
     at_name,
 };
+use portolan_types::{Message, message};
 
 use crate::cnames::cname_key;
 use crate::compose::{Composed, Served, record_key};
@@ -109,10 +110,11 @@ impl Fitting<'_> {
         } else if let Some(family) = unanswered {
             self.lacks_default(service, default(*family));
         } else if let Some(family) = in_use.first().filter(|_| is_idle) {
-            let reason = format!(
-                "all clients get this unmanaged record, because the provider has none of the lines of the service {}; \
+            let reason = message!(
+                "line-all-clients-get-unmanaged-record",
+                "all clients get this unmanaged record, because the provider has none of the lines of the service {name}; \
                  list `default` at one of its sites and in its `lines`, and let it adopt the record",
-                service.name
+                name = service.name
             );
             self.refuse(default(*family), reason);
         }
@@ -134,8 +136,11 @@ impl Fitting<'_> {
             for rtype in &service.types {
                 let key = record_key(name, rtype.family(), &owned.line);
                 if (*owned == key || owned.rtype.is("CNAME")) && !self.is_desired(&key) {
-                    let why =
-                        format!("kept: the service {} has no site for this line yet", service.name);
+                    let why = message!(
+                        "line-kept-service",
+                        "kept: the service {name} has no site for this line yet",
+                        name = service.name
+                    );
                     self.out.kept.insert(key, why);
                 }
             }
@@ -159,9 +164,10 @@ impl Fitting<'_> {
             } else if let Some(original) = self.desired.get(&nearest) {
                 let copy = Desired {
                     key: key.clone(),
-                    why: Some(format!(
-                        "{line}: no site serves this view, so it follows {}",
-                        nearest.line
+                    why: Some(message!(
+                        "line-no-site-serves-view-follows",
+                        "{line}: no site serves this view, so it follows {nearest_line}",
+                        nearest_line = nearest.line
                     )),
                     ..original.clone()
                 };
@@ -186,7 +192,10 @@ impl Fitting<'_> {
     fn give_way(&mut self, key: &RecordKey) {
         let is_taken = self.standing(key).any(|set| !self.zone.owns(set));
         if is_taken && self.desired.remove(key).is_some() {
-            let reason = "is unmanaged, and no site lists its line: it is left alone".to_owned();
+            let reason = message!(
+                "line-unmanaged-no-site-lists",
+                "is unmanaged, and no site lists its line: it is left alone"
+            );
             let key = key.clone();
             self.warnings.push(Refusal { key, reason });
         }
@@ -198,11 +207,16 @@ impl Fitting<'_> {
             return;
         };
         self.desired.remove(key);
-        let only = format!("the service {} has `update_only`", service.name);
+        let only = message!(
+            "line-the-service-has-update-only",
+            "the service {name} has `update_only`",
+            name = service.name
+        );
         let standing = self.zone.observed.sets.get(key);
         let Some(standing) = standing.filter(|set| set.data.serves()) else {
-            let reason = format!("is missing or paused, and stays so: {only}");
-            self.out.kept.insert(key.clone(), format!("kept: it {reason}"));
+            let reason =
+                message!("line-missing-paused-stays", "is missing or paused, and stays so: {only}");
+            self.out.kept.insert(key.clone(), message!("line-kept-it", "kept: it {reason}"));
             let key = key.clone();
             self.warnings.push(Refusal { key, reason });
             return;
@@ -216,12 +230,13 @@ impl Fitting<'_> {
             self.desired.insert(key.clone(), desired);
             return;
         }
-        let reason = format!(
-            "its clients still get {}, because the addresses that they should get are paused, and \
+        let reason = message!(
+            "line-clients-still-get-because-addresses",
+            "its clients still get {data}, because the addresses that they should get are paused, and \
              {only}; enable them at the provider",
-            standing.data
+            data = standing.data
         );
-        self.out.kept.insert(key.clone(), format!("kept: {reason}"));
+        self.out.kept.insert(key.clone(), message!("line-kept-reason", "kept: {reason}"));
         self.refuse(key.clone(), reason);
     }
 
@@ -229,44 +244,61 @@ impl Fitting<'_> {
     fn lacks_default(&mut self, service: &Service, key: RecordKey) {
         let lines = service.lines.as_ref();
         let (cause, remedy) = if lines.is_some_and(|it| !it.contains(&key.line)) {
-            ("leaves `default` out of its `lines`", "add it there")
+            (
+                message!("line-leaves-default-out-lines", "leaves `default` out of its `lines`"),
+                message!("line-add-it-there", "add it there"),
+            )
         } else if service.update_only {
             (
-                "has `update_only`, and the record is missing or paused",
-                "create or enable it at the provider, or turn that off",
+                message!(
+                    "line-update-only-record-missing-paused",
+                    "has `update_only`, and the record is missing or paused"
+                ),
+                message!(
+                    "line-create-enable-provider-turn-off",
+                    "create or enable it at the provider, or turn that off"
+                ),
             )
         } else if self.warnings.iter().any(|it| it.key == key) {
             (
-                "leaves an unmanaged record alone, which is paused",
-                "enable or delete it at the provider",
+                message!(
+                    "line-leaves-unmanaged-record-alone-paused",
+                    "leaves an unmanaged record alone, which is paused"
+                ),
+                message!("line-enable-delete-provider", "enable or delete it at the provider"),
             )
         } else {
             return;
         };
-        let reason = format!(
-            "clients without a line of their own get no address, because the service {} {cause}; {remedy}",
-            service.name
+        let reason = message!(
+            "line-clients-without-own-get-no",
+            "clients without a line of their own get no address, because the service {name} {cause}; {remedy}",
+            name = service.name
         );
         self.refuse(key, reason);
     }
 
-    fn refuse(&mut self, key: RecordKey, reason: String) {
+    fn refuse(&mut self, key: RecordKey, reason: Message) {
         self.out.refused.push(Refusal { key, reason });
     }
 }
 
 /// Why the records of a service cannot follow its cluster.
-fn why_lost(served: &Served) -> Option<String> {
+fn why_lost(served: &Served) -> Option<Message> {
     let service = &served.service;
     let is_asked = |family| service.types.iter().any(|rtype| rtype.family() == family);
     let why = match served.nodes.as_ref()? {
         Ok(nodes) if nodes.iter().any(|node| is_asked(Family::of(*node))) => return None,
-        Ok(_) => "the cluster has no node of that role with an address of its `types`",
-        Err(why) => why,
+        Ok(_) => message!(
+            "line-cluster-no-node-role-address",
+            "the cluster has no node of that role with an address of its `types`"
+        ),
+        Err(why) => why.clone(),
     };
-    Some(format!(
-        "all clients of the service {} get its last addresses, if it had any: {why}; repair the \
+    Some(message!(
+        "line-all-clients-service-get-last",
+        "all clients of the service {name} get its last addresses, if it had any: {why}; repair the \
          cluster, or change the service's `target`",
-        service.name
+        name = service.name
     ))
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use portolan_dns::{InvalidField, SiteCode};
-use portolan_types::Document;
+use portolan_types::{Document, Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -38,7 +38,8 @@ impl FollowedCluster {
                 || name.starts_with('.')
                 || !name.chars().all(is_plain)
             {
-                let sentence = format!(
+                let sentence = message!(
+                    "line-not-name",
                     "is not a name; write 1 to {MAX_NAME} letters, digits, `-`, `_` and `.`, and no `.` first"
                 );
                 return Err(InvalidField::new(at, sentence));
@@ -48,19 +49,19 @@ impl FollowedCluster {
     }
 
     /// Which lines of a service that follows this cluster are served away from its masters. None if there are none.
-    pub fn why_away(&self, masters: Option<&MasterSites>, owners: &Owners) -> Option<String> {
+    pub fn why_away(&self, masters: Option<&MasterSites>, owners: &Owners) -> Option<Message> {
         let Some(masters) = masters.filter(|it| !it.sites.is_empty()) else {
-            return Some(format!(
-                "no master of {self} has a known site, so the usual order decides; create the cluster, and give its nodes a site"
+            return Some(message!(
+                "line-no-master-known-site-usual",
+                "no master of {cluster} has a known site, so the usual order decides; create the cluster, and give its nodes a site",
+                cluster = self
             ));
         };
         let away = owners.each().filter(|(_, _, owner)| !masters.serve(owner));
         let mut lines = Vec::from_iter(away.map(|(line, ..)| line.as_str()));
         lines.dedup();
         let (lines, sites) = (lines.join(", "), masters.names());
-        (!lines.is_empty()).then(|| format!(
-            "the masters of {self} are at {sites}, which is out of service or does not serve {lines}, so the usual order decides"
-        ))
+        (!lines.is_empty()).then(|| message!("line-masters-out-service-not-serve", "the masters of {cluster} are at {sites}, which is out of service or does not serve {lines}, so the usual order decides", cluster = self))
     }
 }
 

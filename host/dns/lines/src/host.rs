@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use portolan_dns::{DomainName, InvalidField};
 use portolan_health::{Check, CheckKind};
+use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -33,17 +34,35 @@ impl SiteHost {
     pub(crate) fn check(&self, site: &Site) -> Result<(), InvalidField> {
         let name = self.name.as_str();
         let (at, sentence) = if name.parse::<IpAddr>().is_ok() {
-            ("host.name", "is an address; give it in `addresses`")
+            ("host.name", message!("line-address-give", "is an address; give it in `addresses`"))
         } else if name.starts_with('*') {
-            ("host.name", "is a wildcard; name one host")
+            ("host.name", message!("line-wildcard-name", "is a wildcard; name one host"))
         } else if !self.name.is_plain() {
-            ("host.name", "has characters that no host name has")
+            (
+                "host.name",
+                message!("line-characters-no-host-name", "has characters that no host name has"),
+            )
         } else if !name.contains('.') {
-            ("host.name", "has only one label; write the full name")
+            (
+                "host.name",
+                message!("line-only-one-label", "has only one label; write the full name"),
+            )
         } else if !site.addresses.is_empty() {
-            ("addresses", "are those of the site's `host`; remove either")
+            (
+                "addresses",
+                message!(
+                    "line-those-site-host-remove-either",
+                    "are those of the site's `host`; remove either"
+                ),
+            )
         } else if site.member.is_some() {
-            ("member", "is not at a site with a `host`; remove either")
+            (
+                "member",
+                message!(
+                    "line-not-site-host-remove-either",
+                    "is not at a site with a `host`; remove either"
+                ),
+            )
         } else {
             return Ok(());
         };
@@ -111,20 +130,18 @@ fn host_for(name: &DomainName) -> String {
 }
 
 /// Why a service cannot run at those of its sites that are host names. None if it can.
-pub fn host_conflict(service: &Service, sites: &[Site], services: &[&Service]) -> Option<String> {
+pub fn host_conflict(service: &Service, sites: &[Site], services: &[&Service]) -> Option<Message> {
     let own = service.domain().ok()?;
     hosts_of(service, sites).find_map(|(site, host)| {
         let (name, code) = (&service.name, &site.code);
         let cause = if service.survivor.is_some() {
-            "is in survivor mode, which does not support sites with a `host`".to_owned()
+            message!("line-survivor-mode-not-support-sites", "is in survivor mode, which does not support sites with a `host`")
         } else if leads_to(host, &own, sites, services) {
-            format!("would point to itself: {host} leads to its own name, {own}")
+            message!("line-point-itself", "would point to itself: {host} leads to its own name, {own}")
         } else {
             return None;
         };
-        Some(format!(
-            "the service {name} {cause}; name its other sites in its `target`, so that it does not run at {code}"
-        ))
+        Some(message!("line-service-name-other-sites-target", "the service {name} {cause}; name its other sites in its `target`, so that it does not run at {code}"))
     })
 }
 

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use portolan_dns::{
     Caps, Desired, DomainName, Features, RecordKey, RecordType, RecordValue, Refusal,
 };
+use portolan_types::message;
 
 use crate::Composed;
 
@@ -43,8 +44,14 @@ fn lacks_weights(set: &Desired, features: &Features) -> bool {
 /// The warning for a record set whose line or weights the provider lacks.
 pub fn warning(set: &Desired, features: &Features) -> Refusal {
     let reason = match lacks_line(set, features) {
-        true => "this provider has no lines, so its clients get the record set of `default`",
-        false => "this provider has no weights, so it answers with all values alike",
+        true => message!(
+            "line-provider-no-lines-clients-get",
+            "this provider has no lines, so its clients get the record set of `default`"
+        ),
+        false => message!(
+            "line-provider-no-weights-answers-all",
+            "this provider has no weights, so it answers with all values alike"
+        ),
     };
     Refusal { key: set.key.clone(), reason: reason.to_owned() }
 }

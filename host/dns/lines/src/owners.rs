@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use portolan_dns::{Family, LineCode, SiteCode};
-use portolan_types::Document;
+use portolan_types::{Document, Message, message};
 use serde::{Deserialize, Serialize};
 
 use crate::evacuation::FormerOwner;
@@ -19,7 +19,7 @@ pub struct Owner {
     /// Since when. Milliseconds since 1970.
     pub since_ms: u64,
     /// Why the line went to these sites.
-    pub why: String,
+    pub why: Message,
     /// The addresses of these sites that the record does not hold, because they are not known to be healthy.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub left_out: BTreeSet<IpAddr>,
@@ -138,7 +138,7 @@ pub struct Move {
     /// The new owners.
     pub to: Vec<SiteCode>,
     /// As in [`Owner::why`].
-    pub why: String,
+    pub why: Message,
 }
 
 /// The lines that move from one decision to the next.
@@ -163,7 +163,7 @@ pub fn moves(before: &Owners, after: &Owners) -> Vec<Move> {
 }
 
 /// A sentence for each line that moves, gets other weights from a policy, or begins to wait for a fail-back.
-pub fn line_news(before: &Owners, after: &Owners) -> Vec<String> {
+pub fn line_news(before: &Owners, after: &Owners) -> Vec<Message> {
     let joined = |codes: &[SiteCode]| Vec::from_iter(codes.iter().map(SiteCode::as_str)).join(", ");
     let mut sentences = Vec::new();
     for (line, families) in after.lines.iter() {
@@ -171,19 +171,28 @@ pub fn line_news(before: &Owners, after: &Owners) -> Vec<String> {
             let (to, why) = (joined(&owner.sites), &owner.why);
             let former = before.of(line, *family);
             sentences.extend(match former {
-                None => Some(format!("{line} ({family}) is served by {to}")),
+                None => Some(message!("line-is-served-by", "{line} ({family}) is served by {to}")),
                 Some(former) if former.sites != owner.sites => {
                     let from = joined(&former.sites);
-                    Some(format!("{line} ({family}) goes from {from} to {to}: {why}"))
+                    Some(message!(
+                        "line-goes-from-to",
+                        "{line} ({family}) goes from {from} to {to}: {why}"
+                    ))
                 }
                 Some(former) if former.policy_weights() != owner.policy_weights() => {
-                    Some(format!("{line} ({family}) gets other weights at {to}: {why}"))
+                    Some(message!(
+                        "line-gets-other-weights",
+                        "{line} ({family}) gets other weights at {to}: {why}"
+                    ))
                 }
                 Some(_) => None,
             });
             if former.is_none_or(|it| it.waits_for.is_empty()) && !owner.waits_for.is_empty() {
                 let to = joined(&owner.waits_for);
-                sentences.push(format!("{line} ({family}) waits for its fail-back to {to}"));
+                sentences.push(message!(
+                    "line-waits-fail-back",
+                    "{line} ({family}) waits for its fail-back to {to}"
+                ));
             }
         }
     }

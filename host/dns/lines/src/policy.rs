@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use portolan_dns::{Family, InvalidField, LineCode, SiteCode};
-use portolan_types::Document;
+use portolan_types::{Document, Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -46,13 +46,22 @@ impl ServicePolicy {
         let is_plain = |it: char| it.is_ascii_graphic();
         let (at, sentence) =
             if !(1..=MAX_NAME).contains(&self.plugin.len()) || !self.plugin.chars().all(is_plain) {
-                let sentence = "is not the name of a plugin; `portolan plugin list` shows them";
+                let sentence = message!(
+                    "line-not-name-plugin",
+                    "is not the name of a plugin; `portolan plugin list` shows them"
+                );
                 ("policy.plugin", sentence.to_owned())
             } else if !HOLDS.contains(&hold_ms) {
-                let sentence = format!("{hold_ms} is not between {least} and {most}");
+                let sentence = message!(
+                    "line-is-not-between-and-hold-ms-least",
+                    "{hold_ms} is not between {least} and {most}"
+                );
                 ("policy.hold_ms", sentence)
             } else if Value::from(self.settings.clone()).to_string().len() > MAX_SETTINGS {
-                let sentence = format!("have more than {MAX_SETTINGS} bytes as JSON");
+                let sentence = message!(
+                    "line-more-than-bytes-json",
+                    "have more than {MAX_SETTINGS} bytes as JSON"
+                );
                 ("policy.settings", sentence)
             } else {
                 return Ok(());
@@ -79,7 +88,7 @@ pub struct Proposed {
     pub(crate) sites: BTreeSet<SiteCode>,
     /// As in [`Steered::weights`].
     pub(crate) weights: BTreeMap<SiteCode, u32>,
-    pub(crate) reason: String,
+    pub(crate) reason: Message,
 }
 
 /// Marks an owner that a policy has chosen or confirmed.
@@ -98,13 +107,13 @@ pub struct Steered {
 pub struct PolicyStatus {
     /// Why the built-in rule decides in its place.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub failure: Option<String>,
+    pub failure: Option<Message>,
     /// Since when it has been failing. Milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failing_since_ms: Option<u64>,
     /// What it wants the operator to know.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Message>,
 }
 
 impl Document for PolicyStatus {}

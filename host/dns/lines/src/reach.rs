@@ -2,6 +2,7 @@
 
 use portolan_dns::{Family, InvalidField, is_global};
 use portolan_health::CheckKind;
+use portolan_types::{Message, message};
 
 use crate::service::Service;
 use crate::site::{Site, SiteAddresses};
@@ -25,12 +26,18 @@ pub struct Surroundings<'a> {
 pub fn beyond_its_zone(service: &Service, around: &Surroundings<'_>) -> Option<InvalidField> {
     let before = around.services.iter().find(|it| it.name == service.name);
     if service.survivor.is_some() && before.is_none_or(|it| it.survivor != service.survivor) {
-        let why = "survivor mode has members call the provider without the group";
+        let why = message!(
+            "line-survivor-mode-members-call-provider",
+            "survivor mode has members call the provider without the group"
+        );
         return Some(InvalidField::new("survivor", why));
     }
     // Its check and its sites decide where masters go, so no part of it is about its zone alone.
     if service.follow.is_some() && before != Some(&service) {
-        let why = "the masters of a cluster move when a service that follows them fails";
+        let why = message!(
+            "line-masters-cluster-move-when-service",
+            "the masters of a cluster move when a service that follows them fails"
+        );
         return Some(InvalidField::new("follow", why));
     }
     let mut sites = around.sites.iter();
@@ -44,7 +51,7 @@ fn check_of<'a>(service: &'a Service, site: &Site) -> Option<&'a CheckKind> {
 }
 
 /// Why a check at a site would tell more than anybody can find out, or than the checks that run there already.
-fn new_probe(kind: &CheckKind, site: &Site, around: &Surroundings<'_>) -> Option<String> {
+fn new_probe(kind: &CheckKind, site: &Site, around: &Surroundings<'_>) -> Option<Message> {
     let of_services = around.services.iter().filter_map(|it| check_of(it, site));
     let running: Vec<&CheckKind> =
         site.check.iter().map(|it| &it.kind).chain(of_services).collect();
@@ -53,10 +60,14 @@ fn new_probe(kind: &CheckKind, site: &Site, around: &Surroundings<'_>) -> Option
     }
     let code = &site.code;
     if matches!(kind, CheckKind::Command { .. }) {
-        return Some(format!("members would run a command for the site {code}"));
+        return Some(message!(
+            "line-members-run-command-site",
+            "members would run a command for the site {code}"
+        ));
     }
     if site.check_address.is_some() {
-        return Some(format!(
+        return Some(message!(
+            "line-site-checked-address-not-records",
             "the site {code} is checked at an address that is not in its records; leave it out of `target`"
         ));
     }
@@ -64,7 +75,7 @@ fn new_probe(kind: &CheckKind, site: &Site, around: &Surroundings<'_>) -> Option
     let port = port_of(kind).filter(|_| known.any(|address| !is_global(*address)))?;
     let is_in_use = WEB_PORTS.contains(&port) || running.iter().any(|it| port_of(it) == Some(port));
     (!is_in_use).then(|| {
-        format!("the site {code} has an address that is not public, where nothing checks the port {port} yet")
+        message!("line-site-address-not-public-where", "the site {code} has an address that is not public, where nothing checks the port {port} yet")
     })
 }
 

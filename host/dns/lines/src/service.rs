@@ -10,7 +10,7 @@ use portolan_dns::{
     DomainName, Family, InvalidField, InvalidValue, LineCode, ServiceName, SiteCode, Ttl, ZoneName,
 };
 use portolan_health::Check;
-use portolan_types::Document;
+use portolan_types::{Document, Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -259,18 +259,24 @@ impl Service {
 
     /// Checks the values.
     pub fn check(&self) -> Result<(), InvalidField> {
-        let fail = |at: &str, sentence: &str| Err(InvalidField::new(at, sentence));
+        let fail = |at: &str, sentence: Message| Err(InvalidField::new(at, sentence));
         self.domain()
             .and_then(|it| DomainName::parse_plain(it.as_str()))
             .map_err(|sentence| InvalidField::new("record", sentence))?;
         if self.types.is_empty() {
-            return fail("types", "is empty; name A, AAAA or both");
+            return fail(
+                "types",
+                message!("line-empty-name-aaaa", "is empty; name A, AAAA or both"),
+            );
         }
         for line in self.lines.iter().flatten() {
             line.check_spelling().map_err(|sentence| InvalidField::new("lines", sentence))?;
         }
         if self.lines.as_ref().is_some_and(BTreeSet::is_empty) {
-            return fail("lines", "is empty; leave it out for all lines of its sites");
+            return fail(
+                "lines",
+                message!("line-empty-leave", "is empty; leave it out for all lines of its sites"),
+            );
         }
         if let Some(check) = &self.check {
             check.validate().map_err(|error| error.within("check."))?;
@@ -279,37 +285,59 @@ impl Service {
             && !SURVIVOR_INTERVALS.contains(interval_ms)
         {
             let (least, most) = (SURVIVOR_INTERVALS.start(), SURVIVOR_INTERVALS.end());
-            let sentence = format!("{interval_ms} is not between {least} and {most}");
-            return fail("survivor.interval_ms", &sentence);
+            let sentence = message!(
+                "line-is-not-between-and-interval-ms-least",
+                "{interval_ms} is not between {least} and {most}"
+            );
+            return fail("survivor.interval_ms", sentence);
         }
         if self.survivor.is_some() && self.spread {
             return fail(
                 "survivor",
-                "has one site at a time take a line over, so `spread` must be left out",
+                message!(
+                    "line-one-site-time-take-over",
+                    "has one site at a time take a line over, so `spread` must be left out"
+                ),
             );
         }
         if self.max_data_loss.is_some() && self.cluster().is_none() {
             return fail(
                 "max_data_loss",
-                "is about a cluster; have the service follow one, or point to its nodes",
+                message!(
+                    "line-about-cluster",
+                    "is about a cluster; have the service follow one, or point to its nodes"
+                ),
             );
         }
         self.check_choice()?;
         match &self.target {
-            Target::Cluster(_) if self.survivor.is_some() => {
-                fail("survivor", "is about sites, and the target is a cluster; leave it out")
-            }
+            Target::Cluster(_) if self.survivor.is_some() => fail(
+                "survivor",
+                message!(
+                    "line-about-sites-target-cluster",
+                    "is about sites, and the target is a cluster; leave it out"
+                ),
+            ),
             Target::Sites(SitesTarget { sites: SiteChoice::Some(codes) }) if codes.is_empty() => {
-                fail("target.sites", "is empty; name a site, or \"all\"")
+                fail(
+                    "target.sites",
+                    message!("line-empty-name", "is empty; name a site, or \"all\""),
+                )
             }
             Target::Cluster(_) if self.check.is_some() => fail(
                 "check",
-                "is not used: a cluster's nodes are watched and failed over by the cluster's own \
-                 rules; leave it out",
+                message!(
+                    "line-not-used",
+                    "is not used: a cluster's nodes are watched and failed over by the cluster's own \
+                 rules; leave it out"
+                ),
             ),
             Target::Cluster(_) if self.spread => fail(
                 "target",
-                "follows a cluster, so `spread`, which is about sites, must be left out",
+                message!(
+                    "line-follows-cluster-spread-about-sites",
+                    "follows a cluster, so `spread`, which is about sites, must be left out"
+                ),
             ),
             _ => Ok(()),
         }
@@ -329,7 +357,7 @@ mod tests {
         }
         let service: Service =
             serde_json::from_value(body).map_err(|error| (String::new(), error.to_string()))?;
-        service.check().map(|()| service).map_err(|it| (it.at, it.message))
+        service.check().map(|()| service).map_err(|it| (it.at, it.message.to_string()))
     }
 
     #[test]

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 use portolan_dns::{DomainName, Family, InvalidField, LineCode, SiteCode};
 use portolan_health::{Check, Detection, validate_methods};
-use portolan_types::{Document, MemberId};
+use portolan_types::{Document, MemberId, Message, ToMessage, message};
 use schemars::JsonSchema;
 use serde::de::value::{MapAccessDeserializer, StringDeserializer};
 use serde::de::{self, MapAccess, SeqAccess, Visitor};
@@ -141,8 +141,12 @@ impl<'de> Deserialize<'de> for Addresses {
                 let mut addresses = Vec::new();
                 while let Some(text) = list.next_element::<String>()? {
                     let address = text.parse();
-                    let address = address
-                        .map_err(|_| de::Error::custom(format!("`{text}` is not an address")))?;
+                    let address = address.map_err(|_| {
+                        de::Error::custom(message!(
+                            "line-is-not-an-address",
+                            "`{text}` is not an address"
+                        ))
+                    })?;
                     addresses.push(address);
                 }
                 Ok(Addresses::Fixed(addresses))
@@ -189,16 +193,18 @@ impl Intent {
     }
 }
 
-impl fmt::Display for Intent {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Auto => "auto",
-            Self::Draining => "draining",
-            Self::ForcedUp => "forced up",
-            Self::ForcedDown => "forced down",
-        })
+impl ToMessage for Intent {
+    fn to_message(&self) -> Message {
+        match self {
+            Self::Auto => Message::word("auto"),
+            Self::Draining => Message::word("draining"),
+            Self::ForcedUp => message!("line-forced-up", "forced up"),
+            Self::ForcedDown => message!("line-forced-down", "forced down"),
+        }
     }
 }
+
+portolan_types::display_message!(Intent);
 
 impl Document for Site {}
 
@@ -243,7 +249,8 @@ impl Site {
                 .check_spelling()
                 .map_err(|sentence| InvalidField::new(format!("lines[{index}]"), sentence))?;
             if self.lines[..index].iter().any(|other| other.line == own.line) {
-                let sentence = format!("the line {} is listed twice", own.line);
+                let sentence =
+                    message!("line-is-listed", "the line {line} is listed twice", line = own.line);
                 return Err(InvalidField::new(format!("lines[{index}]"), sentence));
             }
         }
@@ -255,33 +262,51 @@ impl Site {
                 .map_err(|error| error.within(&format!("addresses.{family}")))?;
         }
         if self.member.is_none() && crate::uplinks::detected_by_member(self).next().is_some() {
-            let sentence =
-                "are to be detected, which only a member at the site can do; give `member`";
+            let sentence = message!(
+                "line-detected-only-member-site-can",
+                "are to be detected, which only a member at the site can do; give `member`"
+            );
             return Err(InvalidField::new("addresses", sentence));
         }
         if !(1..=MAX_ADDRESSES).contains(&self.needs_healthy()) {
-            let sentence = format!("is {}; write 1 to {MAX_ADDRESSES}", self.needs_healthy());
+            let sentence = message!(
+                "line-is-write-to",
+                "is {needs_healthy}; write 1 to {MAX_ADDRESSES}",
+                needs_healthy = self.needs_healthy()
+            );
             return Err(InvalidField::new("min_healthy", sentence));
         }
         if self.other_members.len() > MAX_OTHER_MEMBERS {
             let count = self.other_members.len();
-            let sentence = format!("has {count} entries; the most is {MAX_OTHER_MEMBERS}");
+            let sentence = message!(
+                "line-has-entries-most-is-count-max-other-members",
+                "has {count} entries; the most is {MAX_OTHER_MEMBERS}"
+            );
             return Err(InvalidField::new("other_members", sentence));
         }
         if self.own_names.len() > MAX_OWN_NAMES {
             let count = self.own_names.len();
-            let sentence = format!("has {count} entries; the most is {MAX_OWN_NAMES}");
+            let sentence = message!(
+                "line-has-entries-the-most-is",
+                "has {count} entries; the most is {MAX_OWN_NAMES}"
+            );
             return Err(InvalidField::new("own_names", sentence));
         }
         if self.weight == Some(0) {
-            let sentence = "is 0, which would serve nobody; drain the site instead";
+            let sentence = message!(
+                "line-serve-nobody-drain",
+                "is 0, which would serve nobody; drain the site instead"
+            );
             return Err(InvalidField::new("weight", sentence));
         }
         if let Some(check) = &self.check {
             check.validate().map_err(|error| error.within("check."))?;
             let nowhere = self.check_address.is_none() && self.addresses.is_empty();
             if nowhere && self.host.is_none() {
-                let sentence = "has no address to go to; give `addresses` or `check_address`";
+                let sentence = message!(
+                    "line-no-address-go-give-addresses",
+                    "has no address to go to; give `addresses` or `check_address`"
+                );
                 return Err(InvalidField::new("check", sentence));
             }
         }
@@ -297,16 +322,17 @@ fn check_addresses(family: Family, addresses: &Addresses) -> Result<(), InvalidF
         }
     };
     if addresses.len() > MAX_ADDRESSES {
-        let sentence = format!("has more than {MAX_ADDRESSES} addresses");
+        let sentence =
+            message!("line-more-than-addresses", "has more than {MAX_ADDRESSES} addresses");
         return Err(InvalidField::new(String::new(), sentence));
     }
     for (index, address) in addresses.iter().enumerate() {
         let wrong = if Family::of(*address) != family {
-            format!("{address} is not an {family} address")
+            message!("line-is-not-address", "{address} is not an {family} address")
         } else if address.is_unspecified() || address.is_multicast() {
-            format!("{address} is not the address of a server")
+            message!("line-not-address-server", "{address} is not the address of a server")
         } else if addresses[..index].contains(address) {
-            format!("{address} is listed twice")
+            message!("line-is-listed-twice", "{address} is listed twice")
         } else {
             continue;
         };
@@ -324,7 +350,7 @@ mod tests {
     fn site(body: Value) -> Result<Site, (String, String)> {
         let site: Site =
             serde_json::from_value(body).map_err(|e| (String::new(), e.to_string()))?;
-        site.check().map(|()| site).map_err(|it| (it.at, it.message))
+        site.check().map(|()| site).map_err(|it| (it.at, it.message.to_string()))
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! The state of a site, for operators.
 
+use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -54,15 +55,25 @@ impl SiteState {
     }
 
     /// Why a site is in this state. Empty if all is well.
-    pub fn reason(self, intent: Intent) -> &'static str {
+    pub fn reason(self, intent: Intent) -> Message {
         match self {
-            Self::Up => "",
-            Self::Returning => "it is up again, and must stay so for a while",
-            Self::Down => "a majority of the voters cannot reach it",
-            Self::Unknown => "the voters have not reported yet",
-            Self::Draining => "an operator drains it",
-            Self::Forced if intent == Intent::ForcedUp => "an operator forced it up",
-            Self::Forced => "an operator forced it down",
+            Self::Up => Message::default(),
+            Self::Returning => message!(
+                "line-up-again-must-stay-while",
+                "it is up again, and must stay so for a while"
+            ),
+            Self::Down => message!(
+                "line-majority-voters-cannot-reach",
+                "a majority of the voters cannot reach it"
+            ),
+            Self::Unknown => {
+                message!("line-voters-not-reported-yet", "the voters have not reported yet")
+            }
+            Self::Draining => message!("line-operator-drains-it", "an operator drains it"),
+            Self::Forced if intent == Intent::ForcedUp => {
+                message!("line-operator-forced-up", "an operator forced it up")
+            }
+            Self::Forced => message!("line-operator-forced-down", "an operator forced it down"),
         }
     }
 }

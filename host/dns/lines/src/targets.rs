@@ -1,12 +1,11 @@
 //! What is health-checked: sites and services, each at an address, and members.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::net::IpAddr;
 
 use portolan_dns::Family;
 use portolan_health::{Check, Pace, Verdict};
-use portolan_types::MemberId;
+use portolan_types::{MemberId, Message, ToMessage, message};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
@@ -66,14 +65,18 @@ impl Target {
     }
 }
 
-impl fmt::Display for Target {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl ToMessage for Target {
+    fn to_message(&self) -> Message {
         match self {
-            Self::Server { address, check } => write!(f, "{check} at {address}"),
-            Self::Member(id) => write!(f, "member {id}"),
+            Self::Server { address, check } => {
+                message!("line-at-check-address", "{check} at {address}")
+            }
+            Self::Member(id) => message!("verify-member", "member {id}"),
         }
     }
 }
+
+portolan_types::display_message!(Target);
 
 /// The known addresses of a site in a family.
 pub fn addresses<'a>(site: &Site, family: Family, known: &'a SiteAddresses) -> &'a [IpAddr] {
@@ -121,9 +124,9 @@ pub fn all<'a>(
     sites: &[&Site],
     services: impl Iterator<Item = &'a Service>,
     known: &SiteAddresses,
-) -> BTreeMap<TargetId, (Target, Vec<String>)> {
-    let mut targets: BTreeMap<TargetId, (Target, Vec<String>)> = BTreeMap::new();
-    let mut add = |target: Option<Target>, purpose: String| {
+) -> BTreeMap<TargetId, (Target, Vec<Message>)> {
+    let mut targets: BTreeMap<TargetId, (Target, Vec<Message>)> = BTreeMap::new();
+    let mut add = |target: Option<Target>, purpose: Message| {
         if let Some(target) = target {
             let (_, purposes) = targets.entry(target.id()).or_insert_with(|| (target, Vec::new()));
             // The targets of one purpose follow one another, and thousands of services can share a target.
@@ -134,7 +137,7 @@ pub fn all<'a>(
     };
     for site in sites {
         for target in of_site(site, known) {
-            add(Some(target), format!("the site {}", site.code));
+            add(Some(target), message!("line-site", "the site {code}", code = site.code));
         }
     }
     for service in services.filter(|service| service.check.is_some()) {
@@ -142,7 +145,10 @@ pub fn all<'a>(
             let families = service.types.iter().map(|rtype| rtype.family());
             for address in families.flat_map(|family| addresses(site, family, known)) {
                 let target = of_service_at(service, site, *address);
-                add(target, format!("{} at {}", service.name, site.code));
+                add(
+                    target,
+                    message!("line-at", "{name} at {code}", name = service.name, code = site.code),
+                );
             }
         }
     }

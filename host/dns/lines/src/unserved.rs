@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use portolan_dns::{Family, LineCode, SiteCode};
+use portolan_types::{Joined as _, Message, message};
 
 use crate::assign::{assign, service_families, service_lines};
 use crate::health::{Health, HealthView};
@@ -10,7 +11,9 @@ use crate::owners::{Owner, Owners};
 use crate::service::{Service, Target, Tier};
 use crate::site::{Intent, Site};
 
-const SEE_CHECKS: &str = "GET /api/v1/dns/checks says why";
+fn see_checks() -> Message {
+    message!("line-get-api-v1-dns-checks", "GET /api/v1/dns/checks says why")
+}
 
 /// What is wrong for the clients of a service. None if all lines are served, or are about to be.
 pub fn why_unserved(
@@ -18,7 +21,7 @@ pub fn why_unserved(
     owners: &Owners,
     sites: &[Site],
     view: &impl HealthView,
-) -> Option<String> {
+) -> Option<Message> {
     if matches!(service.target, Target::Cluster(_)) {
         return None;
     }
@@ -26,10 +29,14 @@ pub fn why_unserved(
     let runs: Vec<&Site> = runs.collect();
     if runs.is_empty() {
         let gets = match owners.lines.is_empty() {
-            true => "no address",
-            false => "its last addresses, which nothing checks",
+            true => message!("line-no-address", "no address"),
+            false => message!(
+                "line-last-addresses-nothing-checks",
+                "its last addresses, which nothing checks"
+            ),
         };
-        return Some(format!(
+        return Some(message!(
+            "line-all-clients-get-none-sites",
             "all clients get {gets}: none of its sites exists; create one, or delete the service"
         ));
     }
@@ -49,10 +56,10 @@ struct Outage<'a, S> {
 }
 
 impl<S: HealthView> Outage<'_, S> {
-    fn report(&self, sites: &[Site]) -> Option<String> {
+    fn report(&self, sites: &[Site]) -> Option<Message> {
         let lines = service_lines(self.service, sites);
         // Usually the finding is the same for many lines.
-        let mut findings: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+        let mut findings: BTreeMap<Message, Vec<&str>> = BTreeMap::new();
         for family in service_families(self.service, sites, self.view) {
             for line in &lines {
                 let finding = match self.owners.of(line, family) {
@@ -66,49 +73,59 @@ impl<S: HealthView> Outage<'_, S> {
                 }
             }
         }
-        let sentences = findings
-            .into_iter()
-            .map(|(finding, lines)| format!("clients of {} get {finding}", lines.join(", ")));
-        let sentences: Vec<String> = sentences.collect();
-        (!sentences.is_empty()).then(|| sentences.join(". "))
+        let sentences = findings.into_iter().map(|(finding, lines)| {
+            message!(
+                "line-clients-of-get",
+                "clients of {lines} get {finding}",
+                lines = lines.join(", ")
+            )
+        });
+        let sentences: Vec<Message> = sentences.collect();
+        (!sentences.is_empty()).then(|| sentences.joined(". "))
     }
 
     /// What clients get from a line's owner, if none of its sites should serve them.
-    fn of_owner(&self, owner: &Owner, line: &LineCode, family: Family) -> Option<String> {
+    fn of_owner(&self, owner: &Owner, line: &LineCode, family: Family) -> Option<Message> {
         let flaws = owner.sites.iter().map(|code| {
             let flaw = self.flaw(code, line, family)?;
-            Some(format!("{code}, which {flaw}"))
+            Some(message!("line-which", "{code}, which {flaw}"))
         });
-        let flaws: Vec<String> = flaws.collect::<Option<_>>()?;
-        Some(format!(
-            "the {} record of {}: no other site can take over; bring a site back, or {}",
-            family.record_type(),
-            flaws.join(", and of "),
-            match self.service.primary {
-                Some(_) => "add one to its `spares`",
-                None => "give another one the line or a `fallback`",
+        let flaws: Vec<Message> = flaws.collect::<Option<_>>()?;
+        Some(message!(
+            "line-record-no-other-site-can",
+            "the {record_type} record of {flaws}: no other site can take over; bring a site back, or {message}",
+            record_type = family.record_type(),
+            flaws = flaws.joined(", and of "),
+            message = match self.service.primary {
+                Some(_) => message!("line-add-one-spares", "add one to its `spares`"),
+                None => message!(
+                    "line-give-another-one-fallback",
+                    "give another one the line or a `fallback`"
+                ),
             }
         ))
     }
 
     /// What clients get from an owner on which there is no verdict. It keeps the line, dead or not.
-    fn unchecked(&self, owner: &Owner, line: &LineCode, family: Family) -> Option<String> {
+    fn unchecked(&self, owner: &Owner, line: &LineCode, family: Family) -> Option<Message> {
         let site = self.runs.iter().find(|site| {
             owner.sites.contains(&site.code)
                 && site.intent == Intent::Auto
                 && self.view.health_on(line, self.service, site, family) == Health::Unknown
         })?;
-        Some(format!(
-            "the {} record of {}, which may be down: too few voters can check it; {SEE_CHECKS}",
-            family.record_type(),
-            site.code
+        Some(message!(
+            "line-record-may-down",
+            "the {record_type} record of {code}, which may be down: too few voters can check it; {see_checks}",
+            see_checks = see_checks(),
+            record_type = family.record_type(),
+            code = site.code
         ))
     }
 
     /// Why a site should not serve.
-    fn flaw(&self, code: &SiteCode, line: &LineCode, family: Family) -> Option<&'static str> {
+    fn flaw(&self, code: &SiteCode, line: &LineCode, family: Family) -> Option<Message> {
         let Some(site) = self.runs.iter().find(|site| site.code == *code) else {
-            return Some("is no longer one of its sites");
+            return Some(message!("line-no-longer-one-sites", "is no longer one of its sites"));
         };
         let has_one = || {
             let each = self.view.addresses_on(line, self.service, site, family);
@@ -118,36 +135,44 @@ impl<S: HealthView> Outage<'_, S> {
         let fails_for_all = || self.view.health(self.service, site, family) == Health::Down;
         let is_last_resort = self.service.is_last_resort(code);
         match (site.intent, health) {
-            _ if !self.view.has_address(site, family) => Some("no longer has such an address"),
-            (_, Health::Down) if is_last_resort => Some("is its last resort, and is down too"),
-            _ if is_last_resort => Some("is its last resort"),
-            (Intent::ForcedUp, _) => None,
-            (Intent::ForcedDown, _) => Some("is forced down"),
-            (_, Health::Down) if !fails_for_all() => {
-                Some("the observers of their line cannot reach")
+            _ if !self.view.has_address(site, family) => {
+                Some(message!("line-no-longer-such-address", "no longer has such an address"))
             }
-            (_, Health::Down) if has_one() => Some("has fewer addresses left than `min_healthy`"),
-            (_, Health::Down) => Some("is down"),
-            (Intent::Draining, _) => Some("is draining"),
+            (_, Health::Down) if is_last_resort => {
+                Some(message!("line-last-resort-down-too", "is its last resort, and is down too"))
+            }
+            _ if is_last_resort => Some(message!("line-is-its-last-resort", "is its last resort")),
+            (Intent::ForcedUp, _) => None,
+            (Intent::ForcedDown, _) => Some(message!("line-is-forced-down", "is forced down")),
+            (_, Health::Down) if !fails_for_all() => Some(message!(
+                "line-observers-cannot-reach",
+                "the observers of their line cannot reach"
+            )),
+            (_, Health::Down) if has_one() => Some(message!(
+                "line-fewer-addresses-left-than-min",
+                "has fewer addresses left than `min_healthy`"
+            )),
+            (_, Health::Down) => Some(message!("cluster-is-down", "is down")),
+            (Intent::Draining, _) => Some(message!("line-is-draining", "is draining")),
             (Intent::Auto, _) => None,
         }
     }
 
     /// What the clients of a line without an owner get.
-    fn without_owner(&self, line: &LineCode, family: Family) -> Option<String> {
+    fn without_owner(&self, line: &LineCode, family: Family) -> Option<Message> {
         let rtype = family.record_type();
         let mut above = line.ancestors();
         let gets = match above.find(|it| self.owners.of(it, family).is_some()) {
             // Its site has only the other family.
             Some(_) if self.owners.lines.contains_key(line) => return None,
-            Some(above) => format!("the {rtype} record of {above}"),
-            None => format!("no {rtype} record"),
+            Some(above) => message!("line-record-of", "the {rtype} record of {above}"),
+            None => message!("line-no-record", "no {rtype} record"),
         };
-        Some(format!("{gets}: {}", self.why_no_owner(line, family)?))
+        Some(message!("{gets}: {why_no_owner}", why_no_owner = self.why_no_owner(line, family)?))
     }
 
     /// The reason and the remedy. None while a first verdict is expected.
-    fn why_no_owner(&self, line: &LineCode, family: Family) -> Option<String> {
+    fn why_no_owner(&self, line: &LineCode, family: Family) -> Option<Message> {
         let health = |site: &Site| self.view.health_on(line, self.service, site, family);
         let has_address = |site: &Site| self.view.has_address(site, family);
         let tier = |site: &Site| Some(self.service.rank(line, site)?.tier);
@@ -167,18 +192,30 @@ impl<S: HealthView> Outage<'_, S> {
             return None;
         }
         let reason = if let Some(codes) = those(&is_awaited) {
-            format!(
+            message!(
+                "line-waits-first-address-set-address",
                 "it waits for the first address of {codes}; set the address, or let it be detected"
             )
         } else if those(&has_address).is_none() {
-            format!("none of its sites has an {family} address; give them one, or change `types`")
+            message!(
+                "line-none-sites-address",
+                "none of its sites has an {family} address; give them one, or change `types`"
+            )
         } else if let Some(codes) = those(&|site| is_able(site) && health(site) == Health::Unknown)
         {
-            format!("the voters cannot check {codes}; {SEE_CHECKS}")
+            message!(
+                "line-voters-cannot-check",
+                "the voters cannot check {codes}; {see_checks}",
+                see_checks = see_checks()
+            )
         } else if let Some(codes) = those(&is_able) {
-            format!("it is down at all of its sites: {codes}; bring one back")
+            message!(
+                "line-down-all-sites",
+                "it is down at all of its sites: {codes}; bring one back"
+            )
         } else {
-            format!(
+            message!(
+                "line-no-site-address-lists-fallback",
                 "no site with an {family} address lists the line or has a `fallback`; give one either"
             )
         };

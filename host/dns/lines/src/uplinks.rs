@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use portolan_dns::{Family, InvalidField};
 use portolan_health::{ByPush, Detection};
+use portolan_types::message;
 
 use crate::service::Service;
 use crate::site::Site;
@@ -45,11 +46,19 @@ pub fn check_uplinks(
     for other in siblings(site, sites) {
         let code = &other.code;
         check_evidence(site).map_err(|InvalidField { at, message }| {
-            InvalidField::new(at, format!("the member also has the site {code}, so {message}"))
+            InvalidField::new(
+                at,
+                message!(
+                    "line-member-also-site",
+                    "the member also has the site {code}, so {message}"
+                ),
+            )
         })?;
         check_evidence(other).map_err(|error| {
-            let sentence =
-                format!("the member already has the site {code}; change that one first ({error})");
+            let sentence = message!(
+                "line-member-already-site-change-one",
+                "the member already has the site {code}; change that one first ({error})"
+            );
             InvalidField::new("member", sentence)
         })?;
         check_apart(site, other)?;
@@ -66,10 +75,12 @@ pub fn check_survivor(service: &Service, sites: &[&Site], at: &str) -> Result<()
     match own.find(|site| service.survivor.is_some() && is_uplink(site, sites)) {
         Some(site) => Err(InvalidField::new(
             at,
-            format!(
-                "survivor mode does not support uplinks (`via`, or several sites of one member), and the service {} \
-                 would run in it at the site {}; give the group a third voter instead",
-                service.name, site.code
+            message!(
+                "line-survivor-mode-not-support-uplinks",
+                "survivor mode does not support uplinks (`via`, or several sites of one member), and the service {name} \
+                 would run in it at the site {code}; give the group a third voter instead",
+                name = service.name,
+                code = site.code
             ),
         )),
         None => Ok(()),
@@ -84,13 +95,19 @@ fn check_evidence(site: &Site) -> Result<(), InvalidField> {
             let at = format!("addresses.{family}.detect[{index}].via");
             return Err(InvalidField::new(
                 at,
-                "`via` must name the site's interface or source address",
+                message!(
+                    "line-via-must-name-site-interface",
+                    "`via` must name the site's interface or source address"
+                ),
             ));
         }
         proven += usize::from(!methods.is_empty() && methods.iter().all(Detection::goes_out));
     }
     if site.check.is_none() && proven < site.addresses.len().max(1) {
-        let sentence = "a check is needed to notice a dead uplink, unless all addresses are detected by `sources` or `dns`";
+        let sentence = message!(
+            "line-check-needed-notice-dead-uplink",
+            "a check is needed to notice a dead uplink, unless all addresses are detected by `sources` or `dns`"
+        );
         return Err(InvalidField::new("check", sentence));
     }
     Ok(())
@@ -108,7 +125,11 @@ fn check_apart(site: &Site, other: &Site) -> Result<(), InvalidField> {
     match uplinks(site).into_iter().find(|it| taken.contains(it)) {
         Some((family, uplink)) => Err(InvalidField::new(
             format!("addresses.{family}.detect"),
-            format!("{uplink} is already the uplink of the site {}", other.code),
+            message!(
+                "line-already-uplink-site",
+                "{uplink} is already the uplink of the site {code}",
+                code = other.code
+            ),
         )),
         None => Ok(()),
     }

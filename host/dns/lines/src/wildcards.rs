@@ -9,10 +9,16 @@ use portolan_dns::{
     Desired, DomainName, LineCode, Observation, Ownership, RecordKey, RecordType, RecordValue,
     SetId, Ttl, ZoneName, at_name,
 };
+use portolan_types::{Message, message};
 
 /// The label of the CNAME's target.
 const COVERED: &str = "portolan-wildcard";
-const WHY: &str = "a record below this name would take it from the wildcard";
+fn why() -> Message {
+    message!(
+        "line-record-below-name-take-wildcard",
+        "a record below this name would take it from the wildcard"
+    )
+}
 /// Seconds. It only matters when the name gets records of its own.
 const TTL: i64 = 60;
 
@@ -54,7 +60,7 @@ pub fn wildcard_cnames(
             ttl: Ttl::new(TTL).ok()?,
             values: vec![RecordValue::plain(DomainName::parse(&target).ok()?.into())],
             adopt: false,
-            why: Some(WHY.to_owned()),
+            why: Some(why()),
         })
     };
     cnames.into_iter().filter_map(cname).collect()
@@ -67,7 +73,7 @@ pub fn spare_unmanaged_names(
     owned: &Ownership,
 ) {
     desired.retain(|it| {
-        it.why.as_deref() != Some(WHY)
+        it.why != Some(why())
             || at_name(&observed.sets, &it.key.name).all(|(key, _)| owned.contains_key(key))
     });
 }

@@ -5,6 +5,7 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use portolan_types::{Message, ToMessage};
 use secrecy::SecretString;
 use tokio::sync::watch;
 
@@ -41,7 +42,7 @@ pub struct UnsealedAccess {
 }
 
 /// Why a binding cannot be connected.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum ConnectError {
     /// The binding does not fit the installed plugins.
     #[error("{at}: {message}")]
@@ -49,10 +50,11 @@ pub enum ConnectError {
         /// The path of the binding's field: `plugin`, `credentials.api-key`, `settings.url`.
         at: String,
         /// What is wrong and what to do.
-        message: String,
+        message: Message,
     },
     /// The plugin is being compiled. The binding can be connected afterwards, without any change.
     #[error("the plugin {plugin} is being compiled ({seconds} s so far); try again soon")]
+    #[message("dns-plugin-being-compiled-far-try")]
     Compiling {
         /// The plugin's name.
         plugin: String,
@@ -62,6 +64,7 @@ pub enum ConnectError {
     /// This member is getting the version of the plugin that the group runs. The binding can be connected
     /// afterwards, without any change.
     #[error("this member is getting the plugin {plugin} from the others; try again soon")]
+    #[message("dns-member-getting-plugin-others")]
     Awaited {
         /// The plugin's name.
         plugin: String,
@@ -95,7 +98,7 @@ pub trait Providers: Send + Sync {
         &self,
         _plugin: &str,
         _rotating: serde_json::Value,
-    ) -> Option<String> {
+    ) -> Option<Message> {
         None
     }
 

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use std::net::Ipv6Addr;
 
 use portolan_rdata::{as_written, encode, flaw, is_made_by_servers, plain_spaces, quote};
+use portolan_types::{Message, message};
 
 use crate::invalid::InvalidValue;
 use crate::names::{RecordType, host_name};
@@ -18,21 +19,37 @@ const MAX_CONTENT: usize = 8 * 1024;
 pub fn canonical(rtype: &RecordType, text: &str) -> Result<String, InvalidValue> {
     let name = rtype.as_str();
     if text.trim().is_empty() && !rtype.is("TXT") {
-        return Err(InvalidValue("is empty".to_owned()));
+        return Err(InvalidValue(message!("check-is-empty", "is empty")));
     }
     if text.len() > MAX_CONTENT {
-        return Err(format!("has {} bytes, more than {MAX_CONTENT}", text.len()).into());
+        return Err(message!(
+            "record-bytes-more-than",
+            "has {count} bytes, more than {MAX_CONTENT}",
+            count = text.len()
+        )
+        .into());
     }
     if is_made_by_servers(name) {
-        return Err(format!("the provider manages the zone's {name} itself; leave it out").into());
+        return Err(message!(
+            "record-provider-manages-zone-itself",
+            "the provider manages the zone's {name} itself; leave it out"
+        )
+        .into());
     }
     if !portolan_rdata::is_known(name) && text.chars().any(char::is_control) {
-        return Err(InvalidValue("holds control characters".to_owned()));
+        return Err(InvalidValue(message!(
+            "record-holds-control-characters",
+            "holds control characters"
+        )));
     }
     if let (true, Ok(address)) = (rtype.is("AAAA"), text.trim().parse::<Ipv6Addr>())
         && let Some(inner) = address.to_ipv4_mapped()
     {
-        return Err(format!("`{text}` is the IPv4 address {inner}; use an A record").into());
+        return Err(message!(
+            "record-ipv4-address-use",
+            "`{text}` is the IPv4 address {inner}; use an A record"
+        )
+        .into());
     }
     // A text without quotation marks is one value, not one string per word.
     let bare = matches!(name, "TXT" | "SPF") && !text.trim_start().starts_with('"');
@@ -41,28 +58,42 @@ pub fn canonical(rtype: &RecordType, text: &str) -> Result<String, InvalidValue>
         false if portolan_rdata::is_known(name) => plain_spaces(text),
         false => Cow::Borrowed(text),
     };
-    let mut content = portolan_rdata::canonical(name, &written, &target)?;
+    let mut content = canonical_in(name, &written)?;
     if written.contains('\\') {
         // A name that was written in octets or with needless escapes is plain now, and must be a host.
-        content = portolan_rdata::canonical(name, &content, &target)?;
+        content = canonical_in(name, &content)?;
     }
     if content == "." && matches!(name, "CNAME" | "NS" | "PTR" | "DNAME" | "ALIAS") {
-        return Err(InvalidValue("`.` is not a host".to_owned()));
+        return Err(InvalidValue(message!("record-is-not-host", "`.` is not a host")));
     }
     let data = encode(name, &content, &as_written).ok();
     match data.and_then(|data| flaw(name, &data)) {
-        Some(flaw) => Err(InvalidValue(format!("`{text}` {flaw}"))),
+        Some(flaw) => Err(InvalidValue(message!("`{text}` {flaw}"))),
         None => Ok(content),
     }
 }
 
 /// Names with escapes are mailboxes (`first\\.last.example.com`), to which the rules for hosts do not
 /// apply.
-fn target(name: &str) -> Result<String, String> {
+fn target(name: &str) -> Result<String, Message> {
     match name.contains('\\') {
         true => Ok(name.to_owned()),
         false => host_name(name),
     }
+}
+
+/// The crate `rdata` is shared with plugins, and has only texts for its errors.
+fn canonical_in(rtype: &str, content: &str) -> Result<String, InvalidValue> {
+    let names = |name: &str| target(name).map_err(|why| why.as_str().to_owned());
+    portolan_rdata::canonical(rtype, content, &names).map_err(|why| {
+        InvalidValue(message!(
+            "record-content-invalid",
+            "{why}",
+            why = Message::verbatim(why),
+            content = content,
+            rtype = rtype
+        ))
+    })
 }
 
 #[cfg(test)]

@@ -11,10 +11,10 @@
 //!   of an owned set that clashes with its replacement (a CNAME with anything else).
 //! * An observation is always a whole zone: a partial read never gets this far.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use portolan_rdata::GENERIC;
+use portolan_types::{Joined as _, Message, ToMessage as _, message};
 
 use crate::batches::held_deletes;
 use crate::invalid::InvalidValue;
@@ -29,30 +29,44 @@ pub fn admissible(desired: &Desired, caps: &Caps) -> Result<(), InvalidValue> {
     let features = &caps.features;
     if !caps.holds(&desired.key.rtype) {
         let known = caps.record_types.iter().map(|rtype| match rtype.as_str() {
-            GENERIC => "others by number, as TYPE65400",
-            name => name,
+            GENERIC => message!("record-others-number-type65400", "others by number, as TYPE65400"),
+            name => Message::verbatim(name),
         });
-        let known: Vec<&str> = known.collect();
-        return Err(InvalidValue(format!(
-            "the provider cannot hold {} records; it can hold {}",
-            desired.key.rtype,
-            known.join(", ")
+        let known = Vec::from_iter(known);
+        return Err(InvalidValue(message!(
+            "record-provider-cannot-hold-records",
+            "the provider cannot hold {rtype} records; it can hold {known}",
+            rtype = desired.key.rtype,
+            known = known.joined(", ")
         )));
     }
     if !features.lines && !desired.key.line.is_default() {
-        return Err("the provider has no lines; use the line `default`".into());
+        return Err(message!(
+            "record-provider-no-lines",
+            "the provider has no lines; use the line `default`"
+        )
+        .into());
     }
     if !features.weights && desired.values.iter().any(|value| value.weight.is_some()) {
-        return Err("the provider has no weights; leave them out".into());
+        return Err(message!(
+            "record-provider-no-weights",
+            "the provider has no weights; leave them out"
+        )
+        .into());
     }
     if !features.disable && desired.values.iter().any(|value| !value.enabled) {
-        return Err("the provider cannot disable a value; leave it out instead".into());
+        return Err(message!(
+            "record-provider-cannot-disable-value",
+            "the provider cannot disable a value; leave it out instead"
+        )
+        .into());
     }
     if desired.values.len() > caps.max_values as usize {
-        return Err(InvalidValue(format!(
-            "it has {} values, and the provider holds at most {} in one set",
-            desired.values.len(),
-            caps.max_values
+        return Err(InvalidValue(message!(
+            "record-values-provider-holds-most-one",
+            "it has {count} values, and the provider holds at most {max_values} in one set",
+            count = desired.values.len(),
+            max_values = caps.max_values
         )));
     }
     Ok(())
@@ -147,48 +161,62 @@ impl<'a> Decision<'a> {
                 if owned.last.as_ref() != Some(&target.data) || !owned.pending.is_empty() {
                     self.confirmed.insert(key.clone(), observed.data.clone());
                 }
-                self.leave_unchanged(key, "as wanted");
+                self.leave_unchanged(key, message!("record-as-wanted", "as wanted"));
             }
             Some(owned) if self.is_settling(owned) && !owned.shows(&observed.data) => {
-                self.leave_unchanged(key, Action::WAITING);
+                self.leave_unchanged(key, Action::waiting());
             }
             Some(owned)
                 if owned.shows(&target.data) && only_adds_weights(&observed.data, &target.data) =>
             {
-                let reason = format!(
-                    "has weights at the provider that are not desired ({}); they stay until its values change, so give \
+                let reason = message!(
+                    "record-weights-provider-not-desired-stay",
+                    "has weights at the provider that are not desired ({data}); they stay until its values change, so give \
                      its values or its sites these weights",
-                    observed.data
+                    data = observed.data
                 );
                 self.warnings.push(Refusal { key: key.clone(), reason });
-                self.leave_unchanged(key, "as wanted");
+                self.leave_unchanged(key, message!("record-as-wanted", "as wanted"));
             }
             Some(owned) => {
                 let drift = owned.was_changed_outside(&observed.data);
                 let reason = match (drift, owned.pending.is_empty(), &desired.why) {
-                    (true, ..) => "changed outside".into(),
-                    (false, true, Some(why)) => why.clone().into(),
-                    (false, true, None) => "the wanted state changed".into(),
-                    (false, false, _) => "the last change was not completed".into(),
+                    (true, ..) => message!("record-changed-outside", "changed outside"),
+                    (false, true, Some(why)) => why.clone(),
+                    (false, true, None) => {
+                        message!("record-wanted-state-changed", "the wanted state changed")
+                    }
+                    (false, false, _) => message!(
+                        "record-last-change-not-completed",
+                        "the last change was not completed"
+                    ),
                 };
                 self.update(observed, target, reason, drift);
             }
             None if desired.adopt && same => {
                 self.confirmed.insert(key.clone(), observed.data.clone());
-                self.leave_unchanged(key, "adopted unchanged");
+                self.leave_unchanged(
+                    key,
+                    message!("record-adopted-unchanged", "adopted unchanged"),
+                );
             }
             None if desired.adopt => {
-                let reason = format!("adopted; its data is replaced: {}", observed.data);
-                self.update(observed, target, reason.into(), false);
+                let reason = message!(
+                    "record-adopted-data",
+                    "adopted; its data is replaced: {data}",
+                    data = observed.data
+                );
+                self.update(observed, target, reason, false);
             }
             None => {
                 // Somebody else created it while our create was under way, and keeps it.
                 if owned.is_some() {
                     self.forgotten.insert(key.clone());
                 }
-                let reason = format!(
-                    "exists and is unmanaged ({}); set adopt to take it over",
-                    observed.data
+                let reason = message!(
+                    "record-exists-unmanaged-set-adopt-take",
+                    "exists and is unmanaged ({data}); set adopt to take it over",
+                    data = observed.data
                 );
                 self.refuse(key, reason);
             }
@@ -200,7 +228,7 @@ impl<'a> Decision<'a> {
         &self,
         desired: &'a Desired,
         observed: Option<&'a RecordSet>,
-    ) -> Result<&'a RecordSet, String> {
+    ) -> Result<&'a RecordSet, Message> {
         let met = observed.filter(|existing| desired.is_met_by(existing));
         // A provider that cannot pause a set may still have one that was paused there.
         if desired.serves() || met.is_none() {
@@ -210,22 +238,33 @@ impl<'a> Decision<'a> {
             Some(existing) => existing,
             None => match self.input.normalized.get(&desired.key) {
                 Some(Ok(target)) => target,
-                Some(Err(error)) => return Err(error.to_string()),
+                Some(Err(error)) => return Err(error.to_message()),
                 None => {
-                    return Err("the provider did not say how it would store this set".to_owned());
+                    return Err(message!(
+                        "record-provider-not-say-how-store",
+                        "the provider did not say how it would store this set"
+                    ));
                 }
             },
         };
         if target.key != desired.key {
-            return Err(format!("the provider would write {} instead", target.key));
+            return Err(message!(
+                "record-provider-write-instead",
+                "the provider would write {key} instead",
+                key = target.key
+            ));
         }
         if desired.serves() && !target.data.serves() {
-            return Err("the provider would leave no value that is served".to_owned());
+            return Err(message!(
+                "record-provider-leave-no-value-served",
+                "the provider would leave no value that is served"
+            ));
         }
         match self.clashing(&desired.key).find(|set| !self.is_ours(set)) {
-            Some(other) => Err(format!(
-                "a CNAME allows no other records at its name, but {} exists there and is unmanaged",
-                other.key
+            Some(other) => Err(message!(
+                "record-cname-allows-no-other-records-name",
+                "a CNAME allows no other records at its name, but {key} exists there and is unmanaged",
+                key = other.key
             )),
             None => Ok(target),
         }
@@ -234,8 +273,10 @@ impl<'a> Decision<'a> {
     fn warn_of_another_ttl(&mut self, desired: &Desired, target: &RecordSet) {
         let (asked, given) = (desired.ttl.seconds(), target.data.ttl);
         if asked != given {
-            let reason =
-                format!("a TTL of {asked} s is wanted, and the provider makes it {given} s");
+            let reason = message!(
+                "record-ttl-wanted-provider-makes",
+                "a TTL of {asked} s is wanted, and the provider makes it {given} s"
+            );
             let key = desired.key.clone();
             self.warnings.push(Refusal { key, reason });
         }
@@ -251,9 +292,7 @@ impl<'a> Decision<'a> {
         let creates = creates.filter(|action| action.kind == ActionKind::Create);
         let gaps = creates.filter_map(|Action { key, .. }| {
             let old = &self.clashing(key).next()?.key;
-            let reason = format!(
-                "the provider cannot replace {old} with it in one step, so there is no record for a moment"
-            );
+            let reason = message!("record-provider-cannot-replace-one-step", "the provider cannot replace {old} with it in one step, so there is no record for a moment");
             let key = key.clone();
             Some(Refusal { key, reason })
         });
@@ -264,7 +303,7 @@ impl<'a> Decision<'a> {
     fn keep_absent(&mut self, desired: &Desired, target: &RecordSet, owned: Option<&Owned>) {
         if owned.is_some_and(|owned| self.is_settling(owned)) {
             self.awaited.insert(target.key.clone(), ());
-            return self.leave_unchanged(&target.key, Action::WAITING);
+            return self.leave_unchanged(&target.key, Action::waiting());
         }
         // If a change is under way, its own delete or a create that never arrived explains the gap.
         let vanished = owned.is_some_and(|it| it.last.is_some() && it.pending.is_empty());
@@ -274,9 +313,9 @@ impl<'a> Decision<'a> {
             before: None,
             after: Some(target.clone()),
             reason: match &desired.why {
-                _ if vanished => "removed outside".into(),
-                Some(why) => why.clone().into(),
-                None => "not in the zone".into(),
+                _ if vanished => message!("record-removed-outside", "removed outside"),
+                Some(why) => why.clone(),
+                None => message!("record-not-in-zone", "not in the zone"),
             },
             drift: vanished,
         });
@@ -289,36 +328,36 @@ impl<'a> Decision<'a> {
         }
         let observed = match self.input.observed.sets.get(key) {
             Some(observed) if owned.recognises(&observed.data) => observed,
-            None if self.is_settling(owned) => return self.leave_unchanged(key, Action::WAITING),
+            None if self.is_settling(owned) => return self.leave_unchanged(key, Action::waiting()),
             _ => {
                 self.forgotten.insert(key.clone());
                 return;
             }
         };
         if at_name(&self.awaited, &key.name).any(|(other, ())| cannot_coexist(key, other)) {
-            return self.leave_unchanged(key, Action::WAITING);
+            return self.leave_unchanged(key, Action::waiting());
         }
         if key.rtype.is("NS") && key.name.is_apex(self.input.zone) {
             self.forgotten.insert(key.clone());
-            return self.leave_unchanged(key, "released: the zone's own NS set is never deleted");
+            return self.leave_unchanged(
+                key,
+                message!(
+                    "record-released-zone",
+                    "released: the zone's own NS set is never deleted"
+                ),
+            );
         }
         self.actions.push(Action {
             kind: ActionKind::Delete,
             key: key.clone(),
             before: Some(observed.clone()),
             after: None,
-            reason: "no longer wanted".into(),
+            reason: message!("record-no-longer-wanted", "no longer wanted"),
             drift: false,
         });
     }
 
-    fn update(
-        &mut self,
-        before: &RecordSet,
-        target: &RecordSet,
-        reason: Cow<'static, str>,
-        drift: bool,
-    ) {
+    fn update(&mut self, before: &RecordSet, target: &RecordSet, reason: Message, drift: bool) {
         // The provider's other data of the set is not ours to change.
         let after = RecordSet {
             comment: before.comment.clone(),
@@ -336,18 +375,18 @@ impl<'a> Decision<'a> {
         });
     }
 
-    fn leave_unchanged(&mut self, key: &RecordKey, reason: impl Into<Cow<'static, str>>) {
+    fn leave_unchanged(&mut self, key: &RecordKey, reason: Message) {
         self.actions.push(Action {
             kind: ActionKind::None,
             key: key.clone(),
             before: None,
             after: None,
-            reason: reason.into(),
+            reason,
             drift: false,
         });
     }
 
-    fn refuse(&mut self, key: &RecordKey, reason: String) {
+    fn refuse(&mut self, key: &RecordKey, reason: Message) {
         let key = key.clone();
         self.refused.push(Refusal { key, reason });
     }
@@ -389,7 +428,10 @@ impl<'a> Decision<'a> {
         let held = held_deletes(&self.actions, self.refused.iter().map(|it| &it.key));
         self.withhold(|action| {
             let beside = held.get(&action.key)?;
-            Some(format!("not deleted while {beside} cannot be written"))
+            Some(message!(
+                "record-not-deleted-while-cannot-written",
+                "not deleted while {beside} cannot be written"
+            ))
         });
     }
 
@@ -405,7 +447,10 @@ impl<'a> Decision<'a> {
                 |key: &&RecordKey| cannot_coexist(&action.key, key) && !leaving.contains(key);
             let mut beside = at_name(&observed.sets, &action.key.name).map(|(key, _)| key);
             let other = beside.find(stays)?;
-            Some(format!("a CNAME allows no other records at its name, but {other} stays there"))
+            Some(message!(
+                "record-cname-allows-no-other-records",
+                "a CNAME allows no other records at its name, but {other} stays there"
+            ))
         });
     }
 
@@ -426,18 +471,17 @@ impl<'a> Decision<'a> {
         let sibling = |key: &RecordKey, default| after.get(&place(key, default));
         self.withhold(|action| match (action.kind, action.key.line.is_default()) {
             (ActionKind::Create, false) if sibling(&action.key, true).is_none() => Some(
-                "the provider needs a set of this name and type on the line `default` first; add one"
-                    .to_owned(),
+                message!("record-provider-needs-set-name-type", "the provider needs a set of this name and type on the line `default` first; add one"),
             ),
             (ActionKind::Delete, true) => sibling(&action.key, false).map(|other| {
-                format!("not deleted: the provider needs it beside {other}, which stays")
+                message!("record-not-deleted", "not deleted: the provider needs it beside {other}, which stays")
             }),
             _ => None,
         });
     }
 
     /// Refuses the actions for which `against` gives a reason.
-    fn withhold(&mut self, against: impl Fn(&Action) -> Option<String>) {
+    fn withhold(&mut self, against: impl Fn(&Action) -> Option<Message>) {
         let refused = &mut self.refused;
         self.actions.retain(|action| match against(action) {
             Some(reason) => {

@@ -1,20 +1,21 @@
 //! The errors of parsing and validation.
 
 pub use portolan_types::InvalidValue;
+use portolan_types::{Message, ToMessage};
 
 /// A field of a document is not valid.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("{at}: {message}")]
 pub struct InvalidField {
     /// The field's path: `check.port`.
     pub at: String,
     /// What is wrong with it, and what to write instead.
-    pub message: String,
+    pub message: Message,
 }
 
 impl InvalidField {
     /// An error about the field with the path `at`.
-    pub fn new(at: impl Into<String>, message: impl Into<String>) -> Self {
+    pub fn new(at: impl Into<String>, message: impl Into<Message>) -> Self {
         let (at, message) = (at.into(), message.into());
         Self { at, message }
     }

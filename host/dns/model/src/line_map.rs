@@ -6,6 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use portolan_types::{Message, message};
+
 use crate::{Desired, InvalidValue, Line, LineCode, RecordKey, RecordSet, Refusal, at_name};
 
 /// The nested lines that a provider has codes of its own for. If it is empty, the provider takes nested codes as they
@@ -32,11 +34,17 @@ impl LineMap {
         for (line, code) in codes {
             let (line, code) = (LineCode::parse(line)?, LineCode::parse(code)?);
             if !line.is_nested() {
-                return Err(format!("`{line}` is not a nested line").into());
+                return Err(
+                    message!("record-not-nested-line", "`{line}` is not a nested line").into()
+                );
             }
             let is_another_line = code != line && (code.is_known() || code.is_nested());
             if is_another_line || nested.insert(code.clone(), line.clone()).is_some() {
-                return Err(format!("`{code}` would mean both {line} and another line").into());
+                return Err(message!(
+                    "record-mean-both-another-line",
+                    "`{code}` would mean both {line} and another line"
+                )
+                .into());
             }
             own.insert(line, code);
         }
@@ -66,7 +74,7 @@ impl LineMap {
     pub fn translate(
         &self,
         desired: &mut Vec<Desired>,
-        kept: &mut BTreeMap<RecordKey, String>,
+        kept: &mut BTreeMap<RecordKey, Message>,
         sets: &mut BTreeMap<RecordKey, RecordSet>,
     ) -> Translation {
         let mut done = Translation::default();
@@ -81,14 +89,16 @@ impl LineMap {
         let mut translate = |key: &RecordKey| {
             let Some(code) = self.own.get(&key.line) else {
                 let parent = key.line.parent().unwrap_or_else(LineCode::default_line);
-                return Err(format!(
-                    "the provider has no line {}; use a wider one, such as {parent}",
-                    key.line
+                return Err(message!(
+                    "record-provider-no-line-use-wider",
+                    "the provider has no line {line}; use a wider one, such as {parent}",
+                    line = key.line
                 ));
             };
             let theirs = on_line(key, code);
             if taken.contains(&theirs) {
-                return Err(format!(
+                return Err(message!(
+                    "record-provider-calls-line-own-here",
                     "the provider calls this line {code}, which has a record of its own here; use only one of the two"
                 ));
             }
@@ -181,7 +191,7 @@ mod tests {
         let map = map(json!({"CT-gd": "gd", "country-JP": "jp", "country-CU": "country-CU"}));
         let all = |lines: &str| lines.split_whitespace().map(desired).collect::<Vec<_>>();
         let mut wanted = all(wanted);
-        let mut kept = all(kept).into_iter().map(|it| (it.key, String::new())).collect();
+        let mut kept = all(kept).into_iter().map(|it| (it.key, Message::default())).collect();
         let read = all(read).into_iter().map(|it| (it.key.clone(), it.to_set()));
         let read: BTreeMap<RecordKey, RecordSet> = read.collect();
         let (map, mut sets) = (map.unwrap(), read.clone());

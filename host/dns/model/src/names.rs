@@ -10,6 +10,7 @@ use std::fmt;
 
 use arcstr::{ArcStr, literal};
 use portolan_rdata::{name as wire, narrow, one_name};
+use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -172,7 +173,11 @@ impl DomainName {
             return Ok(absolute);
         }
         if text.ends_with('.') {
-            return Err(format!("`{text}` is not within the zone {zone}").into());
+            return Err(message!(
+                "record-not-within-zone",
+                "`{text}` is not within the zone {zone}"
+            )
+            .into());
         }
         Self::parse(&format!("{absolute}.{zone}"))
     }
@@ -268,12 +273,17 @@ impl LineCode {
         let mut known = KNOWN_LINES.iter().map(|(known, _)| known);
         let known = known.find(|it| it.eq_ignore_ascii_case(code));
         match (known, rest) {
-            (Some(known), Some(_)) => Err(InvalidValue(format!(
-                "`{self}` is not a line; a priority is a number, as in `{known}:10`"
+            (Some(known), Some(_)) => Err(InvalidValue(message!(
+                "record-not-line-priority",
+                "`{line}` is not a line; a priority is a number, as in `{known}:10`",
+                line = self
             ))),
-            (Some(known), None) if *known != code => {
-                Err(format!("`{self}` is not a line; write `{known}`").into())
-            }
+            (Some(known), None) if *known != code => Err(message!(
+                "record-not-line",
+                "`{line}` is not a line; write `{known}`",
+                line = self
+            )
+            .into()),
             _ => Ok(()),
         }
     }
@@ -317,7 +327,11 @@ impl Ttl {
     pub fn new(seconds: i64) -> Result<Self, InvalidValue> {
         match u32::try_from(seconds) {
             Ok(value @ 0..=0x7fff_ffff) => Ok(Self(value)),
-            _ => Err(format!("a TTL is 0 to 2147483647 seconds, not {seconds}").into()),
+            _ => Err(message!(
+                "record-ttl-seconds-not",
+                "a TTL is 0 to 2147483647 seconds, not {seconds}"
+            )
+            .into()),
         }
     }
 
@@ -348,27 +362,30 @@ impl From<Ttl> for u32 {
 }
 
 /// A host name as the target of a CNAME, an MX or the like. `.` ("no such host") stays as it is.
-pub(crate) fn host_name(text: &str) -> Result<String, String> {
+pub(crate) fn host_name(text: &str) -> Result<String, Message> {
     if text == "." {
         return Ok(text.to_owned());
     }
     let name = domain_name(text)?;
     if name.starts_with('*') {
-        return Err(format!("`{text}` is a wildcard, which cannot be the target of a record"));
+        return Err(message!(
+            "record-wildcard-cannot-target",
+            "`{text}` is a wildcard, which cannot be the target of a record"
+        ));
     }
     Ok(name)
 }
 
-fn zone_name(text: &str) -> Result<String, String> {
+fn zone_name(text: &str) -> Result<String, Message> {
     let name = plain_name(text)?;
     if name.starts_with('*') {
-        return Err(format!("`{text}` is a wildcard, not a zone"));
+        return Err(message!("record-wildcard-not-zone", "`{text}` is a wildcard, not a zone"));
     }
     Ok(name)
 }
 
 /// A character that is likely a mistake, such as a space or a comma, needs an escape.
-fn domain_name(text: &str) -> Result<String, String> {
+fn domain_name(text: &str) -> Result<String, Message> {
     plain_name(text).or_else(|error| {
         let labels = text.strip_prefix("*.").unwrap_or(text).as_bytes();
         let is_meant = |at: usize| {
@@ -404,88 +421,122 @@ fn escaped_name(text: &str) -> Option<String> {
     (!labels.is_empty()).then(|| labels.join("."))
 }
 
-fn plain_name(text: &str) -> Result<String, String> {
+fn plain_name(text: &str) -> Result<String, Message> {
     let bare = text.strip_suffix('.').unwrap_or(text);
     if bare.is_empty() {
-        return Err("a name is empty; write `@` for the zone's own name".to_owned());
+        return Err(message!(
+            "record-name-empty",
+            "a name is empty; write `@` for the zone's own name"
+        ));
     }
     let name = if bare.is_ascii() {
         bare.to_ascii_lowercase()
     } else {
-        idna::domain_to_ascii(bare)
-            .map_err(|_| format!("`{text}` is not a valid internationalised name (UTS 46)"))?
+        idna::domain_to_ascii(bare).map_err(|_| {
+            message!(
+                "record-not-valid-internationalised-name-uts",
+                "`{text}` is not a valid internationalised name (UTS 46)"
+            )
+        })?
     };
     if name.len() > MAX_NAME {
-        return Err(format!("`{text}` has {} characters, more than {MAX_NAME}", name.len()));
+        return Err(message!(
+            "record-characters-more-than",
+            "`{text}` has {count} characters, more than {MAX_NAME}",
+            count = name.len()
+        ));
     }
     for (position, label) in name.split('.').enumerate() {
-        check_label(label, position == 0).map_err(|reason| format!("`{text}`: {reason}"))?;
+        check_label(label, position == 0).map_err(|reason| message!("`{text}`: {reason}"))?;
     }
     Ok(name)
 }
 
-fn check_label(label: &str, leftmost: bool) -> Result<(), String> {
+fn check_label(label: &str, leftmost: bool) -> Result<(), Message> {
     if label.is_empty() {
-        return Err("a label is empty (two dots in a row, or a dot at the start)".to_owned());
+        return Err(message!(
+            "record-label-empty-two-dots-row",
+            "a label is empty (two dots in a row, or a dot at the start)"
+        ));
     }
     if label.len() > MAX_LABEL {
-        return Err(format!("the label `{label}` is longer than {MAX_LABEL} characters"));
+        return Err(message!(
+            "record-label-longer-than-characters",
+            "the label `{label}` is longer than {MAX_LABEL} characters"
+        ));
     }
     if label == "*" && leftmost {
         return Ok(());
     }
     if let Some(wrong) = label.chars().find(|c| !u8::try_from(*c).is_ok_and(is_plain)) {
         return Err(match wrong {
-            '*' => "`*` can only be the whole leftmost label".to_owned(),
-            _ => format!("the label `{label}` holds the character {wrong:?}"),
+            '*' => message!(
+                "record-can-only-whole-leftmost-label",
+                "`*` can only be the whole leftmost label"
+            ),
+            _ => message!(
+                "record-label-holds-character",
+                "the label `{label}` holds the character {wrong:?}"
+            ),
         });
     }
     if label.starts_with('-') || label.ends_with('-') {
-        return Err(format!("the label `{label}` begins or ends with a hyphen"));
+        return Err(message!(
+            "record-label-begins-ends-hyphen",
+            "the label `{label}` begins or ends with a hyphen"
+        ));
     }
     Ok(())
 }
 
-fn record_type(text: &str) -> Result<String, String> {
+fn record_type(text: &str) -> Result<String, Message> {
     let upper = narrow(text).to_ascii_uppercase();
     let allowed = |c: char| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_' || c == '-';
     if upper.is_empty() || upper.len() > MAX_TYPE || !upper.chars().all(allowed) {
-        return Err(format!("`{text}` is not a record type; write A, AAAA, CNAME, TXT, …"));
+        return Err(message!(
+            "record-not-type",
+            "`{text}` is not a record type; write A, AAAA, CNAME, TXT, …"
+        ));
     }
     // `TYPE52` is another name for TLSA.
     Ok(one_name(&upper).into_owned())
 }
 
-fn line_code(text: &str) -> Result<String, String> {
+fn line_code(text: &str) -> Result<String, Message> {
     let odd = |c: char| c.is_control() || c.is_whitespace();
     if text.is_empty() || text.len() > MAX_LINE || text.chars().any(odd) {
-        return Err(format!(
-            "`{}` is not a line code; write `default`, `CT`, `CU`, `CMCC`, `CNEdu`, `OverSea`, or a \
+        return Err(message!(
+            "record-not-line-code",
+            "`{text}` is not a line code; write `default`, `CT`, `CU`, `CMCC`, `CNEdu`, `OverSea`, or a \
              code of the provider, without spaces and at most {MAX_LINE} bytes",
-            text.escape_debug()
+            text = text.escape_debug()
         ));
     }
     Ok(text.to_owned())
 }
 
-fn set_id(text: &str) -> Result<String, String> {
+fn set_id(text: &str) -> Result<String, Message> {
     if text.len() > MAX_SET_ID || text.chars().any(char::is_control) {
-        return Err(format!("a set id has no control characters and at most {MAX_SET_ID} bytes"));
+        return Err(message!(
+            "record-set-id-no-control-characters",
+            "a set id has no control characters and at most {MAX_SET_ID} bytes"
+        ));
     }
     Ok(text.to_owned())
 }
 
 /// People name places in their own script: `上海`. Only a code of ASCII letters, digits and `-` can also be a
 /// label, which survivor mode needs.
-fn site_code(text: &str) -> Result<String, String> {
+fn site_code(text: &str) -> Result<String, Message> {
     let allowed = |c: char| c.is_alphanumeric() || c == '-' || c == '_';
     let edge = |c: char| c.is_alphanumeric();
     let well = text.starts_with(edge) && text.ends_with(edge);
     if !well || text.len() > MAX_LABEL || !text.chars().all(allowed) {
-        return Err(format!(
-            "`{}` cannot be a site's code: use letters, digits, `-` and `_`, begin and end with a letter or \
+        return Err(message!(
+            "record-cannot-site-code",
+            "`{text}` cannot be a site's code: use letters, digits, `-` and `_`, begin and end with a letter or \
              digit, at most {MAX_LABEL} bytes",
-            text.escape_debug()
+            text = text.escape_debug()
         ));
     }
     Ok(text.to_owned())
@@ -493,26 +544,28 @@ fn site_code(text: &str) -> Result<String, String> {
 
 /// People name services in their own language: `测试`. Characters that are awkward in a URL or a log are not
 /// allowed.
-fn service_name(text: &str) -> Result<String, String> {
+fn service_name(text: &str) -> Result<String, Message> {
     let odd = |c: char| c.is_control() || c.is_whitespace() || c == '/';
     if text.is_empty() || text.chars().count() > MAX_BINDING || text.chars().any(odd) {
-        return Err(format!(
-            "`{}` cannot name a service: use no spaces, `/` or control characters, and at most \
+        return Err(message!(
+            "record-cannot-name-service",
+            "`{text}` cannot name a service: use no spaces, `/` or control characters, and at most \
              {MAX_BINDING} characters",
-            text.escape_debug()
+            text = text.escape_debug()
         ));
     }
     Ok(text.to_owned())
 }
 
-fn binding_name(text: &str) -> Result<String, String> {
+fn binding_name(text: &str) -> Result<String, Message> {
     let allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-_.".contains(c);
     let begins_well = text.starts_with(|c: char| c.is_ascii_lowercase() || c.is_ascii_digit());
     if !begins_well || text.len() > MAX_BINDING || !text.chars().all(allowed) {
-        return Err(format!(
-            "`{}` cannot name a provider: use a-z, 0-9, `-`, `_` and `.`, begin with a letter or \
+        return Err(message!(
+            "record-cannot-name-provider",
+            "`{text}` cannot name a provider: use a-z, 0-9, `-`, `_` and `.`, begin with a letter or \
              digit, at most {MAX_BINDING} characters",
-            text.escape_debug()
+            text = text.escape_debug()
         ));
     }
     Ok(text.to_owned())

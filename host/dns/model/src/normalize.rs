@@ -1,5 +1,7 @@
 //! Asking a provider how desired record sets will read back.
 
+use portolan_types::message;
+
 use crate::decide::admissible;
 use crate::lookup::SortedLookup;
 use crate::{
@@ -31,7 +33,10 @@ pub async fn normalize(
     let (sets, unusual): (Vec<_>, Vec<_>) =
         sets.into_iter().partition(|set| provider.holds(&set.key.name));
     let unusual = unusual.into_iter().map(|set| {
-        let reason = "only the provider `local` holds a name with such characters";
+        let reason = message!(
+            "record-only-provider-local-holds-name",
+            "only the provider `local` holds a name with such characters"
+        );
         (set.key, Err(ProviderError::Unsupported(reason.to_owned())))
     });
     if sets.is_empty() {
@@ -40,16 +45,19 @@ pub async fn normalize(
     let answers = provider.normalize(zone, &sets).await?;
     if answers.len() != sets.len() {
         let (given, asked) = (answers.len(), sets.len());
-        return Err(ProviderError::Transient(format!(
+        return Err(ProviderError::Transient(message!(
+            "record-provider-answered-sets-normalize",
             "{zone}: the provider answered {given} of {asked} sets to normalize"
         )));
     }
     let answers = sets.into_iter().zip(answers).map(|(set, answer)| {
         let answer = answer.and_then(|normal| match normal.key == set.key {
             true => Ok(normal),
-            false => Err(ProviderError::Transient(format!(
-                "the provider was asked about {} and answered about {}",
-                set.key, normal.key
+            false => Err(ProviderError::Transient(message!(
+                "record-provider-asked-about-answered-about",
+                "the provider was asked about {key} and answered about {normal_key}",
+                key = set.key,
+                normal_key = normal.key
             ))),
         });
         (set.key, answer)

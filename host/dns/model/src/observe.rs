@@ -3,6 +3,8 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
+use portolan_types::{Message, message};
+
 use crate::page_count::PageCount;
 use crate::read_budget::{ReadBudget, allocation, set_in_map, slot, text_in_set};
 use crate::{DnsProvider, DomainName, ProviderError, RecordKey, RecordSet, Zone, ZoneName};
@@ -61,7 +63,7 @@ async fn read_pages(
     max_pages: usize,
     budget: &mut ReadBudget,
 ) -> Result<Observation, ProviderError> {
-    let broken = |what: String| Err(ProviderError::Transient(format!("{zone}: {what}")));
+    let broken = |what: String| Err(ProviderError::Transient(message!("{zone}: {what}")));
     let mut observation = Observation::default();
     if name.is_some_and(|name| !provider.holds(name)) {
         return Ok(observation);
@@ -127,7 +129,9 @@ pub async fn all_zones(
     provider: &dyn DnsProvider,
     max_pages: usize,
 ) -> Result<Vec<Zone>, ProviderError> {
-    let broken = |reason| ProviderError::Transient(format!("the list of zones {reason}"));
+    let broken = |reason: Message| {
+        ProviderError::Transient(message!("record-list-of-zones", "the list of zones {reason}"))
+    };
     let mut budget = ReadBudget::of(provider);
     let (mut zones, mut cursor) = (Vec::new(), None);
     for _ in 0..max_pages {
@@ -141,5 +145,8 @@ pub async fn all_zones(
             next => cursor = next,
         }
     }
-    Err(broken(format!("has more than {max_pages} pages (`max_pages`)")))
+    Err(broken(message!(
+        "record-more-than-pages-max-pages",
+        "has more than {max_pages} pages (`max_pages`)"
+    )))
 }

@@ -1,5 +1,7 @@
 //! Compares the length of a paged list with what its service reports.
 
+use portolan_types::{Message, message};
+
 /// Pages shift if a zone changes while it is read, and what is missed would be taken for deleted.
 #[derive(Default)]
 pub(crate) struct PageCount {
@@ -14,15 +16,17 @@ impl PageCount {
         entries: usize,
         total: Option<u32>,
         is_last: bool,
-    ) -> Result<(), String> {
+    ) -> Result<(), Message> {
         self.entries += entries;
         if total.is_some_and(|total| *self.total.get_or_insert(total) != total) {
-            return Err("was changed meanwhile".to_owned());
+            return Err(message!("record-was-changed-meanwhile", "was changed meanwhile"));
         }
         match self.total {
-            Some(total) if is_last && total as usize != self.entries => {
-                Err(format!("has {} entries, but the service reports {total}", self.entries))
-            }
+            Some(total) if is_last && total as usize != self.entries => Err(message!(
+                "record-entries-service-reports",
+                "has {entries} entries, but the service reports {total}",
+                entries = self.entries
+            )),
             _ => Ok(()),
         }
     }

@@ -2,9 +2,9 @@
 //!
 //! `decide` makes a plan from the first three.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
+use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -26,7 +26,7 @@ pub struct Desired {
     pub adopt: bool,
     /// Why it is desired, if there is more to say than that somebody asked for it.
     #[serde(skip)]
-    pub why: Option<String>,
+    pub why: Option<Message>,
 }
 
 impl Desired {
@@ -122,7 +122,7 @@ pub struct PlanInput<'a> {
     /// The owned record sets.
     pub owned: &'a Ownership,
     /// Sets that stay unchanged because their desired state is not known, with the reason.
-    pub kept: &'a BTreeMap<RecordKey, String>,
+    pub kept: &'a BTreeMap<RecordKey, Message>,
     /// The time, in milliseconds since 1970.
     pub now_ms: u64,
 }
@@ -165,7 +165,7 @@ pub struct Action {
     /// The desired set.
     pub after: Option<RecordSet>,
     /// Why, for the operator.
-    pub reason: Cow<'static, str>,
+    pub reason: Message,
     /// Whether it reverts what somebody else changed.
     pub drift: bool,
 }
@@ -178,11 +178,13 @@ impl Action {
 
     /// Whether it only waits until the zone shows the last change.
     pub fn is_waiting(&self) -> bool {
-        self.reason == Self::WAITING
+        self.reason == Self::waiting()
     }
 
     /// The reason of an action that waits until the zone shows the last change.
-    pub const WAITING: &'static str = "waiting: the last change may not show yet";
+    pub fn waiting() -> Message {
+        message!("record-waiting-last", "waiting: the last change may not show yet")
+    }
 }
 
 /// A desired set that is not written, or a set that is not deleted, and why. As a warning: a set that is
@@ -192,7 +194,7 @@ pub struct Refusal {
     /// Which set.
     pub key: RecordKey,
     /// What is wrong and what to do.
-    pub reason: String,
+    pub reason: Message,
 }
 
 /// What to do with a zone: the result of `decide`.

@@ -11,6 +11,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use portolan_quota::QuotaAccount;
 use portolan_rdata::{GENERIC, is_generic};
+use portolan_types::{Message, ToMessage};
 
 use crate::{DomainName, LineCode, LineMap, RecordKey, RecordSet, RecordType, ZoneName};
 
@@ -122,43 +123,52 @@ pub struct RecordPage {
 }
 
 /// Why a call or a change failed; the texts are for the operator.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum ProviderError {
     /// The provider does not accept the credential, or it lacks a permission.
     #[error("the provider refuses the credential: {0}")]
-    Auth(String),
+    #[message("record-provider-refuses-credential", reason)]
+    Auth(Message),
     /// A grant is missing; the text names it and says how to give it.
     #[error("{0}")]
-    Denied(String),
+    Denied(Message),
     /// The zone or record does not exist.
     #[error("not found: {0}")]
-    NotFound(String),
+    #[message("record-not-found", reason)]
+    NotFound(Message),
     /// It conflicts with the records of the zone.
     #[error("conflict: {0}")]
-    Conflict(String),
+    #[message("record-conflict", reason)]
+    Conflict(Message),
     /// It will never be accepted.
     #[error("invalid: {0}")]
-    Invalid(String),
+    #[message("record-invalid", reason)]
+    Invalid(Message),
     /// The account's quota is used up.
     #[error("the quota is used up: {0}")]
-    Quota(String),
+    #[message("record-quota-used-up", reason)]
+    Quota(Message),
     /// Too many requests.
     #[error("throttled: {message}")]
+    #[message("record-throttled")]
     Throttled {
         /// The provider's message.
-        message: String,
+        message: Message,
         /// How long it asked to wait.
         retry_after: Option<Duration>,
     },
     /// It may work later; nothing was changed.
     #[error("failed for now: {0}")]
-    Transient(String),
+    #[message("record-failed-for-now", reason)]
+    Transient(Message),
     /// The provider cannot do this.
     #[error("unsupported: {0}")]
-    Unsupported(String),
+    #[message("record-unsupported", reason)]
+    Unsupported(Message),
     /// It may have been carried out.
     #[error("the outcome is unknown: {0}")]
-    UnknownOutcome(String),
+    #[message("record-outcome-is-unknown", reason)]
+    UnknownOutcome(Message),
 }
 
 impl ProviderError {

@@ -3,6 +3,8 @@
 //! What is counted is what the allocator hands out, at worst, and not the lengths of the texts. A record of 30
 //! characters takes ten times as much.
 
+use portolan_types::{Message, message};
+
 use crate::{DnsProvider, RecordKey, RecordSet, RecordValue};
 
 /// For a service outside of the group, as the plugins' contract states it.
@@ -34,10 +36,14 @@ impl ReadBudget {
     }
 
     /// Counts bytes before they are kept. The error says what is wrong with the list.
-    pub(crate) fn spend(&mut self, bytes: usize) -> Result<(), String> {
+    pub(crate) fn spend(&mut self, bytes: usize) -> Result<(), Message> {
         self.spent = self.spent.saturating_add(bytes);
         match self.spent > self.limit {
-            true => Err(format!("takes more than {} MiB of memory", self.limit >> 20)),
+            true => Err(message!(
+                "record-takes-more-than-mib-memory",
+                "takes more than {limit} MiB of memory",
+                limit = self.limit >> 20
+            )),
             false => Ok(()),
         }
     }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use portolan_types::{Message, ToMessage, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -35,6 +36,18 @@ pub fn at_name<'a, T>(
         set_id: SetId::none(),
     };
     sets.range(first..).take_while(move |(key, _)| key.name == *name)
+}
+
+impl ToMessage for RecordKey {
+    fn to_message(&self) -> Message {
+        let (name, line, id) = (format!("{} {}", self.name, self.rtype), &self.line, &self.set_id);
+        let key = if line.is_default() {
+            Message::verbatim(name)
+        } else {
+            message!("record-line", "{name} line {line}")
+        };
+        if id.is_none() { key } else { message!("record-set", "{key} set {id}") }
+    }
 }
 
 impl std::fmt::Display for RecordKey {

@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use portolan_quota::QuotaAccount;
+use portolan_types::{Message, message};
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
@@ -123,7 +124,9 @@ impl<S: RecordService> RecordSets<S> {
             | RecordRequest::Delete(record)) = step;
             match description.sent(&record.key.rtype, &record.value.content) {
                 Ok(content) => record.value.content = content,
-                Err(reason) if is_written => return Err(ProviderError::Unsupported(reason)),
+                Err(reason) if is_written => {
+                    return Err(ProviderError::Unsupported(Message::verbatim(reason)));
+                }
                 Err(_) => {}
             }
         }
@@ -137,7 +140,11 @@ impl<S: RecordService> RecordSets<S> {
                 ) if done == 0 => return self.explain(zone, change, records, error).await,
                 // "Transient" would promise that nothing was changed.
                 Err(ProviderError::Transient(text)) if done > 0 => {
-                    let text = format!("after {done} of {} steps: {text}", steps.len());
+                    let text = message!(
+                        "record-after-of-steps",
+                        "after {done} of {count} steps: {text}",
+                        count = steps.len()
+                    );
                     return Err(ProviderError::UnknownOutcome(text));
                 }
                 Err(error) => return Err(error),
@@ -166,9 +173,9 @@ impl<S: RecordService> RecordSets<S> {
         };
         let is_new = records.is_empty() && after.is_some();
         match (listed.records.keys().find(clashes), error) {
-            (Some(other), ProviderError::Invalid(text)) if is_new => {
-                Err(ProviderError::Conflict(format!("{key} cannot stand beside {other}: {text}")))
-            }
+            (Some(other), ProviderError::Invalid(text)) if is_new => Err(ProviderError::Conflict(
+                message!("record-cannot-stand-beside", "{key} cannot stand beside {other}: {text}"),
+            )),
             (_, error) => Err(error),
         }
     }
@@ -179,9 +186,9 @@ impl<S: RecordService> RecordSets<S> {
             return error;
         };
         match self.service.zones().await {
-            Ok(zones) if !zones.is_empty() && !zones.contains(zone) => {
-                ProviderError::NotFound(format!("the account has no zone {zone}: {text}"))
-            }
+            Ok(zones) if !zones.is_empty() && !zones.contains(zone) => ProviderError::NotFound(
+                message!("record-account-no-zone", "the account has no zone {zone}: {text}"),
+            ),
             _ => error,
         }
     }
@@ -276,7 +283,7 @@ impl<S: RecordService> DnsProvider for RecordSets<S> {
         let objections = places.into_iter().zip(objections);
         refused.extend(objections.filter_map(|(place, it)| Some((place, it?))));
         for (place, reason) in refused {
-            let text = format!("{}: {reason}", desired[place].key);
+            let text = message!("{key}: {reason}", key = desired[place].key);
             results[place] = Err(ProviderError::Unsupported(text));
         }
         Ok(results)
@@ -297,9 +304,10 @@ impl<S: RecordService> DnsProvider for RecordSets<S> {
             results.push(match results.last() {
                 // More requests would only make it worse.
                 Some(Err(error @ ProviderError::Throttled { .. })) => Err(error.clone()),
-                _ if began.elapsed() > BEGINS_WITHIN => Err(ProviderError::Transient(
-                    "it was not sent, because the changes before it took too long".to_owned(),
-                )),
+                _ if began.elapsed() > BEGINS_WITHIN => Err(ProviderError::Transient(message!(
+                    "record-not-sent-because-changes-before",
+                    "it was not sent, because the changes before it took too long"
+                ))),
                 _ => self.make(zone, change, records).await,
             });
         }
@@ -310,15 +318,19 @@ impl<S: RecordService> DnsProvider for RecordSets<S> {
 /// How a desired set will read back.
 fn normal(description: &Description, set: &RecordSet) -> Result<RecordSet, ProviderError> {
     let key = &set.key;
-    let unsupported =
-        |what: &str| Err(ProviderError::Unsupported(format!("{key}: this provider has no {what}")));
+    let unsupported = |what: &str| {
+        Err(ProviderError::Unsupported(message!(
+            "record-this-provider-has-no",
+            "{key}: this provider has no {what}"
+        )))
+    };
     if !key.line.is_default() && !description.lines.contains(&key.line) {
         return unsupported("such line");
     }
     if !key.set_id.is_none() {
         return unsupported("set ids");
     }
-    let invalid = |why: String| ProviderError::Invalid(format!("{key}: {why}"));
+    let invalid = |why: Message| ProviderError::Invalid(message!("{key}: {why}"));
     let mut values = BTreeMap::new();
     for value in &set.data.values {
         if !value.enabled && !description.can_pause {
@@ -338,7 +350,10 @@ fn normal(description: &Description, set: &RecordSet) -> Result<RecordSet, Provi
         let twin = values.insert(value.content.clone(), value.clone());
         if twin.is_some_and(|twin| twin != value) {
             let content = value.content;
-            return Err(invalid(format!("`{content}` is there twice, with different settings")));
+            return Err(invalid(message!(
+                "record-twice-different-settings",
+                "`{content}` is there twice, with different settings"
+            )));
         }
     }
     weights::respell(description.weights.as_ref(), values.values_mut());

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use parking_lot::{Mutex, MutexGuard};
+use portolan_types::Message;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 
@@ -261,7 +262,9 @@ impl Twin {
         match &state.outage {
             Some(error) => Err(error.clone()),
             None if self.zones.contains(zone) => Ok(state),
-            None => Err(ProviderError::NotFound(format!("there is no zone {zone}"))),
+            None => {
+                Err(ProviderError::NotFound(Message::verbatim(format!("there is no zone {zone}"))))
+            }
         }
     }
 }
@@ -292,7 +295,7 @@ impl State {
         let clashes = |other: &RecordKey| cannot_coexist(&change.key, other);
         if change.after.is_some() && self.sets.keys().any(clashes) {
             let text = format!("{} beside a CNAME", change.key);
-            return Err(ProviderError::Conflict(text));
+            return Err(ProviderError::Conflict(Message::verbatim(text)));
         }
         self.applied.push(change.clone());
         let kept = existing.cloned();
@@ -457,14 +460,14 @@ impl DnsProvider for Twin {
             return Ok(changes.iter().map(|_| Err(error.clone())).collect());
         }
         match lost_after {
-            Some(_) => Err(ProviderError::UnknownOutcome("the answer was lost".to_owned())),
+            Some(_) => Err(ProviderError::UnknownOutcome("the answer was lost".into())),
             None => Ok(results),
         }
     }
 }
 
 fn unsupported(key: &RecordKey) -> ProviderError {
-    ProviderError::Unsupported(format!("no {} records", key.rtype))
+    ProviderError::Unsupported(Message::verbatim(format!("no {} records", key.rtype)))
 }
 
 /// The same name in another zone.
@@ -488,7 +491,7 @@ impl Providers for Twins {
             }
             other => Err(ConnectError::Refused {
                 at: "plugin".to_owned(),
-                message: format!("there is no plugin {other}"),
+                message: Message::verbatim(format!("there is no plugin {other}")),
             }),
         }
     }

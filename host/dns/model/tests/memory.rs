@@ -61,7 +61,7 @@ impl RecordService for Pages {
     }
 
     async fn write(&self, _zone: &ZoneName, _step: &RecordRequest) -> Result<(), ProviderError> {
-        Err(ProviderError::Unsupported("it only lists".to_owned()))
+        Err(ProviderError::Unsupported("it only lists".into()))
     }
 }
 

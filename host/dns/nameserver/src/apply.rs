@@ -7,7 +7,7 @@ use hickory_proto::serialize::binary::BinEncodable;
 use portolan_dns::{
     Change, Outcome, ProviderError, RecordData, RecordKey, RecordSet, ZoneName, at_name, canonical,
 };
-use portolan_types::Revision;
+use portolan_types::{Message, Revision, message};
 
 use crate::wire;
 
@@ -61,7 +61,8 @@ pub(crate) fn decide(
         Some(set) => {
             let mut others = at_name(sets, &key.name);
             if let Some((other, _)) = others.find(|(other, _)| clash(key, other)) {
-                return Err(ProviderError::Conflict(format!(
+                return Err(ProviderError::Conflict(message!(
+                    "local-cname-cannot-share-name-other",
                     "{key}: a CNAME cannot share its name with other records, and {other} exists"
                 )));
             }
@@ -100,32 +101,49 @@ pub(crate) fn normal(zone: &ZoneName, set: &RecordSet) -> Result<RecordSet, Prov
 
 fn check_key(zone: &ZoneName, key: &RecordKey) -> Result<(), ProviderError> {
     if wire::wire_type(&key.rtype).is_none() {
-        return Err(ProviderError::Unsupported(format!(
-            "{key}: the dns server does not serve {} records",
-            key.rtype
+        return Err(ProviderError::Unsupported(message!(
+            "local-dns-server-not-serve-records",
+            "{key}: the dns server does not serve {rtype} records",
+            rtype = key.rtype
         )));
     }
     if !key.name.is_within(zone) {
-        return Err(invalid(key, format!("is not within the zone {zone}")));
+        return Err(invalid(
+            key,
+            message!("local-not-within-zone", "is not within the zone {zone}"),
+        ));
     }
     let at_apex = key.name.is_apex(zone);
     let reason = match key.rtype.as_str() {
-        "NS" if !key.line.is_default() => "a delegation is the same on all lines; use `default`",
-        "NS" if key.name.as_str().starts_with('*') => "a wildcard cannot be delegated",
-        "DNAME" | "DNSKEY" if !key.line.is_default() || !key.set_id.is_none() => {
-            "is the same for all clients; use the line `default`, and no set id"
+        "NS" if !key.line.is_default() => message!(
+            "local-delegation-same-all-lines",
+            "a delegation is the same on all lines; use `default`"
+        ),
+        "NS" if key.name.as_str().starts_with('*') => {
+            message!("local-wildcard-cannot-delegated", "a wildcard cannot be delegated")
         }
-        "DNAME" if key.name.as_str().starts_with('*') => "a wildcard cannot have a DNAME",
-        "CNAME" if at_apex => "the zone's own name cannot be a CNAME: it has an SOA",
+        "DNAME" | "DNSKEY" if !key.line.is_default() || !key.set_id.is_none() => {
+            message!(
+                "local-same-all-clients",
+                "is the same for all clients; use the line `default`, and no set id"
+            )
+        }
+        "DNAME" if key.name.as_str().starts_with('*') => {
+            message!("local-wildcard-cannot-dname", "a wildcard cannot have a DNAME")
+        }
+        "CNAME" if at_apex => message!(
+            "local-zone-own-name-cannot-cname",
+            "the zone's own name cannot be a CNAME: it has an SOA"
+        ),
         _ => return Ok(()),
     };
     Err(invalid(key, reason.to_owned()))
 }
 
-fn check_values(set: &RecordSet) -> Result<(), String> {
+fn check_values(set: &RecordSet) -> Result<(), Message> {
     let values = &set.data.values;
     if values.is_empty() {
-        return Err("has no values".to_owned());
+        return Err(message!("local-has-no-values", "has no values"));
     }
     let most = if set.key.rtype.is("CNAME") || set.key.rtype.is("DNAME") {
         1
@@ -133,31 +151,38 @@ fn check_values(set: &RecordSet) -> Result<(), String> {
         MAX_VALUES as usize
     };
     if values.len() > most {
-        return Err(format!("has {} values, more than {most}", values.len()));
+        return Err(message!(
+            "local-values-more-than",
+            "has {count} values, more than {most}",
+            count = values.len()
+        ));
     }
     if set.data.contents().len() < values.len() {
-        return Err("has a value twice".to_owned());
+        return Err(message!("local-has-value-twice", "has a value twice"));
     }
     let bytes = records(set)?.iter().try_fold(0, |sum, record| {
-        let bytes = record.to_bytes().map_err(|error| error.to_string())?;
-        Ok::<usize, String>(sum + bytes.len())
+        let bytes = record.to_bytes().map_err(Message::verbatim)?;
+        Ok::<usize, Message>(sum + bytes.len())
     })?;
     match bytes > MAX_SET_BYTES {
-        true => Err(format!("has {bytes} bytes, more than a message can hold ({MAX_SET_BYTES})")),
+        true => Err(message!(
+            "local-bytes-more-than-message-can",
+            "has {bytes} bytes, more than a message can hold ({MAX_SET_BYTES})"
+        )),
         false => Ok(()),
     }
 }
 
 /// The set's records. Compression reduces every owner name but the first to almost nothing.
-fn records(set: &RecordSet) -> Result<Vec<Record>, String> {
+fn records(set: &RecordSet) -> Result<Vec<Record>, Message> {
     let record = |content: &str| {
-        let data = wire::rdata(&set.key.rtype, content)?;
+        let data = wire::rdata(&set.key.rtype, content).map_err(Message::verbatim)?;
         Ok(Record::from_rdata(Name::root(), set.data.ttl, data))
     };
     let values = set.data.values.iter();
     values.map(|value| record(&value.content)).collect()
 }
 
-fn invalid(key: &RecordKey, reason: String) -> ProviderError {
-    ProviderError::Invalid(format!("{key}: {reason}"))
+fn invalid(key: &RecordKey, reason: Message) -> ProviderError {
+    ProviderError::Invalid(message!("{key}: {reason}"))
 }

@@ -9,6 +9,7 @@ use portolan_consensus::documents::{DocumentError, decode};
 use portolan_consensus::{Key, Record};
 use portolan_dns::{ZoneName, from_key_part};
 use portolan_dnssec::ZoneKeys;
+use portolan_types::ToMessage;
 
 use crate::documents::{self, SetDocument, ZoneDocument};
 use crate::node::Node;
@@ -25,7 +26,7 @@ pub(crate) struct Catalog {
 }
 
 /// Why a document in the store is not served.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub(crate) enum Unusable {
     /// The document cannot be read.
     #[error(transparent)]

@@ -2,8 +2,10 @@
 
 use std::net::SocketAddr;
 
+use portolan_types::ToMessage;
+
 /// Why the server does not start.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, ToMessage)]
 pub enum StartError {
     /// The address cannot be listened on.
     #[error("[dns] listen: cannot answer {transport} queries on {address}: {source}")]
@@ -19,6 +21,7 @@ pub enum StartError {
     Options(String),
     /// The zones could not be read from the store.
     #[error("the zones cannot be read from the store: {0}")]
+    #[message("local-zones-cannot-read-store", error)]
     Store(#[from] portolan_consensus::Error),
     /// The metrics cannot be registered.
     #[error("the dns server's metrics cannot be registered: {0}")]

@@ -11,6 +11,7 @@ use portolan_dns::LineCode;
 use portolan_networks::{
     LineTable, ListEntry, Networks, RankedNetworks, UNASSIGNED, merge, private_prefix,
 };
+use portolan_types::{Message, message};
 
 /// The current lists.
 #[derive(Debug)]
@@ -119,12 +120,13 @@ impl Lines {
     }
 
     /// A sentence on the networks that are listed on several lines, if there are any.
-    pub(crate) fn clashes(&self) -> Option<String> {
+    pub(crate) fn clashes(&self) -> Option<Message> {
         let (network, (line, other)) = self.files.clashes.first_key_value()?;
-        Some(format!(
-            "networks that the lines files list on several lines: {}; each is on the line that is listed first, \
+        Some(message!(
+            "local-networks-lines-files-list-several",
+            "networks that the lines files list on several lines: {count}; each is on the line that is listed first, \
              such as {network} on {line} and not on {other}",
-            self.files.clashes.len()
+            count = self.files.clashes.len()
         ))
     }
 
@@ -141,7 +143,7 @@ mod tests {
     use super::*;
 
     impl Lines {
-        pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        pub(crate) fn parse(text: &str) -> Result<Self, Message> {
             let list = portolan_networks::LineList::parse(text, None);
             list.fault.map_or_else(|| Ok(Self::new(&list.entries)), Err)
         }

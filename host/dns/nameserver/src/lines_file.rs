@@ -17,6 +17,7 @@ use parking_lot::{Mutex, RwLock};
 use portolan_dns::LineCode;
 use portolan_networks::{LineList, LineMatch, LineTable, ListEntry};
 use portolan_types::text::Kind;
+use portolan_types::{Message, ToMessage as _, message};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -39,7 +40,7 @@ type Stamp = (u64, u64, i64, i64);
 pub(crate) struct LinesFiles {
     files: Mutex<Files>,
     lines: RwLock<Arc<Lines>>,
-    faults: RwLock<Vec<String>>,
+    faults: RwLock<Vec<Message>>,
     imported: Mutex<Option<watch::Receiver<Arc<LineTable>>>>,
 }
 
@@ -56,7 +57,7 @@ struct Followed {
     entries: Vec<ListEntry>,
     /// Whether the entries are those of a good version.
     is_good: bool,
-    fault: Option<String>,
+    fault: Option<Message>,
 }
 
 impl LinesFiles {
@@ -84,7 +85,7 @@ impl LinesFiles {
     }
 
     /// What is wrong with the files, and what clients get meanwhile.
-    pub(crate) fn faults(&self) -> Vec<String> {
+    pub(crate) fn faults(&self) -> Vec<Message> {
         self.faults.read().clone()
     }
 
@@ -139,7 +140,7 @@ impl LinesFiles {
             }
             let faults = self.faults();
             for reason in faults.iter().filter(|fault| !logged.contains(*fault)) {
-                tracing::error!(reason, "a lines file cannot be used");
+                tracing::error!(reason = reason.as_str(), "a lines file cannot be used");
             }
             logged = faults;
             tokio::select! {
@@ -178,14 +179,27 @@ impl Files {
         Lines::new(self.all.iter().flat_map(|file| &file.entries))
     }
 
-    fn faults(&self) -> Vec<String> {
+    fn faults(&self) -> Vec<Message> {
         let faults = self.all.iter().filter_map(|file| {
             let meanwhile = match file.entries.len() {
-                _ if file.is_good => "its last good list stays in force".to_owned(),
-                0 => "its clients get the answers of the line default".to_owned(),
-                count => format!("only its {count} readable networks are on their lines"),
+                _ if file.is_good => message!(
+                    "local-last-good-list-stays-force",
+                    "its last good list stays in force"
+                ),
+                0 => message!(
+                    "local-clients-get-answers-line-default",
+                    "its clients get the answers of the line default"
+                ),
+                count => message!(
+                    "local-only-readable-networks-lines",
+                    "only its {count} readable networks are on their lines"
+                ),
             };
-            Some(format!("{}: {}; {meanwhile}", file.source.0.display(), file.fault.as_ref()?))
+            Some(message!(
+                "{source}: {fault}; {meanwhile}",
+                source = file.source.0.display(),
+                fault = file.fault.as_ref()?
+            ))
         });
         faults.collect()
     }
@@ -240,7 +254,7 @@ impl Followed {
                 if !matches!(kind, ErrorKind::InvalidData | ErrorKind::FileTooLarge) {
                     self.stamp = None;
                 }
-                self.fault = Some(error.to_string());
+                self.fault = Some(error.to_message());
                 return false;
             }
         };

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use portolan_dns::LineCode;
 use portolan_networks::{LineMatch, LineTable};
+use portolan_types::{Joined as _, Message, message};
 use tokio::sync::watch;
 
 use crate::lines::Lines;
@@ -20,9 +21,9 @@ const NAMED: usize = 20;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LinesReport {
     /// Files that cannot be used, and what their clients get meanwhile.
-    pub faults: Vec<String>,
+    pub faults: Vec<Message>,
     /// What is in force, but may not be meant.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Message>,
 }
 
 /// The lists of a running server. Cheap to clone.
@@ -67,7 +68,10 @@ impl LinesView {
         LinesReport::of(
             &self.0.lines,
             &unused,
-            "no record is on them, so their clients get the answers of default",
+            &message!(
+                "local-no-record-clients-get-answers",
+                "no record is on them, so their clients get the answers of default"
+            ),
         )
     }
 }
@@ -78,20 +82,24 @@ impl LinesReport {
         let files = match options.lines_files() {
             Ok(sources) => LinesFiles::open(sources, None),
             Err(fault) => {
-                return Self { faults: vec![fault], ..Self::default() };
+                return Self { faults: vec![Message::verbatim(fault)], ..Self::default() };
             }
         };
-        Self::of(&files, &own_lines(&files.current()), "they count as lines of your own")
+        Self::of(
+            &files,
+            &own_lines(&files.current()),
+            &message!("local-count-lines-your-own", "they count as lines of your own"),
+        )
     }
 
-    fn of(files: &LinesFiles, own: &BTreeSet<LineCode>, consequence: &str) -> Self {
-        let mut named: Vec<String> = own.iter().take(NAMED).map(ToString::to_string).collect();
-        named.extend((own.len() > NAMED).then(|| format!("and {} more", own.len() - NAMED)));
+    fn of(files: &LinesFiles, own: &BTreeSet<LineCode>, consequence: &Message) -> Self {
+        let mut named: Vec<Message> = own.iter().take(NAMED).map(Message::verbatim).collect();
+        named.extend(
+            (own.len() > NAMED)
+                .then(|| message!("local-and-more", "and {len} more", len = own.len() - NAMED)),
+        );
         let unknown = (!own.is_empty()).then(|| {
-            format!(
-                "the lines files or line sources have codes other than CT, CU, CMCC, CNEdu and OverSea ({}): {consequence}",
-                named.join(", ")
-            )
+            message!("local-lines-files-line-sources-codes", "the lines files or line sources have codes other than CT, CU, CMCC, CNEdu and OverSea ({named}): {consequence}", named = named.joined(", "))
         });
         Self {
             faults: files.faults(),

@@ -13,7 +13,7 @@ use portolan_dns::{
     Caps, Change, DnsProvider, DomainName, Features, Line, LineCode, Outcome, PerItem,
     ProviderError, RecordKey, RecordPage, RecordSet, RecordType, Zone, ZoneName, ZonePage,
 };
-use portolan_types::Revision;
+use portolan_types::{Message, Revision, ToMessage, message};
 
 use crate::apply::{self, MAX_VALUES, Sets, StoredSet};
 use crate::documents::{
@@ -52,12 +52,12 @@ pub(crate) struct Local {
 }
 
 /// Why a step of the provider failed.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, ToMessage)]
 enum Failed {
     #[error(transparent)]
     Store(#[from] DocumentError),
     #[error("{0}")]
-    Settings(String),
+    Settings(Message),
 }
 
 impl LostRace for Failed {
@@ -213,7 +213,7 @@ fn write(zone: &ZoneName, before: &Sets, after: &Sets) -> Txn {
 }
 
 fn store_failed(error: Error) -> ProviderError {
-    let text = error.to_string();
+    let text = error.to_message();
     match error {
         Error::UnknownOutcome { .. } => ProviderError::UnknownOutcome(text),
         Error::TooLarge { .. } => ProviderError::Invalid(text),
@@ -226,8 +226,10 @@ impl From<Failed> for ProviderError {
     fn from(failed: Failed) -> Self {
         match failed {
             Failed::Store(DocumentError::Store(error)) => store_failed(error),
-            Failed::Store(error) => Self::Transient(error.to_string()),
-            Failed::Settings(reason) => Self::Invalid(format!("settings: {reason}")),
+            Failed::Store(error) => Self::Transient(error.to_message()),
+            Failed::Settings(reason) => {
+                Self::Invalid(message!("local-settings", "settings: {reason}"))
+            }
         }
     }
 }
@@ -344,7 +346,8 @@ impl DnsProvider for Local {
         let normal = |set: &RecordSet| match set.key.rtype.as_str() {
             "NS" if !set.key.name.is_apex(zone) => apply::normal(zone, set),
             rtype @ ("NS" | "DNAME" | "DNSKEY") if !is_upgraded => {
-                Err(ProviderError::Unsupported(format!(
+                Err(ProviderError::Unsupported(message!(
+                    "local-needs-release-all-members",
                     "`{rtype}` needs this release on all members; finish the upgrade, and try again"
                 )))
             }

@@ -11,10 +11,11 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use hickory_proto::op::{Message, MessageType, OpCode, Query};
+use hickory_proto::op::{Message as DnsMessage, MessageType, OpCode, Query};
 use hickory_proto::rr::{LowerName, Name, RData, Record, RecordType};
 use portolan_consensus::{Member, Worker};
 use portolan_tsig::{Dialogue, Expect, Fault, Key};
+use portolan_types::ToMessage;
 use tokio::net::UdpSocket;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -35,7 +36,7 @@ const AT_ONCE: usize = 16;
 const LONGEST: usize = 1_232;
 
 /// Why a secondary has not acknowledged a notification.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, ToMessage)]
 enum Unacknowledged {
     #[error("the secondary does not answer notifies; it checks by itself")]
     Silent,
@@ -173,8 +174,8 @@ async fn announce(
     Err(Unacknowledged::Silent)
 }
 
-fn notify(notice: &SerialNotice) -> Message {
-    let mut message = Message::new(rand::random(), MessageType::Query, OpCode::Notify);
+fn notify(notice: &SerialNotice) -> DnsMessage {
+    let mut message = DnsMessage::new(rand::random(), MessageType::Query, OpCode::Notify);
     message.metadata.authoritative = true;
     message.add_query(Query::query(Name::from(&notice.zone), RecordType::SOA));
     message.add_answer(notice.soa.clone());
@@ -184,13 +185,13 @@ fn notify(notice: &SerialNotice) -> Message {
 /// Warns if the secondary has a later serial: it then ignores changes. It may have the serial from
 /// another primary.
 async fn warn_of_a_later_serial(listen: IpAddr, secondary: SocketAddr, notice: &SerialNotice) {
-    let mut query = Message::new(rand::random(), MessageType::Query, OpCode::Query);
+    let mut query = DnsMessage::new(rand::random(), MessageType::Query, OpCode::Query);
     query.add_query(Query::query(Name::from(&notice.zone), RecordType::SOA));
     let Ok(Ok(Ok(answer))) = timeout(PATIENCE, exchange(listen, secondary, query, None)).await
     else {
         return;
     };
-    let Ok(answer) = Message::from_vec(&answer) else {
+    let Ok(answer) = DnsMessage::from_vec(&answer) else {
         return;
     };
     let theirs = answer.answers.iter().find_map(|record| match &record.data {
@@ -206,7 +207,7 @@ async fn warn_of_a_later_serial(listen: IpAddr, secondary: SocketAddr, notice: &
 async fn exchange(
     listen: IpAddr,
     secondary: SocketAddr,
-    message: Message,
+    message: DnsMessage,
     key: Option<&Key>,
 ) -> io::Result<Result<Vec<u8>, Fault>> {
     let socket = UdpSocket::bind(source(listen, secondary)).await?;

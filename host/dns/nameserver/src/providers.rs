@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use portolan_consensus::{Feature, Member};
 use portolan_dns::{ConnectError, DnsProvider, Providers, UnsealedBinding};
 use portolan_networks::LineTable;
+use portolan_types::{Message, message};
 use tokio::sync::watch;
 
 use crate::file_lines::FileLines;
@@ -57,7 +58,10 @@ impl Providers for LocalProviders {
         if !binding.hosts.is_empty() {
             return Err(ConnectError::Refused {
                 at: "hosts".to_owned(),
-                message: "the provider local sends no requests; leave them out".to_owned(),
+                message: message!(
+                    "local-provider-sends-no-requests",
+                    "the provider local sends no requests; leave them out"
+                ),
             });
         }
         let names_keys = binding.settings.get("tsig").is_some();
@@ -66,7 +70,10 @@ impl Providers for LocalProviders {
         if names_keys && !self.member.has_feature(Feature::TransferKeys) {
             return Err(ConnectError::Refused {
                 at: "settings.tsig".to_owned(),
-                message: "can be set once all members run this version".to_owned(),
+                message: message!(
+                    "dns-can-set-once-all-members",
+                    "can be set once all members run this version"
+                ),
             });
         }
         let local = Local::new(self.member.clone(), settings, self.files.clone());
@@ -87,7 +94,11 @@ impl Providers for LocalProviders {
         self.next.prepare(plugin).await;
     }
 
-    async fn credentials_fault(&self, plugin: &str, rotating: serde_json::Value) -> Option<String> {
+    async fn credentials_fault(
+        &self,
+        plugin: &str,
+        rotating: serde_json::Value,
+    ) -> Option<Message> {
         self.next.credentials_fault(plugin, rotating).await
     }
 

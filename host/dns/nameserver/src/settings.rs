@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use portolan_dns::{ConnectError, DomainName, LineCode, ZoneName};
+use portolan_types::{Message, ToMessage as _, message};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -64,7 +65,7 @@ impl Settings {
                 root if root == "." => "settings".to_owned(),
                 path => format!("settings.{path}"),
             };
-            wrong(at, error.into_inner().to_string())
+            wrong(at, error.into_inner().to_message())
         })?;
         settings.check()?;
         Ok(settings)
@@ -72,7 +73,10 @@ impl Settings {
 
     fn check(&self) -> Result<(), ConnectError> {
         if self.ns.is_empty() {
-            let message = "is empty; name at least one name server, such as `ns1.example.com`";
+            let message = message!(
+                "local-empty-name",
+                "is empty; name at least one name server, such as `ns1.example.com`"
+            );
             return Err(wrong("settings.ns".to_owned(), message.to_owned()));
         }
         for (index, server) in self.ns.iter().enumerate() {
@@ -80,7 +84,10 @@ impl Settings {
             let name =
                 DomainName::parse_plain(server).map_err(|reason| wrong(at.clone(), reason.0))?;
             if name.as_str().starts_with('*') {
-                return Err(wrong(at, format!("`{server}` is a wildcard, not a host")));
+                return Err(wrong(
+                    at,
+                    message!("local-wildcard-not-host", "`{server}` is a wildcard, not a host"),
+                ));
             }
         }
         for (index, line) in self.lines.iter().enumerate() {
@@ -100,14 +107,14 @@ impl Settings {
         match times.iter().find(|(_, time)| !(1..1 << 31).contains(time)) {
             Some((name, time)) => Err(wrong(
                 format!("settings.{name}"),
-                format!("is {time}; write 1 to 2147483647 seconds"),
+                message!("local-is-write-to-seconds", "is {time}; write 1 to 2147483647 seconds"),
             )),
             None => Ok(()),
         }
     }
 
     /// The SOA and NS contents for one zone.
-    pub(crate) fn authority(&self, zone: &ZoneName) -> Result<Authority, String> {
+    pub(crate) fn authority(&self, zone: &ZoneName) -> Result<Authority, Message> {
         let server = |written: &String| match written.contains('.') {
             true => DomainName::parse(written),
             // The longest zones have no room for a name below them.
@@ -131,7 +138,7 @@ impl Settings {
 }
 
 /// The RNAME for a mail address: dots before the `@` are escaped (RFC 1035 §8).
-fn rname(contact: &str) -> Result<String, String> {
+fn rname(contact: &str) -> Result<String, Message> {
     let spelled = match contact.split_once('@') {
         Some((person, domain)) => {
             let domain = DomainName::parse(domain)?;
@@ -141,11 +148,14 @@ fn rname(contact: &str) -> Result<String, String> {
     };
     match wire::name(&spelled) {
         Ok(name) if name.iter().count() > 1 => Ok(spelled),
-        _ => Err(format!("`{contact}` is not a mail address; write `hostmaster@example.com`")),
+        _ => Err(message!(
+            "local-not-mail-address",
+            "`{contact}` is not a mail address; write `hostmaster@example.com`"
+        )),
     }
 }
 
-pub(crate) fn wrong(at: String, message: String) -> ConnectError {
+pub(crate) fn wrong(at: String, message: Message) -> ConnectError {
     ConnectError::Refused { at, message }
 }
 

@@ -9,6 +9,7 @@ use hickory_proto::rr::LowerName;
 use ipnet::IpNet;
 use portolan_dns::{ConnectError, UnsealedBinding, ZoneName};
 use portolan_tsig::{Algorithm, Key, KeyError};
+use portolan_types::{Message, message};
 use secrecy::{ExposeSecret as _, SecretString};
 use serde::Deserialize;
 use tokio::sync::watch;
@@ -43,14 +44,15 @@ impl BindingKeys {
         credentials: &BTreeMap<String, SecretString>,
     ) -> Result<Self, ConnectError> {
         if let Some(id) = credentials.keys().find(|id| !settings.contains_key(*id)) {
-            let message = format!(
+            let message = message!(
+                "local-provider-uses-no-credentials-secrets",
                 "the provider local uses no credentials but the secrets of TSIG keys; add `{id}` to \
                  `settings.tsig`, or remove the credential"
             );
             return Err(wrong(format!("credentials.{id}"), message));
         }
         if settings.len() > MAX_KEYS {
-            let message = format!("has more than {MAX_KEYS} keys");
+            let message = message!("local-more-than-keys", "has more than {MAX_KEYS} keys");
             return Err(wrong("settings.tsig".to_owned(), message));
         }
         let mut names = Vec::new();
@@ -59,7 +61,10 @@ impl BindingKeys {
             let name = it.name.as_ref().unwrap_or(id);
             let name = name.trim_end_matches('.').to_ascii_lowercase();
             if names.contains(&name) {
-                let message = format!("another key has the name `{name}`, too");
+                let message = message!(
+                    "local-another-key-name-too",
+                    "another key has the name `{name}`, too"
+                );
                 return Err(wrong(format!("settings.tsig.{id}"), message));
             }
             names.push(name);
@@ -83,24 +88,26 @@ impl KeySettings {
         let setting = |field: &str, message| wrong(format!("settings.tsig.{id}{field}"), message);
         let credential = |message| wrong(format!("credentials.{id}"), message);
         if self.networks.len() > MAX_NETWORKS {
-            let message = format!("has more than {MAX_NETWORKS} networks");
+            let message =
+                message!("local-more-than-networks", "has more than {MAX_NETWORKS} networks");
             return Err(setting(".networks", message));
         }
         let algorithm = self.algorithm.as_deref().unwrap_or("hmac-sha256");
         let mut known = Algorithm::ALL.into_iter();
         let Some(algorithm) = known.find(|it| it.name().eq_ignore_ascii_case(algorithm)) else {
             let known = Algorithm::ALL.map(Algorithm::name).join(", ");
-            return Err(setting(".algorithm", format!("is none of {known}")));
+            return Err(setting(".algorithm", message!("local-is-none-of", "is none of {known}")));
         };
         let Some(secret) = secret else {
-            return Err(credential(
-                "is missing (the secret of the TSIG key, in base64)".to_owned(),
-            ));
+            return Err(credential(message!(
+                "local-missing-secret-tsig-key-base64",
+                "is missing (the secret of the TSIG key, in base64)"
+            )));
         };
         let name = self.name.as_deref().unwrap_or(id);
         Key::new(name, algorithm, secret.expose_secret()).map_err(|error| match error {
-            KeyError::Name(_) => setting("", error.to_string()),
-            KeyError::Secret => credential(error.to_string()),
+            KeyError::Name(_) => setting("", Message::verbatim(error)),
+            KeyError::Secret => credential(Message::verbatim(error)),
         })
     }
 }

@@ -3,6 +3,7 @@
 use std::io::Read as _;
 
 use flate2::read::MultiGzDecoder;
+use portolan_types::message;
 use portolan_types::text::max_unpacked;
 
 use crate::error::NetworksError;
@@ -16,7 +17,10 @@ const BLOCK: usize = 512;
 /// The file itself, if it is not packed.
 pub(crate) fn unpack(mut bytes: Vec<u8>) -> Result<Vec<u8>, NetworksError> {
     if bytes.starts_with(ZIP) {
-        let reason = "it is a ZIP archive or a spreadsheet; unpack it, or save it as text";
+        let reason = message!(
+            "networks-zip-archive-spreadsheet",
+            "it is a ZIP archive or a spreadsheet; unpack it, or save it as text"
+        );
         return Err(NetworksError::new(reason));
     }
     if bytes.starts_with(GZIP) {
@@ -25,24 +29,38 @@ pub(crate) fn unpack(mut bytes: Vec<u8>) -> Result<Vec<u8>, NetworksError> {
         let mut stream = MultiGzDecoder::new(&bytes[..]).take(limit as u64 + 1);
         let read = stream.read_to_end(&mut plain);
         read.map_err(|error| {
-            NetworksError::new(format!("its gzip is damaged or cut short: {error}"))
+            NetworksError::new(message!(
+                "networks-gzip-damaged-cut-short",
+                "its gzip is damaged or cut short: {error}"
+            ))
         })?;
         if plain.len() > limit && limit < MAX_FILE_BYTES {
-            let reason =
-                "it unpacks to more than 100 times its size, which no list of networks does";
+            let reason = message!(
+                "networks-unpacks-more-than-times-size",
+                "it unpacks to more than 100 times its size, which no list of networks does"
+            );
             return Err(NetworksError::new(reason));
         }
         bytes = plain;
     }
     if bytes.len() > MAX_FILE_BYTES {
-        let reason = format!("it is larger than {} MiB", MAX_FILE_BYTES >> 20);
+        let reason = message!(
+            "dns-larger-than-mib",
+            "it is larger than {max_file_bytes} MiB",
+            max_file_bytes = MAX_FILE_BYTES >> 20
+        );
         return Err(NetworksError::new(reason));
     }
     if bytes.get(257..262) != Some(b"ustar") {
         return Ok(bytes);
     }
     let database = mmdb_in_tar(&bytes).map(<[u8]>::to_vec);
-    database.ok_or_else(|| NetworksError::new("it is a tar archive without a whole .mmdb file"))
+    database.ok_or_else(|| {
+        NetworksError::new(message!(
+            "networks-tar-archive-without-whole-mmdb",
+            "it is a tar archive without a whole .mmdb file"
+        ))
+    })
 }
 
 fn mmdb_in_tar(mut rest: &[u8]) -> Option<&[u8]> {

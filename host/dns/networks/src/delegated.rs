@@ -4,6 +4,7 @@
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use ipnet::IpNet;
+use portolan_types::{Message, message};
 
 use crate::error::{NetworksError, quoted};
 use crate::networks::Networks;
@@ -15,7 +16,7 @@ pub(crate) fn read(text: &str, networks: &mut Networks) -> Result<(), NetworksEr
     // By family: how many rows the summaries announce, and how many there are.
     let (mut announced, mut found) = ([0_usize; 2], [0_usize; 2]);
     for (number, row) in rows(text) {
-        let wrong = |reason: String| NetworksError::in_row(number, &reason);
+        let wrong = |reason: Message| NetworksError::in_row(number, &reason);
         let fields: Vec<&str> = row.split('|').map(str::trim).collect();
         match fields[..] {
             [_, "*", kind @ ("ipv4" | "ipv6"), _, count, "summary", ..] => {
@@ -23,7 +24,8 @@ pub(crate) fn read(text: &str, networks: &mut Networks) -> Result<(), NetworksEr
                 *total = total.saturating_add(count.parse().unwrap_or(0));
             }
             [_, country, kind @ ("ipv4" | "ipv6"), start, count, _, status, ..] => {
-                let range = range(kind, start, count).map_err(wrong)?;
+                let range =
+                    range(kind, start, count).map_err(|why| wrong(Message::verbatim(why)))?;
                 found[index(range.family)] += 1;
                 let is_in_use = !["available", "reserved"].contains(&status);
                 if let Some(line) = place::of_country(country).filter(|_| is_in_use) {
@@ -34,16 +36,18 @@ pub(crate) fn read(text: &str, networks: &mut Networks) -> Result<(), NetworksEr
             // The version of the format begins each file, also within files that were joined.
             [version, _, _, _, _, _, _, ..] if version.parse::<f32>().is_ok() => {}
             _ => {
-                return Err(wrong(format!(
-                    "{} is no row of a registry; write `registry|country|type|start|count|date|status`",
-                    quoted(row)
+                return Err(wrong(message!(
+                    "networks-no-row-registry",
+                    "{row} is no row of a registry; write `registry|country|type|start|count|date|status`",
+                    row = quoted(row)
                 )));
             }
         }
     }
     let mut counts = ["IPv4", "IPv6"].into_iter().zip(found).zip(announced);
     match counts.find(|((_, found), announced)| found < announced) {
-        Some(((family, found), announced)) => Err(NetworksError::new(format!(
+        Some(((family, found), announced)) => Err(NetworksError::new(message!(
+            "networks-cut-short",
             "it is cut short: its summary announces {announced} rows for {family}, and it has {found}"
         ))),
         None => Ok(()),

@@ -1,27 +1,29 @@
 //! Why a file of networks cannot be used.
 
+use portolan_types::{Message, ToMessage, message};
+
 /// How many characters of a wrong word are shown.
 const SHOWN: usize = 60;
 
 /// Why a file of networks cannot be used. The caller adds the name of the file.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("{message}")]
 pub struct NetworksError {
-    message: String,
+    message: Message,
     row: Option<usize>,
 }
 
 impl NetworksError {
     /// An error of the file as a whole. It quotes nothing of the file.
-    pub(crate) fn new(reason: impl ToString) -> Self {
-        Self::with_row(reason.to_string(), None)
+    pub(crate) fn new(reason: impl ToMessage) -> Self {
+        Self::with_row(reason.to_message(), None)
     }
 
-    pub(crate) fn in_row(row: usize, reason: &str) -> Self {
-        Self::with_row(format!("line {row}: {reason}"), Some(row))
+    pub(crate) fn in_row(row: usize, reason: &Message) -> Self {
+        Self::with_row(message!("networks-line", "line {row}: {reason}"), Some(row))
     }
 
-    pub(crate) fn with_row(message: String, row: Option<usize>) -> Self {
+    pub(crate) fn with_row(message: Message, row: Option<usize>) -> Self {
         Self { message, row }
     }
 

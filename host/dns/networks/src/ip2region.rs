@@ -11,6 +11,7 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 
 use portolan_dns::LineCode;
+use portolan_types::{Message, message};
 
 use crate::error::{NetworksError, quoted};
 use crate::networks::Networks;
@@ -29,13 +30,16 @@ pub(crate) fn read(text: &str, networks: &mut Networks) -> Result<(), NetworksEr
     let mut known = HashMap::new();
     let mut width = None;
     for (number, row) in rows(text) {
-        let wrong = |reason: String| NetworksError::in_row(number, &reason);
-        let (range, place) = split(row).map_err(wrong)?;
+        let wrong = |reason: Message| NetworksError::in_row(number, &reason);
+        let (range, place) = split(row).map_err(|why| wrong(Message::verbatim(why)))?;
         let fields = place.matches('|').count() + 3;
         // A row that is cut short would put its network on another line.
         let expected = *width.get_or_insert(fields.max(6));
         if fields < expected {
-            return Err(wrong(format!("it has {fields} fields, not {expected}; {SHAPE}")));
+            return Err(wrong(message!(
+                "networks-it-has-fields-not",
+                "it has {fields} fields, not {expected}; {SHAPE}"
+            )));
         }
         if known.len() > MAX_PLACES {
             known.clear();

@@ -7,6 +7,7 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 use portolan_dns::LineCode;
+use portolan_types::{Message, message};
 
 use crate::error::quoted;
 use crate::packed::MAX_NETWORKS;
@@ -25,7 +26,7 @@ pub struct LineList {
     /// Those of the rows that can be read.
     pub entries: Vec<ListEntry>,
     /// Why the file as a whole cannot be trusted.
-    pub fault: Option<String>,
+    pub fault: Option<Message>,
     /// The number of the first row that is wrong.
     pub(crate) wrong_row: Option<usize>,
 }
@@ -45,8 +46,9 @@ impl LineList {
             }
             if wrong == MAX_WRONG || list.entries.len() > MAX_NETWORKS {
                 list.wrong_row.get_or_insert(number);
-                list.fault
-                    .get_or_insert_with(|| format!("it has more than {MAX_NETWORKS} networks"));
+                list.fault.get_or_insert_with(|| {
+                    message!("networks-it-has", "it has more than {MAX_NETWORKS} networks")
+                });
                 break;
             }
             match entries(&row, line) {
@@ -54,13 +56,19 @@ impl LineList {
                 Err(reason) => {
                     wrong += 1;
                     list.wrong_row.get_or_insert(number);
-                    list.fault.get_or_insert_with(|| format!("line {number}: {reason}"));
+                    list.fault.get_or_insert_with(|| {
+                        message!("networks-line-number-reason", "line {number}: {reason}")
+                    });
                 }
             }
         }
         match &mut list.fault {
-            Some(fault) if wrong > 1 => fault.push_str(&format!(" ({wrong} lines are wrong)")),
-            None if list.entries.is_empty() => list.fault = Some("it lists no network".to_owned()),
+            Some(fault) if wrong > 1 => {
+                *fault = message!("networks-lines-are-wrong", "{fault} ({wrong} lines are wrong)")
+            }
+            None if list.entries.is_empty() => {
+                list.fault = Some(message!("networks-lists-no-network", "it lists no network"))
+            }
             _ => {}
         }
         list
@@ -68,13 +76,19 @@ impl LineList {
 }
 
 /// The number of the first row that is too long to be split, and that fault.
-pub(crate) fn overlong_row(text: &str) -> Option<(usize, String)> {
+pub(crate) fn overlong_row(text: &str) -> Option<(usize, Message)> {
     let number = 1 + text.lines().position(|row| row.len() > MAX_ROW_MIB << 20)?;
-    Some((number, format!("line {number}: it is longer than {MAX_ROW_MIB} MiB")))
+    Some((
+        number,
+        message!(
+            "networks-line-longer-than-mib",
+            "line {number}: it is longer than {MAX_ROW_MIB} MiB"
+        ),
+    ))
 }
 
 /// A line code, with or without a colon after it.
-pub fn line_code(word: &str) -> Result<LineCode, String> {
+pub fn line_code(word: &str) -> Result<LineCode, Message> {
     let word = word.trim_end_matches([':', '：']);
     // Chinese input methods can write letters at full width.
     let narrow = |it: char| match it {
@@ -123,34 +137,47 @@ fn words(row: &str) -> Vec<&str> {
     words
 }
 
-fn entries(row: &[&str], of_file: Option<&LineCode>) -> Result<Vec<ListEntry>, String> {
+fn entries(row: &[&str], of_file: Option<&LineCode>) -> Result<Vec<ListEntry>, Message> {
     let (line, networks) = match (row, of_file) {
         (all, Some(line)) if all.iter().all(|it| network(it).is_some()) => (line.clone(), all),
         ([only], Some(_)) => return Err(no_network(only)),
         ([code, networks @ ..], _) if network(code).is_none() => (line_code(code)?, networks),
         ([networks @ .., code], _) if network(code).is_none() => (line_code(code)?, networks),
         _ => {
-            return Err("the network has no line code; write `CT 203.0.113.0/24`, or name the line of the whole file \
+            return Err(message!(
+                "networks-network-no-line-code",
+                "the network has no line code; write `CT 203.0.113.0/24`, or name the line of the whole file \
                         with `--line` or in `dns.line_files`"
-                .to_owned());
+            ));
         }
     };
     if networks.is_empty() {
-        return Err("write `<line code> <network>`, such as `CT 203.0.113.0/24`".to_owned());
+        return Err(message!(
+            "networks-write-line-code-network-such",
+            "write `<line code> <network>`, such as `CT 203.0.113.0/24`"
+        ));
     }
     if networks.len() > 1 && networks.iter().any(|word| word.parse::<IpAddr>().is_ok()) {
-        return Err("addresses side by side may be a range, or have a netmask; write each network with its prefix, \
-                    such as `203.0.113.0/24`".to_owned());
+        return Err(message!(
+            "networks-addresses-side-side-may-range",
+            "addresses side by side may be a range, or have a netmask; write each network with its prefix, \
+                    such as `203.0.113.0/24`"
+        ));
     }
     if let Some(of_file) = of_file.filter(|it| **it != line) {
-        return Err(format!("it names the line {line} in the file of {of_file}"));
+        return Err(message!(
+            "networks-names-line-file",
+            "it names the line {line} in the file of {of_file}"
+        ));
     }
     let entry = |word: &&str| match network(word) {
         None => Err(no_network(word)),
         // It may as well be a wrong prefix, which would take in far too many clients.
-        Some(network) if network.trunc() != network => {
-            Err(format!("`{word}` has bits beyond its prefix; write `{}`", network.trunc()))
-        }
+        Some(network) if network.trunc() != network => Err(message!(
+            "networks-bits-beyond-prefix",
+            "`{word}` has bits beyond its prefix; write `{trunc}`",
+            trunc = network.trunc()
+        )),
         Some(network) => Ok((line.clone(), network)),
     };
     networks.iter().map(entry).collect()
@@ -160,8 +187,12 @@ fn network(word: &str) -> Option<IpNet> {
     word.parse().ok().or_else(|| word.parse::<IpAddr>().ok().map(IpNet::from))
 }
 
-fn no_network(word: &str) -> String {
-    format!("{} is not a network; write `203.0.113.0/24` or `2001:db8::/32`", quoted(word))
+fn no_network(word: &str) -> Message {
+    message!(
+        "networks-not-network",
+        "{word} is not a network; write `203.0.113.0/24` or `2001:db8::/32`",
+        word = quoted(word)
+    )
 }
 
 #[cfg(test)]
@@ -174,7 +205,7 @@ mod tests {
         let line = line.map(|line| line_code(line).unwrap());
         let list = LineList::parse(text, line.as_ref());
         let shown = list.entries.iter().map(|(line, network)| format!("{line} {network};"));
-        list.fault.map_or_else(|| Ok(shown.collect()), Err)
+        list.fault.map_or_else(|| Ok(shown.collect()), |it| Err(it.to_string()))
     }
 
     #[test]

@@ -6,6 +6,7 @@ use std::collections::HashMap;
 use maxminddb::PathElement::{self, Index, Key};
 use maxminddb::{LookupResult, MaxMindDbError, Reader, WithinOptions};
 use portolan_dns::LineCode;
+use portolan_types::message;
 
 use crate::error::NetworksError;
 use crate::networks::Networks;
@@ -45,8 +46,9 @@ pub(crate) fn is_mmdb(bytes: &[u8]) -> bool {
 
 /// Neighbours on one line become one range: a database of cities has many for each province.
 pub(crate) fn read(bytes: &[u8], networks: &mut Networks) -> Result<(), NetworksError> {
-    let damaged =
-        |error: MaxMindDbError| NetworksError::new(format!("the MMDB is damaged: {error}"));
+    let damaged = |error: MaxMindDbError| {
+        NetworksError::new(message!("networks-mmdb-is-damaged", "the MMDB is damaged: {error}"))
+    };
     let reader = Reader::from_source(bytes).map_err(damaged)?;
     let all = WithinOptions::default().include_networks_without_data();
     // By the offset of the record, which many networks share.
@@ -55,7 +57,10 @@ pub(crate) fn read(bytes: &[u8], networks: &mut Networks) -> Result<(), Networks
         // A tree has one leaf more than nodes, and a node takes six bytes or more. A file whose nodes are shared
         // could have leaves without end.
         if count > bytes.len() {
-            return Err(NetworksError::new("the MMDB is damaged: its index is no tree"));
+            return Err(NetworksError::new(message!(
+                "networks-mmdb-damaged",
+                "the MMDB is damaged: its index is no tree"
+            )));
         }
         let found = found.map_err(damaged)?;
         let Some(offset) = found.offset() else {
@@ -69,7 +74,10 @@ pub(crate) fn read(bytes: &[u8], networks: &mut Networks) -> Result<(), Networks
         }
     }
     if !known.is_empty() && known.values().all(Option::is_none) {
-        let reason = "no record of the MMDB names a country or one of China's ISPs";
+        let reason = message!(
+            "networks-no-record-mmdb-names-country",
+            "no record of the MMDB names a country or one of China's ISPs"
+        );
         return Err(NetworksError::new(reason));
     }
     Ok(())

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 
 use ipnet::IpNet;
 use portolan_dns::{Family, LineCode};
+use portolan_types::message;
 
 use crate::error::NetworksError;
 use crate::list::ListEntry;
@@ -79,12 +80,15 @@ impl Networks {
         line: &LineCode,
     ) -> Result<(), NetworksError> {
         if self.count() >= MAX_NETWORKS {
-            let reason = format!("it has more than {MAX_NETWORKS} networks");
+            let reason = message!("networks-it-has", "it has more than {MAX_NETWORKS} networks");
             return Err(NetworksError::new(reason));
         }
         self.push(range, line);
         match self.lines.len() > MAX_LINES {
-            true => Err(NetworksError::new(format!("it has more than {MAX_LINES} lines"))),
+            true => Err(NetworksError::new(message!(
+                "networks-more-than-lines",
+                "it has more than {MAX_LINES} lines"
+            ))),
             false => Ok(()),
         }
     }

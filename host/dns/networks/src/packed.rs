@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BinaryHeap};
 use std::net::IpAddr;
 
 use portolan_dns::{Family, LineCode};
+use portolan_types::{Message, message};
 
 use crate::error::NetworksError;
 use crate::networks::{Networks, Span};
@@ -70,7 +71,10 @@ impl PackedNetworks {
 
     /// Reads what [`Self::bytes`] has given, and checks all of it.
     pub fn parse(bytes: Vec<u8>) -> Result<Self, NetworksError> {
-        let damaged = "the packed networks are damaged, or of a later release";
+        let damaged = message!(
+            "networks-packed-damaged-later-release",
+            "the packed networks are damaged, or of a later release"
+        );
         Self::decode(bytes).ok_or_else(|| NetworksError::new(damaged))
     }
 
@@ -113,7 +117,11 @@ impl PackedNetworks {
         let networks = self.counts().iter().sum();
         let limits = [("networks", networks, MAX_NETWORKS), ("lines", self.lines.len(), MAX_LINES)];
         if let Some((what, count, most)) = limits.iter().find(|(_, count, most)| count > most) {
-            let reason = format!("it has {count} {what}; the limit is {most}");
+            let reason = message!(
+                "networks-it-has-limit-is",
+                "it has {count} {what}; the limit is {most}",
+                what = Message::word(what)
+            );
             return Err(NetworksError::new(reason));
         }
         for family in Family::ALL {
@@ -125,7 +133,10 @@ impl PackedNetworks {
                 ends.push(Reverse(last));
                 if ends.len() > MAX_DEPTH {
                     let at = address(family, first);
-                    let reason = format!("more than {MAX_DEPTH} of its networks overlap at {at}");
+                    let reason = message!(
+                        "networks-more-than-overlap",
+                        "more than {MAX_DEPTH} of its networks overlap at {at}"
+                    );
                     return Err(NetworksError::new(reason));
                 }
             }

@@ -4,6 +4,7 @@ use std::fmt;
 use std::net::IpAddr;
 
 use portolan_dns::LineCode;
+use portolan_types::message;
 use portolan_types::text::{Kind, decode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -60,9 +61,10 @@ impl ReadOptions {
     /// Refuses options that do not go together.
     pub fn check(&self) -> Result<(), NetworksError> {
         match self.invert && self.line.is_none() {
-            true => Err(NetworksError::new(
-                "an inverted list needs the line of all other addresses, such as OverSea",
-            )),
+            true => Err(NetworksError::new(message!(
+                "networks-inverted-list-needs-line-all",
+                "an inverted list needs the line of all other addresses, such as OverSea"
+            ))),
             false => Ok(()),
         }
     }
@@ -89,10 +91,11 @@ impl ReadOptions {
         let text = decode(bytes, Kind::Lines).map_err(|error| {
             let hint =
                 "of binary formats only MMDB is read; of ip2region take the text, not the .xdb";
-            NetworksError::new(format!("{error} ({hint})"))
+            NetworksError::new(message!("{error} ({hint})"))
         })?;
         if text.trim_start().starts_with('<') {
-            let reason = "it is a web page; take the address of the raw file";
+            let reason =
+                message!("networks-web-page", "it is a web page; take the address of the raw file");
             return Err(NetworksError::new(reason));
         }
         if let Some((row, fault)) = overlong_row(&text) {
@@ -121,7 +124,8 @@ impl ReadOptions {
 
     fn begin(&self, format: LineFormat, networks: &mut Networks) -> Result<(), NetworksError> {
         if self.line.is_some() && format != LineFormat::List {
-            return Err(NetworksError::new(format!(
+            return Err(NetworksError::new(message!(
+                "networks-format-gives-each-network-own",
                 "it has the format {format}, which gives each network its own line; name no line"
             )));
         }

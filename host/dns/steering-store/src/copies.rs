@@ -8,7 +8,7 @@ use portolan_consensus::Consistency::{self, Linearizable};
 use portolan_consensus::documents::PutDocument as _;
 use portolan_consensus::{Space, Txn};
 use portolan_dns::{BindingName, ZoneName};
-use portolan_types::Document;
+use portolan_types::{Document, Message, message};
 use serde::{Deserialize, Serialize};
 
 use crate::{SteeringError, SteeringStore, keys};
@@ -122,9 +122,9 @@ pub struct ActiveCopy {
 
 impl ActiveCopy {
     /// What follows a name in a message: ` at ali`, or nothing if the zone has only one provider.
-    pub fn at(&self) -> String {
+    pub fn at(&self) -> Message {
         let binding = self.binding.as_ref().filter(|_| self.is_mirrored);
-        binding.map_or_else(String::new, |binding| format!(" at {binding}"))
+        binding.map_or_else(Message::default, |binding| message!("dns-at", " at {binding}"))
     }
 
     /// Whether a request that names this provider, or none, is about it.
@@ -183,8 +183,9 @@ impl CopyIndex {
         if holders.any(|it| it.binding == name) {
             return Ok(Some(name));
         }
-        let what = zone.map_or("a zone", ZoneName::as_str);
-        Err(SteeringError::NotFound(format!(
+        let what = zone.map_or(message!("dns-zone", "a zone"), Message::verbatim);
+        Err(SteeringError::NotFound(message!(
+            "dns-no-provider-called-serves-get",
             "no provider called {name} serves {what}; GET /api/v1/dns/providers lists them with their zones"
         )))
     }
@@ -245,10 +246,11 @@ impl SteeringStore {
         if stored.document.mirrors.is_empty() {
             return Ok(txn.put_if(Space::Steering, &key, stored.modified, &stored.document));
         }
-        let message = format!(
-            "{zone} is served by {}, and survivor mode needs a zone with one provider, which is its witness; \
+        let message = message!(
+            "dns-served-survivor-mode-needs-zone",
+            "{zone} is served by {names}, and survivor mode needs a zone with one provider, which is its witness; \
              remove the zone from the others first",
-            stored.document.names()
+            names = stored.document.names()
         );
         Err(SteeringError::invalid("survivor", message))
     }

@@ -1,12 +1,13 @@
 //! The secrets of a binding: sealed in the store, opened for a call.
 
-use std::fmt::{self, Display};
+use std::fmt::Display;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use portolan_consensus::{ClusterKey, Space};
 use portolan_dns::{BindingName, UnsealedAccess, UnsealedBinding};
 use portolan_keyring::{Sealed, Secrets};
+use portolan_types::{Message, ToMessage, message};
 use secrecy::SecretString;
 use serde_json::{Value, json};
 
@@ -25,15 +26,17 @@ pub enum BindingSecret<'a> {
     ClientKey,
 }
 
-impl Display for BindingSecret<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl ToMessage for BindingSecret<'_> {
+    fn to_message(&self) -> Message {
         match self {
-            Self::Credential(name) => write!(f, "credential {name}"),
-            Self::ProxyLogin => f.write_str("proxy login"),
-            Self::ClientKey => f.write_str("client key"),
+            Self::Credential(name) => message!("dns-credential", "credential {name}"),
+            Self::ProxyLogin => message!("dns-proxy-login", "proxy login"),
+            Self::ClientKey => message!("dns-client-key", "client key"),
         }
     }
 }
+
+portolan_types::display_message!(BindingSecret<'_>);
 
 impl SteeringStore {
     /// The key that seals secrets.
@@ -42,11 +45,11 @@ impl SteeringStore {
     /// [`SteeringError::Unavailable`] until this member has joined the group.
     pub fn cluster_key(&self) -> Result<ClusterKey, SteeringError> {
         self.member.cluster_key().ok_or_else(|| {
-            SteeringError::Unavailable(
+            SteeringError::Unavailable(message!(
+                "dns-member-not-given-cluster-key",
                 "this member has not been given the cluster key yet, which seals credentials; ask \
                  another member, or try again when it has joined"
-                    .to_owned(),
-            )
+            ))
         })
     }
 
@@ -92,7 +95,7 @@ impl Sealed for Binding {
         let login = self.proxy_login.as_mut().map(|it| (BindingSecret::ProxyLogin, it));
         let key = self.client_key.as_mut().map(|it| (BindingSecret::ClientKey, it));
         for (secret, sealed) in credentials.chain(login).chain(key) {
-            let name = || format!("the {secret} of the provider {binding}");
+            let name = || message!("dns-of-provider", "the {secret} of the provider {binding}");
             secrets.visit(name, &context(binding, secret), sealed);
         }
     }
@@ -124,7 +127,8 @@ fn open(
     sealed: &str,
 ) -> Result<SecretString, SteeringError> {
     let fail = || {
-        SteeringError::Conflict(format!(
+        SteeringError::Conflict(message!(
+            "dns-provider-not-sealed-group-key",
             "the {secret} of the provider {binding} was not sealed with this group's key; give it again"
         ))
     };

@@ -2,9 +2,10 @@
 
 use portolan_consensus::documents::{DocumentError, LostRace};
 use portolan_dns::{BindingName, ConnectError, InvalidField, ProviderError, ServiceName, ZoneName};
+use portolan_types::{ErrorKind, Message, ToMessage, message};
 
 /// Why a request to steering, or a round of it, failed.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum SteeringError {
     /// Something in the request is wrong.
     #[error("{at}: {message}")]
@@ -12,22 +13,23 @@ pub enum SteeringError {
         /// The field's path in the request: `records[3].ttl`.
         at: String,
         /// What is wrong with it and what to write instead.
-        message: String,
+        message: Message,
     },
     /// There is nothing with this name.
     #[error("{0}")]
-    NotFound(String),
+    NotFound(Message),
     /// It conflicts with something that exists.
     #[error("{0}")]
-    Conflict(String),
+    Conflict(Message),
     /// The document is no longer at the revision that the request named.
     #[error("{0}")]
-    Precondition(String),
+    Precondition(Message),
     /// It may work later without any change.
     #[error("{0}")]
-    Unavailable(String),
+    Unavailable(Message),
     /// The provider's plugin is being compiled. It works afterwards, without any change.
     #[error("the plugin {plugin} is being compiled ({seconds} s so far); try again soon")]
+    #[message("dns-plugin-being-compiled-far-try")]
     Compiling {
         /// The plugin's name.
         plugin: String,
@@ -36,12 +38,14 @@ pub enum SteeringError {
     },
     /// This member is getting the provider's plugin. It works afterwards, without any change.
     #[error("this member is getting the plugin {plugin} from the others; try again soon")]
+    #[message("dns-member-getting-plugin-others")]
     Awaited {
         /// The plugin's name.
         plugin: String,
     },
     /// A call of a provider failed.
     #[error("provider {binding}, {call}: {error}")]
+    #[message("dns-provider")]
     Provider {
         binding: BindingName,
         /// The name of the call.
@@ -51,56 +55,41 @@ pub enum SteeringError {
     },
     /// A document in the store cannot be read.
     #[error("the document {key} in the store {message}")]
-    Document { key: String, message: String },
+    #[message("dns-document-in-store")]
+    Document { key: String, message: Message },
     /// The store refused or did not answer.
     #[error(transparent)]
     Store(#[from] portolan_consensus::Error),
 }
 
-/// The kind of an error, which decides the HTTP status.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ErrorKind {
-    /// The request is wrong (400).
-    Invalid,
-    /// There is nothing with this name (404).
-    NotFound,
-    /// It conflicts with something that exists (409).
-    Conflict,
-    /// The named revision is not the current one (412).
-    Precondition,
-    /// It may work later (503).
-    Unavailable,
-    /// Another system is at fault, and waiting does not help (502).
-    Provider,
-    /// A bug (500).
-    Internal,
-    /// Depends on the error of the store.
-    Store,
-}
-
 impl SteeringError {
     /// An error about a wrong field.
-    pub fn invalid(at: impl Into<String>, message: impl Into<String>) -> Self {
+    pub fn invalid(at: impl Into<String>, message: impl Into<Message>) -> Self {
         Self::Invalid { at: at.into(), message: message.into() }
     }
 
     /// No provider serves the zone.
     pub fn not_served(zone: &ZoneName) -> Self {
-        Self::NotFound(format!(
+        Self::NotFound(message!(
+            "dns-no-provider-serves-zone-name",
             "no provider serves the zone {zone}; name it in \"zones\" of PUT /api/v1/dns/providers/<name>"
         ))
     }
 
     /// There is no such service.
     pub fn no_service(name: &ServiceName) -> Self {
-        Self::NotFound(format!("no service is called {name}; GET /api/v1/dns/services lists them"))
+        Self::NotFound(message!(
+            "dns-no-service-called-get-api",
+            "no service is called {name}; GET /api/v1/dns/services lists them"
+        ))
     }
 
     /// The zone cannot be in survivor mode.
     pub fn needs_the_group(zone: &ZoneName) -> Self {
         Self::invalid(
             "survivor",
-            format!(
+            message!(
+                "dns-served-group-itself-cannot-write",
                 "{zone} is served by the group itself, which cannot write without a quorum; survivor mode needs \
                  a DNS service outside of it"
             ),
@@ -137,10 +126,10 @@ impl SteeringError {
     }
 
     /// The message without the path.
-    pub fn message(&self) -> String {
+    pub fn message(&self) -> Message {
         match self {
             Self::Invalid { message, .. } => message.clone(),
-            other => other.to_string(),
+            other => other.to_message(),
         }
     }
 }

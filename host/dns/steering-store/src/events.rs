@@ -5,7 +5,7 @@ use std::fmt;
 use futures_util::Stream;
 use portolan_consensus::Consistency::{self, Linearizable};
 use portolan_consensus::{JournalEvent, Txn};
-use portolan_types::Revision;
+use portolan_types::{Message, Revision};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -78,7 +78,7 @@ impl EventLog<'_> {
     pub async fn commit(
         self,
         change: Txn,
-        events: &[(EventKind, String)],
+        events: &[(EventKind, Message)],
     ) -> Result<Revision, SteeringError> {
         let revision = self.0.commit_with(change, keys::EVENTS, events).await?;
         self.0.member.side_effect(|| {

@@ -8,7 +8,7 @@ use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::documents::{decode, encode};
 use portolan_consensus::{Feature, Space, Txn};
 use portolan_dns::{BindingName, RecordData, RecordKey, ZoneName};
-use portolan_types::{Document, Revision, now_ms};
+use portolan_types::{Document, Message, Revision, message, now_ms};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -38,7 +38,7 @@ pub struct HistoryEntry {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<RecordData>,
     /// Why.
-    pub reason: String,
+    pub reason: Message,
 }
 
 /// The last changes of a zone, oldest first.
@@ -147,7 +147,8 @@ impl<'a> ZoneHistories<'a> {
     pub async fn newest(self, limit: Option<usize>) -> Result<Vec<ZoneChange>, SteeringError> {
         let limit = limit.unwrap_or(MAX_CHANGES);
         if !(1..=MAX_CHANGES).contains(&limit) {
-            let message = format!("{limit} is not between 1 and {MAX_CHANGES}");
+            let message =
+                message!("dns-is-not-between-and", "{limit} is not between 1 and {MAX_CHANGES}");
             return Err(SteeringError::invalid("limit", message));
         }
         let state = self.store.member.state(Linearizable).await?;

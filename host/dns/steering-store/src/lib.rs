@@ -41,7 +41,7 @@ pub use self::documents::{
 };
 pub use self::documents::{Binding, SEALED};
 pub use self::edit::{SetChange, SetEdit, set_tag, set_texts};
-pub use self::error::{ErrorKind, SteeringError};
+pub use self::error::SteeringError;
 pub use self::events::{EventKind, EventLog, SteeringEvent};
 pub use self::former_answers::FormerAnswers;
 pub use self::history::History;

@@ -1,6 +1,7 @@
 //! The option `steering.line`: the line that a member observes.
 
 use portolan_dns::LineCode;
+use portolan_types::message;
 use serde::de::Error as _;
 use serde::{Deserialize as _, Deserializer};
 
@@ -12,9 +13,10 @@ pub(crate) fn own_line<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Line
     let line = LineCode::meant_by(&word).map_err(D::Error::custom)?;
     line.check_spelling().map_err(D::Error::custom)?;
     match line.is_default() {
-        true => Err(D::Error::custom(
-            "the voters decide for the line `default`; name the line of this member's network, such as CT, or none",
-        )),
+        true => Err(D::Error::custom(message!(
+            "dns-voters-decide-line-default-name",
+            "the voters decide for the line `default`; name the line of this member's network, such as CT, or none"
+        ))),
         false => Ok(Some(line)),
     }
 }

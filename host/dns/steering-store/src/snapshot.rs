@@ -18,7 +18,7 @@ use portolan_lines::{
     EvacuatedSite, Figures, HealthView, LineVerdicts, MasterSites, Owners, PolicyStatus, Service,
     Site, SiteAddresses, why_unserved,
 };
-use portolan_types::{Document, Revision, now_ms};
+use portolan_types::{Document, Message, Revision, ToMessage as _, message, now_ms};
 
 pub use self::feed::SnapshotFeed;
 pub use self::health::SnapshotHealth;
@@ -56,7 +56,7 @@ pub struct SteeringSnapshot {
     /// By `namespace/name` of the clusters that services follow.
     pub masters: DocumentMap<MasterSites>,
     /// Documents that cannot be read, and why. Missing information must not move a line.
-    pub unreadable: OrdMap<String, String>,
+    pub unreadable: OrdMap<String, Message>,
     /// By key: when this member got the present version of a site, its detected addresses or a service. The
     /// wait for the first verdicts on their checks begins then. Milliseconds since 1970.
     pub arrived_ms: OrdMap<String, u64>,
@@ -143,7 +143,10 @@ impl SteeringSnapshot {
         self.unreadable.iter().next().map_or(Ok(()), |(key, reason)| {
             Err(SteeringError::Document {
                 key: key.clone(),
-                message: format!("{reason}; until this is repaired, no line moves"),
+                message: message!(
+                    "dns-until-repaired-no-line-moves",
+                    "{reason}; until this is repaired, no line moves"
+                ),
             })
         })
     }
@@ -176,7 +179,7 @@ impl SteeringSnapshot {
     }
 
     /// All targets of checks, and what each is for.
-    pub fn purposes(&self) -> BTreeMap<TargetId, (Target, Vec<String>)> {
+    pub fn purposes(&self) -> BTreeMap<TargetId, (Target, Vec<Message>)> {
         let sites: Vec<&Site> = self.sites.values().map(|it| &it.document).collect();
         let services = self.services.values().map(|it| &it.document);
         targets::all(&sites, services, &self.addresses())
@@ -229,7 +232,7 @@ impl SteeringSnapshot {
         service: &str,
         key: &str,
         record: Option<&Record>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Message> {
         if let Some((record, (text, owners))) = record.zip(self.last_owners.as_ref())
             && record.value == *text
         {
@@ -290,7 +293,7 @@ impl SteeringSnapshot {
         service: &Service,
         sites: &[Site],
         view: &impl HealthView,
-    ) -> Option<String> {
+    ) -> Option<Message> {
         let owners = self.owners.get(service.name.as_str());
         let nobody = Owners::default();
         let owners = owners.map_or(&nobody, |stored| &stored.document);
@@ -326,12 +329,12 @@ fn update<D: Document + Clone>(
     rest: &str,
     key: &str,
     record: Option<&Record>,
-) -> Result<(), String> {
+) -> Result<(), Message> {
     let Some(record) = record else {
         documents.remove(rest);
         return Ok(());
     };
-    let document = decode(key, &record.value).map_err(|error| error.to_string())?;
+    let document = decode(key, &record.value).map_err(|error| error.to_message())?;
     insert(documents, rest, record, document);
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! The state of each zone, for operators.
 
 use portolan_dns::{BindingName, RecordKey, ZoneName};
-use portolan_types::Document;
+use portolan_types::{Document, Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -50,7 +50,7 @@ pub struct RecordTrouble {
     /// The kind of trouble.
     pub kind: RecordTroubleKind,
     /// Why.
-    pub reason: String,
+    pub reason: Message,
     /// When the provider last rejected its change, for a reason that does not pass by itself. Milliseconds since
     /// 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -59,7 +59,7 @@ pub struct RecordTrouble {
 
 impl RecordTrouble {
     /// A trouble that is no rejection.
-    pub fn new(key: RecordKey, kind: RecordTroubleKind, reason: String) -> Self {
+    pub fn new(key: RecordKey, kind: RecordTroubleKind, reason: Message) -> Self {
         Self { key, kind, reason, rejected_ms: None }
     }
 }
@@ -72,7 +72,7 @@ pub struct ProviderStatus {
     /// The state in one word.
     pub state: ZoneState,
     /// The error that concerns the whole zone there.
-    pub error: Option<String>,
+    pub error: Option<Message>,
     /// How many changes still have to be made there.
     pub pending: usize,
     /// How many record sets need an operator there.
@@ -92,7 +92,7 @@ pub struct ZoneStatus {
     /// Its state in one word.
     pub state: ZoneState,
     /// The error that concerns the zone as a whole.
-    pub error: Option<String>,
+    pub error: Option<Message>,
     /// How many changes still have to be made.
     pub pending: usize,
     /// How many record sets need an operator.
@@ -148,8 +148,8 @@ impl ZoneStatus {
             return copies.first().cloned();
         };
         let each = || copies.iter();
-        let at = |copy: &Self, text: &str| match &copy.provider {
-            Some(provider) => format!("at {provider}: {text}"),
+        let at = |copy: &Self, text: &Message| match &copy.provider {
+            Some(provider) => message!("dns-at-provider-text", "at {provider}: {text}"),
             None => text.to_owned(),
         };
         let errors = each().filter_map(|it| Some(at(it, it.error.as_ref()?)));
@@ -165,7 +165,7 @@ impl ZoneStatus {
             zone: first.zone.clone(),
             provider: first.provider.clone(),
             state: worst.unwrap_or(ZoneState::InSync),
-            error: errors.reduce(|all, next| format!("{all}; {next}")),
+            error: errors.reduce(|all, next| message!("{all}; {next}")),
             pending: each().map(|it| it.pending).sum(),
             refused: each().map(|it| it.refused).sum(),
             unmanaged: each().map(|it| it.unmanaged).sum(),

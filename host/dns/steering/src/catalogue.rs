@@ -16,6 +16,7 @@ use std::sync::Arc;
 use portolan_consensus::{Feature, Member};
 use portolan_plugins::Adopter;
 use portolan_steering_store::{SteeringError, SteeringStore};
+use portolan_types::message;
 
 pub use self::bindings::{AccountZones, BindingSpec, BindingView, Bindings};
 pub use self::bindings::{GRANT_FIELDS, changed_grant};
@@ -75,7 +76,8 @@ fn check_level(member: &Member, field: &str, is_set: bool) -> Result<(), Steerin
         _ => Feature::AddressHealth,
     };
     match is_set && !member.has_feature(feature) {
-        true => Err(SteeringError::Unavailable(format!(
+        true => Err(SteeringError::Unavailable(message!(
+            "dns-needs-release-all-members",
             "`{field}` needs this release on all members; finish the upgrade, and try again"
         ))),
         false => Ok(()),

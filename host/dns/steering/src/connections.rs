@@ -24,7 +24,7 @@ use portolan_quota::Priority;
 use portolan_steering_store::{
     Binding, BindingIdentity, SteeringError, SteeringOptions, SteeringStore, ZoneCopy, keys,
 };
-use portolan_types::Revision;
+use portolan_types::{Message, Revision};
 use prometheus::Registry;
 
 pub use self::binding_watch::BindingWatch;
@@ -132,7 +132,7 @@ impl Connections {
 
     /// The bindings whose files of rotating credentials this member cannot use, and why. It reads them all, so that a
     /// member knows before it leads.
-    pub async fn credential_faults(&self) -> Result<Vec<(BindingName, String)>, SteeringError> {
+    pub async fn credential_faults(&self) -> Result<Vec<(BindingName, Message)>, SteeringError> {
         let mut faults = Vec::new();
         for (name, stored) in self.store.load_bindings(Consistency::Stale).await? {
             let Binding { plugin, access, .. } = stored.document;

@@ -12,7 +12,7 @@ use portolan_lines::{CnameTarget, SiteHost};
 use portolan_steering_store::{
     EventKind, SteeringError, SteeringSnapshot, keys, put_if, revision_of,
 };
-use portolan_types::now_ms;
+use portolan_types::{message, now_ms};
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -88,10 +88,14 @@ async fn record(
     }
     // The addresses of a CDN change all day, which deserves no event.
     let event = match (before.failure(), after.failure()) {
-        (None, Some(failure)) => Some(format!("the site {code}: {}", failure.message)),
-        (was, None) if was.is_some() || before.host != after.host => {
-            Some(format!("the site {code}: {} resolves", resolution.host))
+        (None, Some(failure)) => {
+            Some(message!("dns-site", "the site {code}: {message}", message = failure.message))
         }
+        (was, None) if was.is_some() || before.host != after.host => Some(message!(
+            "dns-site-resolves",
+            "the site {code}: {host} resolves",
+            host = resolution.host
+        )),
         _ => None,
     };
     let event = event.map(|text| (EventKind::Address, text));
@@ -109,7 +113,10 @@ fn refuse_loops(answers: &mut Answers, code: &SiteCode, snapshot: &SteeringSnaps
         for answer in answers.values_mut() {
             let mut chain = answer.iter().flat_map(|it| &it.chain);
             if chain.any(|it| it == name.as_str()) {
-                *answer = Err(format!("it leads back to {name}, which it is to serve"));
+                *answer = Err(message!(
+                    "dns-leads-back-serve",
+                    "it leads back to {name}, which it is to serve"
+                ));
             }
         }
     }

@@ -44,7 +44,7 @@ pub use planner::{Clusters, NoClusters, NodesUnknown, PlacedNode, Planner, ZoneD
 pub use portolan_health::LineBasis;
 pub use portolan_lines::{FigureReport, Figures, LineOutage, Reachability};
 pub use portolan_steering_store::{
-    Binding, ErrorKind, EventKind, EventLog, HistoryEntry, SEALED, SteeringError, SteeringEvent,
+    Binding, EventKind, EventLog, HistoryEntry, SEALED, SteeringError, SteeringEvent,
     SteeringOptions, SteeringStore, ZoneChange, ZoneHistories,
 };
 pub use portolan_verify::{OwnServer, ServerFinder, Verifier, VerifyOptions};

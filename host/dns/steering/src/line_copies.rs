@@ -16,7 +16,7 @@ use portolan_dns::{
 };
 use portolan_networks::LineTable;
 use portolan_steering_store::{SteeringStore, keys};
-use portolan_types::Revision;
+use portolan_types::{Message, Revision, ToMessage as _, message};
 use portolan_verify::imported_lines;
 use tokio::sync::watch;
 
@@ -58,25 +58,28 @@ impl LineCopies<'_> {
     }
 
     /// A zone that fails does not hold up the others. The error is that of the first.
-    async fn copy_all(&self, table: &Arc<LineTable>) -> Result<(), String> {
+    async fn copy_all(&self, table: &Arc<LineTable>) -> Result<(), Message> {
         let bindings = self.store.load_bindings(Consistency::Stale).await;
         let mut result = Ok(());
-        for (name, binding) in &bindings.map_err(|error| error.to_string())? {
+        for (name, binding) in &bindings.map_err(|error| error.to_message())? {
             let lines = imported_lines(&binding.document.settings);
             if lines.is_empty() {
                 continue;
             }
             let table = Arc::clone(table);
             let parts = tokio::task::spawn_blocking(move || parts(&table, &lines)).await;
-            let parts = parts.map_err(|error| error.to_string())?;
+            let parts = parts.map_err(Message::verbatim)?;
             for zone in &binding.document.zones {
                 let copied = match (&parts, self.connections.connect(name, binding)) {
                     (Ok(parts), Ok(calls)) => self.copy(&calls, zone, parts).await,
                     (Err(reason), _) => Err(reason.clone()),
-                    (_, Err(error)) => Err(error.to_string()),
+                    (_, Err(error)) => Err(error.to_message()),
                 };
                 result = result.and(copied.map_err(|reason| {
-                    format!("the provider {name} lacks the current line data in {zone}: {reason}")
+                    message!(
+                        "dns-provider-lacks-current-line-data",
+                        "the provider {name} lacks the current line data in {zone}: {reason}"
+                    )
                 }));
             }
         }
@@ -88,7 +91,7 @@ impl LineCopies<'_> {
         calls: &ProviderCalls,
         zone: &ZoneName,
         parts: &[String],
-    ) -> Result<(), String> {
+    ) -> Result<(), Message> {
         let key = RecordKey {
             name: DomainName::parse(&format!("_portolan-lines.{zone}")).map_err(|error| error.0)?,
             rtype: RecordType::parse("LINES").map_err(|error| error.0)?,
@@ -96,7 +99,7 @@ impl LineCopies<'_> {
             set_id: SetId::none(),
         };
         let page = calls.read(zone, Some(&key.name), None).await;
-        let mut sets = page.map_err(|error| error.to_string())?.sets.into_iter();
+        let mut sets = page.map_err(|error| error.to_message())?.sets.into_iter();
         let before = sets.find(|set| set.key == key);
         let values = parts.iter().cloned().map(RecordValue::plain).collect();
         let data = RecordData { ttl: TTL, values };
@@ -111,21 +114,22 @@ impl LineCopies<'_> {
             extras: String::new(),
         });
         let leads = self.store.member.confirm_leadership().await;
-        leads.map_err(|error| error.to_string())?;
+        leads.map_err(|error| error.to_message())?;
         let outcomes = calls.apply(zone, &[Change { key, before, after }]).await;
-        match outcomes.map_err(|error| error.to_string())?.pop() {
+        match outcomes.map_err(|error| error.to_message())?.pop() {
             Some(Ok(Outcome::Applied | Outcome::Already)) => Ok(()),
-            Some(Err(error)) => Err(error.to_string()),
-            Some(Ok(Outcome::Stale)) | None => {
-                Err("somebody else has changed it meanwhile".to_owned())
-            }
+            Some(Err(error)) => Err(error.to_message()),
+            Some(Ok(Outcome::Stale)) | None => Err(message!(
+                "dns-somebody-else-changed-meanwhile",
+                "somebody else has changed it meanwhile"
+            )),
         }
     }
 }
 
 /// The ranges of a table, each with those of `lines` that its clients are on or fall back to. Neighbours that do not
 /// differ in these are one range.
-fn parts(table: &LineTable, lines: &BTreeSet<LineCode>) -> Result<Vec<String>, String> {
+fn parts(table: &LineTable, lines: &BTreeSet<LineCode>) -> Result<Vec<String>, Message> {
     let chain = |line: &LineCode| {
         let chain = line.lineage().filter(|it| lines.contains(it));
         Vec::from_iter(chain.map(|it| it.to_string())).join(",")
@@ -146,7 +150,8 @@ fn parts(table: &LineTable, lines: &BTreeSet<LineCode>) -> Result<Vec<String>, S
         let entry = format!("{}:{chain}", digits.trim_end_matches('0'));
         bytes += entry.len() + 1;
         if bytes > MAX_BYTES {
-            return Err(format!(
+            return Err(message!(
+                "dns-networks-imported-lines-take-more",
                 "the networks of its `imported_lines` take more than {MAX_BYTES} bytes; name fewer or wider lines, \
                  or take OverSea from an inverted list of China's networks"
             ));

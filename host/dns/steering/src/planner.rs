@@ -21,7 +21,7 @@ use portolan_steering_store::{
     BindingIdentity, DesiredSets, NameDocuments, Scope, ServicesAt, SteeringError,
     SteeringSnapshot, SteeringStore, ZoneCopy, ZoneRecords, ZoneServices, keys, revision_of,
 };
-use portolan_types::Revision;
+use portolan_types::{Revision, message};
 use tokio::task::JoinError;
 
 use self::basis::Basis;
@@ -78,7 +78,10 @@ fn service_names(documents: &NameDocuments<ServicesAt>) -> Vec<(DomainName, Serv
 
 /// The error of a survey whose task has panicked.
 pub(crate) fn ended_abnormally(error: &JoinError) -> SteeringError {
-    SteeringError::Unavailable(format!("reading the zone ended abnormally: {error}"))
+    SteeringError::Unavailable(message!(
+        "dns-reading-zone-ended-abnormally",
+        "reading the zone ended abnormally: {error}"
+    ))
 }
 
 /// The desired record sets of a part of a zone, as far as they follow without a call of the provider's service.
@@ -177,10 +180,8 @@ impl Planner {
         let strays = observed.strays.iter().take(STRAYS_NAMED);
         plan.warnings.extend(strays.map(|key| Refusal {
             key: key.clone(),
-            reason: format!(
-                "the provider lists it in the zone {zone}, but its name is outside of that zone: it has no \
-                 effect, and is left alone"
-            ),
+            reason: message!("dns-provider-lists-zone-name-outside", "the provider lists it in the zone {zone}, but its name is outside of that zone: it has no \
+                 effect, and is left alone"),
         }));
         let has_records = !desired.is_empty();
         desired.retain(|desired| basis.services.contains_key(&desired.key.name));
@@ -253,7 +254,8 @@ impl Planner {
         let records = self.store.load::<ZoneRecords>(&records, Stale).await?;
         let services = self.store.load::<ZoneServices>(&services, Stale).await?;
         if records.is_none() && services.is_none() {
-            return Err(SteeringError::NotFound(format!(
+            return Err(SteeringError::NotFound(message!(
+                "dns-no-records-ever-set-zone",
                 "no records were ever set for the zone {zone}"
             )));
         }

@@ -9,6 +9,7 @@ use portolan_dns::Providers;
 use portolan_health::Detector;
 use portolan_plugins::Adopter;
 use portolan_steering_store::{SteeringError, SteeringOptions, SteeringStore};
+use portolan_types::Message;
 use portolan_verify::Verifier;
 use prometheus::Registry;
 use tokio_util::sync::CancellationToken;
@@ -152,7 +153,8 @@ impl Steering {
         let options =
             SteeringOptions { calls_per_second: u32::MAX, ..self.reconciler.options.clone() };
         let connections = Connections::new(&self.store, providers, &options, &Registry::new());
-        let connections = connections.map_err(|it| SteeringError::Unavailable(it.to_string()))?;
+        let connections =
+            connections.map_err(|it| SteeringError::Unavailable(Message::verbatim(it)))?;
         Ok(self.rebuilt(self.member(), connections))
     }
 

@@ -31,7 +31,7 @@ use parking_lot::Mutex;
 use portolan_dns::ZoneName;
 use portolan_steering_store::SteeringStore;
 use portolan_survivor::{LineKey, Quorum, SiteName};
-use portolan_types::MemberId;
+use portolan_types::{MemberId, Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -69,7 +69,7 @@ pub struct SurvivorView {
     pub wanted: Vec<String>,
     /// Why survivor mode does not work here.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub error: Option<String>,
+    pub error: Option<Message>,
     /// Lines that no site could take over without the group, and why.
     pub left_out: Vec<String>,
 }
@@ -191,9 +191,10 @@ impl SurvivorSupervisor {
             let of = |lines: &[LineKey]| lines.iter().map(ToString::to_string).collect();
             let status = &state.status;
             let twin = status.twin.then(|| {
-                format!(
-                    "another member writes as the site {}; configure only one member for it",
-                    state.site
+                message!(
+                    "dns-another-member-writes-site-configure",
+                    "another member writes as the site {site}; configure only one member for it",
+                    site = state.site
                 )
             });
             SurvivorView {

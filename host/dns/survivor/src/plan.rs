@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_dns::{DomainName, Family, InvalidValue, LineCode, ZoneName};
+use portolan_types::{Message, ToMessage, message};
 use serde::{Deserialize, Serialize};
 
 use crate::value::fits;
@@ -24,9 +25,10 @@ impl SiteName {
     pub fn parse(text: &str) -> Result<Self, InvalidValue> {
         let allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
         if text.is_empty() || text.len() > 63 || !text.chars().all(allowed) {
-            return Err(InvalidValue(format!(
-                "`{}` cannot name a site: use a-z, 0-9 and `-`, at most 63 characters",
-                text.escape_debug()
+            return Err(InvalidValue(message!(
+                "survivor-cannot-name-site",
+                "`{text}` cannot name a site: use a-z, 0-9 and `-`, at most 63 characters",
+                text = text.escape_debug()
             )));
         }
         // The remaining rule of labels: no hyphen at either end.
@@ -116,17 +118,18 @@ pub struct Timing {
 }
 
 /// Why a plan is invalid.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum PlanError {
     /// The durations do not fit together.
     #[error(
         "survivor mode in {zone}: the {what} of {found:?} is too long for an interval of {interval:?}; \
          set the interval to {needed:?} or more"
     )]
+    #[message("survivor-mode-too-long-interval-set")]
     Timing {
         zone: ZoneName,
         /// `settle time` or `flight time`.
-        what: &'static str,
+        what: Message,
         /// Its length.
         found: Duration,
         interval: Duration,
@@ -135,12 +138,14 @@ pub enum PlanError {
     },
     /// There are two rules for one line, or a rule has a site twice.
     #[error("survivor mode in {zone}: {line} is listed with {site} twice")]
+    #[message("survivor-mode-listed-twice")]
     Twice { zone: ZoneName, line: LineKey, site: SiteName },
     /// A signed value would not fit into one TXT string.
     #[error(
         "survivor mode in {zone}: {lines} lines do not fit into the value of site {site}, which is at \
          most 255 bytes; enable it for fewer services of this zone"
     )]
+    #[message("survivor-mode-lines-not-fit-into")]
     TooManyLines {
         zone: ZoneName,
         /// The site whose value it is.
@@ -150,7 +155,8 @@ pub enum PlanError {
     },
     /// `_portolan.<site>.<zone>` is not a valid name.
     #[error("survivor mode in {zone}: site {site}: {message}")]
-    Name { zone: ZoneName, site: SiteName, message: String },
+    #[message("survivor-mode-in")]
+    Name { zone: ZoneName, site: SiteName, message: Message },
 }
 
 /// The sites and lines of one zone with survivor mode, as the group last agreed on them.
@@ -251,7 +257,7 @@ impl ProtocolPlan {
     }
 }
 
-fn value_name(zone: &ZoneName, site: &SiteName) -> Result<DomainName, String> {
+fn value_name(zone: &ZoneName, site: &SiteName) -> Result<DomainName, Message> {
     Ok(DomainName::parse(&format!("_portolan.{site}.{zone}"))?)
 }
 
@@ -272,7 +278,7 @@ pub(crate) struct Times {
 
 impl Times {
     fn new(zone: &ZoneName, timing: Timing) -> Result<Self, PlanError> {
-        let check = |what: &'static str, found: Duration, times: u32| {
+        let check = |what: Message, found: Duration, times: u32| {
             let needed = (found * times).max(Duration::from_secs(1));
             if timing.interval >= needed {
                 return Ok(());
@@ -285,8 +291,8 @@ impl Times {
                 needed,
             })
         };
-        check("flight time", timing.flight, 8)?;
-        check("settle time", timing.settle, 4)?;
+        check(message!("survivor-flight-time", "flight time"), timing.flight, 8)?;
+        check(message!("survivor-settle-time", "settle time"), timing.settle, 4)?;
         let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX >> 8);
         let (interval, flight, settle) =
             (ms(timing.interval), ms(timing.flight).max(1), ms(timing.settle));

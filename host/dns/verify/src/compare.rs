@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use portolan_dns::{Family, LineCode};
+use portolan_types::{Joined as _, Message, ToMessage, message};
 
 use crate::addresses::{AddressSet, Alias, Expected};
 use crate::clients::Client;
@@ -20,7 +21,7 @@ pub(crate) struct Exchange<'a> {
     pub(crate) family: Family,
     pub(crate) line: LineCode,
     pub(crate) client: Client,
-    pub(crate) reply: Result<Reply, String>,
+    pub(crate) reply: Result<Reply, Message>,
 }
 
 /// The lines of a name that may have answers of their own, in the families that are desired or at the provider,
@@ -55,10 +56,12 @@ pub(crate) fn compare(
     let mut comparison = Comparison { expected, notes: Vec::new() };
     for problem in &servers.problems {
         match problem {
-            Problem::Unserved(why) => {
-                comparison.note(Verdict::Wrong, "no client gets an answer".to_owned(), why)
-            }
-            Problem::Unknown(why) => comparison.note(Verdict::NotVerified, String::new(), why),
+            Problem::Unserved(why) => comparison.note(
+                Verdict::Wrong,
+                message!("verify-no-client-gets-answer", "no client gets an answer"),
+                why,
+            ),
+            Problem::Unknown(why) => comparison.note(Verdict::NotVerified, Message::default(), why),
         };
     }
     let lines = lines(expected, servers).into_iter().map(|(family, line)| {
@@ -81,9 +84,9 @@ pub(crate) fn compare(
 struct Discrepancy {
     verdict: Verdict,
     /// Which clients get what. Empty if that is not known.
-    what: String,
+    what: Message,
     /// Why, and what to do.
-    why: String,
+    why: Message,
 }
 
 struct Comparison<'a> {
@@ -113,23 +116,34 @@ impl<'a> Comparison<'a> {
         let clients = clients(line, family);
         match (desired, stored, &at_provider) {
             (None, _, Some(_)) if is_view && desired_cname.is_some() => {
-                let what = format!("{clients} do not get their CNAME");
+                let what = message!("verify-not-get-cname", "{clients} do not get their CNAME");
                 verdict = Some(match desired_cname == cname_at_provider {
                     true => Verdict::Right,
-                    false => self.note(Verdict::Wrong, what, NOT_STORED),
+                    false => self.note(Verdict::Wrong, what, &not_stored()),
                 });
             }
             (None, Some(stored), _) if desired_cname.is_none() => {
-                let what = format!("{clients} get {}", first_addresses(&stored.addresses));
-                verdict = verdict.max(Some(self.note(Verdict::NotVerified, what, UNMANAGED)));
+                let what = message!(
+                    "verify-get-clients-first-addresses",
+                    "{clients} get {first_addresses}",
+                    first_addresses = first_addresses(&stored.addresses)
+                );
+                verdict = verdict.max(Some(self.note(Verdict::NotVerified, what, &unmanaged())));
             }
             (None, None, Some(_)) if is_view && is_alias => {
-                let what = format!("{clients} get a CNAME");
-                verdict = Some(self.note(Verdict::NotVerified, what, UNMANAGED));
+                let what = message!("verify-get-cname", "{clients} get a CNAME");
+                verdict = Some(self.note(Verdict::NotVerified, what, &unmanaged()));
             }
             (None, None, Some(_)) if is_view => {
-                let why = "a view does not fall back to `default`; list the line at a site, or in the service's `lines`";
-                verdict = Some(self.note(Verdict::Wrong, format!("{clients} get no address"), why));
+                let why = message!(
+                    "verify-view-not-fall-back-default",
+                    "a view does not fall back to `default`; list the line at a site, or in the service's `lines`"
+                );
+                verdict = Some(self.note(
+                    Verdict::Wrong,
+                    message!("verify-get-no-address", "{clients} get no address"),
+                    &why,
+                ));
             }
             (Some(desired), _, Some(stored)) if is_view => {
                 verdict = Some(match desired.addresses == *stored {
@@ -137,8 +151,11 @@ impl<'a> Comparison<'a> {
                     false => {
                         let (got, desired) =
                             (first_addresses(stored), first_addresses(&desired.addresses));
-                        let what = format!("{clients} get {got} instead of {desired}");
-                        self.note(Verdict::Wrong, what, NOT_STORED)
+                        let what = message!(
+                            "verify-get-instead-of",
+                            "{clients} get {got} instead of {desired}"
+                        );
+                        self.note(Verdict::Wrong, what, &not_stored())
                     }
                 });
             }
@@ -160,19 +177,23 @@ impl<'a> Comparison<'a> {
         let server = &asked.server.name;
         let (addresses, error, verdict) = match &asked.reply {
             Err(why) => {
-                let text = format!("{server} cannot be asked: {why}");
-                let verdict = self.note(Verdict::NotVerified, String::new(), &text);
+                let text = message!("verify-cannot-be-asked", "{server} cannot be asked: {why}");
+                let verdict = self.note(Verdict::NotVerified, Message::default(), &text);
                 (vec![], Some(why.clone()), verdict)
             }
             Ok(Reply::Other(other)) => (vec![], Some(other.clone()), self.wrong(asked, other)),
             // Whether a line is to have a CNAME depends on what else its name has at the provider.
             Ok(Reply::Alias(target)) if self.expected.provider_fails => {
-                let got = format!("a CNAME to {target}");
-                let what = format!("{} get {got}", clients(&asked.line, asked.family));
-                (vec![], Some(got), self.note(Verdict::NotVerified, what, NOT_ASKED))
+                let got = message!("verify-cname-to", "a CNAME to {target}");
+                let what = message!(
+                    "verify-get",
+                    "{clients} get {got}",
+                    clients = clients(&asked.line, asked.family)
+                );
+                (vec![], Some(got), self.note(Verdict::NotVerified, what, &not_asked()))
             }
             Ok(Reply::Alias(target)) => {
-                let got = format!("a CNAME to {target}");
+                let got = message!("verify-cname-to", "a CNAME to {target}");
                 let verdict = self.judge(asked, &[], &got, true);
                 (vec![], Some(got), verdict)
             }
@@ -196,7 +217,7 @@ impl<'a> Comparison<'a> {
         &mut self,
         asked: &Exchange<'_>,
         answered: &[IpAddr],
-        got: &str,
+        got: &Message,
         echoes_subnet: bool,
     ) -> Verdict {
         let family = asked.family;
@@ -226,22 +247,25 @@ impl<'a> Comparison<'a> {
             (true, false) => Verdict::NotVerified,
             (true, true) if !echoes_subnet => {
                 let server = &asked.server.name;
-                let why = format!(
+                let why = message!(
+                    "verify-ignores-client-subnets-lines-cannot",
                     "{server} ignores client subnets, so its lines cannot be asked; PowerDNS needs \
                      `edns-subnet-processing=yes`"
                 );
-                self.note(Verdict::NotVerified, String::new(), &why)
+                self.note(Verdict::NotVerified, Message::default(), &why)
             }
             _ => self.wrong(asked, got),
         }
     }
 
-    fn wrong(&mut self, asked: &Exchange<'_>, got: &str) -> Verdict {
+    fn wrong(&mut self, asked: &Exchange<'_>, got: &Message) -> Verdict {
         let (family, line, server) = (asked.family, &asked.line, &asked.server.name);
         let target = self.target(family, line).map(|set| set.addresses);
         let (clients, alias) = (clients(line, family), self.alias(family, line));
         let desired = match alias {
-            Some(alias) => format!("a CNAME to {}", alias.target),
+            Some(alias) => {
+                message!("verify-cname-to", "a CNAME to {target}", target = alias.target)
+            }
             None => first_addresses(&target.unwrap_or_default()),
         };
         let is_stored =
@@ -251,19 +275,21 @@ impl<'a> Comparison<'a> {
         let why = match set.is_none_or(|set| stored == Some(&set.addresses))
             && alias.is_none_or(is_stored)
         {
-            _ if self.expected.provider_fails => NOT_ASKED.to_owned(),
-            false => NOT_STORED.to_owned(),
-            true if asked.server.is_delegated => format!(
+            _ if self.expected.provider_fails => not_asked(),
+            false => not_stored(),
+            true if asked.server.is_delegated => message!(
+                "verify-provider-desired-records-zone-delegated",
                 "the provider has the desired records, but {server}, to which the zone is delegated, does not serve \
                  them; check that the zone is not paused, and that its NS records at the registrar name the \
                  provider's servers"
             ),
-            true => format!(
+            true => message!(
+                "verify-provider-desired-records-not-serve",
                 "the provider has the desired records, but {server} does not serve them; check that it has the zone \
                  and is up to date, and, for lines at PowerDNS, that it has `enable-lua-records=yes`"
             ),
         };
-        let what = format!("{clients} get {got} instead of {desired}");
+        let what = message!("verify-get-instead-of", "{clients} get {got} instead of {desired}");
         self.note(Verdict::Wrong, what, &why)
     }
 
@@ -303,55 +329,73 @@ impl<'a> Comparison<'a> {
         self.expected.at_provider.as_ref()?.get(family, line)
     }
 
-    fn note(&mut self, verdict: Verdict, what: String, why: &str) -> Verdict {
+    fn note(&mut self, verdict: Verdict, what: Message, why: &Message) -> Verdict {
         let why = why.to_owned();
         self.notes.push(Discrepancy { verdict, what, why });
         verdict
     }
 
     /// Which clients get what, for the first few lines, and the cause of the first.
-    fn reason(&self, verdict: Verdict) -> String {
+    fn reason(&self, verdict: Verdict) -> Message {
         let mut notes = self.notes.iter().filter(|note| note.verdict == verdict);
         let Some(first) = notes.next() else {
-            return String::new();
+            return Message::default();
         };
         if first.what.is_empty() {
             return first.why.clone();
         }
-        let mut whats = vec![first.what.as_str()];
+        let mut whats = vec![&first.what];
         for note in notes {
-            if !note.what.is_empty() && !whats.contains(&note.what.as_str()) {
+            if !note.what.is_empty() && !whats.contains(&&note.what) {
                 whats.push(&note.what);
             }
         }
-        format!("{}: {}", first_few(&whats, "; "), first.why)
+        message!("{first_few}: {why}", first_few = first_few(&whats, "; "), why = first.why)
     }
 }
 
-const UNMANAGED: &str = "that record set is not one of the service's, and no check watches it; delete it, let the service \
-                         adopt it, or list it among the zone's desired records";
-const NOT_ASKED: &str = "the provider cannot be asked what it has; `portolan dns plan` says why";
-const NOT_STORED: &str =
-    "the provider does not have the desired records; `portolan dns plan` says why";
+fn unmanaged() -> Message {
+    message!(
+        "verify-record-set-not-one-service",
+        "that record set is not one of the service's, and no check watches it; delete it, let the service \
+                         adopt it, or list it among the zone's desired records"
+    )
+}
+fn not_asked() -> Message {
+    message!(
+        "verify-provider-cannot-asked-what",
+        "the provider cannot be asked what it has; `portolan dns plan` says why"
+    )
+}
+fn not_stored() -> Message {
+    message!(
+        "verify-provider-not-desired-records",
+        "the provider does not have the desired records; `portolan dns plan` says why"
+    )
+}
 
 /// `A queries on the line CT`.
-fn clients(line: &LineCode, family: Family) -> String {
-    format!("{} queries on the line {line}", family.record_type())
+fn clients(line: &LineCode, family: Family) -> Message {
+    message!(
+        "verify-queries-on-line",
+        "{record_type} queries on the line {line}",
+        record_type = family.record_type()
+    )
 }
 
-fn first_addresses(addresses: &[IpAddr]) -> String {
+fn first_addresses(addresses: &[IpAddr]) -> Message {
     match addresses {
-        [] => "no address".to_owned(),
-        addresses => first_few(addresses, ", "),
+        [] => message!("line-no-address", "no address"),
+        addresses => first_few(&Vec::from_iter(addresses.iter().map(Message::verbatim)), ", "),
     }
 }
 
-fn first_few(items: &[impl ToString], separator: &str) -> String {
-    let mut texts: Vec<String> = items.iter().take(NAMED).map(ToString::to_string).collect();
+fn first_few(items: &[impl ToMessage], separator: &str) -> Message {
+    let mut texts: Vec<Message> = items.iter().take(NAMED).map(ToMessage::to_message).collect();
     if items.len() > NAMED {
-        texts.push(format!("and {} more", items.len() - NAMED));
+        texts.push(message!("local-and-more", "and {len} more", len = items.len() - NAMED));
     }
-    texts.join(separator)
+    texts.joined(separator)
 }
 
 #[cfg(test)]

@@ -2,10 +2,11 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use hickory_proto::op::{Message, ResponseCode};
+use hickory_proto::op::{Message as DnsMessage, ResponseCode};
 use hickory_proto::rr::{RData, RecordType};
 use portolan_dns::{DomainName, Family, ZoneName};
 use portolan_outbound::exchange;
+use portolan_types::{Message, message};
 
 use crate::host_answer::HostAnswer;
 use crate::query::{self, PATIENCE, address, record_type, text};
@@ -25,7 +26,7 @@ pub(crate) struct Resolvers<'a> {
 }
 
 /// Turns the addresses of a name server into those to dial, or says why it may not be dialled.
-type Admit<'a> = dyn Fn(Vec<IpAddr>) -> Result<Vec<SocketAddr>, String> + Sync + 'a;
+type Admit<'a> = dyn Fn(Vec<IpAddr>) -> Result<Vec<SocketAddr>, Message> + Sync + 'a;
 
 impl<'a> Resolvers<'a> {
     /// The system's file is read each time, because DHCP rewrites it.
@@ -48,7 +49,12 @@ impl<'a> Resolvers<'a> {
     /// The host names of a zone's servers.
     pub(crate) async fn servers_of(&self, zone: &ZoneName) -> Result<Vec<String>, Problem> {
         let zone = zone.as_str();
-        let unknown = |why| Problem::Unknown(format!("its NS records cannot be looked up: {why}"));
+        let unknown = |why| {
+            Problem::Unknown(message!(
+                "verify-ns-records-cannot-looked-up",
+                "its NS records cannot be looked up: {why}"
+            ))
+        };
         let response = self.resolve(zone, RecordType::NS).await.map_err(unknown)?;
         let servers = servers_in(&response, zone);
         if !servers.is_empty() {
@@ -67,7 +73,8 @@ impl<'a> Resolvers<'a> {
         };
         match servers.is_empty() {
             false => Ok(servers),
-            true => Err(Problem::Unserved(format!(
+            true => Err(Problem::Unserved(message!(
+                "verify-not-delegate-any-name-server",
                 "{parent} does not delegate {zone} to any name server; check the domain's registration and its NS \
                  records, or name the servers of a private zone in the provider's `verify.servers`"
             ))),
@@ -75,14 +82,17 @@ impl<'a> Resolvers<'a> {
     }
 
     /// The addresses of a host, IPv4 first.
-    pub(crate) async fn addresses_of(&self, host: &str) -> Result<Vec<SocketAddr>, String> {
+    pub(crate) async fn addresses_of(&self, host: &str) -> Result<Vec<SocketAddr>, Message> {
         let mut addresses = Vec::new();
         for family in Family::ALL {
             let response = self.resolve(host, record_type(family)).await?;
             addresses.extend(response.answers.iter().find_map(address));
         }
         match addresses.is_empty() {
-            true => Err("the resolver finds no address for it".to_owned()),
+            true => Err(message!(
+                "verify-resolver-finds-no-address",
+                "the resolver finds no address for it"
+            )),
             false => (self.admit)(addresses),
         }
     }
@@ -92,7 +102,7 @@ impl<'a> Resolvers<'a> {
         &self,
         host: &DomainName,
         family: Family,
-    ) -> Result<HostAnswer, String> {
+    ) -> Result<HostAnswer, Message> {
         let read = |response| HostAnswer::read(&response, host, family);
         self.ask(host.as_str(), record_type(family), read).await
     }
@@ -111,7 +121,7 @@ impl<'a> Resolvers<'a> {
     pub(crate) async fn parent_of<'n>(
         &self,
         mut name: &'n str,
-    ) -> Result<(&'n str, Vec<String>), String> {
+    ) -> Result<(&'n str, Vec<String>), Message> {
         while let Some((_, above)) = name.split_once('.') {
             let servers = servers_in(&self.resolve(above, RecordType::NS).await?, above);
             if !servers.is_empty() {
@@ -119,11 +129,11 @@ impl<'a> Resolvers<'a> {
             }
             name = above;
         }
-        Err(format!("the resolver does not know `{name}`"))
+        Err(message!("verify-resolver-not-know", "the resolver does not know `{name}`"))
     }
 
     /// The servers to which the parent refers the clients of a zone.
-    async fn referral(&self, parents: &[String], zone: &str) -> Result<Vec<String>, String> {
+    async fn referral(&self, parents: &[String], zone: &str) -> Result<Vec<String>, Message> {
         let query = query::message(zone, RecordType::NS)?;
         for parent in parents.iter().take(PARENTS_TRIED) {
             let addresses = self.addresses_of(parent).await.unwrap_or_default();
@@ -136,12 +146,15 @@ impl<'a> Resolvers<'a> {
                 }
             }
         }
-        Err("the resolver fails, and the parent zone's servers do not respond".to_owned())
+        Err(message!(
+            "verify-resolver-fails-parent-zone-servers",
+            "the resolver fails, and the parent zone's servers do not respond"
+        ))
     }
 
-    async fn resolve(&self, name: &str, rtype: RecordType) -> Result<Message, String> {
+    async fn resolve(&self, name: &str, rtype: RecordType) -> Result<DnsMessage, Message> {
         if is_reserved(name) {
-            return Err(format!("{name} is a reserved name"));
+            return Err(message!("verify-is-reserved-name", "{name} is a reserved name"));
         }
         self.ask(name, rtype, Ok).await
     }
@@ -151,23 +164,24 @@ impl<'a> Resolvers<'a> {
         &self,
         name: &str,
         rtype: RecordType,
-        read: impl Fn(Message) -> Result<T, String>,
-    ) -> Result<T, String> {
+        read: impl Fn(DnsMessage) -> Result<T, Message>,
+    ) -> Result<T, Message> {
         self.send(query::message(name, rtype)?, read).await
     }
 
     /// The same with any query.
     pub(crate) async fn send<T>(
         &self,
-        mut query: Message,
-        read: impl Fn(Message) -> Result<T, String>,
-    ) -> Result<T, String> {
+        mut query: DnsMessage,
+        read: impl Fn(DnsMessage) -> Result<T, Message>,
+    ) -> Result<T, Message> {
         query.metadata.recursion_desired = true;
-        let mut failure = "there is no resolver; set `verify.resolvers`".to_owned();
+        let mut failure =
+            message!("verify-no-resolver", "there is no resolver; set `verify.resolvers`");
         for resolver in &self.addresses {
             match exchange(*resolver, &query, PATIENCE).await.and_then(&read) {
                 Ok(read) => return Ok(read),
-                Err(why) => failure = format!("the resolver {resolver}: {why}"),
+                Err(why) => failure = message!("verify-resolver", "the resolver {resolver}: {why}"),
             }
         }
         Err(failure)
@@ -175,7 +189,7 @@ impl<'a> Resolvers<'a> {
 }
 
 /// The targets of a zone's NS records, in an answer or a referral.
-fn servers_in(response: &Message, zone: &str) -> Vec<String> {
+fn servers_in(response: &DnsMessage, zone: &str) -> Vec<String> {
     let records = response.answers.iter().chain(&response.authorities);
     let servers = records.filter_map(|record| match &record.data {
         RData::NS(server) if text(&record.name) == zone => Some(text(&server.0)),
@@ -201,7 +215,7 @@ mod tests {
 
     /// A resolver, and for queries without recursion the server of `cn`. Its responses follow RFC 1034 §4.3.2, and are
     /// not recorded from a real one.
-    fn respond(query: Message) -> Message {
+    fn respond(query: DnsMessage) -> DnsMessage {
         let name = |text: &str| Name::from_ascii(format!("{text}.")).unwrap();
         let ns = |zone, host| Record::from_rdata(name(zone), 60, RData::NS(NS(name(host))));
         let asked = (text(query.queries[0].name()), query.queries[0].query_type());
@@ -232,7 +246,7 @@ mod tests {
         tokio::spawn(async move {
             let mut buffer = [0; 512];
             while let Ok((length, client)) = socket.recv_from(&mut buffer).await {
-                let query = Message::from_vec(&buffer[..length]).unwrap();
+                let query = DnsMessage::from_vec(&buffer[..length]).unwrap();
                 hears.lock().push(text(query.queries[0].name()));
                 let response = respond(query).to_vec().unwrap();
                 socket.send_to(&response, client).await.unwrap();

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 use portolan_outbound::{OutOfReach, Reach};
+use portolan_types::{Message, ToMessage as _, message};
 
 use crate::options::VerifyOptions;
 use crate::reserved::is_reserved;
@@ -26,17 +27,20 @@ impl ServerFinder {
     }
 
     /// A server that an operator names.
-    pub(crate) async fn named(&self, server: &str) -> Result<Vec<SocketAddr>, String> {
+    pub(crate) async fn named(&self, server: &str) -> Result<Vec<SocketAddr>, Message> {
         let (host, port) = host_and_port(server)?;
         let addresses = match host.parse() {
             Ok(address) => vec![address],
             Err(_) if host == "localhost" => vec![Ipv4Addr::LOCALHOST.into()],
             Err(_) if is_reserved(&host) => {
-                return Err("a reserved name is not looked up; give its address".to_owned());
+                return Err(message!(
+                    "verify-reserved-name-not-looked-up",
+                    "a reserved name is not looked up; give its address"
+                ));
             }
             Err(_) => {
                 let found = tokio::net::lookup_host((host.as_str(), port)).await;
-                let found = found.map_err(|error| error.to_string())?;
+                let found = found.map_err(|error| error.to_message())?;
                 found.map(|address| address.ip()).collect()
             }
         };
@@ -48,17 +52,19 @@ impl ServerFinder {
         addresses: Vec<IpAddr>,
         port: u16,
         private: bool,
-    ) -> Result<Vec<SocketAddr>, String> {
+    ) -> Result<Vec<SocketAddr>, Message> {
         let reach = Reach { family: None, private, networks: self.private_networks.clone() };
         match reach.admit("", addresses) {
             Ok(admitted) => Ok(admitted.into_iter().map(|ip| (ip, port).into()).collect()),
-            Err(OutOfReach::Private(address)) => Err(format!(
+            Err(OutOfReach::Private(address)) => Err(message!(
+                "verify-not-global-address",
                 "{address} is not a global address; set the provider's `verify.allow_private` to permit it"
             )),
-            Err(OutOfReach::NotAllowed(address)) => Err(format!(
+            Err(OutOfReach::NotAllowed(address)) => Err(message!(
+                "verify-no-private-network-member-allows",
                 "{address} is in no private network that this member allows; add one to `checks.private_networks`"
             )),
-            Err(error) => Err(error.to_string()),
+            Err(error) => Err(error.to_message()),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The differences in a zone that have lasted, as they are stored for all members.
 
 use portolan_dns::{DomainName, ServiceName};
-use portolan_types::Document;
+use portolan_types::{Document, Message};
 use serde::{Deserialize, Serialize};
 
 use crate::report::Verdict;
@@ -28,7 +28,7 @@ pub struct Finding {
     /// What was found.
     pub verdict: Verdict,
     /// Which clients get what, why, and what to do.
-    pub reason: String,
+    pub reason: Message,
     /// When it was first seen. Milliseconds since 1970.
     pub since_ms: u64,
 }

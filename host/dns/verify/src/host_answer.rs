@@ -2,9 +2,10 @@
 
 use std::net::IpAddr;
 
-use hickory_proto::op::{Message, ResponseCode};
+use hickory_proto::op::{Message as DnsMessage, ResponseCode};
 use hickory_proto::rr::RData;
 use portolan_dns::{DomainName, Family};
+use portolan_types::{Message, message};
 
 use crate::query::{address, text};
 
@@ -25,27 +26,37 @@ pub struct HostAnswer {
 impl HostAnswer {
     /// Reads a response. Only records on the way from the host name count.
     pub(crate) fn read(
-        response: &Message,
+        response: &DnsMessage,
         host: &DomainName,
         family: Family,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, Message> {
         match response.metadata.response_code {
             ResponseCode::NoError => {}
-            ResponseCode::NXDomain => return Err("the name does not exist".to_owned()),
-            code => return Err(format!("the resolver answers `{code}`")),
+            ResponseCode::NXDomain => {
+                return Err(message!("verify-name-not-exist", "the name does not exist"));
+            }
+            code => {
+                return Err(message!("verify-resolver-answers", "the resolver answers `{code}`"));
+            }
         }
         let mut answer = Self::default();
         let mut next = Some(host.to_string());
         while let Some(name) = next.take() {
             if answer.chain.len() > MAX_CHAIN {
-                return Err(format!("it has a loop, or more than {MAX_CHAIN} CNAMEs"));
+                return Err(message!(
+                    "verify-loop-more-than-cnames",
+                    "it has a loop, or more than {MAX_CHAIN} CNAMEs"
+                ));
             }
             for record in response.answers.iter().filter(|it| text(&it.name) == name) {
                 match (&record.data, address(record)) {
                     (RData::CNAME(target), _) => next = Some(text(&target.0)),
                     // Resolvers that block a name answer with these.
                     (_, Some(it)) if it.is_unspecified() || it.is_multicast() => {
-                        return Err(format!("{it} is not the address of a server"));
+                        return Err(message!(
+                            "verify-not-address-server",
+                            "{it} is not the address of a server"
+                        ));
                     }
                     (_, Some(it)) if Family::of(it) == family => answer.addresses.push(it),
                     _ => continue,
@@ -65,9 +76,9 @@ mod tests {
 
     use super::*;
 
-    fn read(records: &[(&str, u32, &str)]) -> Result<HostAnswer, String> {
+    fn read(records: &[(&str, u32, &str)]) -> Result<HostAnswer, Message> {
         let name = |text: &str| Name::from_ascii(format!("{text}.")).unwrap();
-        let mut response = Message::query().into_response();
+        let mut response = DnsMessage::query().into_response();
         for (owner, ttl, content) in records {
             let address = content.parse::<IpAddr>();
             let data = address.map_or_else(|_| RData::CNAME(CNAME(name(content))), RData::from);

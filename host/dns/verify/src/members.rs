@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use portolan_consensus::Member;
 use portolan_dns::{LineCode, ZoneName};
-use portolan_types::MemberId;
+use portolan_types::{MemberId, Message, ToMessage as _, message};
 use serde::de::DeserializeOwned;
 
 use crate::clients::Client;
@@ -50,9 +50,9 @@ impl Members {
         member.on_ask(ASK, move |question| async move {
             let reply = match serde_json::from_slice(&question) {
                 Ok(question) => ask_own(address, &question).await,
-                Err(error) => Err(error.to_string()),
+                Err(error) => Err(Message::verbatim(error)),
             };
-            serde_json::to_vec(&reply).unwrap_or_default()
+            portolan_types::messages::json::answer(&reply)
         });
         Self { member, own }
     }
@@ -71,25 +71,27 @@ impl Members {
         }
         if found.servers.is_empty() {
             found.problems.push(match silent {
-                Some(why) => Problem::Unknown(format!("no member that responds serves it: {why}")),
-                None => Problem::Unserved(format!(
-                    "the zone {zone} belongs to the provider `local`, and no member answers DNS queries; set \
-                     `dns.listen` on one at least"
-                )),
+                Some(why) => Problem::Unknown(message!("verify-no-member-responds-serves", "no member that responds serves it: {why}")),
+                None => Problem::Unserved(message!("verify-zone-belongs-provider-local-no", "the zone {zone} belongs to the provider `local`, and no member answers DNS queries; set \
+                     `dns.listen` on one at least")),
             });
         }
         found
     }
 
-    pub(crate) async fn ask(&self, id: MemberId, question: &AddressQuery) -> Result<Reply, String> {
+    pub(crate) async fn ask(
+        &self,
+        id: MemberId,
+        question: &AddressQuery,
+    ) -> Result<Reply, Message> {
         if id == self.member.id() {
             return ask_own(self.own.as_ref().map(|own| own.address), question).await;
         }
-        let question = serde_json::to_vec(question).map_err(|error| error.to_string())?;
+        let question = serde_json::to_vec(question).map_err(|error| error.to_message())?;
         self.call(id, ASK, question).await?
     }
 
-    async fn clients(&self, id: MemberId) -> Result<Option<LineClients>, String> {
+    async fn clients(&self, id: MemberId) -> Result<Option<LineClients>, Message> {
         match id == self.member.id() {
             true => Ok(self.own.as_ref().map(|own| (own.clients)())),
             false => self.call(id, CLIENTS, Vec::new()).await,
@@ -101,25 +103,27 @@ impl Members {
         id: MemberId,
         topic: &'static str,
         question: Vec<u8>,
-    ) -> Result<T, String> {
+    ) -> Result<T, Message> {
         let answer = self.member.ask(id, topic, question, PATIENCE + ROUND_TRIP);
-        let answer = answer.await.map_err(|error| error.to_string())?;
-        serde_json::from_slice(&answer).map_err(|_| format!("member {id} cannot tell yet"))
+        let answer = answer.await.map_err(|error| error.to_message())?;
+        serde_json::from_slice(&answer)
+            .map_err(|_| message!("verify-member-cannot-tell-yet", "member {id} cannot tell yet"))
     }
 }
 
 fn server(id: MemberId, clients: LineClients) -> Server {
     let client = |(line, address): (LineCode, IpAddr)| (line, Client::certain(address.into()));
     Server {
-        name: format!("member {id}"),
+        name: message!("verify-member", "member {id}"),
         endpoint: Endpoint::Member(id),
         is_delegated: false,
         clients: clients.into_iter().map(client).collect(),
     }
 }
 
-async fn ask_own(address: Option<SocketAddr>, question: &AddressQuery) -> Result<Reply, String> {
-    let mut address = address.ok_or("it has no DNS server any more")?;
+async fn ask_own(address: Option<SocketAddr>, question: &AddressQuery) -> Result<Reply, Message> {
+    let mut address = address
+        .ok_or(message!("verify-no-dns-server-any-more", "it has no DNS server any more"))?;
     match address.ip() {
         IpAddr::V4(Ipv4Addr::UNSPECIFIED) => address.set_ip(Ipv4Addr::LOCALHOST.into()),
         IpAddr::V6(Ipv6Addr::UNSPECIFIED) => address.set_ip(Ipv6Addr::LOCALHOST.into()),

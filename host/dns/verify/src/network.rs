@@ -9,6 +9,7 @@ use ipnet::IpNet;
 use portolan_consensus::Member;
 use portolan_dns::{DomainName, Family};
 use portolan_outbound::{OutOfReach, Reach};
+use portolan_types::{Message, message};
 use serde_json::Value;
 
 use crate::clients;
@@ -77,21 +78,21 @@ impl Network {
             endpoints.push((primary.to_owned(), endpoint, false));
         } else if named.is_empty() && !setup.is_local {
             found.problems.push(Problem::Unknown(
-                "a reserved name has no public NS records; name its servers in the provider's `verify.servers`"
-                    .to_owned(),
+                message!("verify-reserved-name-no-public-ns", "a reserved name has no public NS records; name its servers in the provider's `verify.servers`"),
             ));
         }
         for (name, endpoint, is_delegated) in endpoints {
             match endpoint {
                 Ok(endpoint) => found.servers.push(Server {
-                    name,
+                    name: Message::verbatim(name),
                     endpoint,
                     is_delegated,
                     clients: clients.clone(),
                 }),
-                Err(why) => {
-                    found.problems.push(Problem::Unknown(format!("{name} cannot be asked: {why}")))
-                }
+                Err(why) => found.problems.push(Problem::Unknown(message!(
+                    "verify-cannot-be-asked-name-why",
+                    "{name} cannot be asked: {why}"
+                ))),
             }
         }
         found
@@ -101,7 +102,7 @@ impl Network {
     async fn delegated(
         &self,
         setup: &ZoneSetup<'_>,
-    ) -> Result<Vec<(String, Result<Vec<SocketAddr>, String>)>, Problem> {
+    ) -> Result<Vec<(String, Result<Vec<SocketAddr>, Message>)>, Problem> {
         let finder = &self.finder;
         let admit = |addresses| finder.admit(addresses, DNS_PORT, setup.verify.allow_private);
         let resolvers = &Resolvers::new(finder.resolvers.as_deref(), &admit).await;
@@ -124,7 +125,10 @@ impl NameServers for Network {
     ) -> Result<HostAnswer, NoReply> {
         let finder = &self.finder;
         if finder.resolvers.is_none() && is_reserved(host.as_str()) {
-            let why = "a reserved name is sent only to resolvers that `verify.resolvers` lists";
+            let why = message!(
+                "verify-reserved-name-sent-only-resolvers",
+                "a reserved name is sent only to resolvers that `verify.resolvers` lists"
+            );
             return Err(NoReply(why.to_owned()));
         }
         let admit = |addresses| finder.admit(addresses, DNS_PORT, allow_private);
@@ -138,12 +142,14 @@ impl NameServers for Network {
         match reach.admit(host.as_str(), answer.addresses.clone()) {
             Ok(_) => Ok(answer),
             // Without the address, which the caller is not meant to learn.
-            Err(OutOfReach::NotAllowed(_)) => Err(NoReply(
-                "it is in no private network that the leader allows; add one to `checks.private_networks`".to_owned(),
-            )),
-            Err(_) => Err(NoReply(
-                "it has a private address; set the site's `host.allow_private` to permit it".to_owned(),
-            )),
+            Err(OutOfReach::NotAllowed(_)) => Err(NoReply(message!(
+                "verify-no-private-network-leader-allows",
+                "it is in no private network that the leader allows; add one to `checks.private_networks`"
+            ))),
+            Err(_) => Err(NoReply(message!(
+                "verify-private-address",
+                "it has a private address; set the site's `host.allow_private` to permit it"
+            ))),
         }
     }
 
@@ -162,7 +168,8 @@ impl NameServers for Network {
             match broken_chain(&resolvers, setup, &found.servers).await {
                 Ok(problem) => found.problems.extend(problem),
                 Err(why) if is_public && setup.has_services && found.problems.is_empty() => {
-                    found.problems.push(Problem::Unknown(format!(
+                    found.problems.push(Problem::Unknown(message!(
+                        "verify-ds-records-cannot-looked-up",
                         "its DS records cannot be looked up: {why}"
                     )));
                 }
@@ -183,13 +190,18 @@ impl NameServers for Network {
                 Ok(Reply::Other(text))
                     if text == "REFUSED" && matches!(server.endpoint, Endpoint::Primary(_)) =>
                 {
-                    let reason = "it takes updates, and refuses queries; set `verify.servers`";
+                    let reason = message!(
+                        "verify-takes-updates-refuses-queries",
+                        "it takes updates, and refuses queries; set `verify.servers`"
+                    );
                     return Err(NoReply(reason.to_owned()));
                 }
                 Ok(reply) => return Ok(reply),
                 Err(why) => failure = failure.or(Some(why)),
             }
         }
-        Err(NoReply(failure.unwrap_or_else(|| "it has no address".to_owned())))
+        Err(NoReply(
+            failure.unwrap_or_else(|| message!("dns-it-has-no-address", "it has no address")),
+        ))
     }
 }

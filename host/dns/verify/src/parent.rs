@@ -5,11 +5,12 @@ use std::net::SocketAddr;
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
-use hickory_proto::op::Message;
+use hickory_proto::op::Message as DnsMessage;
 use hickory_proto::rr::RecordType;
 use portolan_dns::ZoneName;
 use portolan_dnssec::{ParentDs, Parents};
 use portolan_outbound::exchange;
+use portolan_types::{Message, message};
 
 use crate::delegation::Resolvers;
 use crate::finder::ServerFinder;
@@ -18,19 +19,20 @@ use crate::reserved::is_reserved;
 use crate::settings::{DNS_PORT, host_and_port};
 
 /// A server's name, and its addresses or why it has none that may be dialled.
-type Located = (String, Result<Vec<SocketAddr>, String>);
+type Located = (String, Result<Vec<SocketAddr>, Message>);
 
 #[async_trait]
 impl Parents for ServerFinder {
-    fn check(&self, server: &str) -> Result<(), String> {
+    fn check(&self, server: &str) -> Result<(), Message> {
         host_and_port(server).map(drop)
     }
 
-    async fn ds(&self, zone: &ZoneName, servers: &[String]) -> Result<ParentDs, String> {
+    async fn ds(&self, zone: &ZoneName, servers: &[String]) -> Result<ParentDs, Message> {
         let servers = if servers.is_empty() {
             let admit = |addresses| {
                 let admitted = self.admit(addresses, DNS_PORT, false);
-                admitted.map_err(|_| "it has no global address".to_owned())
+                admitted
+                    .map_err(|_| message!("verify-no-global-address", "it has no global address"))
             };
             let resolvers = Resolvers::new(self.resolvers.as_deref(), &admit).await;
             in_public_dns(&resolvers, zone).await?
@@ -42,9 +44,15 @@ impl Parents for ServerFinder {
     }
 }
 
-async fn in_public_dns(resolvers: &Resolvers<'_>, zone: &ZoneName) -> Result<Vec<Located>, String> {
+async fn in_public_dns(
+    resolvers: &Resolvers<'_>,
+    zone: &ZoneName,
+) -> Result<Vec<Located>, Message> {
     if is_reserved(zone.as_str()) {
-        return Err("a reserved name has no parent in the public DNS".to_owned());
+        return Err(message!(
+            "verify-reserved-name-no-parent-public",
+            "a reserved name has no parent in the public DNS"
+        ));
     }
     let (_, hosts) = resolvers.parent_of(zone.as_str()).await?;
     let locate = |it: String| async move { (it.clone(), resolvers.addresses_of(&it).await) };
@@ -52,14 +60,14 @@ async fn in_public_dns(resolvers: &Resolvers<'_>, zone: &ZoneName) -> Result<Vec
 }
 
 /// More than half of the servers must tell. One that is down must not hold up a rollover for ever.
-async fn ask_all(zone: &ZoneName, servers: Vec<Located>) -> Result<ParentDs, String> {
+async fn ask_all(zone: &ZoneName, servers: Vec<Located>) -> Result<ParentDs, Message> {
     let query = &query::message(zone.as_str(), RecordType::DS)?;
     let ask = |(name, addresses): Located| async move { (name, ask(addresses, query).await) };
     let responses = join_all(servers.into_iter().map(ask)).await;
     let (all, mut found, mut failures) = (responses.len(), ParentDs::default(), Vec::new());
     for (name, response) in responses {
         let added = response.and_then(|response| found.add(zone, &response));
-        failures.extend(added.err().map(|why| format!("{name}: {why}")));
+        failures.extend(added.err().map(|why| message!("{name}: {why}")));
     }
     match 2 * failures.len() < all {
         true => Ok(found),
@@ -68,9 +76,9 @@ async fn ask_all(zone: &ZoneName, servers: Vec<Located>) -> Result<ParentDs, Str
 }
 
 async fn ask(
-    addresses: Result<Vec<SocketAddr>, String>,
-    query: &Message,
-) -> Result<Message, String> {
+    addresses: Result<Vec<SocketAddr>, Message>,
+    query: &DnsMessage,
+) -> Result<DnsMessage, Message> {
     let mut failure = None;
     for address in addresses? {
         match exchange(address, query, PATIENCE).await {
@@ -78,7 +86,7 @@ async fn ask(
             Err(why) => failure = failure.or(Some(why)),
         }
     }
-    Err(failure.unwrap_or_else(|| "it has no address".to_owned()))
+    Err(failure.unwrap_or_else(|| message!("dns-it-has-no-address", "it has no address")))
 }
 
 #[cfg(test)]
@@ -91,7 +99,7 @@ mod tests {
 
     /// A resolver, and the servers of `cn` and `hk`, of which `dead` has no address. Its responses follow RFC 1034
     /// §4.3.2, and are not recorded from real ones.
-    fn respond(query: Message) -> Message {
+    fn respond(query: DnsMessage) -> DnsMessage {
         let (name, rtype) = (query.queries[0].name.clone(), query.queries[0].query_type);
         let ns = |host| RData::NS(NS(Name::from_ascii(host).unwrap()));
         let datas = match (&*query::text(&name), rtype) {
@@ -114,7 +122,7 @@ mod tests {
         tokio::spawn(async move {
             let mut buffer = [0; 512];
             while let Ok((length, client)) = socket.recv_from(&mut buffer).await {
-                let response = respond(Message::from_vec(&buffer[..length]).unwrap());
+                let response = respond(DnsMessage::from_vec(&buffer[..length]).unwrap());
                 socket.send_to(&response.to_vec().unwrap(), client).await.unwrap();
             }
         });

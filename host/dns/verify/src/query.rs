@@ -3,12 +3,13 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use hickory_proto::op::{Edns, Message, Query, ResponseCode};
+use hickory_proto::op::{Edns, Message as DnsMessage, Query, ResponseCode};
 use hickory_proto::rr::rdata::opt::{EdnsCode, EdnsOption};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
 use ipnet::IpNet;
 use portolan_dns::{DomainName, Family};
 use portolan_outbound::{DATAGRAM_BYTES, exchange};
+use portolan_types::{Message, message};
 use serde::{Deserialize, Serialize};
 
 /// How long a server may take to respond.
@@ -37,16 +38,15 @@ pub enum Reply {
     /// The name has a CNAME to this one.
     Alias(String),
     /// It does not answer for the name. The text is what it sends instead: `REFUSED`, `a referral to …`.
-    Other(String),
+    Other(Message),
 }
 
 /// A query for a name and a type.
-pub(crate) fn message(name: &str, rtype: RecordType) -> Result<Message, String> {
-    let name =
-        Name::from_labels(name.split('.').map(str::as_bytes)).map_err(|error| error.to_string())?;
+pub(crate) fn message(name: &str, rtype: RecordType) -> Result<DnsMessage, Message> {
+    let name = Name::from_labels(name.split('.').map(str::as_bytes)).map_err(Message::verbatim)?;
     let mut edns = Edns::new();
     edns.set_max_payload(DATAGRAM_BYTES);
-    let mut message = Message::query();
+    let mut message = DnsMessage::query();
     message.metadata.recursion_desired = false;
     message.add_query(Query::query(name, rtype)).set_edns(edns);
     Ok(message)
@@ -76,7 +76,7 @@ pub(crate) fn text(name: &Name) -> String {
 }
 
 /// Asks a server. The error says why it cannot be asked.
-pub(crate) async fn ask(server: SocketAddr, question: &AddressQuery) -> Result<Reply, String> {
+pub(crate) async fn ask(server: SocketAddr, question: &AddressQuery) -> Result<Reply, Message> {
     let mut query = message(question.name.as_str(), record_type(question.family))?;
     if let (Some(edns), Some(subnet)) = (&mut query.edns, question.subnet) {
         let option = EdnsOption::Subnet(subnet.trunc().into());
@@ -85,29 +85,41 @@ pub(crate) async fn ask(server: SocketAddr, question: &AddressQuery) -> Result<R
     reply(&exchange(server, &query, PATIENCE).await?)
 }
 
-fn reply(response: &Message) -> Result<Reply, String> {
+fn reply(response: &DnsMessage) -> Result<Reply, Message> {
     let head = &response.metadata;
     match head.response_code {
         ResponseCode::NoError | ResponseCode::NXDomain => {}
-        ResponseCode::Refused => return Ok(Reply::Other("REFUSED".to_owned())),
-        ResponseCode::ServFail => return Ok(Reply::Other("SERVFAIL".to_owned())),
+        ResponseCode::Refused => return Ok(Reply::Other(Message::verbatim("REFUSED"))),
+        ResponseCode::ServFail => return Ok(Reply::Other(Message::verbatim("SERVFAIL"))),
         // These are about our query, not about the zone.
         code @ (ResponseCode::FormErr | ResponseCode::NotImp) => {
-            return Err(format!("it does not understand the query ({code})"));
+            return Err(message!(
+                "verify-not-understand-query",
+                "it does not understand the query ({code})"
+            ));
         }
-        code => return Ok(Reply::Other(format!("the error `{code}`"))),
+        code => return Ok(Reply::Other(message!("verify-error", "the error `{code}`"))),
     }
     if !head.authoritative {
         // Some routers answer all queries on port 53 from their cache.
         if head.recursion_available {
-            return Err("a resolver responds in its place".to_owned());
+            return Err(message!(
+                "verify-resolver-responds-place",
+                "a resolver responds in its place"
+            ));
         }
         let mut servers = response.authorities.iter();
         let referral = servers.find_map(|record| match &record.data {
-            RData::NS(server) => Some(format!("a referral to {}", text(&server.0))),
+            RData::NS(server) => Some(message!(
+                "verify-referral-to",
+                "a referral to {server}",
+                server = text(&server.0)
+            )),
             _ => None,
         });
-        let other = referral.unwrap_or_else(|| "an answer without authority".to_owned());
+        let other = referral.unwrap_or_else(|| {
+            message!("verify-answer-without-authority", "an answer without authority")
+        });
         return Ok(Reply::Other(other));
     }
     for record in &response.answers {
@@ -131,7 +143,7 @@ mod tests {
 
     use super::*;
 
-    fn reply_with(change: impl FnOnce(&mut Message)) -> Result<Reply, String> {
+    fn reply_with(change: impl FnOnce(&mut DnsMessage)) -> Result<Reply, Message> {
         let query = message("www.example.com", RecordType::A).unwrap();
         let mut response = query.into_response();
         change(&mut response);
@@ -141,7 +153,7 @@ mod tests {
     #[test]
     fn only_an_authoritative_answer_tells_what_clients_get() {
         let name = || Name::from_ascii("Other.example.net.").unwrap();
-        let other = |text: &str| Ok(Reply::Other(text.to_owned()));
+        let other = |text: &str| Ok(Reply::Other(Message::verbatim(text)));
         let referral = reply_with(|it| {
             it.add_authority(Record::from_rdata(name(), 60, RData::NS(NS(name()))));
         });

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use portolan_dns::{DomainName, Family, LineCode, ServiceName};
+use portolan_types::Message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -33,7 +34,7 @@ pub struct NameReport {
     pub verdict: Verdict,
     /// Unless it is right: which clients get what, why, and what to do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reason: Option<String>,
+    pub reason: Option<Message>,
     /// Its lines, for each family.
     pub lines: Vec<LineReport>,
 }
@@ -68,7 +69,7 @@ pub struct LineReport {
 #[schemars(rename = "ServerAnswer")]
 pub struct Answer {
     /// The server.
-    pub server: String,
+    pub server: Message,
     /// The client subnet in the query.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subnet: Option<String>,
@@ -76,7 +77,7 @@ pub struct Answer {
     pub addresses: Vec<IpAddr>,
     /// What it sends instead of addresses, or why it cannot be asked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error: Option<String>,
+    pub error: Option<Message>,
     /// Whether that is right.
     pub verdict: Verdict,
 }

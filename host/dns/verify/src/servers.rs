@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use async_trait::async_trait;
 use portolan_dns::{DomainName, Family, LineCode, ZoneName};
-use portolan_types::MemberId;
+use portolan_types::{MemberId, Message};
 use serde_json::{Map, Value};
 
 use crate::clients::Client;
@@ -33,7 +33,7 @@ pub trait NameServers: Send + Sync {
 
 /// Why a server cannot be asked: a sentence for the operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NoReply(pub String);
+pub struct NoReply(pub Message);
 
 /// A zone, and what its binding says about its servers.
 #[derive(Debug, Clone)]
@@ -73,16 +73,16 @@ pub struct Servers {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Problem {
     /// Clients find no server either.
-    Unserved(String),
+    Unserved(Message),
     /// Clients may be served; this member cannot tell.
-    Unknown(String),
+    Unknown(Message),
 }
 
 /// A name server.
 #[derive(Debug, Clone)]
 pub struct Server {
     /// Its name for people.
-    pub name: String,
+    pub name: Message,
     /// How it is reached.
     pub endpoint: Endpoint,
     /// Whether the zone's NS records name it.

@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use ipnet::IpNet;
 use portolan_dns::{InvalidField, LineCode, ZoneName};
+use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -52,7 +53,8 @@ impl VerifySettings {
             ("subnets", self.subnets.len(), MOST_SUBNETS),
         ];
         if let Some((field, count, most)) = counts.iter().find(|(_, count, most)| count > most) {
-            let message = format!("has {count} entries, more than {most}");
+            let message =
+                message!("verify-entries-more-than", "has {count} entries, more than {most}");
             return Err(InvalidField::new(format!("verify.{field}"), message));
         }
         for (index, server) in self.servers.iter().enumerate() {
@@ -68,10 +70,13 @@ impl VerifySettings {
 }
 
 /// Splits `HOST[:PORT]`. The host is an address, or a name in ASCII.
-pub(crate) fn host_and_port(server: &str) -> Result<(String, u16), String> {
+pub(crate) fn host_and_port(server: &str) -> Result<(String, u16), Message> {
     let wrong = || {
         let server = server.escape_debug();
-        format!("`{server}` is not a server; write `ns1.example.com` or `192.0.2.53:5353`")
+        message!(
+            "verify-not-server",
+            "`{server}` is not a server; write `ns1.example.com` or `192.0.2.53:5353`"
+        )
     };
     let bare = server.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
     let (host, port) = if let Ok(address) = bare.unwrap_or(server).parse::<IpAddr>() {

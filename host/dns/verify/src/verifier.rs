@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use portolan_consensus::Member;
 use portolan_dns::{DomainName, Family, LineCode};
 use portolan_networks::LineTable;
+use portolan_types::Message;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 
@@ -92,7 +93,7 @@ impl Verifier {
         host: &DomainName,
         family: Family,
         allow_private: bool,
-    ) -> Result<HostAnswer, String> {
+    ) -> Result<HostAnswer, Message> {
         let _socket = self.sockets.acquire().await;
         let answer = self.servers.resolve(host, family, allow_private).await;
         answer.map_err(|it| it.0)

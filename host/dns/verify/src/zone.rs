@@ -2,12 +2,12 @@
 //! without addresses.
 
 use futures_util::future::join_all;
-use hickory_proto::op::{Message, ResponseCode};
+use hickory_proto::op::{Message as DnsMessage, ResponseCode};
 use hickory_proto::rr::RecordType;
 use portolan_dns::{DomainName, Family, ZoneName};
 use portolan_dnssec::Anchors;
 use portolan_outbound::exchange;
-use portolan_types::now_ms;
+use portolan_types::{Message, message, now_ms};
 
 use crate::delegation::Resolvers;
 use crate::query::{self, AddressQuery, PATIENCE, Reply};
@@ -15,7 +15,7 @@ use crate::reserved::is_reserved;
 use crate::servers::{Endpoint, NameServers, Problem, Server, ZoneSetup};
 
 /// A query whose answer a validating resolver passes on even if it rejects it.
-fn unchecked(zone: &ZoneName, rtype: RecordType) -> Result<Message, String> {
+fn unchecked(zone: &ZoneName, rtype: RecordType) -> Result<DnsMessage, Message> {
     let mut query = query::message(zone.as_str(), rtype)?;
     query.metadata.checking_disabled = true;
     if let Some(edns) = &mut query.edns {
@@ -24,10 +24,10 @@ fn unchecked(zone: &ZoneName, rtype: RecordType) -> Result<Message, String> {
     Ok(query)
 }
 
-fn answered(response: Message) -> Result<Message, String> {
+fn answered(response: DnsMessage) -> Result<DnsMessage, Message> {
     match response.metadata.response_code {
         ResponseCode::NoError | ResponseCode::NXDomain => Ok(response),
-        code => Err(format!("it responds with `{code}`")),
+        code => Err(message!("dnssec-it-responds-with", "it responds with `{code}`")),
     }
 }
 
@@ -36,7 +36,7 @@ pub(crate) async fn broken_chain(
     resolvers: &Resolvers<'_>,
     setup: &ZoneSetup<'_>,
     servers: &[Server],
-) -> Result<Option<Problem>, String> {
+) -> Result<Option<Problem>, Message> {
     let zone = setup.zone;
     let at_parent = resolvers.send(unchecked(zone, RecordType::DS)?, answered).await?;
     let Some(anchors) = Anchors::of(zone, &at_parent) else {
@@ -57,10 +57,8 @@ pub(crate) async fn broken_chain(
     let is_broken = setup.is_local || !responses.iter().all(|it| anchors.lead_to(it, now));
     Ok(is_broken.then(|| {
         let tags = anchors.tags();
-        Problem::Unserved(format!(
-            "the parent has a DS for {zone} (key {tags}), but the zone is not signed with that key, so validating \
-             resolvers reject all of its answers; have the registrar remove the DS"
-        ))
+        Problem::Unserved(message!("verify-parent-ds-key-zone-not", "the parent has a DS for {zone} (key {tags}), but the zone is not signed with that key, so validating \
+             resolvers reject all of its answers; have the registrar remove the DS"))
     }))
 }
 
@@ -82,7 +80,8 @@ pub(crate) async fn lost_server(
     };
     for name in &setup.name_servers {
         if is_missing(name, Family::Ipv4).await && is_missing(name, Family::Ipv6).await {
-            return Some(Problem::Unknown(format!(
+            return Some(Problem::Unknown(message!(
+                "verify-zone-name-server-no-address",
                 "the zone's name server {name} has no address; give it one, or name other servers in the zone's NS records"
             )));
         }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use portolan_dns::{RecordKey, ZoneName};
+use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -72,10 +73,14 @@ impl ZoneDiff {
     }
 
     /// Says how much is deleted, if that is most of the zone or of the lines that are affected.
-    pub fn warning(&self, zone: &ZoneName) -> Option<String> {
+    pub fn warning(&self, zone: &ZoneName) -> Option<Message> {
         let (deleted, all) = (self.counts.deleted, self.exposed);
-        (deleted > FEW && deleted * 2 > all)
-            .then(|| format!("this deletes {deleted} of {all} record sets in {zone}"))
+        (deleted > FEW && deleted * 2 > all).then(|| {
+            message!(
+                "import-deletes-record-sets",
+                "this deletes {deleted} of {all} record sets in {zone}"
+            )
+        })
     }
 }
 

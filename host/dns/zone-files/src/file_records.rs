@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_dns::{DomainName, RecordKey, RecordType, at_name, cannot_coexist};
+use portolan_types::{Message, message};
 
 use crate::note::Place;
 use crate::{DesiredSet, ImportNote};
@@ -46,7 +47,7 @@ impl FileRecords {
     }
 
     /// Turns a set into a problem.
-    pub(crate) fn refuse(&mut self, key: &RecordKey, reason: String) {
+    pub(crate) fn refuse(&mut self, key: &RecordKey, reason: Message) {
         if let Some(FileSet { place, .. }) = self.sets.remove(key) {
             let about = (Some(key.name.clone()), Some(key.rtype.clone()));
             self.problem(place.note(reason), about);
@@ -62,9 +63,10 @@ impl FileRecords {
         let (one, other) = (set.ttl, more.set.ttl);
         set.ttl = one.min(other);
         if one != other {
-            self.left_out.push(more.place.note(format!(
-                "one of the TTLs {one} and {other} of {key}, which is {} now",
-                set.ttl
+            self.left_out.push(more.place.note(message!(
+                "import-one-ttls-now",
+                "one of the TTLs {one} and {other} of {key}, which is {ttl} now",
+                ttl = set.ttl
             )));
         }
         set.values.extend(more.set.values);
@@ -94,17 +96,20 @@ impl FileRecords {
     }
 
     /// Why a CNAME cannot be imported.
-    fn wrong_cname(&self, key: &RecordKey, set: &DesiredSet) -> Option<String> {
+    fn wrong_cname(&self, key: &RecordKey, set: &DesiredSet) -> Option<Message> {
         let name = &key.name;
         if let Some((other, at)) =
             at_name(&self.sets, name).find(|(other, _)| cannot_coexist(key, other))
         {
-            return Some(format!(
-                "{name} is a CNAME, which allows no other records beside it, and {} has {} there",
-                at.place, other.rtype
+            return Some(message!(
+                "import-cname-allows-no-other-records",
+                "{name} is a CNAME, which allows no other records beside it, and {place} has {rtype} there",
+                place = at.place,
+                rtype = other.rtype
             ));
         }
         let is_several = set.values.len() > 1 && set.values.iter().any(|it| it.weight.is_none());
-        is_several.then(|| format!("{name} has several CNAME records"))
+        is_several
+            .then(|| message!("import-several-cname-records", "{name} has several CNAME records"))
     }
 }

@@ -5,6 +5,7 @@ use std::fmt;
 
 use portolan_dns::{DomainName, InvalidValue, LineCode, RecordKey, RecordType, ZoneName, at_name};
 use portolan_steering_store::records::RecordSpec;
+use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -50,7 +51,7 @@ pub enum CheckAnswer<E> {
         /// The types that no provider of the zone can hold.
         unsupported: BTreeSet<RecordType>,
         /// The sets that all providers refuse, with the reasons.
-        refused: Vec<(RecordKey, String)>,
+        refused: Vec<(RecordKey, Message)>,
     },
     /// It has refused the request with this message, which may name a set as `records[3]`.
     Refused(String, E),
@@ -77,7 +78,7 @@ pub struct ImportReport {
     pub diff: ZoneDiff,
     /// Set if the import deletes most record sets of the lines that it affects.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub warning: Option<String>,
+    pub warning: Option<Message>,
     /// What has no place among desired records.
     pub left_out: Vec<ImportNote>,
     /// Where the meaning changes, or may not be the intended one.
@@ -134,7 +135,11 @@ impl FileImport {
         for name in names {
             let name = DomainName::in_zone(name, &self.zone)?;
             if at_name(&self.file.sets, &name).next().is_none() {
-                return Err(format!("it has no record of {name} that can be imported").into());
+                return Err(message!(
+                    "import-no-record-can-imported",
+                    "it has no record of {name} that can be imported"
+                )
+                .into());
             }
             wanted.insert(name);
         }
@@ -159,7 +164,7 @@ impl FileImport {
                     let mut refusals = self.refused_aliases(|rtype| unsupported.contains(rtype));
                     let refused = refused.into_iter().filter(|(key, _)| self.is_new(key, &merged));
                     refusals
-                        .extend(refused.map(|(key, why)| (key.clone(), format!("{key}: {why}"))));
+                        .extend(refused.map(|(key, why)| (key.clone(), message!("{key}: {why}"))));
                     if refusals.is_empty() {
                         self.note_types(&unsupported);
                     }
@@ -204,10 +209,10 @@ impl FileImport {
     }
 
     /// The sets of the file that a refusal is about: the one that it names, or all on the line that it names.
-    fn named_in(&self, message: &str, merged: &Merged) -> Vec<(RecordKey, String)> {
+    fn named_in(&self, message: &str, merged: &Merged) -> Vec<(RecordKey, Message)> {
         let (keys, message) = with_keys(message, &merged.sets);
         if let Some(key) = keys.into_iter().rfind(|key| self.is_new(key, merged)) {
-            return vec![(key.clone(), message)];
+            return vec![(key.clone(), Message::verbatim(message))];
         }
         let unlisted = message.split_once("lists the line ");
         let unlisted = unlisted.and_then(|(_, rest)| rest.split([' ', ';']).next());
@@ -215,21 +220,18 @@ impl FileImport {
         let is_on_it =
             |key: &&RecordKey| Some(key.line.as_str()) == unlisted && key.line != self.line;
         let keys = self.file.sets.keys().filter(is_on_it);
-        keys.map(|key| (key.clone(), message.clone())).collect()
+        keys.map(|key| (key.clone(), Message::verbatim(&message))).collect()
     }
 
     /// The CNAMEs at the zone's own name, if the provider cannot hold the ALIAS that they have become.
     fn refused_aliases(
         &self,
         is_unsupported: impl Fn(&RecordType) -> bool,
-    ) -> Vec<(RecordKey, String)> {
+    ) -> Vec<(RecordKey, Message)> {
         let sets = self.file.sets.iter();
         let aliases = sets.filter(|(key, it)| it.was_cname && is_unsupported(&key.rtype));
         let refusals = aliases.map(|(key, _)| {
-            let reason = format!(
-                "{} cannot be a CNAME, which allows no other records beside it, and the provider does not offer ALIAS instead",
-                key.name
-            );
+            let reason = message!("import-cannot-cname-allows-no-other", "{name} cannot be a CNAME, which allows no other records beside it, and the provider does not offer ALIAS instead", name = key.name);
             (key.clone(), reason)
         });
         refusals.collect()
@@ -239,9 +241,16 @@ impl FileImport {
     fn note_types(&mut self, unsupported: &BTreeSet<RecordType>) {
         for (key, it) in &self.file.sets {
             let reason = match it.was_cname {
-                true => format!("{} cannot be a CNAME, so it is an ALIAS now", key.name),
+                true => message!(
+                    "import-cannot-cname-alias-now",
+                    "{name} cannot be a CNAME, so it is an ALIAS now",
+                    name = key.name
+                ),
                 false if unsupported.contains(&key.rtype) => {
-                    format!("{key} will not be served: the provider does not have this type")
+                    message!(
+                        "import-not-served",
+                        "{key} will not be served: the provider does not have this type"
+                    )
                 }
                 false => continue,
             };

@@ -3,6 +3,7 @@
 use portolan_dns::{DomainName, InvalidValue, RecordType, ZoneName};
 use portolan_steering_store::records::RecordSpec;
 use portolan_types::text::{MAX_TREE_BYTES, tree_bytes};
+use portolan_types::{Message, ToMessage as _, message};
 use serde_json::Value;
 
 use crate::DesiredSet;
@@ -17,16 +18,23 @@ pub(crate) fn read_json(text: &str, options: ReadOptions<'_>) -> Result<FileReco
         return Err(too_many());
     }
     let document = serde_json::from_str::<Value>(text);
-    let document = document.map_err(|error| format!("not JSON: {error}"))?;
+    let document = document.map_err(|error| message!("console-not-json", "not JSON: {error}"))?;
     if let Some(sets) = document["ResourceRecordSets"].as_array() {
         return read_route53(&document, sets, options);
     }
     let named = document["zone"].as_str();
     if let Some(other) = named.filter(|it| ZoneName::parse(it).as_ref() != Ok(zone)) {
-        return Err(format!("its records are those of {other}, not of {zone}").into());
+        return Err(message!(
+            "import-records-those-not",
+            "its records are those of {other}, not of {zone}"
+        )
+        .into());
     }
     let items = document.as_array().or(document["records"].as_array());
-    let items = items.ok_or("this JSON is not an export of Portolan: it has no list `records`")?;
+    let items = items.ok_or(message!(
+        "import-json-not-export-portolan",
+        "this JSON is not an export of Portolan: it has no list `records`"
+    ))?;
     if items.len() > MAX_ENTRIES {
         return Err(too_many());
     }
@@ -49,16 +57,19 @@ fn add(
     item: &Value,
     place: &Place,
     options: ReadOptions<'_>,
-) -> Result<(), String> {
+) -> Result<(), Message> {
     let spec = serde_path_to_error::deserialize(item);
-    let mut spec: RecordSpec = spec.map_err(|error| error.to_string())?;
+    let mut spec: RecordSpec = spec.map_err(Message::verbatim)?;
     if item.get("line").is_none() {
         spec.line = options.line.clone();
     }
-    let desired = spec.check(options.zone).map_err(|it| it.to_string())?;
+    let desired = spec.check(options.zone).map_err(|it| it.to_message())?;
     if let Some(first) = file.sets.get(&desired.key) {
         let first = &first.place;
-        return Err(format!("has the name, type, line and set_id of {first}; join their values"));
+        return Err(message!(
+            "import-name-type-line-set-id",
+            "has the name, type, line and set_id of {first}; join their values"
+        ));
     }
     let set =
         DesiredSet { ttl: desired.ttl.seconds(), values: desired.values, adopt: desired.adopt };

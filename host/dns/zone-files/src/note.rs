@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use portolan_types::{Message, ToMessage, message};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -13,9 +14,9 @@ pub struct ImportNote {
     /// The number of its line or row, or its index in JSON.
     pub line: usize,
     /// Where it is, for people: `line 3`, `row 3, column D`, `records[3]`.
-    pub place: String,
+    pub place: Message,
     /// The remark.
-    pub reason: String,
+    pub reason: Message,
 }
 
 impl fmt::Display for ImportNote {
@@ -35,34 +36,41 @@ pub(crate) enum Place {
 }
 
 impl Place {
-    pub(crate) fn note(&self, reason: impl Into<String>) -> ImportNote {
+    pub(crate) fn note(&self, reason: impl Into<Message>) -> ImportNote {
         let (Self::Line(line) | Self::Row(_, line) | Self::Item(line)) = *self;
-        ImportNote { line, place: self.to_string(), reason: reason.into() }
+        ImportNote { line, place: self.to_message(), reason: reason.into() }
     }
 
     /// A remark on one cell. `column` is its letter.
-    pub(crate) fn note_in(&self, column: &str, reason: impl Into<String>) -> ImportNote {
-        ImportNote { place: format!("{self}, column {column}"), ..self.note(reason) }
-    }
-}
-
-impl fmt::Display for Place {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Line(line) => write!(f, "line {line}"),
-            Self::Row(None, row) => write!(f, "row {row}"),
-            Self::Row(Some(sheet), row) => write!(f, "sheet `{sheet}`, row {row}"),
-            Self::Item(index) => write!(f, "records[{index}]"),
+    pub(crate) fn note_in(&self, column: &str, reason: impl Into<Message>) -> ImportNote {
+        ImportNote {
+            place: message!("import-column", "{place}, column {column}", place = self),
+            ..self.note(reason)
         }
     }
 }
 
+impl ToMessage for Place {
+    fn to_message(&self) -> Message {
+        match self {
+            Self::Line(line) => message!("import-line", "line {line}"),
+            Self::Row(None, row) => message!("import-row", "row {row}"),
+            Self::Row(Some(sheet), row) => {
+                message!("import-sheet-row", "sheet `{sheet}`, row {row}")
+            }
+            Self::Item(index) => Message::verbatim(format_args!("records[{index}]")),
+        }
+    }
+}
+
+portolan_types::display_message!(Place);
+
 /// Remarks that would be the same for many entries. Each is made once, at the first of them.
 #[derive(Default)]
-pub(crate) struct RepeatedNotes(BTreeMap<String, (ImportNote, usize)>);
+pub(crate) struct RepeatedNotes(BTreeMap<Message, (ImportNote, usize)>);
 
 impl RepeatedNotes {
-    pub(crate) fn add(&mut self, place: &Place, reason: &str) {
+    pub(crate) fn add(&mut self, place: &Place, reason: &Message) {
         match self.0.get_mut(reason) {
             Some((_, more)) => *more += 1,
             None => drop(self.0.insert(reason.to_owned(), (place.note(reason), 0))),
@@ -73,7 +81,7 @@ impl RepeatedNotes {
         self.0.into_values().map(|(mut note, more)| {
             if more > 0 {
                 let reason = &note.reason;
-                note.reason = format!("{reason} (here and {more} more)");
+                note.reason = message!("import-here-and-more", "{reason} (here and {more} more)");
             }
             note
         })

@@ -4,10 +4,11 @@ use std::io;
 
 use portolan_dns::{InvalidValue, LineCode, ZoneName};
 use portolan_types::text::{Kind, decode};
+use portolan_types::{Message, ToMessage, message};
 
 use crate::file_records::FileRecords;
 use crate::json::read_json;
-use crate::table::{NO_HEADER, delimited_sheet, read_sheets, resembles_table};
+use crate::table::{delimited_sheet, no_header, read_sheets, resembles_table};
 use crate::tables::{TableError, WorkbookFormat};
 use crate::zone_file::read_zone_file;
 
@@ -17,12 +18,15 @@ pub(crate) const MAX_ENTRIES: usize = 500_000;
 const LINE_BYTES: usize = 32;
 
 pub(crate) fn too_many() -> InvalidValue {
-    format!("it has more than {MAX_ENTRIES} entries, the limit for one import; import it in parts")
-        .into()
+    message!(
+        "import-more-than-entries-limit-one",
+        "it has more than {MAX_ENTRIES} entries, the limit for one import; import it in parts"
+    )
+    .into()
 }
 
 /// Why nothing of a file can be imported. The caller adds the name of the file.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, ToMessage)]
 pub enum ImportError {
     /// It is not text.
     #[error(transparent)]
@@ -35,6 +39,7 @@ pub enum ImportError {
     Invalid(#[from] InvalidValue),
     /// It is empty, or all of it is left out.
     #[error("no record found")]
+    #[message("import-no-record-found")]
     NoRecord,
 }
 
@@ -58,7 +63,7 @@ pub struct ImportContext<'a> {
 }
 
 /// Gives the text of a file, or says why it cannot.
-pub type ReadIncluded<'a> = dyn Fn(&str) -> Result<&'static str, String> + 'a;
+pub type ReadIncluded<'a> = dyn Fn(&str) -> Result<&'static str, Message> + 'a;
 
 pub(crate) fn read_file(
     bytes: &[u8],
@@ -75,7 +80,10 @@ pub(crate) fn read_file(
         return Ok(read_json(&decode(bytes.to_vec(), Kind::Json)?, options)?);
     }
     if beginning.starts_with('<') {
-        let reason = "this is HTML or XML; open it in a spreadsheet, and save it as xlsx or CSV";
+        let reason = message!(
+            "import-html-xml-open-spreadsheet-save",
+            "this is HTML or XML; open it in a spreadsheet, and save it as xlsx or CSV"
+        );
         return Err(InvalidValue::from(reason).into());
     }
     if let Some(sheet) = delimited_sheet(&text) {
@@ -88,7 +96,7 @@ pub(crate) fn read_file(
     let file =
         decode(bytes.to_vec(), Kind::Zone).map(|text| read_zone_file(&text, options, context));
     if !file.as_ref().is_ok_and(|file| !file.sets.is_empty()) && resembles_table(&text) {
-        return Err(InvalidValue::from(NO_HEADER).into());
+        return Err(InvalidValue::from(no_header()).into());
     }
     Ok(file?)
 }

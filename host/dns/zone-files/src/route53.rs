@@ -2,6 +2,7 @@
 
 use portolan_dns::InvalidValue;
 use portolan_rdata::zonefile::{Entry, Problem, Record};
+use portolan_types::message;
 use serde_json::Value;
 
 use crate::file_records::FileRecords;
@@ -27,9 +28,11 @@ pub(crate) fn read_route53(
     options: ReadOptions<'_>,
 ) -> Result<FileRecords, InvalidValue> {
     if document["IsTruncated"] == true || document["NextToken"].is_string() {
-        return Err(
-            "this is only one page of Route 53's list; save it again without `--max-items`".into(),
-        );
+        return Err(message!(
+            "import-only-one-page-route-list",
+            "this is only one page of Route 53's list; save it again without `--max-items`"
+        )
+        .into());
     }
     if sets.len() > MAX_ENTRIES {
         return Err(too_many());

@@ -13,6 +13,6 @@ mod sheets;
 mod write;
 
 pub(crate) use self::cells::whole_number;
-pub(crate) use self::header::{NO_HEADER, delimited_sheet, resembles_table};
+pub(crate) use self::header::{delimited_sheet, no_header, resembles_table};
 pub(crate) use self::sheets::read_sheets;
 pub use self::write::write_table;

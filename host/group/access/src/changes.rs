@@ -7,7 +7,7 @@ use portolan_consensus::documents::{
     DocumentError, Stored, check_revision, guarded_put, until_settled,
 };
 use portolan_consensus::{Consistency, Error as StoreError, Feature, Revision, Space, Txn};
-use portolan_types::now_ms;
+use portolan_types::{message, now_ms};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -153,9 +153,7 @@ impl Access {
                 DocumentError::Store(StoreError::GuardFailed { key: taken, .. })
                     if *taken == *key =>
                 {
-                    AccessError::Conflict(format!(
-                        "there is a token {name} already; revoke it first with `portolan token delete {name}`"
-                    ))
+                    AccessError::Conflict(message!("access-token-already", "there is a token {name} already; revoke it first with `portolan token delete {name}`"))
                 }
                 error => error.into(),
             }
@@ -192,14 +190,20 @@ impl Access {
             // Not repeated: this is the secret itself.
             return Err(AccessError::invalid(
                 "name",
-                "looks like a token itself; give its name, which `portolan token list` shows",
+                message!(
+                    "access-looks-like-token-itself",
+                    "looks like a token itself; give its name, which `portolan token list` shows"
+                ),
             ));
         }
         let key = format!("{TOKENS}{name}");
         let revoked = until_settled(|| async {
             let stored = self.documents.load::<Holder>(&key, Consistency::Linearizable);
             let stored = stored.await?.ok_or_else(|| {
-                let message = format!("there is no token {name}; `portolan token list` shows all");
+                let message = message!(
+                    "access-no-token-portolan-token-list",
+                    "there is no token {name}; `portolan token list` shows all"
+                );
                 AccessError::NotFound(message)
             })?;
             // The copy follows the first change of a transaction.
@@ -272,7 +276,7 @@ impl Access {
             // So that the audit names the version that this one replaces.
             let old = self.member.get(Space::System, &key, Consistency::Linearizable);
             let old = old.await?.map_or(Revision::ZERO, |record| record.modified);
-            check_revision(format!("the role {name}"), expected, old)?;
+            check_revision(message!("access-role", "the role {name}"), expected, old)?;
             let txn = guarded_put(&key, old, &role);
             Ok::<_, AccessError>(self.documents.commit(txn).await?)
         });
@@ -292,9 +296,10 @@ impl Access {
         let holders = holders.filter(|(_, holder)| holder.role == name);
         let holders: Vec<String> = holders.map(|(holder, _)| holder).collect();
         if !holders.is_empty() {
-            return Err(AccessError::Conflict(format!(
-                "the role {name} belongs to tokens; revoke them first: {}",
-                holders.join(", ")
+            return Err(AccessError::Conflict(message!(
+                "access-role-belongs-tokens",
+                "the role {name} belongs to tokens; revoke them first: {holders}",
+                holders = holders.join(", ")
             )));
         }
         let key = format!("{ROLES}{name}");
@@ -317,7 +322,10 @@ impl Access {
         let key = format!("{ROLES}{name}");
         let stored = self.documents.load(&key, Consistency::Linearizable);
         stored.await?.ok_or_else(|| {
-            let message = format!("there is no role {name:?}; `portolan role list` shows all");
+            let message = message!(
+                "access-no-role-portolan-role-list",
+                "there is no role {name:?}; `portolan role list` shows all"
+            );
             AccessError::NotFound(message)
         })
     }
@@ -325,14 +333,18 @@ impl Access {
     /// Checks a name in a certificate, which may let in only one.
     async fn check_subject(&self, subject: &str) -> Result<(), AccessError> {
         if subject.is_empty() || subject.chars().count() > MAX_SUBJECT {
-            let message = format!("must be a common name of 1 to {MAX_SUBJECT} characters");
+            let message = message!(
+                "access-must-common-name-characters",
+                "must be a common name of 1 to {MAX_SUBJECT} characters"
+            );
             return Err(AccessError::invalid("certificate", message));
         }
         let holders = self.holders().await?;
         let wanted = Credential::Certificate(subject.to_owned());
         match holders.into_iter().find(|it| it.1.credential == wanted) {
             None => Ok(()),
-            Some((name, _)) => Err(AccessError::Conflict(format!(
+            Some((name, _)) => Err(AccessError::Conflict(message!(
+                "access-certificate-already",
                 "the certificate {subject:?} is {name} already; revoke that first with `portolan token \
                  delete {name}`"
             ))),
@@ -343,7 +355,8 @@ impl Access {
 fn refuse_built_in(name: &str) -> Result<(), AccessError> {
     match built_in(name) {
         None => Ok(()),
-        Some(_) => Err(AccessError::Conflict(format!(
+        Some(_) => Err(AccessError::Conflict(message!(
+            "access-role-same-every-group-cannot",
             "the role {name} is the same in every group and cannot be changed; make one of your own, with \
              another name"
         ))),
@@ -354,7 +367,10 @@ fn expiry(now_ms: u64, expires_s: Option<u64>) -> Result<Option<u64>, AccessErro
     match expires_s {
         Some(0) => Err(AccessError::invalid(
             "expires_s",
-            "is 0, so nobody could ever use the token; leave it out for one that never expires",
+            message!(
+                "access-nobody-could-ever-use-token",
+                "is 0, so nobody could ever use the token; leave it out for one that never expires"
+            ),
         )),
         Some(seconds) => Ok(Some(now_ms.saturating_add(seconds.saturating_mul(1000)))),
         None => Ok(None),

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use portolan_consensus::{Committer, Error as StoreError, Guard, Revision, Space, Txn};
-use portolan_types::now_ms;
+use portolan_types::{ToMessage, now_ms};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::access::Access;
@@ -30,7 +30,7 @@ const LEADER_POLL: Duration = Duration::from_millis(25);
 const COPIED_WITHIN: Duration = Duration::from_secs(1);
 
 /// Why a request that was let in has changed nothing.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum ClearanceError {
     /// The token is not valid any more.
     #[error(transparent)]
@@ -43,12 +43,14 @@ pub enum ClearanceError {
         "the role {0} has changed since this member checked the request; nothing was changed: send it again, \
          or to another member"
     )]
+    #[message("access-role-changed-since-member-checked", name)]
     RoleChanged(String),
     /// This member's copy of the tokens may be old.
     #[error(
         "this member has heard no leader for more than {0} s, so it cannot tell whether the token is still \
          valid; nothing was changed: try another member"
     )]
+    #[message("access-member-heard-no-leader-more", number)]
     NoLeader(u64),
 }
 

@@ -2,9 +2,10 @@
 
 use portolan_consensus::Error as StoreError;
 use portolan_consensus::documents::{DocumentError, LostRace};
+use portolan_types::{ErrorKind, Message, ToMessage};
 
 /// Why a request is not let in. None of these shows the credential.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum LoginError {
     /// The request has no credentials, and this member requires them.
     #[error(
@@ -12,12 +13,14 @@ pub enum LoginError {
          it from the variable PORTOLAN_TOKEN or from --token-file. An administrator makes one with `portolan \
          token create NAME --role ROLE`"
     )]
+    #[message("access-request-no-token")]
     Missing,
     /// The client's certificate is trusted, but nobody has its name.
     #[error(
         "the certificate of {subject:?} belongs to nobody here: an administrator can change that with \
          `portolan token create NAME --role ROLE --certificate {subject:?}`"
     )]
+    #[message("access-certificate-belongs-nobody-here")]
     Stranger {
         /// The common name in the certificate.
         subject: String,
@@ -27,12 +30,14 @@ pub enum LoginError {
         "the token is not valid: it was revoked, or belongs to another group. An administrator makes a new \
          one with `portolan token create NAME --role ROLE`"
     )]
+    #[message("access-token-not-valid")]
     Unknown,
     /// The token was valid.
     #[error(
         "the token {name} has expired: an administrator makes a new one with `portolan token delete {name}` \
          and `portolan token create {name} --role {role}`"
     )]
+    #[message("access-token-expired")]
     Expired {
         name: String,
         /// The name of its role.
@@ -43,6 +48,7 @@ pub enum LoginError {
         "the token {name} has the role {role}, which does not exist any more: an administrator can create it \
          again with `portolan role set {role}`"
     )]
+    #[message("access-token-role-not-exist-any")]
     NoRole {
         /// The token's name.
         name: String,
@@ -51,12 +57,14 @@ pub enum LoginError {
     },
     /// The header is not of the expected form.
     #[error("the header Authorization is not \"Bearer TOKEN\"")]
+    #[message("access-header-authorization-not-bearer-token")]
     Malformed,
     /// This member does not know the group's tokens yet.
     #[error(
         "this member has not read the group's tokens yet: it is starting, or finds no leader; try again in a \
          moment"
     )]
+    #[message("access-member-not-read-group-tokens")]
     NotReady,
 }
 
@@ -68,25 +76,26 @@ impl LoginError {
 }
 
 /// Why a token or a role cannot be read or changed.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum AccessError {
     /// The request is at fault.
     #[error("{at} {message}")]
     Invalid {
         /// The field.
         at: String,
-        message: String,
+        message: Message,
     },
     /// Nothing has that name.
     #[error("{0}")]
-    NotFound(String),
+    NotFound(Message),
     /// The current state does not allow it.
     #[error("{0}")]
-    Conflict(String),
+    Conflict(Message),
     /// A member of an older release could not read the role.
     #[error(
         "the scope `sites` needs this release on all members; finish the upgrade, and try again"
     )]
+    #[message("access-scope-sites-needs-release-all")]
     Upgrading,
     /// The store refused or did not answer.
     #[error(transparent)]
@@ -94,7 +103,17 @@ pub enum AccessError {
 }
 
 impl AccessError {
-    pub(crate) fn invalid(at: impl Into<String>, message: impl Into<String>) -> Self {
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Invalid { .. } => ErrorKind::Invalid,
+            Self::NotFound(_) => ErrorKind::NotFound,
+            Self::Conflict(_) => ErrorKind::Conflict,
+            Self::Upgrading => ErrorKind::Unavailable,
+            Self::Document(error) => error.kind(),
+        }
+    }
+
+    pub(crate) fn invalid(at: impl Into<String>, message: impl Into<Message>) -> Self {
         Self::Invalid { at: at.into(), message: message.into() }
     }
 }

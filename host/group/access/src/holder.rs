@@ -1,6 +1,7 @@
 //! The stored documents of those who may log in.
 
 use portolan_consensus::documents::Document;
+use portolan_types::message;
 use serde::{Deserialize, Serialize};
 
 use crate::error::AccessError;
@@ -67,13 +68,17 @@ pub(crate) fn check_name(name: &str) -> Result<(), AccessError> {
     if !(1..=MAX_NAME).contains(&name.len()) || !name.chars().all(letters) {
         return Err(AccessError::invalid(
             "name",
-            format!(
+            message!(
+                "access-not-name",
                 "{name:?} is not a name: 1 to {MAX_NAME} letters, digits, hyphens, dots and underscores"
             ),
         ));
     }
     if RESERVED.contains(&name) {
-        let message = format!("{name} has a meaning of its own in the audit; take another name");
+        let message = message!(
+            "access-meaning-own-audit",
+            "{name} has a meaning of its own in the audit; take another name"
+        );
         return Err(AccessError::invalid("name", message));
     }
     Ok(())

@@ -1,9 +1,9 @@
 //! Who sends a request, and what they may do.
 
-use std::fmt;
 use std::sync::{Arc, LazyLock};
 
 use portolan_consensus::Revision;
+use portolan_types::{Message, ToMessage, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -68,7 +68,7 @@ impl Identity {
     /// A client that nobody has asked who it is, because the route is public.
     pub fn nobody() -> Self {
         static NOBODY: LazyLock<Identity> = LazyLock::new(|| {
-            let none = Role { description: "does what anybody may".to_owned(), rules: Vec::new() };
+            let none = Role { description: "does what anybody may".into(), rules: Vec::new() };
             Identity::new(IdentityKind::Nobody, "nobody".into(), "none".into(), Arc::new(none))
         });
         NOBODY.clone()
@@ -102,7 +102,7 @@ impl Identity {
         decide(&self.role, scope, verb, target).map_err(|missing| {
             let refused = self.refused(scope, verb, target, missing);
             let remedy = remedy(self, scope, verb, target);
-            Refusal(format!("{self} {refused}: {remedy}"))
+            Refusal(message!("{client} {refused}: {remedy}", client = self))
         })
     }
 
@@ -112,24 +112,29 @@ impl Identity {
         verb: Verb,
         target: Target<'_>,
         missing: MissingRight,
-    ) -> String {
-        let (may_not, content) = (format!("may not {}", verb.word()), scope.content());
-        let item = scope.item().filter(|_| missing == MissingRight::Pattern);
+    ) -> Message {
+        let (verb_word, content) = (Message::word(verb.word()), scope.content());
+        let item = scope.item().filter(|_| missing == MissingRight::Pattern).map(Message::word);
         let Some(item) = item else {
-            return format!("{may_not} {content}");
+            return message!("access-may-not", "may not {verb} {content}", verb = verb_word);
         };
         let rules = self.role.rules.iter();
         let rules = rules.filter(|rule| rule.scope == scope && rule.verbs.contains(&verb));
         let only = rules.flat_map(|rule| &rule.only).map(ToString::to_string);
-        let only = only.collect::<Vec<_>>().join(", ");
+        let (verb, only) = (verb_word, only.collect::<Vec<_>>().join(", "));
         match target {
-            Target::One(name) => format!("{may_not} the {item} {name:?}, only {only}"),
-            Target::Prefix(prefix) => {
-                format!("{may_not} every {item} that begins with {prefix:?}, only {only}")
-            }
-            Target::All | Target::Unread => {
-                format!("may only {} {only}, and this request is not about one {item}", verb.word())
-            }
+            Target::One(name) => message!(
+                "access-may-not-this-one",
+                "may not {verb} the {item} {name:?}, only {only}"
+            ),
+            Target::Prefix(prefix) => message!(
+                "access-may-not-this-prefix",
+                "may not {verb} every {item} that begins with {prefix:?}, only {only}"
+            ),
+            Target::All | Target::Unread => message!(
+                "access-may-only-some",
+                "may only {verb} {only}, and this request is not about one {item}"
+            ),
         }
     }
 }
@@ -140,23 +145,31 @@ fn administrator(kind: IdentityKind, name: &str) -> Identity {
 }
 
 /// For sentences: `token ops (role reader)`.
-impl fmt::Display for Identity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl ToMessage for Identity {
+    fn to_message(&self) -> Message {
         let Self { name, role_name, .. } = self;
         match self.kind {
-            IdentityKind::Token => write!(f, "token {name} (role {role_name})"),
-            IdentityKind::Certificate => write!(f, "certificate {name} (role {role_name})"),
-            IdentityKind::File => f.write_str("the token of access.admin_token_file"),
-            IdentityKind::Anonymous => f.write_str("a client without credentials"),
-            IdentityKind::Nobody => f.write_str("nobody"),
+            IdentityKind::Token => message!("access-token-role", "token {name} (role {role_name})"),
+            IdentityKind::Certificate => {
+                message!("access-certificate-role", "certificate {name} (role {role_name})")
+            }
+            IdentityKind::File => {
+                message!("access-token-admin-token-file", "the token of access.admin_token_file")
+            }
+            IdentityKind::Anonymous => {
+                message!("access-client-without-credentials", "a client without credentials")
+            }
+            IdentityKind::Nobody => message!("access-nobody", "nobody"),
         }
     }
 }
 
+portolan_types::display_message!(Identity);
+
 /// Who was refused, what was missing, and the command that would allow it.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("{0}")]
-pub struct Refusal(String);
+pub struct Refusal(Message);
 
 #[cfg(test)]
 mod tests {

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use portolan_types::ToMessage;
 
 use crate::logins::network;
 use crate::memory::{Budget, RequestMemory};
@@ -47,7 +48,7 @@ struct Running {
 }
 
 /// The client has as much running as it may.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error(
     "{client} has {limit} {what} at the same time, as many as access.limits.{option} allows: try again when \
      some have ended"

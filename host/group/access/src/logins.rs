@@ -8,6 +8,7 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use portolan_types::ToMessage;
 use tokio::time::{Instant, sleep};
 
 /// The wait before the first refusal. It doubles with each further one.
@@ -36,7 +37,7 @@ struct Failures {
 }
 
 /// An address has too many wrong tokens on their way to be refused.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("too many wrong tokens came from this address; try again in a few seconds")]
 pub struct LoginThrottled;
 

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use portolan_types::ToMessage;
 use portolan_types::text::SecretText;
 use serde::{Deserialize, Serialize};
 
@@ -60,7 +61,7 @@ impl Default for LimitOptions {
 }
 
 /// A wrong option of `[access]`.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, ToMessage)]
 pub enum OptionError {
     /// The file cannot be read.
     #[error("cannot read access.admin_token_file {}: {source}", path.display())]

@@ -1,5 +1,6 @@
 //! The command that a refusal suggests. It adds what was refused to what the client has, and no more.
 
+use portolan_types::{Message, message};
 use sha2::{Digest as _, Sha256};
 
 use crate::decide::Target;
@@ -9,9 +10,13 @@ use crate::role::{Rule, SITE_ROLE, built_in};
 use crate::scope::{Scope, Verb};
 
 /// What an administrator can do so that this client may do this.
-pub(crate) fn remedy(identity: &Identity, scope: Scope, verb: Verb, target: Target<'_>) -> String {
-    let new_token =
-        |commands: &str| format!("an administrator can make a token that may, with `{commands}`");
+pub(crate) fn remedy(identity: &Identity, scope: Scope, verb: Verb, target: Target<'_>) -> Message {
+    let new_token = |commands: &str| {
+        message!(
+            "access-administrator-can-make-token-may",
+            "an administrator can make a token that may, with `{commands}`"
+        )
+    };
     match (scope, target) {
         (Scope::Push, Target::One(code)) => {
             let role = quoted(&format!("{SITE_ROLE}{code}"));
@@ -42,7 +47,10 @@ pub(crate) fn remedy(identity: &Identity, scope: Scope, verb: Verb, target: Targ
     let rules: String = rules.map(|it| format!(" --allow {}", quoted(&it))).collect();
     let role = identity.role_name();
     if built_in(role).is_none() {
-        return format!("an administrator can allow it with `portolan role set {role}{rules}`");
+        return message!(
+            "access-administrator-can-allow-portolan-role",
+            "an administrator can allow it with `portolan role set {role}{rules}`"
+        );
     }
     // A role that every group has cannot change, and the next larger one allows far more.
     let [role, token] =

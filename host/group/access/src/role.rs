@@ -6,7 +6,7 @@ use std::str::FromStr;
 use std::sync::{Arc, LazyLock};
 
 use portolan_consensus::documents::Document;
-use portolan_types::InvalidValue;
+use portolan_types::{InvalidValue, Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -83,19 +83,22 @@ impl Role {
     }
 
     /// Checks what the types do not. The error is the path of the wrong field, and a message.
-    pub fn check(&self) -> Result<(), (String, String)> {
-        let wrong = |at: String, message: &str| Err((at, message.to_owned()));
+    pub fn check(&self) -> Result<(), (String, Message)> {
+        let wrong = |at: String, message: Message| Err((at, message));
         if self.description.len() > MAX_TEXT {
-            return wrong("description".to_owned(), "is too long");
+            return wrong("description".to_owned(), message!("console-is-too-long", "is too long"));
         }
         if self.rules.is_empty() {
             return wrong(
                 "rules".to_owned(),
-                "allow nothing; name at least one, such as {\"scope\": \"dns\", \"verbs\": [\"read\"]}",
+                message!(
+                    "access-allow-nothing",
+                    "allow nothing; name at least one, such as {{\"scope\": \"dns\", \"verbs\": [\"read\"]}}"
+                ),
             );
         }
         if self.rules.len() > MAX_RULES {
-            return wrong("rules".to_owned(), "are more than 64");
+            return wrong("rules".to_owned(), message!("access-are-more-than", "are more than 64"));
         }
         for (index, rule) in self.rules.iter().enumerate() {
             rule.check()
@@ -110,30 +113,43 @@ impl Rule {
         Self { scope, verbs: verbs.iter().copied().collect(), only: Vec::new() }
     }
 
-    fn check(&self) -> Result<(), (String, String)> {
+    fn check(&self) -> Result<(), (String, Message)> {
         if self.verbs.is_empty() {
-            return Err(("verbs".into(), "are none; name read, write or both".into()));
+            return Err((
+                "verbs".into(),
+                message!("access-none-name", "are none; name read, write or both"),
+            ));
         }
         if !self.only.is_empty() && self.scope.item().is_none() {
-            let message = format!(
-                "is for keys, zones (dns) and clusters (shards); nothing in {} has a name to match",
-                self.scope
+            let message = message!(
+                "access-keys-zones-dns-clusters-shards",
+                "is for keys, zones (dns) and clusters (shards); nothing in {scope} has a name to match",
+                scope = self.scope
             );
             return Err(("only".into(), message));
         }
         for (index, Pattern(text)) in self.only.iter().enumerate() {
-            let wrong = |message: &str| Err((format!("only[{index}]"), message.to_owned()));
+            let wrong = |message: Message| Err((format!("only[{index}]"), message));
             if text.is_empty() {
-                return wrong("is empty; write a name, or the beginning of names and a *");
+                return wrong(message!(
+                    "access-empty-write",
+                    "is empty; write a name, or the beginning of names and a *"
+                ));
             }
             if text.len() > MAX_TEXT {
-                return wrong("is too long");
+                return wrong(message!("console-is-too-long", "is too long"));
             }
             if self.scope == Scope::Dns && *text != text.to_ascii_lowercase() {
-                return wrong("is not in lower case, as the names of zones are");
+                return wrong(message!(
+                    "access-not-lower-case-names-zones",
+                    "is not in lower case, as the names of zones are"
+                ));
             }
             if self.scope == Scope::Shards && !text.contains(['/', '*']) {
-                return wrong("is not a cluster; write namespace/cluster, or namespace/* for all");
+                return wrong(message!(
+                    "access-not-cluster",
+                    "is not a cluster; write namespace/cluster, or namespace/* for all"
+                ));
             }
         }
         Ok(())
@@ -158,7 +174,8 @@ impl FromStr for Rule {
         let mut parts = text.splitn(3, ':');
         let scope = parts.next().unwrap_or_default().parse()?;
         let verbs = parts.next().ok_or_else(|| {
-            InvalidValue(format!(
+            InvalidValue(message!(
+                "access-not-say-what-allows",
                 "{text:?} does not say what it allows: write {text}:read or {text}:read,write"
             ))
         })?;
@@ -169,7 +186,7 @@ impl FromStr for Rule {
         };
         match rule.check() {
             Ok(()) => Ok(rule),
-            Err((field, message)) => Err(InvalidValue(format!("{field} {message}"))),
+            Err((field, message)) => Err(InvalidValue(message!("{field} {message}"))),
         }
     }
 }

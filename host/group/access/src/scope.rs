@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use portolan_types::InvalidValue;
+use portolan_types::{InvalidValue, Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -88,23 +88,27 @@ impl Scope {
     }
 
     /// What it has, for sentences: "may not change …".
-    pub(crate) fn content(self) -> &'static str {
+    pub(crate) fn content(self) -> Message {
         match self {
-            Self::Public => "public information",
-            Self::Peers => "the members' protocol",
-            Self::Own => "its own identity",
-            Self::Push => "the addresses of a site as its router",
-            Self::Status => "the status",
-            Self::Keys => "keys",
-            Self::Members => "members",
-            Self::Dns => "DNS",
-            Self::Shards => "sharded clusters",
-            Self::Sites => "whole sites and their plans",
-            Self::Plugins => "plugins and their grants",
-            Self::Metrics => "metrics",
-            Self::Access => "tokens and roles",
-            Self::Audit => "the audit",
-            Self::Backup => "backups",
+            Self::Public => message!("access-public-information", "public information"),
+            Self::Peers => message!("access-members-protocol", "the members' protocol"),
+            Self::Own => message!("access-its-own-identity", "its own identity"),
+            Self::Push => {
+                message!("access-addresses-site-router", "the addresses of a site as its router")
+            }
+            Self::Status => message!("access-status", "the status"),
+            Self::Keys => Message::word("keys"),
+            Self::Members => Message::word("members"),
+            Self::Dns => Message::verbatim("DNS"),
+            Self::Shards => message!("access-sharded-clusters", "sharded clusters"),
+            Self::Sites => message!("access-whole-sites-plans", "whole sites and their plans"),
+            Self::Plugins => {
+                message!("access-plugins-and-their-grants", "plugins and their grants")
+            }
+            Self::Metrics => Message::word("metrics"),
+            Self::Access => message!("access-tokens-and-roles", "tokens and roles"),
+            Self::Audit => message!("access-audit", "the audit"),
+            Self::Backup => Message::word("backups"),
         }
     }
 
@@ -132,7 +136,10 @@ impl FromStr for Scope {
         let found = Self::GRANTABLE.into_iter().find(|it| it.name() == text);
         found.ok_or_else(|| {
             let known = Self::GRANTABLE.map(Self::name).join(", ");
-            InvalidValue(format!("there is no scope {text:?}; there are {known}"))
+            InvalidValue(message!(
+                "access-there-is-no-scope-there",
+                "there is no scope {text:?}; there are {known}"
+            ))
         })
     }
 }
@@ -180,7 +187,10 @@ impl FromStr for Verb {
         match text {
             "read" => Ok(Self::Read),
             "write" => Ok(Self::Write),
-            other => Err(InvalidValue(format!("{other:?} is neither read nor write"))),
+            other => Err(InvalidValue(message!(
+                "access-neither-read-nor-write",
+                "{other:?} is neither read nor write"
+            ))),
         }
     }
 }

@@ -9,7 +9,7 @@ use std::{fs, io};
 use parking_lot::Mutex;
 use portolan_consensus::files::UNFINISHED;
 use portolan_consensus::{Member, MemberId, Revision};
-use portolan_types::{now_ms, unix_ms};
+use portolan_types::{Message, ToMessage as _, message, now_ms, unix_ms};
 use prometheus::{IntGauge, Registry};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
@@ -70,7 +70,7 @@ pub struct BackupFailure {
     /// Since when. Milliseconds since 1970.
     pub since_ms: u64,
     /// Why the last attempt failed.
-    pub reason: String,
+    pub reason: Message,
 }
 
 impl Backups {
@@ -139,13 +139,13 @@ impl Backups {
     }
 
     /// Writes a backup, and returns when it was made.
-    async fn make(&self, backups: &BackupDirectory) -> Result<u64, String> {
+    async fn make(&self, backups: &BackupDirectory) -> Result<u64, Message> {
         let backup = Backup::of(&self.member).await;
-        let backup = backup.map_err(|error| error.to_string())?;
+        let backup = backup.map_err(|error| error.to_message())?;
         let at_ms = backup.header().at_ms;
         let (backups, keep) = (backups.clone(), self.options.keep);
         let written = tokio::task::spawn_blocking(move || backups.add(backup, keep)).await;
-        written.map_err(|error| error.to_string())??;
+        written.map_err(Message::verbatim)??;
         Ok(at_ms)
     }
 
@@ -155,8 +155,8 @@ impl Backups {
         *self.state.lock() = State { made_ms: Some(at_ms), failure: None };
     }
 
-    fn failed(&self, reason: String) {
-        tracing::error!(reason, "the automatic backup has failed");
+    fn failed(&self, reason: Message) {
+        tracing::error!(reason = reason.as_str(), "the automatic backup has failed");
         let mut state = self.state.lock();
         let since_ms = state.failure.as_ref().map_or_else(now_ms, |it| it.since_ms);
         state.failure = Some(BackupFailure { since_ms, reason });
@@ -179,10 +179,10 @@ struct DatedBackup {
 
 impl BackupDirectory {
     /// Writes a backup. Removes old ones only after that.
-    fn add(&self, backup: Backup, keep: NonZeroUsize) -> Result<(), String> {
+    fn add(&self, backup: Backup, keep: NonZeroUsize) -> Result<(), Message> {
         let at = |path: &Path| {
             let path = path.display().to_string();
-            move |error: io::Error| format!("{path}: {error}")
+            move |error: io::Error| message!("{path}: {error}")
         };
         fs::create_dir_all(&self.directory).map_err(at(&self.directory))?;
         let header = backup.header();
@@ -194,7 +194,8 @@ impl BackupDirectory {
             written.map_err(at(&path))?;
         }
         let finished = file.finish();
-        let summary = finished.map_err(|error| format!("{}: {error}", path.display()))?;
+        let summary =
+            finished.map_err(|error| message!("{path}: {error}", path = path.display()))?;
         tracing::info!(
             file = %path.display(), rows = summary.rows, bytes = summary.bytes,
             "wrote a backup"

@@ -5,6 +5,7 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use portolan_consensus::{Key, Record, Space};
+use portolan_types::ToMessage;
 use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};
 
@@ -14,7 +15,7 @@ use crate::format::{END, FORMAT, HEAD, HEADER, Header, LONGEST, NAME, ROWS, Trai
 const CHUNK_BYTES: usize = 256 << 10;
 
 /// Why a backup cannot be used.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, ToMessage)]
 pub enum BackupError {
     /// The system refused access. This says nothing about the backup.
     #[error(transparent)]

@@ -7,19 +7,21 @@ use portolan_store::log::LogError;
 use portolan_store::machine::IoError;
 use portolan_store::raft::Membership;
 use portolan_store::{Key, MemberId, Revision, Space};
+use portolan_types::{Message, ToMessage, message};
 use serde::{Deserialize, Serialize};
 
 /// Why a request to the store or the group failed.
 ///
 /// It is sent between members, so that a forwarded request fails with the error of the member that refused
 /// it. So variants never change, and new ones go to the end.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage, Serialize, Deserialize)]
 pub enum Error {
     /// A standby that no group has added yet.
     #[error(
         "member {id} belongs to no group yet: add it with POST /add-learner [{id}, \"{addr}\"] on a \
          member of the group"
     )]
+    #[message("group-member-belongs-no-yet")]
     NotInitialised {
         /// This member.
         id: MemberId,
@@ -31,12 +33,14 @@ pub enum Error {
         "no leader within {waited_ms} ms: a majority of the voters must be up and reach one another; \
          stale reads still work with ?consistency=stale"
     )]
+    #[message("group-no-leader-within-ms-majority")]
     NoLeader {
         /// How long the request waited.
         waited_ms: u64,
     },
     /// This member does not lead (any more); the request was not carried out.
     #[error("member {id} does not lead the group")]
+    #[message("group-member-not-lead")]
     NotLeader {
         /// The member that was asked.
         id: MemberId,
@@ -48,9 +52,10 @@ pub enum Error {
         "{what} was sent but not confirmed within {waited_ms} ms: it may or may not have happened; \
          read before you try again"
     )]
+    #[message("group-sent-not-confirmed-within-ms")]
     UnknownOutcome {
         /// What was asked for.
-        what: String,
+        what: Message,
         /// How long the request waited.
         waited_ms: u64,
     },
@@ -58,6 +63,7 @@ pub enum Error {
     #[error(
         "{space}/{key} is at revision {actual}, not {expected}: somebody changed it meanwhile; read it again"
     )]
+    #[message("group-revision-not-somebody-changed-meanwhile-read")]
     GuardFailed {
         /// The guard's space.
         space: Space,
@@ -70,9 +76,10 @@ pub enum Error {
     },
     /// A key or value is over its limit.
     #[error("the {what} is {bytes} bytes long; at most {limit} are accepted")]
+    #[message("group-bytes-long")]
     TooLarge {
         /// `key`, `value` or `transaction`.
-        what: String,
+        what: Message,
         /// Its length.
         bytes: u64,
         /// The limit that it is over.
@@ -80,34 +87,36 @@ pub enum Error {
     },
     /// An empty key.
     #[error("the key is empty; give it at least one byte")]
+    #[message("group-key-empty")]
     EmptyKey,
     /// The live data has reached its limit; deletes still work.
     #[error(
         "the store holds {live_bytes} bytes of live data and {limit} are allowed: delete keys, or raise \
          limits.max_live_bytes on every member"
     )]
+    #[message("group-store-holds-bytes-live-data")]
     StoreFull {
         /// Keys and values held.
         live_bytes: u64,
         limit: u64,
     },
     /// A membership that names ids that are not in the group.
-    #[error(
-        "not members of the group yet: {}; add each with POST /add-learner [id, \"host:port\"] first",
-        list(ids)
-    )]
+    #[error("not members of the group yet: {ids}; add each with POST /add-learner [id, \"host:port\"] first", ids = list(ids))]
+    #[message("group-not-members-yet")]
     NotMembers {
         /// The unknown ids.
         ids: Vec<MemberId>,
     },
     /// A membership without voters.
     #[error("a group needs at least one voter; name the ids of the voters")]
+    #[message("group-needs-least-one-voter")]
     EmptyMembership,
     /// The id belongs to a member with another address.
     #[error(
         "id {id} is taken by the member at {addr}: leave the id out to get one, or remove that member \
          first with `portolan member delete {id}`"
     )]
+    #[message("group-id-taken-member-leave-id")]
     IdTaken {
         id: MemberId,
         /// The address of the member that has it.
@@ -118,6 +127,7 @@ pub enum Error {
         "id {id} was given to another data directory before, and an id is given once: leave the id out to \
          get one, or take {next}"
     )]
+    #[message("group-id-given-another-data-directory")]
     IdUsed {
         id: MemberId,
         /// The next id that was never used.
@@ -129,6 +139,7 @@ pub enum Error {
          put that directory back, or remove the member with `portolan member delete {id} --server <another \
          member>`, empty this directory and join again without an id"
     )]
+    #[message("group-member-added-another-data-directory")]
     Replaced {
         /// The member.
         id: MemberId,
@@ -136,11 +147,9 @@ pub enum Error {
         addr: String,
     },
     /// A member that would keep the new voters from committing anything. Nothing was changed.
-    #[error(
-        "member {id} {}, and without it the voters could not commit writes. Nothing was changed. Start it \
-         and let it catch up, or leave it out; if a majority is lost for good, see `portolan recover --help`",
-        progress(*heard_ms, *lag)
-    )]
+    #[error("member {id} {progress}, and without it the voters could not commit writes. Nothing was changed. Start it \
+         and let it catch up, or leave it out; if a majority is lost for good, see `portolan recover --help`", progress = progress(*heard_ms, *lag))]
+    #[message("group-member-without-voters-could-not")]
     NotFit {
         /// The member.
         id: MemberId,
@@ -155,18 +164,17 @@ pub enum Error {
          stored before it is: start those that are down. If they are lost, stop this member and make it a \
          group of its own with `portolan recover`"
     )]
+    #[message("group-not-confirmed-majority-new-voters")]
     Stalled {
         /// What was asked for.
-        what: String,
+        what: Message,
         /// How long it has waited.
         waited_ms: u64,
     },
     /// The member was removed from its group.
-    #[error(
-        "member {id} was removed from the group, which goes on at {}: ask there. To join again, empty this \
-         member's data directory and start it with --join",
-        members.join(", ")
-    )]
+    #[error("member {id} was removed from the group, which goes on at {members}: ask there. To join again, empty this \
+         member's data directory and start it with --join", members = members.join(", "))]
+    #[message("group-member-removed-goes-ask-join")]
     Removed {
         /// The member.
         id: MemberId,
@@ -175,6 +183,7 @@ pub enum Error {
     },
     /// The address belongs to a member with another id.
     #[error("the address {addr} belongs to member {id} already")]
+    #[message("group-address-belongs-member-already")]
     AddressTaken {
         /// The address.
         addr: String,
@@ -183,24 +192,28 @@ pub enum Error {
     },
     /// An address that is not `host:port`.
     #[error("\"{addr}\" is not an address: expected host:port")]
+    #[message("group-not-address")]
     BadAddress {
         /// What was given.
         addr: String,
     },
     /// Another membership change is in progress.
     #[error("another membership change is in progress; try again when it is done")]
+    #[message("group-another-membership-change-progress")]
     ChangeInProgress,
     /// The member to be added did not accept or did not answer.
     #[error("member {id} at {addr} cannot be added: {reason}")]
+    #[message("group-member-cannot-added")]
     CannotAdd {
         id: MemberId,
         /// The address.
         addr: String,
         /// What went wrong.
-        reason: String,
+        reason: Message,
     },
     /// Another member answers at that address.
     #[error("member {asked} was expected there, but member {found} answers")]
+    #[message("group-member-expected-member-answers")]
     WrongMember {
         /// The expected member.
         asked: MemberId,
@@ -212,6 +225,7 @@ pub enum Error {
         "member {id} there belongs to group {group}, not to {asked}: its data directory was emptied, or is \
          another group's"
     )]
+    #[message("group-member-belongs-not-data-directory")]
     OtherGroup {
         /// The member that answers.
         id: MemberId,
@@ -224,45 +238,52 @@ pub enum Error {
         "the member that was asked does not know this request (message {kind}): upgrade all members to the same \
          release"
     )]
+    #[message("group-member-asked-not-know-request")]
     UnknownMessage { kind: u8 },
     /// This daemon does not answer questions on this topic: it runs another version.
     #[error(
         "questions on {topic:?} are not answered here: upgrade all members to the same release"
     )]
+    #[message("group-questions-not-answered-here")]
     UnknownTopic { topic: String },
     /// A snapshot that did not arrive completely.
     #[error("the snapshot is refused: {reason}")]
-    BadSnapshot { reason: String },
+    #[message("group-snapshot-is-refused")]
+    BadSnapshot { reason: Message },
     /// One of the group's own records in the store cannot be read.
     #[error("{reason}")]
     Unreadable {
         /// Which one, and why.
-        reason: String,
+        reason: Message,
     },
     /// This member is stopping.
     #[error("this member is shutting down")]
+    #[message("group-member-shutting-down")]
     ShuttingDown,
     /// This member's disk or Raft core failed; the daemon must be restarted.
     #[error("member {id} has stopped: {reason}")]
+    #[message("group-member-has-stopped")]
     Stopped {
         /// The member.
         id: MemberId,
         /// What the Raft core reported.
-        reason: String,
+        reason: Message,
     },
     /// This member failed or stopped while the request was being carried out.
     #[error("{what} may or may not have happened: {reason}; read before you try again")]
+    #[message("group-may-may-not-happened")]
     Interrupted {
         /// What was asked for.
-        what: String,
+        what: Message,
         /// What interrupted it.
-        reason: String,
+        reason: Message,
     },
     /// A member that is said to have moved still runs at its old address.
     #[error(
         "member {id} still runs at {addr}: stop it there before it is started elsewhere; if this is a copy of \
          its data directory, remove the copy"
     )]
+    #[message("group-member-still-runs-stop-before")]
     StillThere {
         /// The member.
         id: MemberId,
@@ -271,25 +292,28 @@ pub enum Error {
     },
     /// A member's address cannot be changed. Nothing was changed.
     #[error("member {id} cannot move to {addr}: {reason}")]
+    #[message("group-member-cannot-move")]
     CannotMove {
         /// The member.
         id: MemberId,
         /// The new address.
         addr: String,
         /// What is in the way, and what to do.
-        reason: String,
+        reason: Message,
     },
     /// Leadership was not handed over as requested.
     #[error("leadership was not handed over: {reason}")]
+    #[message("group-leadership-not-handed-over")]
     NotHandedOver {
         /// What was in the way, and what to do.
-        reason: String,
+        reason: Message,
     },
     /// A new member that could not read what the group writes.
     #[error(
         "member {id} runs portolan {release}, and its group needs portolan {needed} or newer: start it again with \
          that"
     )]
+    #[message("group-member-runs-portolan-needs-portolan")]
     TooOld {
         /// The member.
         id: MemberId,
@@ -302,27 +326,26 @@ pub enum Error {
         "member {id} and the one that calls it have no protocol in common: {called}, and {caller}. Upgrade members \
          from one release to the next, without leaving one out"
     )]
+    #[message("group-member-one-calls-no-protocol")]
     NoCommonProtocol {
         /// The member that was called.
         id: MemberId,
         /// What it speaks.
-        called: String,
+        called: Message,
         /// What the other one speaks.
-        caller: String,
+        caller: Message,
     },
     /// An error of a newer release, in that member's words.
     #[error("{sentence}")]
     Newer {
         /// What the other member says.
-        sentence: String,
+        sentence: Message,
     },
     /// A write that would hold up all later ones for too long. Nothing was changed.
-    #[error(
-        "the links between the members carry about {capacity} bytes in {} s, too little for a write of {bytes} bytes \
+    #[error("the links between the members carry about {capacity} bytes in {within_ms} s, too little for a write of {bytes} bytes \
          behind {waiting} that wait: later writes would wait longer than that. Nothing was changed. Write less at \
-         once, or try again when the links are less busy",
-        within_ms / 1_000
-    )]
+         once, or try again when the links are less busy", within_ms = within_ms / 1_000)]
+    #[message("group-links-between-members-carry-about")]
     LinkTooSlow {
         /// The write's size.
         bytes: u64,
@@ -338,6 +361,7 @@ pub enum Error {
         "the disk of member {id} is too full for this write, and nothing was changed: delete keys, or make room on \
          the file system of its data directory"
     )]
+    #[message("group-disk-member-too-full-write")]
     DiskFull {
         /// The member.
         id: MemberId,
@@ -351,9 +375,8 @@ impl Error {
         Self::Removed { id, members }
     }
 
-    pub(crate) fn cannot_add(id: MemberId, addr: &str, reason: impl ToString) -> Self {
-        let (addr, reason) = (addr.to_owned(), reason.to_string());
-        Self::CannotAdd { id, addr, reason }
+    pub(crate) fn cannot_add(id: MemberId, addr: &str, reason: Message) -> Self {
+        Self::CannotAdd { id, addr: addr.to_owned(), reason }
     }
 }
 
@@ -362,12 +385,12 @@ pub(crate) fn addresses(membership: &Membership) -> Vec<String> {
     nodes.map(|(_, node)| node.addr.clone()).collect()
 }
 
-fn progress(heard_ms: Option<u64>, lag: u64) -> String {
+fn progress(heard_ms: Option<u64>, lag: u64) -> Message {
     let heard = match heard_ms {
-        None => "has never been heard".to_owned(),
-        Some(ms) => format!("was heard {ms} ms ago"),
+        None => message!("group-has-never-been-heard", "has never been heard"),
+        Some(ms) => message!("group-heard-ms-ago", "was heard {ms} ms ago"),
     };
-    format!("{heard} and lacks {lag} log entries")
+    message!("group-lacks-log-entries", "{heard} and lacks {lag} log entries")
 }
 
 fn list(ids: &[MemberId]) -> String {
@@ -375,7 +398,7 @@ fn list(ids: &[MemberId]) -> String {
 }
 
 /// Why a member could not start.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, ToMessage)]
 pub enum StartError {
     /// The system refused access to a file or directory.
     #[error(transparent)]
@@ -453,7 +476,7 @@ pub enum StartError {
     BadMemberFile {
         /// The file.
         path: PathBuf,
-        reason: String,
+        reason: Message,
     },
     /// The key file is missing or damaged.
     #[error(
@@ -464,7 +487,7 @@ pub enum StartError {
     BadKeyFile {
         /// The file.
         path: PathBuf,
-        reason: String,
+        reason: Message,
     },
     /// The log is damaged.
     #[error(transparent)]
@@ -496,7 +519,7 @@ pub enum StartError {
         /// The last entry that was purged from the log.
         purged: u64,
         /// Why no member helped.
-        reason: String,
+        reason: Message,
     },
     /// A directory that holds no member of a group.
     #[error(
@@ -553,7 +576,7 @@ pub enum StartError {
         /// The address that was asked.
         addr: String,
         /// The group's reason.
-        reason: String,
+        reason: Message,
     },
     /// The daemon there does not belong to the group that the invitation is of.
     #[error(
@@ -565,13 +588,13 @@ pub enum StartError {
         /// The address that was asked.
         addr: String,
         /// What is wrong with its certificate.
-        reason: String,
+        reason: Message,
     },
     /// The certificates of the group or of this daemon cannot be used.
     #[error("the certificates cannot be used: {reason}")]
     Certificates {
         /// What is wrong with them.
-        reason: String,
+        reason: Message,
     },
     /// The group is from before TLS, and its members cannot reach one another to found an authority.
     #[error(

@@ -2,6 +2,7 @@
 //! crate is below this one.
 
 use portolan_consensus::{Authorities, Space};
+use portolan_types::message;
 
 use crate::sealed::{Sealed, SealedDocuments, Secrets};
 
@@ -15,8 +16,10 @@ impl Sealed for Authorities {
     fn visit(&mut self, _: &str, secrets: &mut Secrets<'_>) {
         for (context, sealed) in self.sealed_keys() {
             let name = || {
-                "the key of the certificate authority, which `portolan tls rotate` replaces"
-                    .to_owned()
+                message!(
+                    "key-certificate-authority-portolan-tls-rotate",
+                    "the key of the certificate authority, which `portolan tls rotate` replaces"
+                )
             };
             secrets.visit(name, &context, sealed);
         }

@@ -2,12 +2,14 @@
 
 use portolan_consensus::documents::{DocumentError, LostRace};
 use portolan_consensus::{Error, MemberId, StartError};
+use portolan_types::{ErrorKind, ToMessage};
 
 /// Why the cluster key cannot be managed.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, ToMessage)]
 pub enum KeyringError {
     /// A member that no group has added.
     #[error("this member has no cluster key yet: it belongs to no group")]
+    #[message("cluster-member-no-key-yet")]
     NoKey,
     /// Another rotation is in progress.
     #[error(
@@ -23,6 +25,18 @@ pub enum KeyringError {
     /// `cluster.key` cannot be written.
     #[error(transparent)]
     File(#[from] StartError),
+}
+
+impl KeyringError {
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::NotAMember(_) => ErrorKind::Invalid,
+            Self::InProgress => ErrorKind::Conflict,
+            Self::NoKey => ErrorKind::Unavailable,
+            Self::Document(DocumentError::Store(_)) => ErrorKind::Store,
+            Self::Document(_) | Self::File(_) => ErrorKind::Internal,
+        }
+    }
 }
 
 impl From<Error> for KeyringError {

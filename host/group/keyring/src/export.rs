@@ -18,6 +18,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use portolan_consensus::ClusterKey;
+use portolan_types::ToMessage;
 use zeroize::Zeroizing;
 
 use self::ExportError::Malformed;
@@ -42,7 +43,7 @@ const COST: Cost = Cost { memory_kib: 64 << 10, passes: 3, lanes: 4 };
 const MOST: Cost = Cost { memory_kib: 1 << 20, passes: 64, lanes: 64 };
 
 /// Why an exported key cannot be written or read.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum ExportError {
     /// Another kind of text, or a part of it is missing.
     #[error("it is not a key from `portolan key export`, or was changed: {0} cannot be read")]

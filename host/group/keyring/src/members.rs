@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use portolan_consensus::{ClusterKey, KeyId, Member, MemberId};
+use portolan_types::message;
 use zeroize::Zeroizing;
 
 use crate::keyring::Keyring;
@@ -32,7 +33,7 @@ impl Keyring {
         let asked = others(&self.member).into_iter().map(|id| async move {
             let answer = self.member.ask(id, TOPIC, Vec::new(), PATIENCE).await;
             let keys = answer.map_err(|error| error.reason).and_then(|answer| {
-                parse_ids(&answer).ok_or_else(|| "it has no key yet".to_owned())
+                parse_ids(&answer).ok_or_else(|| message!("key-it-has", "it has no key yet"))
             });
             (id, keys)
         });

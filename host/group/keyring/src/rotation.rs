@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_consensus::documents::Document;
 use portolan_consensus::{KeyId, MemberId};
+use portolan_types::Message;
 use serde::{Deserialize, Serialize};
 
 /// The only document of this kind, in the space `system`. Without it, the group has the key that it was founded
@@ -66,7 +67,7 @@ impl RotationStep {
 }
 
 /// The keys that each member holds, or why that is not known.
-pub(crate) type MemberKeys = BTreeMap<MemberId, Result<Vec<KeyId>, String>>;
+pub(crate) type MemberKeys = BTreeMap<MemberId, Result<Vec<KeyId>, Message>>;
 
 /// What the leader does next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -169,7 +170,7 @@ mod tests {
 
     fn held(keys: [&[KeyId]; 3]) -> MemberKeys {
         let keys = keys.into_iter().map(|keys| match keys {
-            [] => Err("no answer".to_owned()),
+            [] => Err("no answer".into()),
             keys => Ok(keys.to_vec()),
         });
         (1..).zip(keys).collect()

@@ -5,6 +5,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use portolan_consensus::documents::{Document, DocumentError, decode, encode};
 use portolan_consensus::{ClusterKey, Space};
+use portolan_types::{Message, ToMessage as _};
 
 /// A document with sealed secrets.
 pub trait Sealed: Document {
@@ -55,7 +56,7 @@ pub struct Secrets<'a> {
     /// How many an older key had sealed.
     pub outdated: usize,
     /// Those that none of the keys opens, in words.
-    pub locked: Vec<String>,
+    pub locked: Vec<Message>,
 }
 
 impl<'a> Secrets<'a> {
@@ -66,7 +67,7 @@ impl<'a> Secrets<'a> {
 
     /// Visits one secret. `sealed` is what [`ClusterKey::seal`] returned for `context`, in base64, and changes if
     /// an older key has sealed it. `name` says which secret it is, such as `the password of node a:1`.
-    pub fn visit(&mut self, name: impl FnOnce() -> String, context: &str, sealed: &mut String) {
+    pub fn visit(&mut self, name: impl FnOnce() -> Message, context: &str, sealed: &mut String) {
         self.total += 1;
         let bytes = BASE64.decode(sealed.as_bytes()).unwrap_or_default();
         match self.key.open(context, &bytes) {
@@ -93,7 +94,7 @@ impl<'a> Secrets<'a> {
             Ok(changed) => changed,
             // Whatever secrets it has, nobody can use them.
             Err(error) => {
-                self.locked.push(error.to_string());
+                self.locked.push(error.to_message());
                 None
             }
         }

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use portolan_consensus::{Consistency, KeyId, MemberId, Scan};
+use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -21,7 +22,7 @@ pub struct KeyStatus {
     /// Those of them that an older key has sealed.
     pub outdated: usize,
     /// Those that no key opens, in words: they have to be set again.
-    pub locked: Vec<String>,
+    pub locked: Vec<Message>,
     /// The rotation in progress.
     pub rotation: Option<RotationStatus>,
     /// When the last rotation ended, in milliseconds since 1970.
@@ -47,7 +48,7 @@ pub struct Awaited {
     /// The member.
     pub member: MemberId,
     /// Why it has not.
-    pub reason: String,
+    pub reason: Message,
 }
 
 impl Keyring {
@@ -89,7 +90,7 @@ fn rotation_status(plan: &KeyPlan, held: &MemberKeys) -> Option<RotationStatus> 
     let awaited = awaited.filter_map(|(member, keys)| {
         let reason = match keys {
             Ok(keys) if *keys == plan.keys => return None,
-            Ok(_) => "it has not taken over the keys yet".to_owned(),
+            Ok(_) => message!("key-not-taken-over-keys-yet", "it has not taken over the keys yet"),
             Err(reason) => reason.clone(),
         };
         Some(Awaited { member: *member, reason })

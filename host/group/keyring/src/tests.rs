@@ -9,6 +9,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use portolan_consensus::documents::{Document, Documents, encode};
 use portolan_consensus::testing::start_ready;
 use portolan_consensus::{ClusterKey, Consistency, Space, Txn, key_file};
+use portolan_types::Message;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
@@ -27,7 +28,7 @@ impl Sealed for Account {
     const PREFIX: &'static str = "account/";
 
     fn visit(&mut self, name: &str, secrets: &mut Secrets<'_>) {
-        let what = || format!("the secret of {name}");
+        let what = || Message::verbatim(format!("the secret of {name}"));
         secrets.visit(what, name, &mut self.secret);
     }
 }

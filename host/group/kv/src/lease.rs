@@ -15,7 +15,7 @@ use std::str::FromStr;
 
 use portolan_consensus::documents::Document;
 use portolan_consensus::{Record, Space, State, Txn};
-use portolan_types::InvalidValue;
+use portolan_types::{InvalidValue, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -96,7 +96,8 @@ impl FromStr for LeaseId {
     fn from_str(text: &str) -> Result<Self, InvalidValue> {
         let id = u64::from_str_radix(text, 16).ok().map(Self);
         id.filter(|id| id.to_string() == text).ok_or_else(|| {
-            InvalidValue(format!(
+            InvalidValue(message!(
+                "kv-not-id-lease-hexadecimal-digits",
                 "{text:?} is not the id of a lease, which has 16 hexadecimal digits"
             ))
         })

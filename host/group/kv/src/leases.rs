@@ -2,6 +2,7 @@
 
 use portolan_consensus::documents::{decode, encode};
 use portolan_consensus::{Consistency, Error as StoreError, Key, Revision, Space, State, Txn};
+use portolan_types::message;
 
 use crate::error::KvError;
 use crate::kv::Kv;
@@ -17,7 +18,10 @@ impl Kv {
     /// [`KvError::Invalid`] for a time that is zero or longer than a year, and the store's.
     pub async fn grant(&self, ttl_s: u32, holder: &str) -> Result<Lease, KvError> {
         if !(1..=Lease::MAX_TTL_S).contains(&ttl_s) {
-            let message = format!("a lease lasts from a second to a year, not {ttl_s} s");
+            let message = message!(
+                "kv-lease-lasts-second-year-not",
+                "a lease lasts from a second to a year, not {ttl_s} s"
+            );
             return Err(KvError::Invalid { at: "ttl_s", message });
         }
         let (id, holder) = (LeaseId(rand::random()), holder.to_owned());

@@ -7,6 +7,7 @@ use portolan_consensus::documents::Contention;
 use portolan_consensus::{
     Consistency, Error as StoreError, Key, Record, Revision, Space, State, Txn,
 };
+use portolan_types::message;
 
 use crate::error::KvError;
 use crate::item::Item;
@@ -114,11 +115,20 @@ impl Transaction {
     fn check(&self) -> Result<(), KvError> {
         let invalid = |at, message| Err(KvError::Invalid { at, message });
         if self.compare.len() > MAX_STEPS {
-            return invalid("compare", format!("at most {MAX_STEPS} comparisons are possible"));
+            return invalid(
+                "compare",
+                message!(
+                    "kv-most-comparisons-possible",
+                    "at most {MAX_STEPS} comparisons are possible"
+                ),
+            );
         }
         for (at, steps) in [("then", &self.then), ("else", &self.otherwise)] {
             if steps.len() > MAX_STEPS {
-                return invalid(at, format!("at most {MAX_STEPS} steps are possible"));
+                return invalid(
+                    at,
+                    message!("kv-most-steps-possible", "at most {MAX_STEPS} steps are possible"),
+                );
             }
             let mut changed = HashSet::new();
             for step in steps {
@@ -128,7 +138,8 @@ impl Transaction {
                 if changed.contains(key) {
                     return invalid(
                         at,
-                        format!(
+                        message!(
+                            "kv-key-used-again-after-change",
                             "the key {key:?} is used again after its change; leave one step out"
                         ),
                     );
@@ -169,8 +180,11 @@ impl Transaction {
             };
         }
         if items.iter().flatten().map(|item| item.value.len()).sum::<usize>() > MAX_READ {
-            let message =
-                format!("the values have more than {} MiB; get fewer keys", MAX_READ >> 20);
+            let message = message!(
+                "kv-values-more-than-mib-get",
+                "the values have more than {max_read} MiB; get fewer keys",
+                max_read = MAX_READ >> 20
+            );
             return Err(KvError::Invalid { at, message });
         }
         let outcome = Outcome { succeeded: failed.is_none(), revision: state.revision(), items };

@@ -10,7 +10,7 @@ use ipnet::IpNet;
 use portolan_consensus::Revision;
 use portolan_outbound::{Outbound, Reach, SetupError, why};
 use portolan_site_model::{Credential, HookCall, Plan, SitesError};
-use portolan_types::now_ms;
+use portolan_types::{ToMessage as _, message, now_ms};
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Method, StatusCode};
 use serde_json::json;
@@ -58,7 +58,7 @@ impl HookCaller {
             Reach { family: None, private: call.allow_private, networks: self.networks.clone() };
         reach
             .admit_url(&call.url()?)
-            .map_err(|error| SitesError::invalid("call.url", error.to_string()))?;
+            .map_err(|error| SitesError::invalid("call.url", error.to_message()))?;
         Ok(reach)
     }
 
@@ -78,7 +78,10 @@ impl HookCaller {
         let connected =
             timeout(CONNECT_WITHIN, connected).await.unwrap_or_else(|late| Err(late.into()));
         connected.map(drop).map_err(|error| {
-            SitesError::Unavailable(format!("no connection to {host}:{port}: {error}"))
+            SitesError::Unavailable(message!(
+                "site-no-connection-to",
+                "no connection to {host}:{port}: {error}"
+            ))
         })
     }
 
@@ -93,7 +96,7 @@ impl HookCaller {
         let outbound =
             self.outbound.get_or_init(|| Outbound::new(None)).as_ref().map_err(Clone::clone);
         let client = outbound.and_then(|it| it.client(reach, timeout));
-        let client = client.map_err(|error| SitesError::Conflict(error.to_string()))?;
+        let client = client.map_err(|error| SitesError::Conflict(error.to_message()))?;
         let deadline_ms = now_ms() + millis(timeout);
         let mut request = client
             .request(method.clone(), call.url()?)
@@ -111,7 +114,7 @@ impl HookCaller {
         let answer =
             request.send().await.map_err(|error| SitesError::Unavailable(why(error, timeout)))?;
         let status = answer.status();
-        let reason = format!("its server has answered {status}");
+        let reason = message!("site-its-server-has-answered", "its server has answered {status}");
         match status {
             _ if status.is_success() => Ok(()),
             StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => {

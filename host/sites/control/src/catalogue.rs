@@ -8,7 +8,7 @@ use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::documents::{PutDocument as _, Stored, guarded_put};
 use portolan_consensus::{Revision, Txn};
 use portolan_site_model::{SitesError, check_name};
-use portolan_types::Document;
+use portolan_types::{Document, Message, ToMessage as _, message};
 
 pub use self::credentials::{Credentials, SEALED};
 pub use self::hooks::Hooks;
@@ -35,7 +35,8 @@ pub(crate) trait NamedDocument: Document + PartialEq + Send + Sync {
 
 fn missing<D: NamedDocument>(name: &str) -> SitesError {
     let kind = D::KIND;
-    SitesError::NotFound(format!(
+    SitesError::NotFound(message!(
+        "site-no-portolan-list-shows",
         "there is no {kind} {name}; `portolan site {kind} list` shows them"
     ))
 }
@@ -61,9 +62,10 @@ async fn put<D: NamedDocument>(
             Some(before) if before.document == document => return Ok(before),
             Some(before) => (Some(before.created), before.modified),
             None if store.documents.names(D::KEYS, Stale).await?.0.len() >= MAX_OF_A_KIND => {
-                return Err(SitesError::Conflict(format!(
-                    "the limit of {MAX_OF_A_KIND} is reached: delete a {} first",
-                    D::KIND
+                return Err(SitesError::Conflict(message!(
+                    "site-limit-reached",
+                    "the limit of {MAX_OF_A_KIND} is reached: delete a {kind} first",
+                    kind = D::KIND
                 )));
             }
             None => (None, Revision::ZERO),
@@ -71,7 +73,7 @@ async fn put<D: NamedDocument>(
         let modified = store.commit(guarded_put(key, read, &document)).await?;
         Ok(Stored { document, created: created.unwrap_or(modified), modified })
     };
-    store.documents.change(key, name, if_match, replace).await
+    store.documents.change(key, &Message::verbatim(name), if_match, replace).await
 }
 
 async fn delete<D: NamedDocument>(
@@ -85,7 +87,7 @@ async fn delete<D: NamedDocument>(
         let read = stored.ok_or_else(|| missing::<D>(name))?.modified;
         store.commit(Txn::new().delete_if(SPACE, key, read)).await.map(drop)
     };
-    store.documents.change(key, name, if_match, delete).await
+    store.documents.change(key, &Message::verbatim(name), if_match, delete).await
 }
 
 /// Finds a misspelt site now, and not in the night. Files are checked against their own sites.
@@ -94,7 +96,7 @@ async fn check_site(sites: &Sites, at: &str, site: Option<&str>) -> Result<(), S
         return Ok(());
     };
     let found = forecaster::find(&sites.forecaster.sites().await?, site).map(drop);
-    found.map_err(|error| SitesError::invalid(at, error.to_string()))
+    found.map_err(|error| SitesError::invalid(at, error.to_message()))
 }
 
 fn view<D: Into<V>, V>(stored: Stored<D>) -> Stored<V> {

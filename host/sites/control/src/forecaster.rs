@@ -11,7 +11,7 @@ use portolan_site_model::{
     QuorumForecast, Risk, RiskKind, Scenario, SiteChange, SiteView, SitesError, Traffic,
     is_same_site,
 };
-use portolan_types::{MemberId, now_ms};
+use portolan_types::{MemberId, Message, ToMessage as _, message, now_ms};
 
 use crate::catalogue::NamedDocument as _;
 use crate::progress::SitesState;
@@ -22,7 +22,7 @@ use crate::{group_evidence, quorum};
 pub(crate) const TOPIC: &str = "sites.forecast";
 const ANSWER_WITHIN: Duration = Duration::from_secs(30);
 
-type Answer = Result<Forecast, String>;
+type Answer = Result<Forecast, Message>;
 
 #[derive(Clone)]
 pub(crate) struct Forecaster {
@@ -89,16 +89,18 @@ impl Forecaster {
         let sites = self.sites().await?;
         let site = &find(&sites, &scenario.site)?.name;
         let to = scenario.to.as_ref().map(|to| find(&sites, to)).transpose();
-        let to = to.map_err(|error| SitesError::invalid("to", error.to_string()))?;
+        let to = to.map_err(|error| SitesError::invalid("to", error.to_message()))?;
         if !sites.iter().any(|it| it.is_healthy && it.name != *site) {
-            return Err(SitesError::Conflict(format!(
+            return Err(SitesError::Conflict(message!(
+                "site-cannot-evacuated",
                 "{site} cannot be evacuated: no other site is healthy"
             )));
         }
         match to.filter(|it| !it.is_healthy) {
-            Some(to) => Err(SitesError::Conflict(format!(
-                "{} is down or drained, and cannot take over",
-                to.name
+            Some(to) => Err(SitesError::Conflict(message!(
+                "site-down-drained-cannot-take-over",
+                "{name} is down or drained, and cannot take over",
+                name = to.name
             ))),
             None => Ok(()),
         }
@@ -118,12 +120,15 @@ impl Forecaster {
         let question = serde_json::to_vec(&(scenario, effort == Effort::Full)).unwrap_or_default();
         let answer: Answer = match self.member.ask(leader, TOPIC, question, ANSWER_WITHIN).await {
             Ok(answer) => {
-                serde_json::from_slice(&answer).unwrap_or_else(|error| Err(error.to_string()))
+                serde_json::from_slice(&answer).unwrap_or_else(|error| Err(error.to_message()))
             }
-            Err(error) => Err(error.to_string()),
+            Err(error) => Err(error.to_message()),
         };
         answer.map_err(|reason| {
-            SitesError::Unavailable(format!("the leader has made no forecast: {reason}"))
+            SitesError::Unavailable(message!(
+                "site-leader-made-no-forecast",
+                "the leader has made no forecast: {reason}"
+            ))
         })
     }
 
@@ -131,11 +136,11 @@ impl Forecaster {
     pub(crate) async fn answer(&self, question: &[u8]) -> Vec<u8> {
         let answer: Answer = match serde_json::from_slice(question) {
             Ok((scenario, asks_providers)) => {
-                self.here(&scenario, effort_of(asks_providers)).await.map_err(|it| it.to_string())
+                self.here(&scenario, effort_of(asks_providers)).await.map_err(|it| it.to_message())
             }
-            Err(error) => Err(error.to_string()),
+            Err(error) => Err(error.to_message()),
         };
-        serde_json::to_vec(&answer).unwrap_or_default()
+        portolan_types::messages::json::answer(&answer)
     }
 
     /// Stores the sites of the nodes that only their addresses place.
@@ -159,9 +164,12 @@ impl Forecaster {
         let data = self.data.forecast(scenario, acting, &book, effort).await?;
         let traffic = self.traffic.forecast(scenario, acting, &data, effort).await?;
         let mut risks = [traffic.risks, data.risks].concat();
-        risks.extend(quorum::risk(&view, site, acting));
+        risks.extend(quorum::risk(&view, &Message::verbatim(site), acting));
         if self.member.quota().is_reserve_spent() {
-            let message = "the store has no room for a failover: raise limits.max_live_bytes";
+            let message = message!(
+                "site-store-no-room-failover",
+                "the store has no room for a failover: raise limits.max_live_bytes"
+            );
             risks.push(Risk::new(RiskKind::Quota, "store", message));
         }
         let answering = quorum::answering(&view, election_ms);
@@ -173,7 +181,10 @@ impl Forecaster {
             masters: data.masters,
             quorum: if scenario.change == SiteChange::Return { whole } else { rest },
             dependencies: Vec::new(),
-            unknowable: vec!["whether the other sites can carry the load".to_owned()],
+            unknowable: vec![message!(
+                "site-whether-other-sites-can-carry",
+                "whether the other sites can carry the load"
+            )],
         };
         let mut evidence = self.of_group(scenario, &forecast.quorum, &book).await?;
         for part in [traffic.evidence, data.evidence] {
@@ -193,7 +204,7 @@ impl Forecaster {
             None => {
                 let unnamed = data.replica_sets.iter().find(|it| !traffic.published.contains(*it));
                 forecast.unknowable.extend(unnamed.map(|name| {
-                    format!("how clients find the master of a replica set such as {name}, with neither a Sentinel port nor a record")
+                    message!("site-how-clients-find-master-replica", "how clients find the master of a replica set such as {name}, with neither a Sentinel port nor a record")
                 }));
             }
         }
@@ -224,7 +235,7 @@ impl Forecaster {
                 self.member.addresses().iter().filter(|(id, _)| quorum.left.contains(id))
             {
                 evidence.decided.extend(book.contradiction(
-                    &format!("member {id}"),
+                    &message!("verify-member", "member {id}"),
                     address,
                     &scenario.site,
                 ));
@@ -242,10 +253,13 @@ fn conclude(
     tried: Vec<Dependency>,
 ) {
     if forecast.risks.iter().all(|it| it.kind != RiskKind::Quota) {
-        let message = "the store and the providers have room for the changes";
+        let message = message!(
+            "site-store-providers-room-changes",
+            "the store and the providers have room for the changes"
+        );
         decided.push(Dependency::new(
             DependencyKind::Quota,
-            &forecast.scenario.site,
+            Message::verbatim(&forecast.scenario.site),
             Proof::Proven,
             message,
         ));
@@ -275,12 +289,15 @@ pub(crate) fn loss_of(site: &str) -> Scenario {
 pub(crate) fn find<'a>(sites: &'a [SiteView], name: &str) -> Result<&'a SiteView, SitesError> {
     let found = sites.iter().find(|it| is_same_site(&it.name, name));
     found.ok_or_else(|| {
-        SitesError::NotFound(format!("there is no site {name}; `portolan site list` shows them"))
+        SitesError::NotFound(message!(
+            "site-there-is-no-site-portolan-site-list",
+            "there is no site {name}; `portolan site list` shows them"
+        ))
     })
 }
 
 /// Why a plan must not go on. What has made another plan fail does not keep that one from being taken back.
-pub(crate) fn objection(plan: &Plan, forecast: &Forecast) -> Option<String> {
+pub(crate) fn objection(plan: &Plan, forecast: &Forecast) -> Option<Message> {
     let stops =
         |risk: &&Risk| !plan.force && (plan.rolls_back.is_none() || risk.kind == RiskKind::Unfit);
     let mut risks = forecast.risks.iter().filter(stops);
@@ -289,17 +306,17 @@ pub(crate) fn objection(plan: &Plan, forecast: &Forecast) -> Option<String> {
 }
 
 /// A message that names its subject.
-pub(crate) fn sentence(subject: &str, message: &str) -> String {
-    match message.contains(subject) {
+pub(crate) fn sentence(subject: &Message, message: &Message) -> Message {
+    match message.contains(subject.as_str()) {
         true => message.to_owned(),
-        false => format!("{subject}: {message}"),
+        false => message!("{subject}: {message}"),
     }
 }
 
 /// One reason that stands for several.
-pub(crate) fn with_others(first: &str, others: usize) -> String {
+pub(crate) fn with_others(first: &Message, others: usize) -> Message {
     match others {
         0 => first.to_owned(),
-        _ => format!("{first} (and {others} more)"),
+        _ => message!("site-and-more", "{first} (and {others} more)"),
     }
 }

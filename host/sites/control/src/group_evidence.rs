@@ -7,14 +7,14 @@ use portolan_site_model::{
     AddressBook, Dependency, DependencyKind, Hook, Need, Phase, Proof, QuorumForecast, Scenario,
     SiteChange, Trial,
 };
-use portolan_types::MemberId;
+use portolan_types::{MemberId, Message, message};
 
 /// The leader hears them all, which does not show that they hear one another.
 pub(crate) fn quorum(rest: &QuorumForecast) -> impl Iterator<Item = Need> {
     rest.left.iter().filter(|_| rest.is_kept).map(|id| Need {
         kind: DependencyKind::Quorum,
-        subject: format!("member {id}"),
-        claim: "all voters that are left reach it".to_owned(),
+        subject: message!("verify-member", "member {id}"),
+        claim: message!("site-all-voters-left-reach", "all voters that are left reach it"),
         trial: Trial::Member(*id),
     })
 }
@@ -38,8 +38,8 @@ pub(crate) fn hooks(
     });
     let needs = called.map(|it| Need {
         kind: DependencyKind::Hook,
-        subject: it.document.name.clone(),
-        claim: "its server takes connections".to_owned(),
+        subject: Message::verbatim(it.document.name.clone()),
+        claim: message!("site-server-takes-connections", "its server takes connections"),
         trial: Trial::Hook { name: it.document.name.clone(), revision: it.modified.0 },
     });
     needs.collect()
@@ -53,17 +53,26 @@ pub(crate) fn discovery(
     (book, site): (&AddressBook, &str),
 ) -> Option<Dependency> {
     let open = Vec::from_iter(ports.iter().filter_map(|(id, it)| Some((id, it.as_ref()?))));
-    let is_left =
-        |id, address| !lost.contains(id) && book.contradiction("", address, site).is_none();
+    let is_left = |id, address| {
+        !lost.contains(id) && book.contradiction(&Message::default(), address, site).is_none()
+    };
     let (state, message) = match open.iter().find(|(id, address)| is_left(id, address)) {
-        Some((id, address)) => (Proof::Proven, format!("member {id} answers at {address}")),
+        Some((id, address)) => {
+            (Proof::Proven, message!("site-member-answers-at", "member {id} answers at {address}"))
+        }
         None if open.is_empty() => return None,
         None => (
             Proof::Failed,
-            format!(
+            message!(
+                "site-only-members-clients-find-no",
                 "only members at {site} have it, so clients would find no master: set `sentinel.listen` on one elsewhere"
             ),
         ),
     };
-    Some(Dependency::new(DependencyKind::Discovery, "Sentinel port", state, message))
+    Some(Dependency::new(
+        DependencyKind::Discovery,
+        message!("site-sentinel-port", "Sentinel port"),
+        state,
+        message,
+    ))
 }

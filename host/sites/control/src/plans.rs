@@ -9,7 +9,7 @@ use portolan_site_model::{
     Direction, Effort, Order, Phase, Plan, PlanAction, PlanRequest, PlanState, PlanView, Report,
     Scenario, SiteChange, SitesError, steps,
 };
-use portolan_types::now_ms;
+use portolan_types::{Message, message, now_ms};
 
 use crate::catalogue::all_hooks;
 use crate::forecaster::{Forecaster, objection};
@@ -38,7 +38,7 @@ pub(crate) struct PlanDraft {
 }
 
 impl PlanDraft {
-    pub(crate) fn start(&mut self, by: &str) -> Result<(), SitesError> {
+    pub(crate) fn start(&mut self, by: &Message) -> Result<(), SitesError> {
         self.progress.start(by, self.undone.as_mut())
     }
 }
@@ -81,7 +81,8 @@ impl Plans {
         self.forecaster.check_successor(&first.plan.scenario).await?;
         let forecast = &self.forecaster.one(&first.plan.scenario, Effort::Full).await?;
         if let Some(objection) = objection(&first.plan, forecast).filter(|_| request.apply) {
-            return Err(SitesError::Conflict(format!(
+            return Err(SitesError::Conflict(message!(
+                "site-nothing-changed",
                 "{objection}; nothing was changed: remove the cause, or force the plan"
             )));
         }
@@ -89,7 +90,11 @@ impl Plans {
             let mut draft = self.draft(site, direction, request).await?;
             match request.apply {
                 true => draft.start(&self.author())?,
-                false => draft.progress.record(format!("proposed by {}", self.author())),
+                false => draft.progress.record(message!(
+                    "site-proposed-by",
+                    "proposed by {author}",
+                    author = self.author()
+                )),
             }
             let txn = self.store.put_forecast(draft.progress.plan.id, forecast.clone());
             self.save(txn, draft).await
@@ -118,11 +123,11 @@ impl Plans {
                 acted.await?.1.id
             }
         };
-        tracing::info!(plan = id, %action, by, "an operator acts on the plan of a site");
+        tracing::info!(plan = id, %action, by = by.as_str(), "an operator acts on the plan of a site");
         self.show(id).await
     }
 
-    async fn apply(&self, id: u64, by: &str) -> Result<u64, SitesError> {
+    async fn apply(&self, id: u64, by: &Message) -> Result<u64, SitesError> {
         let (read, state) = self.store.state(Linearizable).await?;
         let plan = self.store.plan(id).await?;
         if plan.state != PlanState::Proposed {
@@ -133,7 +138,8 @@ impl Plans {
         if (&fresh.progress.plan.steps, fresh.progress.plan.rolls_back)
             != (&plan.steps, plan.rolls_back)
         {
-            return Err(SitesError::Conflict(format!(
+            return Err(SitesError::Conflict(message!(
+                "site-plan-out-date-because-hooks",
                 "plan {id} is out of date, because hooks or other plans have changed: make a new one"
             )));
         }
@@ -147,7 +153,7 @@ impl Plans {
     pub(crate) async fn roll_back(
         &self,
         id: u64,
-        by: &str,
+        by: &Message,
         check: impl FnOnce(&Plan) -> Result<(), SitesError>,
     ) -> Result<u64, SitesError> {
         let (read, state) = self.store.state(Linearizable).await?;
@@ -262,8 +268,11 @@ impl Plans {
         Ok(plan.id)
     }
 
-    fn author(&self) -> String {
-        self.store.member.author().map_or_else(|| "an operator".to_owned(), |it| it.name)
+    fn author(&self) -> Message {
+        self.store.member.author().map_or_else(
+            || message!("site-operator", "an operator"),
+            |it| Message::verbatim(it.name),
+        )
     }
 }
 
@@ -285,9 +294,10 @@ fn request_of(plan: &Plan) -> PlanRequest {
 /// Keeps an approval that is sent twice from counting for the next step.
 fn check_step(plan: &Plan, expected: Option<usize>) -> Result<(), SitesError> {
     match expected.filter(|it| Some(*it) != plan.current().map(|(index, _)| index)) {
-        Some(step) => Err(SitesError::Conflict(format!(
-            "plan {} is not at step {step}: look at it again",
-            plan.id
+        Some(step) => Err(SitesError::Conflict(message!(
+            "site-plan-not-step-look-again",
+            "plan {id} is not at step {step}: look at it again",
+            id = plan.id
         ))),
         None => Ok(()),
     }

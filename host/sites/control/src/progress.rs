@@ -10,7 +10,7 @@ use portolan_site_model::{
     Direction, Evacuation, Phase, Plan, PlanAction, PlanState, SiteChange, SitesError, Stall,
     StepKind, StepState, is_same_site,
 };
-use portolan_types::{Document, MemberId};
+use portolan_types::{Document, MemberId, Message, message};
 use serde::{Deserialize, Serialize};
 
 /// A report names so many differences, and counts the others.
@@ -31,12 +31,12 @@ impl Document for SitesState {}
 /// What a step has found, whether it has succeeded or not.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
-    pub(crate) note: Option<String>,
+    pub(crate) note: Option<Message>,
     /// How long the next step waits for resolvers.
     pub(crate) ttl: Option<Duration>,
     pub(crate) stalls: Vec<Stall>,
-    pub(crate) differences: Vec<String>,
-    pub(crate) unproven: Vec<String>,
+    pub(crate) differences: Vec<Message>,
+    pub(crate) unproven: Vec<Message>,
 }
 
 /// How a step has ended.
@@ -45,9 +45,9 @@ pub(crate) enum StepEnd {
     Done,
     /// Its plan was paused or taken back.
     Interrupted,
-    Failed(String),
+    Failed(Message),
     /// It has failed, and its plan goes on because it is forced.
-    Passed(String),
+    Passed(Message),
 }
 
 /// A plan and the state, which change together.
@@ -62,7 +62,7 @@ impl Progress {
         Self { state, plan, now_ms }
     }
 
-    pub(crate) fn record(&mut self, text: String) {
+    pub(crate) fn record(&mut self, text: Message) {
         self.plan.record(self.now_ms, text);
     }
 
@@ -75,20 +75,28 @@ impl Progress {
                 && plan.window.is_none()
         };
         let refusal = match (&self.state.evacuation, plan.direction(), self.state.open_plan) {
-            (Some(out), Direction::Evacuate, _) if !is_same_site(&out.site, site) => format!(
-                "{} is out of service, and two sites cannot be at once: return it first",
-                out.site
+            (Some(out), Direction::Evacuate, _) if !is_same_site(&out.site, site) => message!(
+                "site-out-service-two-sites-cannot",
+                "{site} is out of service, and two sites cannot be at once: return it first",
+                site = out.site
             ),
             (_, _, Some(open)) if plan.rolls_back != Some(open) => {
-                format!("plan {open} has not ended: let it finish, or take it back")
+                message!(
+                    "site-plan-not-ended",
+                    "plan {open} has not ended: let it finish, or take it back"
+                )
             }
             (Some(out), Direction::Evacuate, None) if !extends_drain(out) => {
-                format!("{site} is out of service already, by plan {}", out.plan)
+                message!(
+                    "site-out-service-already-plan",
+                    "{site} is out of service already, by plan {plan}",
+                    plan = out.plan
+                )
             }
             (out, Direction::Return, _)
                 if !out.as_ref().is_some_and(|it| is_same_site(&it.site, site)) =>
             {
-                format!("{site} is not evacuated")
+                message!("site-is-not-evacuated", "{site} is not evacuated")
             }
             _ => return Ok(()),
         };
@@ -96,7 +104,11 @@ impl Progress {
     }
 
     /// Starts the plan. `undone` is the one that it undoes.
-    pub(crate) fn start(&mut self, by: &str, undone: Option<&mut Plan>) -> Result<(), SitesError> {
+    pub(crate) fn start(
+        &mut self,
+        by: &Message,
+        undone: Option<&mut Plan>,
+    ) -> Result<(), SitesError> {
         self.admit()?;
         if let Some(undone) = undone {
             undone.undone_by = Some(self.plan.id);
@@ -105,19 +117,19 @@ impl Progress {
             }
         }
         (self.plan.state, self.state.open_plan) = (PlanState::Running, Some(self.plan.id));
-        self.record(format!("started by {by}"));
+        self.record(message!("site-started-by", "started by {by}"));
         Ok(())
     }
 
     /// Ends a plan that has changed nothing.
-    pub(crate) fn refuse(&mut self, reason: String) {
-        self.record(format!("refused: {reason}"));
+    pub(crate) fn refuse(&mut self, reason: Message) {
+        self.record(message!("site-refused", "refused: {reason}"));
         self.plan.reason = Some(reason);
         self.close(PlanState::Refused);
     }
 
     /// Takes back a plan that has nothing to undo.
-    pub(crate) fn abandon(&mut self, by: &str) {
+    pub(crate) fn abandon(&mut self, by: &Message) {
         take_back(&mut self.plan, by, self.now_ms);
         self.close(PlanState::RolledBack);
     }
@@ -141,16 +153,19 @@ impl Progress {
         step.started_ms.get_or_insert(self.now_ms);
         if let Some(hook) = step.hook.as_ref().filter(|_| step.kind == StepKind::Approval) {
             step.until_ms = Some(self.now_ms + millis(hook.timeout()));
-            step.note.clone_from(&hook.approval);
+            step.note = hook.approval.as_ref().map(Message::verbatim);
             self.plan.state = PlanState::AwaitingApproval;
         }
         let (name, phase, kind) = (step.name(), step.phase, step.kind);
         self.record(match (is_taken_over, kind) {
             (true, StepKind::MoveMasters) => {
-                format!("member {member} continues {name}; the stalls until now are not known")
+                message!(
+                    "site-member-continues-stalls-until-now",
+                    "member {member} continues {name}; the stalls until now are not known"
+                )
             }
-            (true, _) => format!("member {member} continues {name}"),
-            (false, _) => format!("{name} begins"),
+            (true, _) => message!("site-member-continues", "member {member} continues {name}"),
+            (false, _) => message!("site-begins", "{name} begins"),
         });
         if let Some(phase) = phase {
             self.enter(phase);
@@ -188,11 +203,14 @@ impl Progress {
         let name = self.plan.steps[index].name();
         match end {
             StepEnd::Done => {
-                self.record(format!("{name} is done"));
+                self.record(message!("site-is-done", "{name} is done"));
                 self.pass(index, StepState::Done, findings.note.clone());
             }
             StepEnd::Passed(reason) => {
-                let text = format!("{name} is passed over, because the plan is forced: {reason}");
+                let text = message!(
+                    "site-passed-over-because-plan-forced",
+                    "{name} is passed over, because the plan is forced: {reason}"
+                );
                 self.record(text.clone());
                 self.plan.report.differences.push(text);
                 self.pass(index, StepState::Skipped, Some(reason.clone()));
@@ -213,7 +231,7 @@ impl Progress {
         }
         report.differences.extend(findings.differences.iter().take(MAX_DIFFERENCES).cloned());
         if let more @ 1.. = findings.differences.len().saturating_sub(MAX_DIFFERENCES) {
-            report.differences.push(format!("{more} more differences"));
+            report.differences.push(message!("site-more-differences", "{more} more differences"));
         }
     }
 
@@ -222,7 +240,7 @@ impl Progress {
     }
 
     /// Leaves a step behind, and ends the plan after its last one.
-    fn pass(&mut self, index: usize, state: StepState, note: Option<String>) {
+    fn pass(&mut self, index: usize, state: StepState, note: Option<Message>) {
         let step = &mut self.plan.steps[index];
         (step.state, step.note, step.ended_ms) = (state, note, Some(self.now_ms));
         if self.plan.current().is_some() || !self.is_open() {
@@ -233,20 +251,20 @@ impl Progress {
         match (self.plan.direction(), &mut self.state.evacuation) {
             (Direction::Evacuate, Some(evacuation)) => {
                 evacuation.is_complete = true;
-                self.record(format!("{site} is out of service"));
+                self.record(message!("site-is-out-of-service", "{site} is out of service"));
             }
             _ => {
                 self.state.evacuation = None;
-                self.record(format!("{site} is in service again"));
+                self.record(message!("site-is-in-service-again", "{site} is in service again"));
             }
         }
     }
 
-    fn fail(&mut self, index: usize, reason: &str) {
+    fn fail(&mut self, index: usize, reason: &Message) {
         let step = &mut self.plan.steps[index];
         (step.state, step.note, step.ended_ms) =
             (StepState::Failed, Some(reason.to_owned()), Some(self.now_ms));
-        let text = format!("{} has failed: {reason}", step.name());
+        let text = message!("site-has-failed", "{name} has failed: {reason}", name = step.name());
         // A site that is out of service must not be forgotten there, so such a plan stays open.
         if step.kind == StepKind::Check && self.state.evacuation.is_none() && self.is_open() {
             return self.refuse(reason.to_owned());
@@ -263,12 +281,15 @@ impl Progress {
             && self.plan.state == PlanState::AwaitingApproval
             && step.until_ms.is_some_and(|it| it <= self.now_ms)
         {
-            self.fail(index, "nobody has approved it in time");
+            self.fail(
+                index,
+                &message!("site-nobody-approved-time", "nobody has approved it in time"),
+            );
         }
     }
 
     /// Takes an operator's action that concerns no other plan.
-    pub(crate) fn act(&mut self, action: PlanAction, by: &str) -> Result<(), SitesError> {
+    pub(crate) fn act(&mut self, action: PlanAction, by: &Message) -> Result<(), SitesError> {
         use PlanState::{AwaitingApproval, Failed, Paused, Running};
         self.expire_approval();
         let (index, step) = self.plan.current().ok_or_else(|| not_possible(&self.plan, action))?;
@@ -280,50 +301,59 @@ impl Progress {
                     self.plan.steps[index].state = StepState::Pending;
                 }
                 self.plan.state = Paused;
-                self.record(format!("paused by {by}"));
+                self.record(message!("site-paused-by", "paused by {by}"));
             }
-            (PlanAction::Resume, Paused | Failed) => self.go_on(format!("resumed by {by}")),
+            (PlanAction::Resume, Paused | Failed) => {
+                self.go_on(message!("site-resumed-by", "resumed by {by}"))
+            }
             (PlanAction::Skip, Failed)
                 if matches!(step.kind, StepKind::MoveLines | StepKind::MoveMasters) =>
             {
-                return Err(SitesError::Conflict(format!(
+                return Err(SitesError::Conflict(message!(
+                    "site-cannot-skipped",
                     "{name} cannot be skipped: remove the cause and resume the plan, or take it back"
                 )));
             }
             (PlanAction::Skip, Failed) => {
-                self.go_on(format!("{name} is skipped by {by}"));
+                self.go_on(message!("site-is-skipped-by", "{name} is skipped by {by}"));
                 self.pass(index, StepState::Skipped, note);
             }
             (PlanAction::Approve, AwaitingApproval) => {
-                self.go_on(format!("{name} is approved by {by}"));
-                self.pass(index, StepState::Done, Some(format!("approved by {by}")));
+                self.go_on(message!("site-is-approved-by", "{name} is approved by {by}"));
+                self.pass(
+                    index,
+                    StepState::Done,
+                    Some(message!("site-approved-by", "approved by {by}")),
+                );
             }
             (PlanAction::Reject, AwaitingApproval) => {
-                self.fail(index, &format!("rejected by {by}"))
+                self.fail(index, &message!("site-rejected-by", "rejected by {by}"))
             }
             _ => return Err(not_possible(&self.plan, action)),
         }
         Ok(())
     }
 
-    fn go_on(&mut self, text: String) {
+    fn go_on(&mut self, text: Message) {
         (self.plan.state, self.plan.reason) = (PlanState::Running, None);
         self.record(text);
     }
 }
 
-fn take_back(plan: &mut Plan, by: &str, now_ms: u64) {
+fn take_back(plan: &mut Plan, by: &Message, now_ms: u64) {
     plan.state = PlanState::RolledBack;
     for step in plan.steps.iter_mut().filter(|it| it.state == StepState::Running) {
         step.state = StepState::Pending;
     }
-    plan.record(now_ms, format!("taken back by {by}"));
+    plan.record(now_ms, message!("site-taken-back-by", "taken back by {by}"));
 }
 
 pub(crate) fn not_possible(plan: &Plan, action: PlanAction) -> SitesError {
-    SitesError::Conflict(format!(
-        "`{action}` is not possible: plan {} is in the state {}",
-        plan.id, plan.state
+    SitesError::Conflict(message!(
+        "site-not-possible",
+        "`{action}` is not possible: plan {id} is in the state {state}",
+        id = plan.id,
+        state = Message::word(plan.state)
     ))
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use portolan_consensus::GroupView;
 use portolan_site_model::{QuorumForecast, Risk, RiskKind, TrafficSite, is_same_site};
-use portolan_types::MemberId;
+use portolan_types::{MemberId, Message, message};
 
 /// A member that has not answered the leader for so long is not counted on.
 const SILENT_MS: u64 = 3_000;
@@ -46,14 +46,16 @@ pub(crate) fn without(
     }
 }
 
-pub(crate) fn risk(view: &GroupView, site: &str, quorum: &QuorumForecast) -> Option<Risk> {
+pub(crate) fn risk(view: &GroupView, site: &Message, quorum: &QuorumForecast) -> Option<Risk> {
     let mut all = view.voters.iter().flatten();
     let (left, voters) = (quorum.left.len(), quorum.voters);
     let message = match all.find(|id| !quorum.left.contains(id) && !quorum.lost.contains(id)) {
-        Some(silent) => format!(
+        Some(silent) => message!(
+            "site-without-voters-left-because-member",
             "without {site}, {left} of {voters} voters are left, because member {silent} does not answer: bring it back"
         ),
-        None => format!(
+        None => message!(
+            "site-without-voters-left-group-can",
             "without {site}, {left} of {voters} voters are left, and the group can decide nothing: run a voter in a third place"
         ),
     };

@@ -4,7 +4,7 @@ use portolan_consensus::Consistency::{self, Linearizable};
 use portolan_consensus::documents::{Documents, Stored, encode, until_settled};
 use portolan_consensus::{Feature, Member, Revision, Space, Txn, Watch};
 use portolan_site_model::{Forecast, Plan, Readiness, SitesError};
-use portolan_types::Document;
+use portolan_types::{Document, message};
 use serde::{Deserialize, Serialize};
 
 use crate::progress::{Progress, SitesState};
@@ -57,9 +57,10 @@ impl SiteStore {
     pub(crate) fn check_upgraded(&self) -> Result<(), SitesError> {
         match self.is_upgraded() {
             true => Ok(()),
-            false => {
-                Err(SitesError::Conflict("moving sites needs all members to be upgraded".into()))
-            }
+            false => Err(SitesError::Conflict(message!(
+                "site-moving-sites-needs-all-members",
+                "moving sites needs all members to be upgraded"
+            ))),
         }
     }
 
@@ -124,7 +125,8 @@ impl SiteStore {
     pub(crate) async fn plan(&self, id: u64) -> Result<Plan, SitesError> {
         let stored = self.documents.load(&plan_key(id), Consistency::Stale).await?;
         stored.map(|it| it.document).ok_or_else(|| {
-            SitesError::NotFound(format!(
+            SitesError::NotFound(message!(
+                "site-no-plan-portolan-plan-list",
                 "there is no plan {id}; `portolan site plan list` shows those that are kept"
             ))
         })

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_site_model::{Data, Dependency, Effort, Finding, Hook, Need, Proof, Traffic, Trial};
-use portolan_types::{MemberId, now_ms};
+use portolan_types::{MemberId, Message, message, now_ms};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -116,7 +116,12 @@ impl Witness {
             async move { (id, self.ask(id, question).await) }
         });
         let heard = join_all(Vec::from_iter(heard)).await;
-        let silent = |id| Finding::untried(format!("member {id} has not said whether it can"));
+        let silent = |id: &u64| {
+            Finding::untried(message!(
+                "site-member-not-said-whether-can",
+                "member {id} has not said whether it can"
+            ))
+        };
         let mut each = Vec::from_iter(
             heard.iter().map(|(id, it)| (*id, it.iter().flat_map(|it| &it.findings), silent(id))),
         );
@@ -152,7 +157,7 @@ impl Witness {
         if !question.trials.is_empty() && self.store.member.state(Linearizable).await.is_err() {
             return Vec::new();
         }
-        serde_json::to_vec(&self.testify(question).await).unwrap_or_default()
+        portolan_types::messages::json::answer(&self.testify(question).await)
     }
 
     async fn testify(&self, Question { trials, effort }: Question) -> Testimony {
@@ -200,14 +205,20 @@ impl Witness {
             Trial::Member(id) if *id == member.id() => Ok(()),
             Trial::Member(id) => match member.ask(*id, PING, Vec::new(), PING_WITHIN).await {
                 Ok(_) => Ok(()),
-                Err(_) => {
-                    Err(format!("member {id} cannot be reached, so the two cannot elect a leader"))
-                }
+                Err(_) => Err(message!(
+                    "site-member-cannot-reached-two-cannot",
+                    "member {id} cannot be reached, so the two cannot elect a leader"
+                )),
             },
             Trial::Hook { name, .. } => {
                 match self.store.documents.load::<Hook>(&[Hook::KEYS, name].concat(), Stale).await {
                     Ok(Some(stored)) => self.try_hook(&stored.document).await,
-                    _ => return Finding::untried("it has changed meanwhile: ask again"),
+                    _ => {
+                        return Finding::untried(message!(
+                            "site-changed-meanwhile",
+                            "it has changed meanwhile: ask again"
+                        ));
+                    }
                 }
             }
             _ => return self.traffic.try_out(&[trial], effort).await.swap_remove(0),
@@ -216,7 +227,7 @@ impl Witness {
     }
 
     /// Why this member cannot call a hook.
-    pub(crate) async fn try_hook(&self, hook: &Hook) -> Result<(), String> {
+    pub(crate) async fn try_hook(&self, hook: &Hook) -> Result<(), Message> {
         let Some(call) = &hook.call else {
             return Ok(());
         };
@@ -224,7 +235,13 @@ impl Witness {
             Credentials(&self.store).of(call).await?;
             self.caller.connect(call).await
         };
-        tried.await.map_err(|error| format!("the hook {} cannot be called: {error}", hook.name))
+        tried.await.map_err(|error| {
+            message!(
+                "site-hook-cannot-called",
+                "the hook {name} cannot be called: {error}",
+                name = hook.name
+            )
+        })
     }
 }
 

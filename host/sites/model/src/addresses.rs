@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use portolan_types::{Message, message};
 use url::{Host, Url};
 
 use crate::evidence::{Dependency, DependencyKind, Proof};
@@ -38,10 +39,15 @@ impl AddressBook {
 
     /// The doubt about something that is taken to outlive a site, if it has an address of that site. Every machine has
     /// `localhost`, so that contradicts nobody.
-    pub fn contradiction(&self, subject: &str, address: &str, site: &str) -> Option<Dependency> {
+    pub fn contradiction(
+        &self,
+        subject: &Message,
+        address: &str,
+        site: &str,
+    ) -> Option<Dependency> {
         let is_localhost = |it: IpAddr| it == Ipv4Addr::LOCALHOST || it == Ipv6Addr::LOCALHOST;
         (self.is_at(address, site) && !address_in(address).is_some_and(is_localhost)).then(|| {
-            let message = format!("it is taken to outlive {site}, and its address {address} is one of that site's: correct one of the two");
+            let message = message!("site-taken-outlive-address-one-correct", "it is taken to outlive {site}, and its address {address} is one of that site's: correct one of the two");
             Dependency::new(DependencyKind::Placement, subject, Proof::Unproven, message)
         })
     }

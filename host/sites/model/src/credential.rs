@@ -1,6 +1,7 @@
 //! The secrets that hooks send.
 
 use http::{HeaderName, HeaderValue};
+use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -52,7 +53,10 @@ impl Credential {
         if url.path() != "/" || url.query().is_some() {
             return Err(SitesError::invalid(
                 "origin",
-                "must have only a scheme, a host and a port",
+                message!(
+                    "site-must-only-scheme-host-port",
+                    "must have only a scheme, a host and a port"
+                ),
             ));
         }
         let (header, _) = self.header()?;
@@ -71,11 +75,17 @@ impl Credential {
             |name: &HeaderName| !RESERVED_HEADERS.iter().any(|it| name.as_str().starts_with(it));
         let name = name.parse().ok().filter(is_free);
         let name = name.ok_or_else(|| {
-            SitesError::invalid("header", "is not a header that can carry a credential")
+            SitesError::invalid(
+                "header",
+                message!(
+                    "site-not-header-can-carry-credential",
+                    "is not a header that can carry a credential"
+                ),
+            )
         })?;
         check_line("value", &self.value, MAX_VALUE_BYTES)?;
         let mut value = HeaderValue::from_str(&self.value)
-            .map_err(|error| SitesError::invalid("value", error.to_string()))?;
+            .map_err(|error| SitesError::invalid("value", Message::verbatim(error)))?;
         value.set_sensitive(true);
         Ok((name, value))
     }

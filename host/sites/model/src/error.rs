@@ -1,34 +1,45 @@
 //! Why a request about sites fails.
 
 use portolan_consensus::documents::{DocumentError, LostRace};
+use portolan_types::{ErrorKind, Message, ToMessage};
 
 /// Why a request about sites, or a step of a plan, has failed.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, ToMessage)]
 pub enum SitesError {
     /// Something in the request is wrong.
     #[error("{at}: {message}")]
     Invalid {
         /// The field's path in the request.
         at: String,
-        message: String,
+        message: Message,
     },
     /// There is nothing with this name.
     #[error("{0}")]
-    NotFound(String),
+    NotFound(Message),
     /// The present state does not allow it, and waiting does not help.
     #[error("{0}")]
-    Conflict(String),
+    Conflict(Message),
     /// It may work later without any change.
     #[error("{0}")]
-    Unavailable(String),
+    Unavailable(Message),
     /// The store has refused, does not answer, or holds a document that cannot be read.
     #[error(transparent)]
     Store(#[from] DocumentError),
 }
 
 impl SitesError {
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Invalid { .. } => ErrorKind::Invalid,
+            Self::NotFound(_) => ErrorKind::NotFound,
+            Self::Conflict(_) => ErrorKind::Conflict,
+            Self::Unavailable(_) => ErrorKind::Unavailable,
+            Self::Store(error) => error.kind(),
+        }
+    }
+
     /// An error about a wrong field.
-    pub fn invalid(at: impl Into<String>, message: impl Into<String>) -> Self {
+    pub fn invalid(at: impl Into<String>, message: impl Into<Message>) -> Self {
         Self::Invalid { at: at.into(), message: message.into() }
     }
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use portolan_types::MemberId;
+use portolan_types::{MemberId, Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -20,11 +20,11 @@ pub struct Dependency {
     /// Its kind.
     pub kind: DependencyKind,
     /// The shard, site, provider, record or hook.
-    pub subject: String,
+    pub subject: Message,
     /// Whether it holds.
     pub state: Proof,
     /// What was found, and what to do about it.
-    pub message: String,
+    pub message: Message,
     /// The members that have checked it.
     pub checked_by: BTreeSet<MemberId>,
     /// When the oldest of those checks was made. Milliseconds since 1970.
@@ -92,9 +92,9 @@ impl Dependency {
     /// One that the leader decides from its state. The forecast adds who has checked it, and when.
     pub fn new(
         kind: DependencyKind,
-        subject: impl Into<String>,
+        subject: impl Into<Message>,
         state: Proof,
-        message: impl Into<String>,
+        message: impl Into<Message>,
     ) -> Self {
         Self {
             kind,
@@ -151,16 +151,16 @@ pub struct Evidence {
     /// What members have to try.
     pub needs: Vec<Need>,
     /// What Portolan cannot know.
-    pub unknowable: Vec<String>,
+    pub unknowable: Vec<Message>,
 }
 
 /// A dependency that only a trial can prove.
 #[derive(Debug, Clone)]
 pub struct Need {
     pub kind: DependencyKind,
-    pub subject: String,
+    pub subject: Message,
     /// What holds if the trial succeeds.
-    pub claim: String,
+    pub claim: Message,
     pub trial: Trial,
 }
 
@@ -254,8 +254,8 @@ pub struct Finding {
     /// What it shows.
     pub state: Proof,
     /// Why it proves nothing, as a sentence.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub reason: String,
+    #[serde(default, skip_serializing_if = "str::is_empty")]
+    pub reason: Message,
     /// How long ago it was tried; none if it was not.
     pub age_ms: Option<u64>,
 }
@@ -263,16 +263,16 @@ pub struct Finding {
 impl Finding {
     /// Of a trial that has just succeeded.
     pub fn proven() -> Self {
-        Self::new(Proof::Proven, String::new())
+        Self::new(Proof::Proven, Message::default())
     }
 
     /// Of a trial that has just ended.
-    pub fn new(state: Proof, reason: String) -> Self {
+    pub fn new(state: Proof, reason: Message) -> Self {
         Self { state, reason, age_ms: Some(0) }
     }
 
     /// Of a trial that could not be made.
-    pub fn untried(reason: impl Into<String>) -> Self {
+    pub fn untried(reason: impl Into<Message>) -> Self {
         Self { state: Proof::Unproven, reason: reason.into(), age_ms: None }
     }
 
@@ -296,11 +296,14 @@ impl Need {
         // Clients may well reach a spare that one member does not.
         let is_about_clients = matches!(self.trial, Trial::Check(_) | Trial::Unchecked { .. });
         let (state, message) = match worst {
-            None => (Proof::Unproven, "no member is left to try it".to_owned()),
+            None => (
+                Proof::Unproven,
+                message!("site-no-member-left-try", "no member is left to try it"),
+            ),
             Some((_, Finding { state: Proof::Proven, .. })) => (Proof::Proven, self.claim),
             Some((id, Finding { state, reason, .. })) if is_disputed => (
                 if is_about_clients { Proof::Unproven } else { *state },
-                format!("{reason} (tried from member {id})"),
+                message!("site-tried-from-member", "{reason} (tried from member {id})"),
             ),
             Some((_, Finding { state, reason, .. })) => (*state, reason.clone()),
         };

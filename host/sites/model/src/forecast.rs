@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use portolan_types::{Document, MemberId};
+use portolan_types::messages::json::message_with_id;
+use portolan_types::{Document, MemberId, Message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -71,7 +72,7 @@ pub struct Forecast {
     pub dependencies: Vec<Dependency>,
     /// What it also depends on, and Portolan cannot know.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub unknowable: Vec<String>,
+    pub unknowable: Vec<Message>,
 }
 
 impl Document for Forecast {}
@@ -163,14 +164,16 @@ pub struct Risk {
     /// Its kind.
     pub kind: RiskKind,
     /// The service, shard, provider or site.
-    pub subject: String,
+    pub subject: Message,
     /// What would happen, and what to do about it.
-    pub message: String,
+    #[serde(flatten, with = "message_with_id")]
+    #[schemars(with = "message_with_id::Fields")]
+    pub message: Message,
 }
 
 impl Risk {
     /// A risk.
-    pub fn new(kind: RiskKind, subject: impl Into<String>, message: impl Into<String>) -> Self {
+    pub fn new(kind: RiskKind, subject: impl Into<Message>, message: impl Into<Message>) -> Self {
         Self { kind, subject: subject.into(), message: message.into() }
     }
 }

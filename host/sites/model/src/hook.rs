@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use portolan_types::Document;
+use portolan_types::{Document, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use url::Url;
@@ -96,7 +96,10 @@ impl Hook {
                 check_line("approval", question, MAX_QUESTION_BYTES).map(|()| 7 * 24 * HOUR_MS)?
             }
             _ => {
-                return Err(SitesError::invalid("call", "give either `call` or `approval`"));
+                return Err(SitesError::invalid(
+                    "call",
+                    message!("site-give-either-call-approval", "give either `call` or `approval`"),
+                ));
             }
         };
         check_range("timeout_ms", self.timeout_ms, 100..=longest_ms)
@@ -131,7 +134,14 @@ impl HookCall {
         let known = METHODS.iter().find(|it| it.eq_ignore_ascii_case(name));
         let method = known.and_then(|it| it.parse().ok());
         method.ok_or_else(|| {
-            SitesError::invalid("call.method", format!("must be one of {}", METHODS.join(", ")))
+            SitesError::invalid(
+                "call.method",
+                message!(
+                    "site-must-be-one-of",
+                    "must be one of {methods}",
+                    methods = METHODS.join(", ")
+                ),
+            )
         })
     }
 
@@ -142,11 +152,14 @@ impl HookCall {
             if body.len() > MAX_BODY_BYTES {
                 return Err(SitesError::invalid(
                     "call.body",
-                    format!("is longer than {MAX_BODY_BYTES} bytes"),
+                    message!("site-longer-than-bytes", "is longer than {MAX_BODY_BYTES} bytes"),
                 ));
             }
             serde_json::from_str::<serde::de::IgnoredAny>(body).map_err(|error| {
-                SitesError::invalid("call.body", format!("is not JSON: {error}"))
+                SitesError::invalid(
+                    "call.body",
+                    message!("site-is-not-json", "is not JSON: {error}"),
+                )
             })?;
         }
         self.credential.iter().try_for_each(|name| check_name("call.credential", name))?;
@@ -159,12 +172,21 @@ pub(crate) fn parse_url(at: &str, text: &str) -> Result<Url, SitesError> {
     check_line(at, text, MAX_URL_BYTES)?;
     let url = Url::parse(text).ok().filter(|it| matches!(it.scheme(), "http" | "https"));
     let url = url.ok_or_else(|| {
-        SitesError::invalid(at, "must be a URL that begins with https:// or http://")
+        SitesError::invalid(
+            at,
+            message!(
+                "site-must-url-begins-https-http",
+                "must be a URL that begins with https:// or http://"
+            ),
+        )
     })?;
     if !url.username().is_empty() || url.password().is_some() {
         return Err(SitesError::invalid(
             at,
-            "has a user or a password: put those into the value of a credential",
+            message!(
+                "site-user-password",
+                "has a user or a password: put those into the value of a credential"
+            ),
         ));
     }
     Ok(url)

@@ -2,6 +2,8 @@
 
 use std::ops::RangeInclusive;
 
+use portolan_types::message;
+
 use crate::error::SitesError;
 
 const MAX_NAME_BYTES: usize = 64;
@@ -19,14 +21,20 @@ pub fn check_name(at: &str, name: &str) -> Result<(), SitesError> {
     }
     Err(SitesError::invalid(
         at,
-        format!("must have 1 to {MAX_NAME_BYTES} letters, digits, `-`, `_` or `.`"),
+        message!(
+            "site-must-letters-digits",
+            "must have 1 to {MAX_NAME_BYTES} letters, digits, `-`, `_` or `.`"
+        ),
     ))
 }
 
 /// Checks a text of one line.
 pub(crate) fn check_line(at: &str, text: &str, max_bytes: usize) -> Result<(), SitesError> {
     if text.trim().is_empty() || text.len() > max_bytes || text.contains(char::is_control) {
-        return Err(SitesError::invalid(at, format!("must be one line of 1 to {max_bytes} bytes")));
+        return Err(SitesError::invalid(
+            at,
+            message!("site-must-one-line-bytes", "must be one line of 1 to {max_bytes} bytes"),
+        ));
     }
     Ok(())
 }
@@ -38,9 +46,10 @@ pub(crate) fn check_range(
 ) -> Result<(), SitesError> {
     let (least, most) = (range.start(), range.end());
     match value.filter(|it| !range.contains(it)) {
-        Some(value) => {
-            Err(SitesError::invalid(at, format!("{value} is not between {least} and {most}")))
-        }
+        Some(value) => Err(SitesError::invalid(
+            at,
+            message!("site-is-not-between-and", "{value} is not between {least} and {most}"),
+        )),
         None => Ok(()),
     }
 }

@@ -1,6 +1,6 @@
 //! An evacuation or a return, as it is stored.
 
-use portolan_types::Document;
+use portolan_types::{Document, Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -80,14 +80,20 @@ impl PlanRequest {
         if let Some(to) = &self.to {
             check_name("to", to)?;
             if is_same_site(site, to) {
-                return Err(SitesError::invalid("to", "is the site itself; name another one"));
+                return Err(SitesError::invalid(
+                    "to",
+                    message!("site-itself-name", "is the site itself; name another one"),
+                ));
             }
         }
         if direction == Direction::Return && (self.to.is_some() || self.traffic_only) {
             let at = if self.traffic_only { "traffic_only" } else { "to" };
             return Err(SitesError::invalid(
                 at,
-                "is for an evacuation: a return restores all that has moved",
+                message!(
+                    "site-evacuation-return",
+                    "is for an evacuation: a return restores all that has moved"
+                ),
             ));
         }
         check_range("step_timeout_ms", self.step_timeout_ms, 1_000..=86_400_000)
@@ -161,7 +167,7 @@ pub struct Plan {
     pub state: PlanState,
     /// Why it has failed or was refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reason: Option<String>,
+    pub reason: Option<Message>,
     /// When it was made. Milliseconds since 1970.
     pub created_ms: u64,
     /// The window that has started it.
@@ -199,7 +205,7 @@ impl Plan {
     }
 
     /// Adds to the timeline.
-    pub fn record(&mut self, at_ms: u64, text: String) {
+    pub fn record(&mut self, at_ms: u64, text: Message) {
         let timeline = &mut self.report.timeline;
         if timeline.len() >= MAX_TIMELINE {
             timeline.remove(MAX_TIMELINE / 2);
@@ -218,10 +224,10 @@ pub struct Report {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub longest_stall: Option<Stall>,
     /// What has turned out otherwise than the forecast said.
-    pub differences: Vec<String>,
+    pub differences: Vec<Message>,
     /// What the plan has relied on without evidence.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub unproven: Vec<String>,
+    pub unproven: Vec<Message>,
 }
 
 /// Something that has happened to a plan.
@@ -230,7 +236,7 @@ pub struct TimelineEntry {
     /// When. Milliseconds since 1970.
     pub at_ms: u64,
     /// What.
-    pub text: String,
+    pub text: Message,
 }
 
 /// A time in which a shard took no writes.

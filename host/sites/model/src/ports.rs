@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use portolan_consensus::Member;
-use portolan_types::MemberId;
+use portolan_types::{MemberId, Message};
 use tokio_util::sync::CancellationToken;
 
 use crate::addresses::AddressBook;
@@ -138,7 +138,7 @@ pub trait Traffic: Send + Sync {
     ) -> Result<Duration, SitesError>;
 
     /// One sentence for each of these moves whose line has other owners now than it says.
-    async fn differences(&self, expected: &[LineMove]) -> Result<Vec<String>, SitesError>;
+    async fn differences(&self, expected: &[LineMove]) -> Result<Vec<Message>, SitesError>;
 
     /// The clusters that services follow. It costs next to nothing while nothing changes.
     async fn followers(&self) -> Result<BTreeMap<ClusterName, Followers>, SitesError>;
@@ -193,7 +193,7 @@ pub trait Data: Send + Sync {
         &self,
         expected: &[MasterMove],
         since_ms: u64,
-    ) -> Result<Vec<String>, SitesError>;
+    ) -> Result<Vec<Message>, SitesError>;
 
     /// Has the failovers of these clusters prefer the sites of their followers, and those of other clusters no longer.
     /// Returns where their masters are. It asks no node, and costs next to nothing while nothing changes.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use portolan_types::Message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -98,7 +99,7 @@ pub struct Step {
     pub until_ms: Option<u64>,
     /// What it waits for, why it has failed, or what it has found.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub note: Option<String>,
+    pub note: Option<Message>,
 }
 
 impl Step {

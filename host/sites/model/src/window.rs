@@ -5,6 +5,7 @@ use std::iter::successors;
 use chrono::{DateTime, NaiveDateTime, TimeZone as _};
 use chrono_tz::Tz;
 use croner::Cron;
+use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -68,12 +69,15 @@ impl Window {
         check_name("name", &self.name)?;
         self.request().check(&self.site, Direction::Evacuate)?;
         if self.next_after(0)?.is_none() && self.cron.is_some() {
-            return Err(SitesError::invalid("cron", "names no day that exists"));
+            return Err(SitesError::invalid(
+                "cron",
+                message!("site-names-no-day-exists", "names no day that exists"),
+            ));
         }
         if self.cron.is_some() && self.duration_ms.is_none() && self.action != WindowAction::Drill {
             return Err(SitesError::invalid(
                 "duration_ms",
-                "is missing: a window that repeats has to close",
+                message!("site-missing-window", "is missing: a window that repeats has to close"),
             ));
         }
         check_range("duration_ms", self.duration_ms, 1_000..=MAX_DURATION_MS)
@@ -95,7 +99,10 @@ impl Window {
         let zone: Tz = self.time_zone.parse().map_err(|_| {
             SitesError::invalid(
                 "time_zone",
-                "is not a time zone; write its IANA name, such as `Asia/Shanghai` or `UTC`",
+                message!(
+                    "line-not-time-zone",
+                    "is not a time zone; write its IANA name, such as `Asia/Shanghai` or `UTC`"
+                ),
             )
         })?;
         let next = match (&self.at, &self.cron) {
@@ -108,7 +115,12 @@ impl Window {
                 let times = successors(after.map(|it| it.with_timezone(&zone)), next);
                 times.take(MOST_REPEATED_MINUTES).find(|it| Some(it.to_utc()) > after)
             }
-            _ => return Err(SitesError::invalid("at", "give either `at` or `cron`")),
+            _ => {
+                return Err(SitesError::invalid(
+                    "at",
+                    message!("site-give-either-cron", "give either `at` or `cron`"),
+                ));
+            }
         };
         let next_ms = next.and_then(|it| u64::try_from(it.timestamp_millis()).ok());
         Ok(next_ms.filter(|it| *it > after_ms))
@@ -121,10 +133,21 @@ fn local_time(text: &str, zone: Tz) -> Result<DateTime<Tz>, SitesError> {
     let text = text.trim().replace('T', " ");
     let time = TIME_FORMATS.iter().find_map(|it| NaiveDateTime::parse_from_str(&text, it).ok());
     let time = time.ok_or_else(|| {
-        SitesError::invalid("at", "is not a date with a time, such as `2031-03-09 02:00`")
+        SitesError::invalid(
+            "at",
+            message!(
+                "site-not-date-time-such",
+                "is not a date with a time, such as `2031-03-09 02:00`"
+            ),
+        )
     })?;
     let local = zone.from_local_datetime(&time).earliest();
-    local.ok_or_else(|| SitesError::invalid("at", format!("the clocks in {zone} skip this time")))
+    local.ok_or_else(|| {
+        SitesError::invalid(
+            "at",
+            message!("site-clocks-skip-time", "the clocks in {zone} skip this time"),
+        )
+    })
 }
 
 fn parse_cron(text: &str) -> Result<Cron, SitesError> {
@@ -132,8 +155,11 @@ fn parse_cron(text: &str) -> Result<Cron, SitesError> {
     if text.split_whitespace().count() != 5 || !text.is_ascii() {
         return Err(SitesError::invalid(
             "cron",
-            "must have five fields: minute, hour, day, month and weekday",
+            message!(
+                "site-must-five-fields",
+                "must have five fields: minute, hour, day, month and weekday"
+            ),
         ));
     }
-    text.parse::<Cron>().map_err(|error| SitesError::invalid("cron", error.to_string()))
+    text.parse::<Cron>().map_err(|error| SitesError::invalid("cron", Message::verbatim(error)))
 }

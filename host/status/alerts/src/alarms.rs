@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::message::{Condition, Message, MessageState};
+use crate::message::{Alert, Condition, MessageState};
 
 /// The pause after the first failed delivery of a message. It doubles with each further failure. A delivery
 /// fails only after several attempts of the sender.
@@ -81,23 +81,18 @@ enum Reported {
 impl Alarms {
     /// Records all conditions that are open now, and returns the messages that are due. Each message stays
     /// due until [`Alarms::record`] gets its result.
-    pub fn step(
-        &mut self,
-        open: &[Condition],
-        options: &AlarmOptions,
-        now_ms: u64,
-    ) -> Vec<Message> {
+    pub fn step(&mut self, open: &[Condition], options: &AlarmOptions, now_ms: u64) -> Vec<Alert> {
         self.take_in(open);
         let due = self.alarms.values().filter_map(|alarm| {
             let state = alarm.due(options, now_ms)?;
             (alarm.not_before_ms <= now_ms)
-                .then(|| Message { state, condition: alarm.condition.clone() })
+                .then(|| Alert { state, condition: alarm.condition.clone() })
         });
         due.collect()
     }
 
     /// Records the result of a delivery.
-    pub fn record(&mut self, message: &Message, delivery: Delivery, now_ms: u64) {
+    pub fn record(&mut self, message: &Alert, delivery: Delivery, now_ms: u64) {
         let identity = identity(&message.condition);
         let Some(alarm) = self.alarms.get_mut(&identity) else {
             return;

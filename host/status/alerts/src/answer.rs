@@ -1,6 +1,7 @@
 //! Reads a service's answer to a message. DingTalk and Feishu return status 200 with an error in the body,
 //! and a proxy in front of Slack can do the same.
 
+use portolan_types::{Message, message};
 use reqwest::StatusCode;
 use serde_json::Value;
 
@@ -19,9 +20,9 @@ const FEISHU_TRANSIENT: [i64; 2] = [9_499, 11_232];
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Rejection {
     /// A temporary error: another attempt may succeed.
-    Transient(String),
+    Transient(Message),
     /// A permanent error: another attempt would fail too.
-    Permanent(String),
+    Permanent(Message),
 }
 
 /// Whether the service accepted the message.
@@ -47,11 +48,12 @@ pub(crate) fn judge(
 
 fn judge_status(status: StatusCode, body: &str) -> Rejection {
     if status.is_redirection() {
-        return Rejection::Permanent(format!(
+        return Rejection::Permanent(message!(
+            "check-answers-redirects-not-followed-give",
             "it answers {status}; redirects are not followed, give the URL that it leads to"
         ));
     }
-    let reason = format!("it answers {status}{}", shown(body));
+    let reason = message!("webhook-it-answers", "it answers {status}{body}", body = shown(body));
     let transient = status.is_server_error()
         || status == StatusCode::TOO_MANY_REQUESTS
         || status == StatusCode::REQUEST_TIMEOUT;
@@ -69,7 +71,11 @@ fn judge_slack(body: &str) -> Result<(), Rejection> {
     if is_ok {
         Ok(())
     } else {
-        Err(Rejection::Permanent(format!("it does not answer `ok`{}", shown(body))))
+        Err(Rejection::Permanent(message!(
+            "webhook-not-answer-ok",
+            "it does not answer `ok`{body}",
+            body = shown(body)
+        )))
     }
 }
 
@@ -83,16 +89,21 @@ fn judge_code(
     let json: Value = serde_json::from_str(body).unwrap_or_default();
     let code = fields.iter().find_map(|field| json.get(field)?.as_i64());
     let Some(code) = code else {
-        return Err(Rejection::Permanent(format!(
-            "it does not answer like such a bot; check url and format{}",
-            shown(body)
+        return Err(Rejection::Permanent(message!(
+            "webhook-not-answer-like-such-bot",
+            "it does not answer like such a bot; check url and format{body}",
+            body = shown(body)
         )));
     };
     if code == 0 {
         return Ok(());
     }
     let message = json.get(message).and_then(Value::as_str).unwrap_or_default();
-    let reason = format!("it answers with error {code}{}", shown(message));
+    let reason = message!(
+        "webhook-it-answers-with-error",
+        "it answers with error {code}{message}",
+        message = shown(message)
+    );
     Err(if transient.contains(&code) {
         Rejection::Transient(reason)
     } else {

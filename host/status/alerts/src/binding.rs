@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use portolan_sandbox::{Access, Grants, HostGrant};
+use portolan_types::message;
 use secrecy::{ExposeSecret as _, SecretString};
 use serde_json::{Map, Value, json};
 use sha2::{Digest as _, Sha256};
@@ -35,18 +36,29 @@ impl NotifierBinding {
         for (field, count) in [("credentials", self.credentials.len()), ("hosts", self.hosts.len())]
         {
             if count > MAX_ITEMS {
-                let message = format!("has more than {MAX_ITEMS} entries");
+                let message =
+                    message!("webhook-more-than-entries", "has more than {MAX_ITEMS} entries");
                 return Err(WebhookError::new(field, message));
             }
         }
-        let too_long = |at| WebhookError::new(at, format!("has more than {MAX_BYTES} bytes"));
+        let too_long = |at| {
+            WebhookError::new(
+                at,
+                message!("webhook-more-than-bytes", "has more than {MAX_BYTES} bytes"),
+            )
+        };
         if json!(self.settings).to_string().len() > MAX_BYTES {
             return Err(too_long("settings".to_owned()));
         }
         for (name, value) in &self.credentials {
             let at = format!("credentials.{name}");
             match value.expose_secret().len() {
-                0 => return Err(WebhookError::new(at, "is empty; give its value")),
+                0 => {
+                    return Err(WebhookError::new(
+                        at,
+                        message!("webhook-empty-give", "is empty; give its value"),
+                    ));
+                }
                 1..=MAX_BYTES => {}
                 _ => return Err(too_long(at)),
             }
@@ -109,7 +121,10 @@ pub(crate) fn unmask(
         *value = stored.cloned().ok_or_else(|| {
             WebhookError::new(
                 format!("credentials.{name}"),
-                "there is none stored for this plugin to keep; give its value",
+                message!(
+                    "webhook-none-stored-plugin-keep",
+                    "there is none stored for this plugin to keep; give its value"
+                ),
             )
         })?;
     }

@@ -4,7 +4,7 @@ use secrecy::ExposeSecret as _;
 use serde_json::{Map, Value, json};
 use url::Url;
 
-use crate::message::Message;
+use crate::message::Alert;
 use crate::sign;
 use crate::template::{Renderer, Template};
 use crate::webhook::{Webhook, WebhookFormat};
@@ -16,11 +16,7 @@ pub(crate) struct Prepared {
 }
 
 /// The request for a webhook at `now_ms`; the error is a sentence.
-pub(crate) fn prepare(
-    webhook: &Webhook,
-    message: &Message,
-    now_ms: u64,
-) -> Result<Prepared, String> {
+pub(crate) fn prepare(webhook: &Webhook, message: &Alert, now_ms: u64) -> Result<Prepared, String> {
     let mut url = Url::parse(webhook.url().expose_secret())
         .map_err(|error| format!("its url is malformed: {error}"))?;
     let default = Template::default();
@@ -44,7 +40,7 @@ pub(crate) fn prepare(
     Ok(Prepared { url, body })
 }
 
-fn body(format: WebhookFormat, template: &Template, message: &Message) -> Map<String, Value> {
+fn body(format: WebhookFormat, template: &Template, message: &Alert) -> Map<String, Value> {
     let escape = match format {
         WebhookFormat::Slack => slack_escaped,
         WebhookFormat::Feishu => feishu_escaped,
@@ -67,8 +63,8 @@ fn body(format: WebhookFormat, template: &Template, message: &Message) -> Map<St
     }
 }
 
-fn generic(message: &Message, text: &str) -> Value {
-    let Message { state, condition } = message;
+fn generic(message: &Alert, text: &str) -> Value {
+    let Alert { state, condition } = message;
     json!({
         "state": state.as_str(),
         "kind": condition.kind,
@@ -105,8 +101,8 @@ mod tests {
 
     const NOW_MS: u64 = 1_577_262_236_757;
 
-    fn message() -> Message {
-        Message {
+    fn message() -> Alert {
+        Alert {
             state: MessageState::Resolved,
             condition: Condition {
                 kind: "site-down".into(),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::message::{Condition, Message};
+use crate::message::{Alert, Condition};
 
 /// Up to this many alarms of a kind get a message each, if there is room.
 const TOLD_ALONE: usize = 3;
@@ -28,27 +28,27 @@ impl Grouping {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Digest {
     /// What is sent.
-    pub message: Message,
+    pub message: Alert,
     /// What has arrived if it has.
-    pub covers: Vec<Message>,
+    pub covers: Vec<Alert>,
 }
 
 impl Digest {
     /// At most `room` messages for those that are due, the oldest first; the rest stays due. Alarms of the same
     /// kind and state are told together. Without a limit, each is told alone.
-    pub fn of(due: Vec<Message>, room: Option<usize>) -> Vec<Self> {
+    pub fn of(due: Vec<Alert>, room: Option<usize>) -> Vec<Self> {
         match room {
             Some(room) => Self::grouped(due, room, Grouping::Together(LONGEST)),
             None => due.into_iter().map(Self::alone).collect(),
         }
     }
 
-    pub(crate) fn grouped(mut due: Vec<Message>, room: usize, grouping: Grouping) -> Vec<Self> {
+    pub(crate) fn grouped(mut due: Vec<Alert>, room: usize, grouping: Grouping) -> Vec<Self> {
         let Grouping::Together(longest) = grouping else {
             due.sort_by_key(|message| message.condition.since_ms);
             return due.into_iter().take(room).map(Self::alone).collect();
         };
-        let mut alike: BTreeMap<(&str, String), Vec<Message>> = BTreeMap::new();
+        let mut alike: BTreeMap<(&str, String), Vec<Alert>> = BTreeMap::new();
         for message in due {
             let key = (message.state.as_str(), message.condition.kind.clone());
             alike.entry(key).or_default().push(message);
@@ -68,12 +68,12 @@ impl Digest {
     }
 
     /// The message for one alarm.
-    pub fn alone(message: Message) -> Self {
+    pub fn alone(message: Alert) -> Self {
         Self { covers: vec![message.clone()], message }
     }
 
     /// `covers` is not empty.
-    fn together(mut covers: Vec<Message>, longest: usize) -> Self {
+    fn together(mut covers: Vec<Alert>, longest: usize) -> Self {
         covers.sort_by_key(|message| message.condition.since_ms);
         let mut rest = covers.iter().map(|message| &message.condition).peekable();
         let mut summary = String::new();
@@ -89,7 +89,7 @@ impl Digest {
             summary +=
                 &format!("\n- and {} more; `portolan status` lists what is in trouble", rest.len());
         }
-        let message = Message {
+        let message = Alert {
             state: covers[0].state,
             condition: Condition {
                 subject: format!("({} alarms)", covers.len()),

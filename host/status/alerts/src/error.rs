@@ -2,21 +2,22 @@
 
 use std::fmt::Display;
 
+use portolan_types::{Message, ToMessage};
 use serde_path_to_error::Error as PathError;
 
 /// A field of a webhook that is not valid.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("{at}: {message}")]
 pub struct WebhookError {
     /// The path of the field: `template.card`; empty for the whole webhook.
     pub at: String,
     /// What is wrong with it and what to write instead.
-    pub message: String,
+    pub message: Message,
 }
 
 impl WebhookError {
     /// The field at this path is wrong.
-    pub fn new(at: impl Into<String>, message: impl Into<String>) -> Self {
+    pub fn new(at: impl Into<String>, message: impl Into<Message>) -> Self {
         Self { at: at.into(), message: message.into() }
     }
 }
@@ -27,6 +28,6 @@ impl<E: Display> From<PathError<E>> for WebhookError {
             root if root == "." => String::new(),
             path => path,
         };
-        Self::new(at, error.into_inner().to_string())
+        Self::new(at, Message::verbatim(error.into_inner()))
     }
 }

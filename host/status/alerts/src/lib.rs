@@ -42,7 +42,7 @@ pub use alarms::{AlarmOptions, Alarms, Delivery};
 pub use binding::NotifierBinding;
 pub use digest::Digest;
 pub use error::WebhookError;
-pub use message::{Condition, Message, MessageState};
+pub use message::{Alert, Condition, MessageState};
 pub use notifier::BoundNotifier;
 pub use sender::{SendError, SendOptions, Sender};
 pub use template::Template;

@@ -29,7 +29,7 @@ pub enum MessageState {
 
 /// One event.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Message {
+pub struct Alert {
     /// Whether the condition is open or resolved.
     pub state: MessageState,
     /// The condition; a resolved one as it was last seen.

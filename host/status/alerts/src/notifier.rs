@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use portolan_sandbox::notify::{Alarm, Notification, NotifierPlugin, NotifyError, Service, State};
 use portolan_sandbox::{BindingError, Plugin, PluginKind};
+use portolan_types::{Message, ToMessage as _, message};
 use serde_json::json;
 
 use crate::binding::NotifierBinding;
 use crate::digest::{Digest, Grouping};
 use crate::error::WebhookError;
-use crate::message::{Message, MessageState};
+use crate::message::{Alert, MessageState};
 use crate::pace::Pace;
 use crate::template::{Renderer, Template};
 use crate::webhook::Webhook;
@@ -40,7 +41,7 @@ impl BoundNotifier {
         let bound = plugin.notifier(grants).map_err(unfit)?;
         let service = bound.describe().await.map_err(|error| match error {
             NotifyError::Permanent(reason) => WebhookError::new("settings", reason),
-            other => WebhookError::new("plugin", other.to_string()),
+            other => WebhookError::new("plugin", other.to_message()),
         })?;
         let pace = service.pace.as_ref();
         Ok(Self {
@@ -59,7 +60,7 @@ impl BoundNotifier {
     }
 
     /// The messages for these alarms, at most `room` of them.
-    pub fn digests(&self, due: Vec<Message>, room: usize) -> Vec<Digest> {
+    pub fn digests(&self, due: Vec<Alert>, room: usize) -> Vec<Digest> {
         let grouping = match self.service.grouped {
             true => Grouping::within(self.max_text_bytes()),
             false => Grouping::Alone,
@@ -83,7 +84,11 @@ impl BoundNotifier {
 fn check_names(plugin: &Plugin, binding: &NotifierBinding) -> Result<(), WebhookError> {
     let name = &binding.plugin;
     if plugin.kind() != PluginKind::Notifier {
-        let message = format!("{name} is a {}, and not a notifier", plugin.kind());
+        let message = message!(
+            "webhook-is-and-not-notifier",
+            "{name} is a {kind}, and not a notifier",
+            kind = Message::word(plugin.kind())
+        );
         return Err(WebhookError::new("plugin", message));
     }
     let asks = plugin.manifest().credentials.iter();
@@ -93,8 +98,15 @@ fn check_names(plugin: &Plugin, binding: &NotifierBinding) -> Result<(), Webhook
         return Ok(());
     };
     let message = match known[..] {
-        [] => format!("the plugin {name} takes no credentials"),
-        _ => format!("the plugin {name} takes only {}", known.join(", ")),
+        [] => message!(
+            "webhook-plugin-takes-no-credentials",
+            "the plugin {name} takes no credentials"
+        ),
+        _ => message!(
+            "webhook-plugin-takes-only",
+            "the plugin {name} takes only {known}",
+            known = known.join(", ")
+        ),
     };
     Err(WebhookError::new(format!("credentials.{unknown}"), message))
 }
@@ -105,7 +117,7 @@ fn unfit(error: BindingError) -> WebhookError {
             WebhookError::new(format!("settings{}", path.trim().replace('/', ".")), reason)
         }
         BindingError::MissingCredential { name, .. } => {
-            WebhookError::new(format!("credentials.{name}"), error.to_string())
+            WebhookError::new(format!("credentials.{name}"), error.to_message())
         }
     }
 }
@@ -143,7 +155,7 @@ mod tests {
     use crate::Condition;
 
     fn sent(count: usize, summary: &str, max_text_bytes: usize) -> Notification {
-        let alarm = |number| Message {
+        let alarm = |number| Alert {
             state: MessageState::Firing,
             condition: Condition {
                 kind: "site-down".into(),

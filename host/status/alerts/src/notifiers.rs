@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use portolan_sandbox::{Plugin, PluginKind, Plugins};
+use portolan_types::{Message, message};
 
 use crate::binding::NotifierBinding;
 use crate::error::WebhookError;
@@ -73,13 +74,20 @@ impl Notifiers {
                 }
                 let notifiers = known.iter().filter(|it| it.kind == Some(PluginKind::Notifier));
                 return Err(match own().find_map(|it| it.error.as_ref()) {
-                    Some(error) => format!("the plugin {name} does not run: {error}"),
+                    Some(error) => {
+                        message!("dns-plugin-not-run", "the plugin {name} does not run: {error}")
+                    }
                     None => missing(name, &Vec::from_iter(notifiers.map(|it| &*it.name))),
                 });
             }
         };
         let found = tokio::time::timeout(PATIENCE, waiting).await;
-        let late = |_| Err(format!("the plugin {name} is not ready on this member yet; try again"));
+        let late = |_| {
+            Err(message!(
+                "webhook-plugin-not-ready-member-yet",
+                "the plugin {name} is not ready on this member yet; try again"
+            ))
+        };
         found.unwrap_or_else(late).map_err(refuse)
     }
 
@@ -88,13 +96,17 @@ impl Notifiers {
     }
 }
 
-fn missing(name: &str, notifiers: &[&str]) -> String {
+fn missing(name: &str, notifiers: &[&str]) -> Message {
     let name = name.escape_debug();
     match notifiers {
-        [] => format!("there is no plugin {name}; install it with `portolan plugin install`"),
-        _ => format!(
-            "there is no plugin {name}; install it with `portolan plugin install`, or take one of {}",
-            notifiers.join(", ")
+        [] => message!(
+            "webhook-no-plugin-install-portolan-plugin-install",
+            "there is no plugin {name}; install it with `portolan plugin install`"
+        ),
+        _ => message!(
+            "webhook-no-plugin-install-portolan-plugin",
+            "there is no plugin {name}; install it with `portolan plugin install`, or take one of {notifiers}",
+            notifiers = notifiers.join(", ")
         ),
     }
 }

@@ -8,7 +8,7 @@ use ipnet::IpNet;
 use portolan_outbound::{Outbound, Reach, SetupError, why};
 use portolan_sandbox::notify::NotifyError;
 use portolan_sandbox::{Plugin, Plugins};
-use portolan_types::now_ms;
+use portolan_types::{Message, ToMessage, message, now_ms};
 use rand::Rng as _;
 use reqwest::header::{HeaderMap, RETRY_AFTER};
 use reqwest::{Client, Response};
@@ -21,7 +21,7 @@ use crate::body::{Prepared, prepare};
 use crate::digest::Digest;
 use crate::error::WebhookError;
 use crate::mask::masked;
-use crate::message::Message;
+use crate::message::Alert;
 use crate::notifier::BoundNotifier;
 use crate::notifiers::Notifiers;
 use crate::pace::{Pace, RateLimiter};
@@ -62,7 +62,7 @@ impl Default for SendOptions {
 }
 
 /// Why a message could not be delivered. It never contains the webhook's URL or secret.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum SendError {
     /// A permanent error: an operator has to correct the webhook.
     #[error("the webhook {webhook} does not take the message: {reason}")]
@@ -179,7 +179,7 @@ impl Sender {
     }
 
     /// The messages for the alarms that are due, as many as the webhook's service takes now. Further alarms wait.
-    pub async fn digests(&self, webhook: &Webhook, due: Vec<Message>) -> Vec<Digest> {
+    pub async fn digests(&self, webhook: &Webhook, due: Vec<Alert>) -> Vec<Digest> {
         if due.is_empty() {
             return Vec::new();
         }
@@ -193,7 +193,7 @@ impl Sender {
     }
 
     /// Sends the message for one alarm, as [`Sender::deliver`] does.
-    pub async fn send(&self, webhook: &Webhook, message: &Message) -> Result<(), SendError> {
+    pub async fn send(&self, webhook: &Webhook, message: &Alert) -> Result<(), SendError> {
         self.deliver(webhook, &Digest::alone(message.clone())).await
     }
 
@@ -264,9 +264,10 @@ impl Inner {
         let left = self.pace.pause_left(&notifier.pace, Instant::now());
         if !left.is_zero() {
             return Err(AttemptError::from(NotifyError::Throttled {
-                message: format!(
-                    "it has asked for a pause, which ends in {} s",
-                    left.as_secs() + 1
+                message: message!(
+                    "webhook-asked-pause-ends",
+                    "it has asked for a pause, which ends in {seconds} s",
+                    seconds = left.as_secs() + 1
                 ),
                 retry_after: Some(left),
             }));
@@ -279,12 +280,13 @@ impl Inner {
         tried
     }
 
-    async fn try_once(&self, webhook: &Webhook, message: &Message) -> Result<(), AttemptError> {
+    async fn try_once(&self, webhook: &Webhook, message: &Alert) -> Result<(), AttemptError> {
         // Each attempt gets a new signature, because a signature is valid only for a short time.
         let prepared = prepare(webhook, message, now_ms());
-        let Prepared { url, body } = prepared.map_err(AttemptError::never)?;
+        let Prepared { url, body } =
+            prepared.map_err(|why| AttemptError::never(Message::verbatim(why)))?;
         let (reach, client) = if webhook.allow_private { &self.private } else { &self.public };
-        reach.admit_url(&url).map_err(|error| AttemptError::never(error.to_string()))?;
+        reach.admit_url(&url).map_err(|error| AttemptError::never(error.to_message()))?;
         let timeout = Duration::from_millis(self.options.timeout_ms);
         let sent = client.post(url).json(&body).send().await;
         let response = sent.map_err(|error| AttemptError::broken(error, timeout))?;
@@ -301,7 +303,7 @@ impl Inner {
 }
 
 impl AttemptError {
-    fn never(reason: String) -> Self {
+    fn never(reason: Message) -> Self {
         Self { rejection: Rejection::Permanent(reason), retry_after: None, may_have_arrived: false }
     }
 
@@ -325,7 +327,7 @@ impl From<NotifyError> for AttemptError {
             }
             NotifyError::UnknownOutcome(reason) => (Transient(reason), None, true),
             // The same message would most likely crash it again, or take another whole deadline.
-            NotifyError::Ended(reason) => (Permanent(reason), None, true),
+            NotifyError::Ended(reason) => (Permanent(Message::verbatim(reason)), None, true),
         };
         Self { rejection, retry_after, may_have_arrived }
     }

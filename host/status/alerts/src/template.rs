@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::message::Message;
+use crate::message::Alert;
 
 /// The text without a template.
 const DEFAULT: &str = "[{state}] {kind} {subject}: {summary} (since {since})";
@@ -49,7 +49,7 @@ impl Template {
 
 /// Fills in the placeholders of a message. `escape` converts each value to the format of its place.
 pub(crate) struct Renderer<'a> {
-    pub(crate) message: &'a Message,
+    pub(crate) message: &'a Alert,
     pub(crate) escape: fn(&str) -> String,
 }
 
@@ -76,7 +76,7 @@ impl Renderer<'_> {
     }
 
     fn value(&self, name: &str) -> Option<String> {
-        let Message { state, condition } = self.message;
+        let Alert { state, condition } = self.message;
         Some(match name {
             "summary" => (self.escape)(&condition.summary),
             "kind" => (self.escape)(&condition.kind),
@@ -149,8 +149,8 @@ mod tests {
     use super::*;
     use crate::{Condition, MessageState};
 
-    fn message() -> Message {
-        Message {
+    fn message() -> Alert {
+        Alert {
             state: MessageState::Firing,
             condition: Condition {
                 kind: "site-down".into(),
@@ -161,7 +161,7 @@ mod tests {
         }
     }
 
-    fn filler(message: &Message) -> Renderer<'_> {
+    fn filler(message: &Alert) -> Renderer<'_> {
         Renderer { message, escape: str::to_owned }
     }
 

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use portolan_sandbox::{Access, BindingLimits, HostGrant, Proxy};
-use portolan_types::{TroubleKind, from_json};
+use portolan_types::{Message, TroubleKind, from_json, message};
 use schemars::JsonSchema;
 use secrecy::{ExposeSecret as _, SecretString};
 use serde::{Deserialize, Serialize};
@@ -194,7 +194,10 @@ impl WebhookSpec {
                     ("secret", self.secret.is_some()),
                     ("allow_private", self.allow_private),
                 ],
-                "does not go with a plugin, which has settings, credentials and hosts instead; leave it out",
+                message!(
+                    "webhook-not-go-plugin-settings-credentials",
+                    "does not go with a plugin, which has settings, credentials and hosts instead; leave it out"
+                ),
             ),
             None => (
                 &[
@@ -205,7 +208,10 @@ impl WebhookSpec {
                     ("plugin", self.proxy_login.is_some() || self.client_key.is_some()),
                     ("url", self.url.is_none()),
                 ],
-                "is missing; a webhook has a url, or a plugin with settings, credentials and hosts",
+                message!(
+                    "webhook-missing-url",
+                    "is missing; a webhook has a url, or a plugin with settings, credentials and hosts"
+                ),
             ),
         };
         match given.iter().find(|(_, is_wrong)| *is_wrong) {
@@ -248,7 +254,10 @@ impl Webhook {
         check_name(name)?;
         let mut spec: WebhookSpec = from_json(&body)?;
         if spec.name.as_ref().is_some_and(|given| given != name) {
-            return Err(WebhookError::new("name", format!("the path says {name}")));
+            return Err(WebhookError::new(
+                "name",
+                message!("webhook-path-says", "the path says {name}"),
+            ));
         }
         // As the view of a webhook with a plugin has it.
         spec.url.take_if(|url| url.expose_secret().is_empty());
@@ -283,7 +292,11 @@ impl Webhook {
             None => Ok(()),
             Some(kind) => Err(WebhookError::new(
                 "kinds",
-                format!("there is no kind `{kind}`; there are {}", known.join(", ")),
+                message!(
+                    "webhook-there-is-no-kind-there",
+                    "there is no kind `{kind}`; there are {known}",
+                    known = known.join(", ")
+                ),
             )),
         }
     }
@@ -342,7 +355,10 @@ impl Webhook {
     fn check(&self) -> Result<(), WebhookError> {
         match (&self.binding, &self.template) {
             (Some(_), Some(Template::Body(_))) => {
-                let message = "must be a text, because the plugin makes the body";
+                let message = message!(
+                    "webhook-must-text-because-plugin-makes",
+                    "must be a text, because the plugin makes the body"
+                );
                 return Err(WebhookError::new("template", message));
             }
             (Some(binding), _) => binding.check()?,
@@ -350,19 +366,25 @@ impl Webhook {
                 .map_err(|message| WebhookError::new("url", message))?,
         }
         if let Some(template) = &self.template {
-            template
-                .check()
-                .map_err(|(at, message)| WebhookError::new(format!("template{at}"), message))?;
+            template.check().map_err(|(at, message)| {
+                WebhookError::new(format!("template{at}"), Message::verbatim(message))
+            })?;
         }
         let signs = matches!(self.format, WebhookFormat::Dingtalk | WebhookFormat::Feishu);
         match &self.secret {
             Some(_) if !signs => Err(WebhookError::new(
                 "secret",
-                "signs messages to dingtalk and feishu only; leave it out for another format",
+                message!(
+                    "webhook-signs-messages-dingtalk-feishu-only",
+                    "signs messages to dingtalk and feishu only; leave it out for another format"
+                ),
             )),
             Some(secret) if secret.expose_secret().is_empty() => Err(WebhookError::new(
                 "secret",
-                "is empty; leave it out if the bot checks no signature",
+                message!(
+                    "webhook-empty-leave",
+                    "is empty; leave it out if the bot checks no signature"
+                ),
             )),
             _ => Ok(()),
         }
@@ -383,7 +405,8 @@ fn check_name(name: &str) -> Result<(), WebhookError> {
     }
     Err(WebhookError::new(
         "name",
-        format!(
+        message!(
+            "webhook-not-name",
             "`{name}` is not a webhook's name: 1 to {MAX_NAME} letters, digits, hyphens, dots and \
              underscores"
         ),
@@ -396,7 +419,12 @@ fn kept(
     given: Option<SecretString>,
     stored: Option<&SecretString>,
 ) -> Result<Option<SecretString>, WebhookError> {
-    let missing = || WebhookError::new(field, "there is none stored to keep; give its value");
+    let missing = || {
+        WebhookError::new(
+            field,
+            message!("webhook-none-stored-keep", "there is none stored to keep; give its value"),
+        )
+    };
     match given {
         Some(given) if given.expose_secret() == SET => {
             stored.cloned().map(Some).ok_or_else(missing)

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::time::Duration;
 
-use portolan_types::{MemberId, Trouble, TroubleKind};
+use portolan_types::{MemberId, Message, Trouble, TroubleKind, message};
 use tokio::time::timeout;
 
 /// The time limit for each domain. Clients give up after five seconds.
@@ -29,7 +29,7 @@ pub(crate) trait ConditionSource {
 pub(crate) struct Conditions {
     pub(crate) troubles: Vec<Trouble>,
     /// What is in force, but may not be meant.
-    pub(crate) warnings: Vec<String>,
+    pub(crate) warnings: Vec<Message>,
 }
 
 impl Conditions {
@@ -40,10 +40,18 @@ impl Conditions {
     ) -> (Option<S::View>, Self) {
         let reason = match timeout(TIME_LIMIT, source.conditions(member)).await {
             Ok(Ok((view, conditions))) => return (Some(view), conditions),
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no answer within {} s", TIME_LIMIT.as_secs()),
+            Ok(Err(error)) => Message::verbatim(error),
+            Err(_) => message!(
+                "status-no-answer-within",
+                "no answer within {seconds} s",
+                seconds = TIME_LIMIT.as_secs()
+            ),
         };
-        let text = format!("{} are not known: {reason}", S::SUBJECT);
+        let text = message!(
+            "status-are-not-known",
+            "{subject} are not known: {reason}",
+            subject = Message::word(S::SUBJECT)
+        );
         let unknown = Trouble::new(TroubleKind::Unknown, S::SUBJECT, text);
         (None, Self::from_iter([unknown]))
     }
@@ -90,7 +98,10 @@ mod tests {
         for (source, reason) in
             [(Slow(0, Err("broken")), "broken"), (Slow(4, Ok(())), "no answer within 3 s")]
         {
-            assert_eq!(read(source).await, (None, vec![format!("things are not known: {reason}")]));
+            assert_eq!(
+                read(source).await,
+                (None, vec![Message::verbatim(format!("things are not known: {reason}"))])
+            );
         }
     }
 }

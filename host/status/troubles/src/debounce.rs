@@ -54,13 +54,15 @@ impl Debounce {
 
 #[cfg(test)]
 mod tests {
+    use portolan_types::Message;
+
     use super::*;
 
     #[test]
     fn what_lasts_is_reported_once_for_each_subject() {
         let mut debounce = Debounce::default();
-        let disk = |text: &str| Trouble::new(TroubleKind::Disk, 2, text);
-        let site = Trouble::new(TroubleKind::SiteDown, "sh", "steering tells of it");
+        let disk = |text: &str| Trouble::new(TroubleKind::Disk, 2, Message::verbatim(text));
+        let site = Trouble::new(TroubleKind::SiteDown, "sh", "steering tells of it".into());
         let troubles = [disk("it is full"), site, disk("it is slow")];
         assert_eq!(debounce.step(&troubles, 1_000), []);
         assert_eq!(debounce.step(&troubles, 1_000 + LASTS_MS - 1), []);

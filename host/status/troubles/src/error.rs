@@ -3,24 +3,28 @@
 use portolan_alerts::{SendError, WebhookError};
 use portolan_consensus::documents::{DocumentError, LostRace};
 use portolan_steering::SteeringError;
+use portolan_types::{ErrorKind, ToMessage};
 
 /// Why a request about webhooks, or a round of messages to them, failed.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, ToMessage)]
 pub enum WebhooksError {
     /// A field of the webhook is wrong.
     #[error(transparent)]
     Invalid(#[from] WebhookError),
     /// There is no webhook with this name.
-    #[error("no webhook is called {}; GET /api/v1/webhooks lists them", .0.escape_debug())]
+    #[error("no webhook is called {value}; GET /api/v1/webhooks lists them", value = .0.escape_debug())]
+    #[message("status-no-webhook-called-get-api", name)]
     NotFound(String),
     /// The cluster key does not open the webhook with this name.
     #[error("the webhook {0} was not sealed with this group's key; give it again")]
+    #[message("status-webhook-not-sealed-group-key", name)]
     OtherKey(String),
     /// This member cannot seal or open webhooks yet.
     #[error(
         "this member has not been given the cluster key yet, which seals credentials; ask another member, or try \
          again when it has joined"
     )]
+    #[message("dns-member-not-given-cluster-key")]
     NoKey,
     /// The service behind the webhook does not accept a message.
     #[error(transparent)]
@@ -31,6 +35,20 @@ pub enum WebhooksError {
     /// The store refused, or a document in it cannot be read.
     #[error(transparent)]
     Document(#[from] DocumentError),
+}
+
+impl WebhooksError {
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Invalid(_) => ErrorKind::Invalid,
+            Self::NotFound(_) => ErrorKind::NotFound,
+            Self::OtherKey(_) => ErrorKind::Conflict,
+            Self::NoKey => ErrorKind::Unavailable,
+            Self::Send(_) => ErrorKind::Provider,
+            Self::Steering(error) => error.kind(),
+            Self::Document(error) => error.kind(),
+        }
+    }
 }
 
 impl LostRace for WebhooksError {

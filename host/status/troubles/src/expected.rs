@@ -85,8 +85,8 @@ mod tests {
                 evacuated_members: [2].into(),
                 ..SitesStatus::default()
             };
-            let silent = |id: MemberId| Trouble::new(TroubleKind::MemberSilent, id, "");
-            let mut troubles = vec![silent(2), silent(3), Trouble::new(other, 2, "")];
+            let silent = |id: MemberId| Trouble::new(TroubleKind::MemberSilent, id, "".into());
+            let mut troubles = vec![silent(2), silent(3), Trouble::new(other, 2, "".into())];
             silence_group(&mut troubles, &sites);
             Vec::from_iter(troubles.into_iter().map(|it| it.subject))
         };

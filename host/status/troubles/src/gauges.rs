@@ -73,7 +73,7 @@ mod tests {
         let series = registry.gather()[0].get_metric().len();
         assert_eq!(series, TroubleKind::ALL.len());
         for kind in TroubleKind::ALL {
-            gauges.set(&[Trouble::new(*kind, "a", "b")]);
+            gauges.set(&[Trouble::new(*kind, "a", "b".into())]);
             let total: i64 = TroubleKind::ALL.iter().map(|kind| value(*kind)).sum();
             assert_eq!((value(*kind), total), (1, 1));
         }

@@ -122,7 +122,7 @@ impl StatusMonitor {
                     None => None,
                 };
                 // Plain data: serde_json cannot fail on it.
-                serde_json::to_vec(&report).unwrap_or_default()
+                portolan_types::messages::json::answer(&report)
             }
         });
         let notifying =

@@ -78,7 +78,7 @@ impl Notifier {
             let condition = Condition {
                 kind: trouble.kind.name().to_owned(),
                 subject: trouble.subject,
-                summary: trouble.message,
+                summary: trouble.message.as_str().to_owned(),
                 since_ms: trouble.since_ms.unwrap_or_else(now_ms),
             };
             (condition, until)
@@ -187,7 +187,7 @@ mod tests {
         let (view, revision) = webhooks.put("ops", body, None).await.unwrap();
         assert!(!view.url.contains("token"), "{}", view.url);
 
-        let down = [Trouble::new(TroubleKind::ServiceDown, "shop at sh", "it is down")];
+        let down = [Trouble::new(TroubleKind::ServiceDown, "shop at sh", "it is down".into())];
         assert_eq!(notify(&down, None).await, [1, 0]);
         assert_eq!(notify(&down, None).await, [1, 0], "once");
         let fired = hook.asked()[0].json();

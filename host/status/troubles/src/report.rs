@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use portolan_consensus::{GroupView, Member, Quota, WorkerView};
-use portolan_types::{MemberId, Trouble};
+use portolan_types::{MemberId, Message, ToMessage as _, Trouble, message};
 use serde::{Deserialize, Serialize};
 
 use crate::conditions::Conditions;
@@ -22,11 +22,11 @@ const MEMBER_WITHIN: Duration = Duration::from_secs(2);
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Report {
     /// Why it cannot serve; none where it can.
-    pub(crate) not_ready: Option<String>,
+    pub(crate) not_ready: Option<Message>,
     /// Set if the group has removed this member; says where the group is.
-    pub(crate) removed: Option<String>,
+    pub(crate) removed: Option<Message>,
     /// Set if the group has two histories; says which directory to recover from.
-    pub(crate) divergence: Option<String>,
+    pub(crate) divergence: Option<Message>,
     pub(crate) group: GroupView,
     /// The daemon's version; empty if that version does not report it.
     #[serde(default)]
@@ -53,7 +53,7 @@ pub struct Report {
     pub(crate) troubles: Vec<Trouble>,
     /// What is in force there, but may not be meant.
     #[serde(default)]
-    pub(crate) warnings: Vec<String>,
+    pub(crate) warnings: Vec<Message>,
     /// When it made its newest automatic backup, in milliseconds since 1970.
     pub(crate) backup_ms: Option<u64>,
     /// How full its store is.
@@ -61,7 +61,7 @@ pub struct Report {
 }
 
 /// The reports of all members, or why a report is missing.
-pub type Reports = BTreeMap<MemberId, Result<Report, String>>;
+pub type Reports = BTreeMap<MemberId, Result<Report, Message>>;
 
 impl Report {
     /// This member's report.
@@ -74,9 +74,13 @@ impl Report {
         found.add(Conditions::of(&domains.lines, id).await);
         found.add(Conditions::of(&CredentialFiles(&domains.steering), id).await);
         Self {
-            not_ready: not_ready
-                .unwrap_or_else(|| Some("it does not find out in time whether it is".to_owned())),
-            removed: member.lifecycle().removed().map(|it| it.to_string()),
+            not_ready: not_ready.unwrap_or_else(|| {
+                Some(message!(
+                    "status-not-find-out-time-whether",
+                    "it does not find out in time whether it is"
+                ))
+            }),
+            removed: member.lifecycle().removed().map(|it| it.to_message()),
             divergence: member.lifecycle().divergence(),
             group: member.view(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -103,7 +107,12 @@ pub(crate) async fn ask_others(member: &Member) -> Reports {
         let answer = member.ask(id, TOPIC, Vec::new(), MEMBER_WITHIN).await;
         let report = answer.map_err(|error| error.reason).and_then(|answer| {
             let report: Option<Report> = serde_json::from_slice(&answer).unwrap_or_default();
-            report.ok_or_else(|| "it is stopping, or runs another version".to_owned())
+            report.ok_or_else(|| {
+                message!(
+                    "status-stopping-runs-another-version",
+                    "it is stopping, or runs another version"
+                )
+            })
         });
         (id, report)
     });

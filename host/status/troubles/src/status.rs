@@ -6,7 +6,7 @@ use portolan_consensus::WorkerView;
 use portolan_shards::ClusterView;
 use portolan_site_model::SitesStatus;
 use portolan_steering::{Overview, SiteView, SteeringEvent, ZoneStatus};
-use portolan_types::{MemberId, Trouble};
+use portolan_types::{MemberId, Message, Trouble};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -29,7 +29,7 @@ pub struct Status {
     pub troubles: Vec<Trouble>,
     /// Settings of clusters' nodes that invite the loss of data, and doubts about lines files. They are no trouble yet.
     #[serde(default)]
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Message>,
     /// The Raft group.
     pub group: GroupStatus,
     /// What runs on the leader.

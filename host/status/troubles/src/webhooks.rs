@@ -7,13 +7,13 @@ mod plugins;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use portolan_alerts::{Condition, Message, MessageState, Sender, Webhook, WebhookView};
+use portolan_alerts::{Alert, Condition, MessageState, Sender, Webhook, WebhookView};
 use portolan_consensus::documents::{Documents, PutDocument as _, Stored, revision_of};
 use portolan_consensus::{Consistency, Member, Space, Txn};
 use portolan_keyring::{Sealed, SealedDocuments, Secrets};
 use portolan_plugins::Adopter;
 use portolan_sandbox::Plugin;
-use portolan_types::{Document, Revision, TroubleKind, now_ms};
+use portolan_types::{Document, Revision, TroubleKind, message, now_ms};
 use secrecy::ExposeSecret as _;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -41,7 +41,7 @@ impl Sealed for SealedWebhook {
     const PREFIX: &'static str = PREFIX;
 
     fn visit(&mut self, name: &str, secrets: &mut Secrets<'_>) {
-        let what = || format!("the webhook {name}");
+        let what = || message!("status-webhook", "the webhook {name}");
         secrets.visit(what, &context(name), &mut self.sealed);
     }
 }
@@ -98,7 +98,8 @@ impl Webhooks {
         expected: Option<Revision>,
         version: Option<&Plugin>,
     ) -> Result<(WebhookView, Revision), WebhooksError> {
-        let (key, what, body) = (&key(name), format!("the webhook {name}"), &body);
+        let (key, what, body) =
+            (&key(name), message!("status-webhook", "the webhook {name}"), &body);
         let replace = |stored: Option<Stored<SealedWebhook>>| async move {
             let read = revision_of(&stored);
             let existing = stored.map(|it| self.open(name, &it.document)).transpose()?;
@@ -120,7 +121,7 @@ impl Webhooks {
         expected: Option<Revision>,
     ) -> Result<(), WebhooksError> {
         self.load_existing(name).await?;
-        let (key, what) = (&key(name), format!("the webhook {name}"));
+        let (key, what) = (&key(name), message!("status-webhook", "the webhook {name}"));
         let delete = |stored: Option<Stored<SealedWebhook>>| async move {
             let stored = stored.ok_or_else(|| WebhooksError::NotFound(name.to_owned()))?;
             let txn = Txn::new().delete_if(SPACE, key, stored.modified);
@@ -134,7 +135,7 @@ impl Webhooks {
     /// Sends a test message. The error is what the webhook's service reported.
     pub async fn test(&self, name: &str) -> Result<(), WebhooksError> {
         let webhook = self.open(name, &self.load_existing(name).await?.document)?;
-        let message = Message {
+        let message = Alert {
             state: MessageState::Firing,
             condition: Condition {
                 kind: "test".to_owned(),

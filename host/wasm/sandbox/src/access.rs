@@ -5,6 +5,7 @@ mod limits;
 mod proxy;
 mod rotating;
 
+use portolan_types::{Message, ToMessage};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -38,18 +39,18 @@ pub struct Access {
 }
 
 /// What is wrong with the way in which a binding is to reach its service.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("{at}: {reason}")]
 pub struct AccessError {
     /// The path of the binding's field.
     pub at: String,
     /// What is wrong, and what to do.
-    pub reason: String,
+    pub reason: Message,
 }
 
 impl AccessError {
-    pub(crate) fn new(at: impl Into<String>, reason: impl ToString) -> Self {
-        Self { at: at.into(), reason: reason.to_string() }
+    pub(crate) fn new(at: impl Into<String>, reason: impl ToMessage) -> Self {
+        Self { at: at.into(), reason: reason.to_message() }
     }
 }
 
@@ -73,7 +74,7 @@ impl Plugin {
     }
 
     /// Reads a file of credentials now, and returns what keeps this member from using its present content.
-    pub async fn credentials_fault(&self, rotating: &RotatingCredentials) -> Option<String> {
+    pub async fn credentials_fault(&self, rotating: &RotatingCredentials) -> Option<Message> {
         let file = self.inner.sandbox.http.credential_files.get(rotating);
         file.refresh().await.fault
     }

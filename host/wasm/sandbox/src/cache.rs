@@ -10,6 +10,7 @@ use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use portolan_types::{Message, ToMessage as _, message};
 use wasmtime::{Engine, component::Component};
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -61,15 +62,18 @@ impl CodeCache {
     /// Opens `dir`, or creates it. Only this user may have write access to it.
     pub(crate) fn open(dir: &Path, engine: &Engine, max_bytes: u64) -> Result<Self, SetupError> {
         let refused =
-            |reason: String| SetupError::Cache { path: dir.display().to_string(), reason };
+            |reason: Message| SetupError::Cache { path: dir.display().to_string(), reason };
         fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
             .create(dir)
-            .map_err(|error| refused(error.to_string()))?;
-        let metadata = fs::metadata(dir).map_err(|error| refused(error.to_string()))?;
+            .map_err(|error| refused(error.to_message()))?;
+        let metadata = fs::metadata(dir).map_err(|error| refused(error.to_message()))?;
         if metadata.permissions().mode() & 0o022 != 0 {
-            let text = "other users can write to it, and its files run as code; use `chmod 700`";
+            let text = message!(
+                "plugin-other-users-can-write-files",
+                "other users can write to it, and its files run as code; use `chmod 700`"
+            );
             return Err(refused(text.to_owned()));
         }
         let mut hasher = DefaultHasher::new();

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
 use portolan_quota::QuotaAccount;
+use portolan_types::Message;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::Instrument as _;
@@ -79,7 +80,7 @@ impl BoundPlugin {
         function: &'static str,
         http: Http,
         arguments: impl Arguments,
-        accept: impl FnOnce(R, Option<&str>) -> Result<T, Rejection>,
+        accept: impl FnOnce(R, Option<&Message>) -> Result<T, Rejection>,
     ) -> Result<T, CallError> {
         let (inner, at) = (&self.plugin.inner, self.site(function));
         let run: Run = Box::new(move |exports, store| {
@@ -93,14 +94,16 @@ impl BoundPlugin {
         let result = returned.and_then(|(value, denial)| {
             #[expect(clippy::expect_used, reason = "`run` has just boxed an `R`")]
             let value = value.downcast().expect("the type that was boxed");
-            accept(*value, denial.as_deref()).map_err(|rejection| {
+            accept(*value, denial.as_ref()).map_err(|rejection| {
                 let at = at.clone();
                 let error = match rejection {
                     Rejection::Provider(error) => CallError::Provider { at, error },
                     Rejection::Policy(error) => CallError::Policy { at, error },
-                    Rejection::Answer(reason) => CallError::Answer { at, reason: quoted(&reason) },
+                    Rejection::Answer(reason) => {
+                        CallError::Answer { at, reason: Message::verbatim(quoted(&reason)) }
+                    }
                 };
-                error.with_denial(denial.as_deref())
+                error.with_denial(denial.as_ref())
             })
         });
         if result.is_err() {
@@ -115,7 +118,7 @@ impl BoundPlugin {
         at: &'a CallSite,
         http: Http,
         run: Run,
-    ) -> BoxFuture<'a, Result<(Untyped, Option<String>), CallError>> {
+    ) -> BoxFuture<'a, Result<(Untyped, Option<Message>), CallError>> {
         let inner = &self.plugin.inner;
         let own = &self.binding.grants.access.limits;
         let limits = own.apply(&inner.limits, &self.plugin.manifest().limits);
@@ -149,7 +152,7 @@ async fn admitted(
     at: &CallSite,
     http: Http,
     run: Run,
-) -> Result<(Untyped, Option<String>), CallError> {
+) -> Result<(Untyped, Option<Message>), CallError> {
     let (inner, binding) = (&bound.plugin.inner, &bound.binding);
     if let Err(error) = &binding.fits {
         return Err(CallError::Binding { at: at.clone(), error: error.clone() });
@@ -169,7 +172,7 @@ async fn admitted(
         at: at.clone(),
         retry_in: open.retry_in,
         failures: open.failures,
-        last: open.last,
+        last: Message::verbatim(open.last),
     })?;
 
     let task = {
@@ -188,7 +191,7 @@ async fn admitted(
     // The call ends if its caller stops waiting.
     match AbortOnDropHandle::new(task).await {
         Ok(result) => result,
-        Err(error) => Err(CallError::Host { at: at.clone(), reason: error.to_string() }),
+        Err(error) => Err(CallError::Host { at: at.clone(), reason: Message::verbatim(error) }),
     }
 }
 
@@ -216,7 +219,7 @@ async fn instance(
     at: CallSite,
     budget: Budget,
     run: Run,
-) -> Result<(Untyped, Option<String>), CallError> {
+) -> Result<(Untyped, Option<Message>), CallError> {
     let _ticking = inner.sandbox.ticker.tick();
     let log = CallLog::new(at.clone(), limits, inner.sandbox.journal.clone());
     let mut store = Store::new(inner.sandbox.engine(), State::new(binding, budget, log, limits));
@@ -249,7 +252,7 @@ async fn instance(
         Ok(None) => CallError::Compute { at, limit: compute },
         Err(_) => CallError::Deadline { at, limit: deadline },
     };
-    Err(error.with_denial(denial.as_deref()))
+    Err(error.with_denial(denial.as_ref()))
 }
 
 /// Why a call ended without a result.
@@ -302,7 +305,7 @@ fn ended(
         Some(tail) => format!("{cause}; last output: {}", quoted(&tail)),
         None => cause,
     };
-    CallError::Trap { at, reason }
+    CallError::Trap { at, reason: Message::verbatim(reason) }
 }
 
 /// Counts the result of a call.

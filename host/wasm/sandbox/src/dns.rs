@@ -9,6 +9,7 @@ mod results;
 use std::{sync::Arc, time::Duration};
 
 use portolan_quota::QuotaAccount;
+use portolan_types::Message;
 
 pub use self::results::Outcome;
 use self::results::{Answer, Answers, Each, each};
@@ -50,7 +51,7 @@ impl DnsPlugin {
         }
         let settings = (self.0.binding.settings.clone(),);
         let () = self.0.call("validate", Refused, settings, any).await?;
-        let accept = |caps: legacy::Caps, _: Option<&str>| Ok(Caps::from(caps));
+        let accept = |caps: legacy::Caps, _: Option<&Message>| Ok(Caps::from(caps));
         self.0.call("describe", Refused, (), accept).await
     }
 
@@ -100,7 +101,7 @@ impl DnsPlugin {
         zone: &str,
         wanted: &[RecordSet],
     ) -> Result<Each<RecordSet>, CallError> {
-        let accept = |answer, denial: Option<&str>| {
+        let accept = |answer, denial: Option<&Message>| {
             let answers = each(answer, wanted.len(), denial)?;
             check::same_keys(wanted, &answers)?;
             Ok(answers)
@@ -148,14 +149,14 @@ impl DnsPlugin {
 }
 
 /// Accepts any value.
-fn any<T>(answer: Answer<T>, _denial: Option<&str>) -> Result<T, Rejection> {
+fn any<T>(answer: Answer<T>, _denial: Option<&Message>) -> Result<T, Rejection> {
     Ok(answer?)
 }
 
 /// Accepts a value that passes this check.
 fn checked<T>(
     check: impl FnOnce(&T) -> Result<(), String>,
-) -> impl FnOnce(Answer<T>, Option<&str>) -> Result<T, Rejection> {
+) -> impl FnOnce(Answer<T>, Option<&Message>) -> Result<T, Rejection> {
     |answer, _denial| {
         let value = answer?;
         check(&value)?;
@@ -166,6 +167,6 @@ fn checked<T>(
 /// Accepts one result for each of `count` items.
 fn one_each<T>(
     count: usize,
-) -> impl FnOnce(Answers<T>, Option<&str>) -> Result<Each<T>, Rejection> {
+) -> impl FnOnce(Answers<T>, Option<&Message>) -> Result<Each<T>, Rejection> {
     move |answer, denial| each(answer, count, denial)
 }

@@ -3,24 +3,28 @@
 mod denial;
 mod own;
 
-use std::{fmt, time::Duration};
+use std::time::Duration;
+
+use portolan_types::{Message, ToMessage, message};
 
 pub use self::own::{PolicyError, ProviderError};
 use crate::{PluginKind, SignatureError};
 
 /// Why a component was not accepted as a plugin.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum LoadError {
     /// The file could not be read.
     #[error("cannot read {path}: {reason}")]
+    #[message("plugin-cannot-read")]
     Read {
         /// The file.
         path: String,
         /// The operating system's error.
-        reason: String,
+        reason: Message,
     },
     /// The component is larger than `SandboxOptions::component_bytes`.
     #[error("the component has {size} bytes, more than the limit of {limit} (`component_bytes`)")]
+    #[message("plugin-component-bytes-more-than-limit")]
     TooLarge {
         /// Its size in bytes.
         size: usize,
@@ -29,11 +33,13 @@ pub enum LoadError {
     },
     /// The file is not a WebAssembly component.
     #[error("not a WebAssembly component: {0}")]
-    NotAComponent(String),
+    #[message("plugin-not-webassembly-component", reason)]
+    NotAComponent(Message),
     /// The component imports an interface that no plugin gets.
     #[error(
         "it imports `{import}`, which this daemon does not offer; the nearest that it offers is `{nearest}`"
     )]
+    #[message("plugin-imports-daemon-not-offer")]
     UnknownImport {
         /// What the component imports.
         import: String,
@@ -44,13 +50,14 @@ pub enum LoadError {
     #[error(
         "it imports `{import}`, which a {kind} does not get: {reason}; it may import {offered}"
     )]
+    #[message("plugin-imports-not-get")]
     ForbiddenImport {
         /// What the component imports.
         import: String,
         /// The kind of the plugin.
         kind: PluginKind,
         /// Why, and what to do instead.
-        reason: &'static str,
+        reason: Message,
         /// What it may import.
         offered: &'static str,
     },
@@ -58,6 +65,7 @@ pub enum LoadError {
     #[error(
         "it exports no known interface (it exports {found}); a DNS provider exports `portolan:dns/provider@0.2.0` or `portolan:records/records@0.3.0`, a migration policy `portolan:migration/policy@0.2.0`, a steering policy `portolan:steering/policy@0.1.0`, a notifier `portolan:notify/notify@0.1.0`"
     )]
+    #[message("plugin-exports-no-known-interface-exports")]
     UnknownWorld {
         /// What it exports.
         found: String,
@@ -66,23 +74,29 @@ pub enum LoadError {
     #[error(
         "it has no manifest: put a JSON document into the custom section `portolan:manifest`, as `portolan plugin pack` does"
     )]
+    #[message("plugin-no-manifest")]
     NoManifest,
     /// The manifest cannot be used.
     #[error("its manifest is wrong: {0}")]
-    Manifest(String),
+    #[message("plugin-its-manifest-is-wrong", reason)]
+    Manifest(Message),
     /// The code cannot be compiled or linked.
     #[error("it cannot be compiled: {0}")]
-    Compile(String),
+    #[message("plugin-it-cannot-be-compiled", reason)]
+    Compile(Message),
     /// No trusted key has signed it, and one must.
     #[error(
         "{0}; if you trust this version, sign it with `portolan plugin sign FILE --key KEYFILE`"
     )]
+    #[message("plugin-if-you-trust-version-sign", error)]
     Unsigned(SignatureError),
     /// The version would not work where the one before it does.
     #[error("the version before it goes on, because this one would break {0}")]
-    NotAdmitted(String),
+    #[message("plugin-version-before-goes-because-one", reason)]
+    NotAdmitted(Message),
     /// Another file already provides a plugin with this name.
     #[error("{holder} already provides a plugin named `{name}`; remove one of the two")]
+    #[message("plugin-already-provides-named-remove-one")]
     NameTaken {
         /// The name that both files claim.
         name: String,
@@ -92,36 +106,40 @@ pub enum LoadError {
 }
 
 /// Why the sandbox could not be set up.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, ToMessage)]
 pub enum SetupError {
     /// An option is out of range or contradicts another.
     #[error("sandbox option `{option}`: {reason}")]
+    #[message("plugin-sandbox-option")]
     Option {
         /// The option's name.
         option: &'static str,
-        reason: String,
+        reason: Message,
     },
     /// The engine, its threads or the HTTP client could not be created.
     #[error("cannot set up the sandbox: {0}")]
-    Engine(String),
+    #[message("plugin-cannot-set-up-sandbox", reason)]
+    Engine(Message),
     /// The directory for compiled code cannot be used.
     #[error("cannot use {path} for compiled plugins: {reason}")]
+    #[message("plugin-cannot-use-compiled-plugins")]
     Cache {
         /// The directory.
         path: String,
-        reason: String,
+        reason: Message,
     },
     /// The plugin directory cannot be watched or read.
     #[error("cannot use {path} as the plugin directory: {reason}")]
+    #[message("plugin-cannot-use-directory")]
     Directory {
         /// The directory.
         path: String,
-        reason: String,
+        reason: Message,
     },
 }
 
 /// Why a binding does not fit its plugin.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum BindingError {
     /// The settings do not fit the manifest's schema.
     #[error("settings{path}: {reason}")]
@@ -130,14 +148,15 @@ pub enum BindingError {
         /// document.
         path: String,
         /// What does not fit.
-        reason: String,
+        reason: Message,
     },
     /// A credential that the manifest requires is missing.
     #[error("the credential `{name}` is missing ({description})")]
+    #[message("plugin-credential-is-missing")]
     MissingCredential {
         name: String,
         /// What the manifest says about it.
-        description: String,
+        description: Message,
     },
 }
 
@@ -152,18 +171,26 @@ pub struct CallSite {
     pub function: &'static str,
 }
 
-impl fmt::Display for CallSite {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "plugin `{}`, binding `{}`, {}", self.plugin, self.binding, self.function)
+impl ToMessage for CallSite {
+    fn to_message(&self) -> Message {
+        message!(
+            "plugin-binding",
+            "plugin `{plugin}`, binding `{binding}`, {function}",
+            plugin = self.plugin,
+            binding = self.binding,
+            function = self.function
+        )
     }
 }
+
+portolan_types::display_message!(CallSite);
 
 /// Why a call has no result.
 ///
 /// After any error except [`CallError::Provider`], [`CallError::Binding`], [`CallError::Breaker`]
 /// and [`CallError::Busy`], a DNS provider may already have sent requests. The state of the record
 /// sets that it was to change is then unknown ([`CallError::may_have_acted`]). A policy never acts.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum CallError {
     /// The plugin returned its own error.
     #[error("{at}: {error}")]
@@ -183,6 +210,7 @@ pub enum CallError {
     },
     /// The binding does not fit the plugin's manifest; nothing was called.
     #[error("{at}: the binding does not fit the plugin: {error}")]
+    #[message("plugin-binding-not-fit")]
     Binding {
         /// The call.
         at: CallSite,
@@ -191,6 +219,7 @@ pub enum CallError {
     },
     /// The call did not finish in time.
     #[error("{at}: not done within its deadline of {limit:?} (`deadline_ms`)")]
+    #[message("plugin-not-done-within-deadline-deadline")]
     Deadline {
         /// The call.
         at: CallSite,
@@ -201,6 +230,7 @@ pub enum CallError {
     #[error(
         "{at}: computed for more than {limit:?} (`compute_ms`); waiting for replies does not count"
     )]
+    #[message("plugin-computed-more-than-compute-ms")]
     Compute {
         /// The call.
         at: CallSite,
@@ -208,6 +238,7 @@ pub enum CallError {
     },
     /// The plugin needed too much memory.
     #[error("{at}: wanted more than its {limit} bytes of memory (`memory_bytes`)")]
+    #[message("plugin-wanted-more-than-bytes-memory")]
     Memory {
         /// The call.
         at: CallSite,
@@ -216,6 +247,7 @@ pub enum CallError {
     },
     /// The plugin recursed too deeply.
     #[error("{at}: recursed beyond its {limit} bytes of stack (`stack_bytes`)")]
+    #[message("plugin-recursed-beyond-bytes-stack-stack")]
     Stack {
         /// The call.
         at: CallSite,
@@ -224,6 +256,7 @@ pub enum CallError {
     },
     /// The plugin called the host too often.
     #[error("{at}: called the host more than {limit} times (`host_calls`)")]
+    #[message("plugin-called-host-more-than-times")]
     HostCalls {
         /// The call.
         at: CallSite,
@@ -231,6 +264,7 @@ pub enum CallError {
     },
     /// The plugin passed too much to the host, as its result or as the arguments of a function.
     #[error("{at}: passed more than {limit} bytes to the host at once (`{option}`)")]
+    #[message("plugin-passed-more-than-bytes-host")]
     TooLarge {
         /// The call.
         at: CallSite,
@@ -241,23 +275,26 @@ pub enum CallError {
     },
     /// The plugin crashed.
     #[error("{at}: crashed: {reason}")]
+    #[message("plugin-crashed")]
     Trap {
         /// The call.
         at: CallSite,
         /// The trap, and the last lines that the plugin wrote.
-        reason: String,
+        reason: Message,
     },
     /// The plugin returned a result that cannot be valid.
     #[error("{at}: invalid result: {reason}")]
+    #[message("plugin-invalid-result")]
     Answer {
         /// The call.
         at: CallSite,
-        reason: String,
+        reason: Message,
     },
     /// The function failed too often in a row for this binding, so it is not called for a while.
     #[error(
         "{at}: not called, because it failed {failures} times in a row; next attempt in {retry_in:?}; last failure: {last}"
     )]
+    #[message("plugin-not-called-because-failed-times")]
     Breaker {
         /// The call.
         at: CallSite,
@@ -266,18 +303,20 @@ pub enum CallError {
         /// The number of failed calls in a row.
         failures: u32,
         /// The last failure.
-        last: String,
+        last: Message,
     },
     /// The call failed in another way after a request of it was denied, which may be the reason.
     #[error("{error}; a request was denied: {denial}")]
+    #[message("plugin-request-was-denied")]
     Denied {
         /// How the call failed.
         error: Box<CallError>,
         /// What was denied, and the command that grants it.
-        denial: String,
+        denial: Message,
     },
     /// No slot became free, so the plugin was not called.
     #[error("{at}: not called: no slot became free within {waited:?} (`{option}` is {slots})")]
+    #[message("plugin-not-called")]
     Busy {
         /// The call.
         at: CallSite,
@@ -290,11 +329,12 @@ pub enum CallError {
     },
     /// The host itself failed.
     #[error("{at}: the plugin host failed: {reason}")]
+    #[message("plugin-host-failed")]
     Host {
         /// The call.
         at: CallSite,
         /// What went wrong.
-        reason: String,
+        reason: Message,
     },
 }
 

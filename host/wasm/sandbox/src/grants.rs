@@ -4,6 +4,7 @@
 
 use std::{collections::BTreeMap, fmt, net::IpAddr, num::NonZeroU32, str::FromStr};
 
+use portolan_types::{Message, ToMessage, message};
 use schemars::JsonSchema;
 use secrecy::SecretString;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -103,11 +104,12 @@ enum Pattern {
 }
 
 /// Why a text is not a valid host grant.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("host grant `{given}`: {reason}; write it as `[http://|https://|dns://]host[:port]`")]
+#[message("plugin-host-grant-write-http-https")]
 pub struct HostGrantError {
     given: String,
-    reason: String,
+    reason: Message,
 }
 
 impl HostGrant {
@@ -154,16 +156,18 @@ impl Scheme {
     }
 
     /// Parses `host[:port]`, or returns what is wrong with it.
-    fn destination(self, text: &str) -> Result<(Host<String>, u16), String> {
+    fn destination(self, text: &str) -> Result<(Host<String>, u16), Message> {
         if self == Scheme::Dns {
             let server: DnsServer = text.parse()?;
             return Ok((server.host, server.port));
         }
-        let url = Url::parse(&format!("{}://{text}", self.as_str()))
-            .map_err(|error| error.to_string())?;
-        let host = url.host().ok_or("it names no host")?.to_owned();
+        let url = Url::parse(&format!("{}://{text}", self.as_str())).map_err(Message::verbatim)?;
+        let host =
+            url.host().ok_or(message!("plugin-names-no-host", "it names no host"))?.to_owned();
         host_name::check(&host)?;
-        let port = url.port_or_known_default().ok_or("it names no port")?;
+        let port = url
+            .port_or_known_default()
+            .ok_or(message!("plugin-names-no-port", "it names no port"))?;
         Ok((host, port))
     }
 }
@@ -224,27 +228,38 @@ impl TryFrom<WrittenGrant> for HostGrant {
     fn try_from(given: WrittenGrant) -> Result<Self, Self::Error> {
         let text = given.text();
         let fail =
-            |reason: &str| HostGrantError { given: text.to_owned(), reason: reason.to_owned() };
+            |reason: &Message| HostGrantError { given: text.to_owned(), reason: reason.to_owned() };
 
         let (scheme, rest) = match text.split_once("://") {
             None => (Scheme::Https, text),
             Some(("https", rest)) => (Scheme::Https, rest),
             Some(("http", rest)) => (Scheme::Http, rest),
             Some(("dns", rest)) => (Scheme::Dns, rest),
-            Some(_) => return Err(fail("the scheme is none of http, https and dns")),
+            Some(_) => {
+                return Err(fail(&message!(
+                    "plugin-scheme-none-http-https-dns",
+                    "the scheme is none of http, https and dns"
+                )));
+            }
         };
         let (wildcard, rest) = match rest.strip_prefix("*.") {
             Some(rest) => (true, rest),
             None => (false, rest),
         };
         if rest.contains('*') {
-            return Err(fail("a wildcard is allowed only at the beginning, as `*.`"));
+            return Err(fail(&message!(
+                "plugin-wildcard-allowed-only-beginning",
+                "a wildcard is allowed only at the beginning, as `*.`"
+            )));
         }
         let rest = rest.strip_suffix('/').unwrap_or(rest);
         if rest.contains(['/', '?', '#', '@', '\\', '\'', '"'])
             || rest.contains(|c: char| c.is_whitespace() || c.is_control())
         {
-            return Err(fail("it has more than a host and a port"));
+            return Err(fail(&message!(
+                "plugin-more-than-host-port",
+                "it has more than a host and a port"
+            )));
         }
         let (host, port) = scheme.destination(rest).map_err(|reason| fail(&reason))?;
         let host = match (wildcard, host) {
@@ -255,7 +270,12 @@ impl TryFrom<WrittenGrant> for HostGrant {
             (true, Host::Domain(name)) => {
                 Pattern::Below(format!(".{}", without_root_dot(&name).to_ascii_lowercase()))
             }
-            (true, _) => return Err(fail("an address has no names below it")),
+            (true, _) => {
+                return Err(fail(&message!(
+                    "plugin-address-no-names-below",
+                    "an address has no names below it"
+                )));
+            }
         };
         Ok(Self { given, scheme, host, port })
     }

@@ -29,6 +29,7 @@ use std::{
 
 use http::{StatusCode, header::CONTENT_ENCODING};
 use portolan_credentials::{CredentialError, Credentials};
+use portolan_types::{Message, message};
 
 #[cfg(feature = "fuzzing")]
 pub use self::target::admitted_url;
@@ -66,7 +67,7 @@ pub(crate) struct Guard {
     /// For calls that come without one.
     account: Arc<QuotaAccount>,
     setup: Arc<ClientSetup>,
-    client: OnceLock<Result<Client, String>>,
+    client: OnceLock<Result<Client, Message>>,
     metrics: Metrics,
 }
 
@@ -102,7 +103,7 @@ impl Guard {
     }
 
     /// The credentials for a call that begins now. The error says why there are none.
-    pub(crate) async fn credentials(&self) -> Result<Arc<Credentials>, String> {
+    pub(crate) async fn credentials(&self) -> Result<Arc<Credentials>, Message> {
         self.credentials.current().await
     }
 
@@ -165,9 +166,10 @@ impl Guard {
             let mut response = tokio::time::timeout(limit, self.exchange(&hop, budget))
                 .await
                 .map_err(|_| {
-                    HttpError::Interrupted(format!(
-                        "{}: no whole response within {limit:?}",
-                        hop.target()
+                    HttpError::Interrupted(message!(
+                        "plugin-no-whole-response-within",
+                        "{target}: no whole response within {limit:?}",
+                        target = hop.target()
                     ))
                 })??;
             let Some(location) = response.redirection() else {
@@ -178,9 +180,10 @@ impl Guard {
             hop = self.redirected(&budget.credentials, hop, response.status, &location)?;
         }
         let redirects = self.setup.redirects;
-        Err(HttpError::Limit(format!(
-            "more than {redirects} redirects, the last to {}",
-            hop.target()
+        Err(HttpError::Limit(message!(
+            "plugin-more-than-redirects-last",
+            "more than {redirects} redirects, the last to {target}",
+            target = hop.target()
         )))
     }
 
@@ -195,12 +198,7 @@ impl Guard {
         let account = budget.account.as_ref().unwrap_or(&self.account);
         let wait = account.take_of(&self.rates, kinds, budget.patience()).await;
         let wait = wait.map_err(|QuotaExhausted { rate, wait }| {
-            HttpError::NotSent(format!(
-                "{destination}: the quota of {} requests within {} s is used up for {} s more",
-                rate.requests,
-                rate.seconds,
-                wait.as_secs_f64().ceil()
-            ))
+            HttpError::NotSent(message!("plugin-quota-requests-within-used-up", "{destination}: the quota of {requests} requests within {seconds} s is used up for {wait_seconds} s more", requests = rate.requests, seconds = rate.seconds, wait_seconds = wait.as_secs_f64().ceil()))
         })?;
         if !wait.is_zero() {
             self.metrics.waited(&self.plugin, wait);
@@ -210,21 +208,23 @@ impl Guard {
 
     /// Sends one hop of a request and reads its response, within the budget.
     async fn exchange(&self, hop: &Hop, budget: &Budget) -> Result<Response, HttpError> {
-        let client = self
-            .client
-            .get_or_init(|| Client::new(&self.grants, &self.setup))
-            .as_ref()
-            .map_err(|error| HttpError::NotSent(format!("no HTTP client: {error}")))?;
+        let client =
+            self.client.get_or_init(|| Client::new(&self.grants, &self.setup)).as_ref().map_err(
+                |error| {
+                    HttpError::NotSent(message!("plugin-no-http-client", "no HTTP client: {error}"))
+                },
+            )?;
         let sent = client.send(hop).await;
         let mut response = sent.map_err(|error| self.failed(hop, &error))?;
         let status = response.status();
         let headers = std::mem::take(response.headers_mut());
         let mut encodings = headers.get_all(CONTENT_ENCODING).iter();
         if encodings.any(|it| is_compression(it.as_bytes())) {
-            return Err(HttpError::Interrupted(format!(
-                "{}: the response is compressed, although the request did not accept that; credentials \
+            return Err(HttpError::Interrupted(message!(
+                "plugin-response-compressed-although-request-not",
+                "{target}: the response is compressed, although the request did not accept that; credentials \
                  in it could not be masked",
-                hop.target()
+                target = hop.target()
             )));
         }
         budget
@@ -249,7 +249,7 @@ impl Guard {
 
     /// The error with its causes. Its own text is left out, because that may have the query.
     fn failed(&self, hop: &Hop, error: &SendError) -> HttpError {
-        let (kind, error): (fn(String) -> HttpError, _) = match error {
+        let (kind, error): (fn(Message) -> HttpError, _) = match error {
             SendError::Invalid(error) => (HttpError::Invalid, error),
             SendError::NotConnected(error) => (HttpError::NotSent, error),
             SendError::Interrupted(error) => (HttpError::Interrupted, error),
@@ -267,7 +267,7 @@ impl Guard {
             cause = error.source();
         }
         causes.dedup();
-        kind(format!("{}: {}", origin(&hop.url), causes.join(": ")))
+        kind(message!("{url}: {causes}", url = origin(&hop.url), causes = causes.join(": ")))
     }
 
     /// Computes an HMAC, a hash or a signature with credentials, within the budget.

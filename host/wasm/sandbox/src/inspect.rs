@@ -1,5 +1,6 @@
 //! Reads what a component is from its bytes. Nothing is compiled or run.
 
+use portolan_types::{Message, message};
 use sha2::{Digest, Sha256};
 use wasmparser::{Encoding, Parser, Payload};
 
@@ -105,10 +106,14 @@ pub(crate) struct Outline {
 pub(crate) fn outline(component: &[u8]) -> Result<Outline, LoadError> {
     // The parser says this in a dozen lines.
     if !component.starts_with(b"\0asm") {
-        let text = "it does not begin with the magic number of WebAssembly";
+        let text = message!(
+            "plugin-not-begin-magic-number-webassembly",
+            "it does not begin with the magic number of WebAssembly"
+        );
         return Err(LoadError::NotAComponent(text.to_owned()));
     }
-    let broken = |error: wasmparser::BinaryReaderError| LoadError::NotAComponent(error.to_string());
+    let broken =
+        |error: wasmparser::BinaryReaderError| LoadError::NotAComponent(Message::verbatim(error));
     let mut imports = Vec::new();
     let mut exports = Vec::new();
     let mut sections = Vec::new();
@@ -119,7 +124,10 @@ pub(crate) fn outline(component: &[u8]) -> Result<Outline, LoadError> {
     for payload in Parser::new(0).parse_all(component) {
         match payload.map_err(broken)? {
             Payload::Version { encoding: Encoding::Module, .. } if depth == 0 => {
-                let text = "a core module; build it as a component (target wasm32-wasip2, or `wasm-tools component new`)";
+                let text = message!(
+                    "plugin-core-module",
+                    "a core module; build it as a component (target wasm32-wasip2, or `wasm-tools component new`)"
+                );
                 return Err(LoadError::NotAComponent(text.to_owned()));
             }
             Payload::ModuleSection { .. } | Payload::ComponentSection { .. } => depth += 1,
@@ -163,14 +171,19 @@ pub(crate) fn outline(component: &[u8]) -> Result<Outline, LoadError> {
         [] => return Err(LoadError::NoManifest),
         [section] => Manifest::parse(section)?,
         _ => {
-            let reason = format!("there are {} of them", sections.len());
+            let reason = message!(
+                "plugin-there-are-of-them",
+                "there are {count} of them",
+                count = sections.len()
+            );
             return Err(LoadError::Manifest(reason));
         }
     };
     let meant = exported.iter().find(|export| compatible(&manifest.world, &export.world()));
     let Some(&export) = meant else {
         let (world, exported) = (&manifest.world, first.world());
-        return Err(LoadError::Manifest(format!(
+        return Err(LoadError::Manifest(message!(
+            "plugin-world-is-but-it-exports",
             "`world` is `{world}`, but it exports {exported}'s"
         )));
     };
@@ -180,7 +193,7 @@ pub(crate) fn outline(component: &[u8]) -> Result<Outline, LoadError> {
             return Err(LoadError::ForbiddenImport {
                 import: import.clone(),
                 kind,
-                reason,
+                reason: Message::verbatim(reason),
                 offered: kind.offered(),
             });
         }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use portolan_types::{Message, message};
 use wasmtime::component::Component;
 
 use crate::cache::OwnCode;
@@ -120,7 +121,9 @@ impl Sandbox {
             return Ok(None);
         };
         match compiler.compile(&self.options, &checked.bytes, urgency).await {
-            Ok(compiled) => compiled.map(Some).map_err(LoadError::Compile),
+            Ok(compiled) => {
+                compiled.map(Some).map_err(|reason| LoadError::Compile(Message::verbatim(reason)))
+            }
             Err(error) => {
                 tracing::warn!(%error, "cannot start a process to compile a plugin; compiling in the daemon");
                 Ok(None)
@@ -158,11 +161,14 @@ impl Sandbox {
         let sandbox = self.clone();
         let done = self.handle().spawn_blocking(move || work(&sandbox)).await;
         done.unwrap_or_else(|error| {
-            Err(LoadError::Compile(format!("the compiler failed: {error}")))
+            Err(LoadError::Compile(message!(
+                "plugin-compiler-failed",
+                "the compiler failed: {error}"
+            )))
         })
     }
 }
 
 fn refused(error: wasmtime::Error) -> LoadError {
-    LoadError::Compile(format!("{error:#}"))
+    LoadError::Compile(message!("{error:#}"))
 }

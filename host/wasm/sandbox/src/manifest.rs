@@ -5,6 +5,7 @@ mod provenance;
 use std::collections::BTreeMap;
 
 use portolan_quota::{KindRate, Rate};
+use portolan_types::{Message, ToMessage as _, message};
 use serde::{Deserialize, Serialize};
 
 pub use self::provenance::Provenance;
@@ -135,23 +136,31 @@ impl Manifest {
         let wrong = LoadError::Manifest;
         let size = bytes.len();
         if size > MAX_BYTES {
-            return Err(wrong(format!("it has {size} bytes, more than {MAX_BYTES}")));
+            return Err(wrong(message!(
+                "plugin-bytes-more-than",
+                "it has {size} bytes, more than {MAX_BYTES}"
+            )));
         }
         let json: serde_json::Value = serde_json::from_slice(bytes)
-            .map_err(|error| wrong(format!("it is not JSON: {error}")))?;
+            .map_err(|error| wrong(message!("plugin-it-is-not-json", "it is not JSON: {error}")))?;
         let Some(version) = json.get("manifest").and_then(serde_json::Value::as_u64) else {
-            return Err(wrong("it is not a JSON object with a number `manifest`".to_owned()));
+            return Err(wrong(message!(
+                "plugin-not-json-object-number-manifest",
+                "it is not a JSON object with a number `manifest`"
+            )));
         };
         if version != VERSION {
-            return Err(wrong(format!(
-                "it is of version {version}, and this daemon reads version {VERSION}; \
-                 use a daemon or a plugin that fits"
+            return Err(wrong(message!(
+                "plugin-version-daemon-reads-version-use",
+                "it is of version {version}, and this daemon reads version {known}; \
+                 use a daemon or a plugin that fits",
+                known = VERSION
             )));
         }
         // Parse the bytes again, because only then do errors name the line.
         let manifest: Self =
-            serde_json::from_slice(bytes).map_err(|error| wrong(error.to_string()))?;
-        manifest.check().map_err(wrong)?;
+            serde_json::from_slice(bytes).map_err(|error| wrong(error.to_message()))?;
+        manifest.check().map_err(|why| wrong(Message::verbatim(why)))?;
         Ok(manifest)
     }
 

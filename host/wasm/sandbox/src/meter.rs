@@ -2,6 +2,7 @@
 
 use std::{future::poll_fn, pin::pin, task::Poll, time::Duration};
 
+use portolan_types::ToMessage;
 use rustix::time::{ClockId, clock_gettime};
 use wasmtime::{CallHook, ResourceLimiter};
 
@@ -31,7 +32,7 @@ pub(crate) async fn metered<T>(
 }
 
 /// Why the meter ended a call.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub(crate) enum Interruption {
     #[error("used too much memory")]
     Memory,

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use portolan_types::message;
 use prometheus::{
     CounterVec, HistogramOpts, HistogramVec, IntCounterVec, IntGaugeVec, Opts, Registry,
     core::Collector,
@@ -16,7 +17,9 @@ fn registered<M: Collector + Clone + 'static>(
     registry: &Registry,
     metric: prometheus::Result<M>,
 ) -> Result<M, SetupError> {
-    let failed = |error: prometheus::Error| SetupError::Engine(format!("metrics: {error}"));
+    let failed = |error: prometheus::Error| {
+        SetupError::Engine(message!("plugin-metrics", "metrics: {error}"))
+    };
     let metric = metric.map_err(failed)?;
     registry.register(Box::new(metric.clone())).map_err(failed)?;
     Ok(metric)

@@ -9,6 +9,7 @@ mod names;
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use portolan_types::{Message, ToMessage};
 use serde_json::Value;
 
 use crate::call::Http::Refused;
@@ -29,7 +30,7 @@ use crate::{CallError, Grants, Plugin, PluginKind, PluginState, Plugins, PolicyE
 pub struct MigrationPolicy(BoundPlugin);
 
 /// Why a plugin cannot be used as a policy. The text names the plugin and the available policies.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum NoPolicy {
     /// There is no plugin with this name.
     #[error(
@@ -48,7 +49,7 @@ pub enum NoPolicy {
         /// The requested name.
         name: String,
         /// What is wrong with the file.
-        reason: String,
+        reason: Message,
     },
     /// The plugin is being compiled, and can be used afterwards.
     #[error("the plugin `{name}` is being compiled ({seconds} s so far); try again soon")]
@@ -142,7 +143,8 @@ impl MigrationPolicy {
     /// errors name the place, then with the policy itself.
     pub async fn validate(&self, settings: &Value) -> Result<(), CallError> {
         let settings = self.settings("validate", settings)?;
-        let accept = |valid: Result<(), WitError>, _: Option<&str>| valid.map_err(Rejection::from);
+        let accept =
+            |valid: Result<(), WitError>, _: Option<&Message>| valid.map_err(Rejection::from);
         self.0.call("validate", Refused, (settings,), accept).await
     }
 
@@ -156,7 +158,7 @@ impl MigrationPolicy {
         budget: Budget,
     ) -> Result<Plan, CallError> {
         let settings = self.settings("propose", settings)?;
-        let accept = |plan: Result<Plan, WitError>, _: Option<&str>| {
+        let accept = |plan: Result<Plan, WitError>, _: Option<&Message>| {
             let plan = plan?;
             check::plan(&plan, snapshot, &budget)?;
             Ok(plan)
@@ -186,8 +188,8 @@ impl MigrationPolicy {
 impl From<WitError> for Rejection {
     fn from(error: WitError) -> Self {
         Self::Policy(match error {
-            WitError::Invalid(text) => PolicyError::Invalid(quoted(&text)),
-            WitError::Unusable(text) => PolicyError::Unusable(quoted(&text)),
+            WitError::Invalid(text) => PolicyError::Invalid(Message::verbatim(quoted(&text))),
+            WitError::Unusable(text) => PolicyError::Unusable(Message::verbatim(quoted(&text))),
         })
     }
 }

@@ -7,7 +7,7 @@ use std::{fmt, ops::Range, str::FromStr};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use blake2::{Blake2b512, Digest};
-use portolan_types::InvalidValue;
+use portolan_types::{InvalidValue, ToMessage, message};
 use ring::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -63,7 +63,8 @@ impl FromStr for PublicKey {
         {
             return Ok(Self { id: KeyId(*id), key });
         }
-        Err(InvalidValue(format!(
+        Err(InvalidValue(message!(
+            "plugin-no-public-key-minisign",
             "{text:?} is no public key of minisign; one has 56 characters and begins with RW"
         )))
     }
@@ -84,7 +85,7 @@ impl From<PublicKey> for String {
 }
 
 /// Why a file does not count as signed.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum SignatureError {
     /// There is no signature file.
     #[error("it has no signature")]
@@ -154,7 +155,7 @@ pub(crate) fn signer(
 }
 
 /// Why a secret key cannot be used.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum KeyError {
     /// It cannot be read.
     #[error("this is no secret key of minisign, or not all of one")]

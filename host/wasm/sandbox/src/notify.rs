@@ -6,6 +6,8 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
+use portolan_types::{Message, ToMessage};
+
 use self::wit::exports::portolan::notify::notify::Failure;
 pub use self::wit::exports::portolan::notify::notify::{Alarm, Notification, Pace, Service, State};
 use crate::call::Http::{Allowed, Refused};
@@ -36,25 +38,25 @@ const LONGEST_SCOPE: usize = 1_024;
 pub struct NotifierPlugin(BoundPlugin);
 
 /// Why a notifier has not delivered, by what the caller does next.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum NotifyError {
     /// Nothing has arrived, and another attempt would fail too.
     #[error("{0}")]
-    Permanent(String),
+    Permanent(Message),
     /// Nothing has arrived, and another attempt may succeed.
     #[error("{0}")]
-    Transient(String),
+    Transient(Message),
     /// Nothing has arrived, because the service has had too many messages.
     #[error("{message}")]
     Throttled {
         /// What the service says.
-        message: String,
+        message: Message,
         /// How long it asks to wait.
         retry_after: Option<Duration>,
     },
     /// The notification may have arrived.
     #[error("{0}")]
-    UnknownOutcome(String),
+    UnknownOutcome(Message),
     /// The sandbox has ended the call, perhaps after the notification arrived.
     #[error("{0}")]
     Ended(String),
@@ -75,7 +77,7 @@ impl Plugin {
 impl NotifierPlugin {
     /// Checks the settings, and returns what the service takes. Sends nothing.
     pub async fn describe(&self) -> Result<Service, NotifyError> {
-        let accept = |answer: Result<Service, Failure>, _: Option<&str>| {
+        let accept = |answer: Result<Service, Failure>, _: Option<&Message>| {
             let service = answer?;
             check(&service)?;
             Ok(service)
@@ -85,7 +87,7 @@ impl NotifierPlugin {
 
     /// One attempt to deliver.
     pub async fn deliver(&self, notification: Notification) -> Result<(), NotifyError> {
-        let accept = |answer: Result<(), Failure>, _: Option<&str>| Ok(answer?);
+        let accept = |answer: Result<(), Failure>, _: Option<&Message>| Ok(answer?);
         let call = self.0.call("deliver", Allowed, (notification,), accept);
         Ok(call.await?)
     }
@@ -114,20 +116,22 @@ impl From<Failure> for Rejection {
     fn from(failure: Failure) -> Self {
         use Failure::NoResponse;
         Self::Provider(match failure {
-            NoResponse(HttpError::Denied(text)) => ProviderError::Denied(quoted(&text)),
+            NoResponse(HttpError::Denied(text)) => {
+                ProviderError::Denied(Message::verbatim(quoted(&text)))
+            }
             Failure::Permanent(text) | NoResponse(HttpError::Invalid(text)) => {
-                ProviderError::Invalid(quoted(&text))
+                ProviderError::Invalid(Message::verbatim(quoted(&text)))
             }
             Failure::Transient(text) | NoResponse(HttpError::NotSent(text)) => {
-                ProviderError::Transient(quoted(&text))
+                ProviderError::Transient(Message::verbatim(quoted(&text)))
             }
             // A limit can be reached before a request leaves, or while its response arrives.
             Failure::UnknownOutcome(text)
             | NoResponse(HttpError::Limit(text) | HttpError::Interrupted(text)) => {
-                ProviderError::UnknownOutcome(quoted(&text))
+                ProviderError::UnknownOutcome(Message::verbatim(quoted(&text)))
             }
             Failure::Throttled(throttle) => ProviderError::Throttled {
-                message: quoted(&throttle.message),
+                message: Message::verbatim(quoted(&throttle.message)),
                 retry_after: throttle.retry_after_ms.map(|ms| Duration::from_millis(ms.into())),
             },
         })
@@ -144,11 +148,11 @@ impl From<CallError> for NotifyError {
                 ProviderError::Throttled { message, retry_after } => {
                     Self::Throttled { message, retry_after }
                 }
-                other => Self::Permanent(other.to_string()),
+                other => Self::Permanent(other.to_message()),
             },
-            CallError::Busy { .. } => Self::Transient(error.to_string()),
+            CallError::Busy { .. } => Self::Transient(error.to_message()),
             _ if error.may_have_acted() => Self::Ended(error.to_string()),
-            _ => Self::Permanent(error.to_string()),
+            _ => Self::Permanent(error.to_message()),
         }
     }
 }

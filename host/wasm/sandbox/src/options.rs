@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use portolan_types::Message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -170,7 +171,7 @@ impl SandboxOptions {
         ];
         let refuse = |option: &'static str, reason: &str| {
             let reason = reason.to_owned();
-            Err(SetupError::Option { option, reason })
+            Err(SetupError::Option { option, reason: Message::verbatim(reason) })
         };
         if let Some((option, _)) = positive.into_iter().find(|(_, value)| *value == 0) {
             return refuse(option, "must be above 0");

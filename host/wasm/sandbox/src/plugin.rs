@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
+use portolan_types::{Message, message};
 use tokio::sync::Semaphore;
 
 use crate::binding::Binding;
@@ -132,7 +133,7 @@ impl Plugin {
             if ask.required && ask.token.is_none() && !grants.has_credential(&ask.name) {
                 return Err(BindingError::MissingCredential {
                     name: ask.name.clone(),
-                    description: ask.description.clone(),
+                    description: Message::verbatim(ask.description.clone()),
                 });
             }
         }
@@ -145,10 +146,11 @@ impl Plugin {
         }
         Err(BindingError::Settings {
             path: String::new(),
-            reason: format!(
-                "the plugin `{}` is a {}, and this needs a {wanted}",
-                self.manifest().name,
-                self.kind()
+            reason: message!(
+                "plugin-is-and-this-needs",
+                "the plugin `{name}` is a {kind}, and this needs a {wanted}",
+                name = self.manifest().name,
+                kind = self.kind()
             ),
         })
     }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use portolan_quota::QuotaAccount;
+use portolan_types::{Message, message};
 
 use crate::call::{BoundPlugin, Http, Rejection};
 use crate::exports::{Arguments, Returned};
@@ -203,13 +204,17 @@ impl Effect {
     fn error(self, failure: Failure) -> ProviderError {
         match failure {
             Failure::Refused(refusal) => self.refused(&refusal),
-            Failure::Invalid(text) => ProviderError::Invalid(quoted(&text)),
+            Failure::Invalid(text) => ProviderError::Invalid(Message::verbatim(quoted(&text))),
             Failure::NoResponse(error) => match error {
-                SendError::Denied(text) => ProviderError::Denied(quoted(&text)),
-                SendError::Invalid(text) => ProviderError::Invalid(quoted(&text)),
-                SendError::NotSent(text) => ProviderError::Transient(quoted(&text)),
+                SendError::Denied(text) => ProviderError::Denied(Message::verbatim(quoted(&text))),
+                SendError::Invalid(text) => {
+                    ProviderError::Invalid(Message::verbatim(quoted(&text)))
+                }
+                SendError::NotSent(text) => {
+                    ProviderError::Transient(Message::verbatim(quoted(&text)))
+                }
                 SendError::Limit(text) | SendError::Interrupted(text) => {
-                    self.uncertain(quoted(&text))
+                    self.uncertain(Message::verbatim(quoted(&text)))
                 }
             },
         }
@@ -217,7 +222,11 @@ impl Effect {
 
     fn refused(self, refusal: &Refusal) -> ProviderError {
         let message = quoted(&shortened(refusal.message.trim(), LONGEST_MESSAGE));
-        let text = format!("the service answers {}: {message}", refusal.status);
+        let text = message!(
+            "plugin-service-answers",
+            "the service answers {status}: {message}",
+            status = refusal.status
+        );
         match refusal.status {
             401 | 403 => ProviderError::Auth(text),
             402 => ProviderError::Quota(text),
@@ -235,7 +244,7 @@ impl Effect {
     }
 
     /// The service may have done what it was asked.
-    fn uncertain(self, text: String) -> ProviderError {
+    fn uncertain(self, text: Message) -> ProviderError {
         match self {
             Self::None | Self::Read => ProviderError::Transient(text),
             Self::Write => ProviderError::UnknownOutcome(text),

@@ -16,6 +16,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 
 use parking_lot::Mutex;
+use portolan_types::ToMessage as _;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -98,7 +99,7 @@ impl Plugins {
         let scanned = shared.scan(&dir).await;
         scanned.map_err(|error| SetupError::Directory {
             path: dir.display().to_string(),
-            reason: error.to_string(),
+            reason: error.to_message(),
         })?;
         let following = shared.clone().follow(dir, watcher);
         let follower = AbortOnDropHandle::new(shared.sandbox.handle().spawn(following));

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;
 
+use portolan_types::{ToMessage as _, message};
 use tokio::runtime::{Handle, Runtime};
 use tokio::sync::Semaphore;
 use wasmtime::component::{HasSelf, Linker};
@@ -110,10 +111,10 @@ impl Sandbox {
             .thread_name("plugin")
             .enable_all()
             .build()
-            .map_err(|error| SetupError::Engine(error.to_string()))?;
+            .map_err(|error| SetupError::Engine(error.to_message()))?;
         Ok(Arc::new(Self {
             ticker: Ticker::start(&engine)
-                .map_err(|error| SetupError::Engine(error.to_string()))?,
+                .map_err(|error| SetupError::Engine(error.to_message()))?,
             handle: runtime.handle().clone(),
             runtime: Some(runtime),
             slots: Arc::new(Semaphore::new(options.concurrency)),
@@ -166,7 +167,7 @@ fn compile_at_once() -> usize {
 }
 
 fn engine_error(error: wasmtime::Error) -> SetupError {
-    SetupError::Engine(format!("{error:#}"))
+    SetupError::Engine(message!("{error:#}"))
 }
 
 /// An engine with these options. It runs the code of every engine with the same `memory_bytes`.

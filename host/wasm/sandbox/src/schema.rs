@@ -7,6 +7,7 @@ mod defaults;
 mod setting;
 
 use jsonschema::{PatternOptions, Validator};
+use portolan_types::{Message, message};
 use serde_json::{Value, json};
 
 use self::defaults::Defaults;
@@ -32,13 +33,17 @@ pub(crate) struct Schema {
 
 impl Schema {
     pub(crate) fn compile(schema: &Value) -> Result<Self, LoadError> {
-        expanded(schema, schema, 0, &mut 0)
-            .map_err(|reason| LoadError::Manifest(format!("`settings` {reason}")))?;
+        expanded(schema, schema, 0, &mut 0).map_err(|reason| {
+            LoadError::Manifest(message!("plugin-settings", "`settings` {reason}"))
+        })?;
         let validator = jsonschema::options()
             .with_pattern_options(PatternOptions::regex())
             .build(schema)
             .map_err(|error| {
-                LoadError::Manifest(format!("`settings` is no JSON Schema: {error}"))
+                LoadError::Manifest(message!(
+                    "plugin-settings-no-json-schema",
+                    "`settings` is no JSON Schema: {error}"
+                ))
             })?;
         Ok(Self { source: schema.clone(), validator })
     }
@@ -51,7 +56,12 @@ impl Schema {
         let given = match given {
             Value::Null => json!({}),
             Value::Object(_) => given.clone(),
-            _ => return Err(unfit("", "must be a JSON object".to_owned())),
+            _ => {
+                return Err(unfit(
+                    "",
+                    message!("plugin-must-json-object", "must be a JSON object"),
+                ));
+            }
         };
         let mut broken = Vec::new();
         loop {
@@ -63,7 +73,7 @@ impl Schema {
             match defaults.at(&path) {
                 Some(default) if broken.len() < MAX_BROKEN_DEFAULTS => broken.push(default),
                 _ if self.validator.is_valid(&given) => return Ok(given),
-                _ => return Err(unfit(&path, reason)),
+                _ => return Err(unfit(&path, Message::verbatim(reason))),
             }
         }
     }
@@ -75,7 +85,7 @@ impl Schema {
     }
 }
 
-fn unfit(pointer: &str, reason: String) -> BindingError {
+fn unfit(pointer: &str, reason: Message) -> BindingError {
     let path = match pointer {
         "" => String::new(),
         _ => format!(" {pointer}"),

@@ -2,7 +2,7 @@
 
 use std::{fmt, str::FromStr};
 
-use portolan_types::InvalidValue;
+use portolan_types::{InvalidValue, Message, message};
 use url::Host;
 
 use crate::host_name;
@@ -26,12 +26,18 @@ impl FromStr for DnsServer {
             // Colons within brackets belong to the IPv6 address.
             Some((host, port)) if !port.contains(']') => {
                 let port = port.parse().ok().filter(|port| *port != 0);
-                (host, port.ok_or("the port is not one of 1 to 65535")?)
+                (
+                    host,
+                    port.ok_or(message!(
+                        "plugin-port-not-one",
+                        "the port is not one of 1 to 65535"
+                    ))?,
+                )
             }
             _ => (text, USUAL_PORT),
         };
-        let host = Host::parse(host).map_err(|error| error.to_string())?;
-        host_name::check(&host)?;
+        let host = Host::parse(host).map_err(Message::verbatim)?;
+        host_name::check(&host).map_err(Message::verbatim)?;
         let host = match host {
             Host::Domain(name) => {
                 let name = name.strip_suffix('.').unwrap_or(&name);

@@ -7,6 +7,7 @@ mod requests;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use portolan_types::Message;
 use wasmtime::component::ResourceTable;
 use wasmtime_wasi::{WasiCtx, WasiCtxBuilder, WasiCtxView, WasiView};
 use wasmtime_wasi_http::{WasiHttpCtx, WasiHttpCtxView, WasiHttpView};
@@ -63,7 +64,7 @@ impl State {
     }
 
     /// The last request that was denied to this call.
-    pub(crate) fn denial(&self) -> Option<String> {
+    pub(crate) fn denial(&self) -> Option<Message> {
         self.hooks.budget.denial()
     }
 }

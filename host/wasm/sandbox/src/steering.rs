@@ -7,6 +7,7 @@ mod check;
 
 use std::sync::Arc;
 
+use portolan_types::{Message, ToMessage};
 use serde_json::Value;
 
 use self::wit::exports::portolan::steering::policy::Error as WitError;
@@ -37,7 +38,7 @@ mod wit {
 pub struct SteeringPolicy(BoundPlugin);
 
 /// Why a name gives no steering policy.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum NoSteeringPolicy {
     /// There is no plugin with this name.
     #[error(
@@ -92,7 +93,8 @@ impl SteeringPolicy {
     /// place, then with the policy itself.
     pub async fn validate(&self, settings: &Value) -> Result<(), CallError> {
         let settings = self.settings("validate", settings)?;
-        let accept = |valid: Result<(), WitError>, _: Option<&str>| valid.map_err(Rejection::from);
+        let accept =
+            |valid: Result<(), WitError>, _: Option<&Message>| valid.map_err(Rejection::from);
         self.0.call("validate", Refused, (settings,), accept).await
     }
 
@@ -104,7 +106,7 @@ impl SteeringPolicy {
         settings: &Value,
     ) -> Result<Proposal, CallError> {
         let arguments = (snapshot.clone(), self.settings("steer", settings)?);
-        let accept = |proposal: Result<Proposal, WitError>, _: Option<&str>| {
+        let accept = |proposal: Result<Proposal, WitError>, _: Option<&Message>| {
             Ok(check::proposal(proposal?, snapshot)?)
         };
         self.0.call("steer", Refused, arguments, accept).await
@@ -121,8 +123,8 @@ impl SteeringPolicy {
 impl From<WitError> for Rejection {
     fn from(error: WitError) -> Self {
         Self::Policy(match error {
-            WitError::Invalid(text) => PolicyError::Invalid(quoted(&text)),
-            WitError::Unusable(text) => PolicyError::Unusable(quoted(&text)),
+            WitError::Invalid(text) => PolicyError::Invalid(Message::verbatim(quoted(&text))),
+            WitError::Unusable(text) => PolicyError::Unusable(Message::verbatim(quoted(&text))),
         })
     }
 }

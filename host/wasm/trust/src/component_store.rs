@@ -10,6 +10,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use portolan_consensus::files::write_atomically;
 use portolan_sandbox::Package;
+use portolan_types::ToMessage as _;
 
 use crate::{Digest, PluginsError};
 
@@ -59,7 +60,7 @@ impl ComponentStore {
             Some(text) => self.write_file(&Package::signature_file(&path), text.as_bytes()),
             None => Ok(()),
         });
-        signed.map_err(|error| PluginsError::Disk { path, reason: error.to_string() })
+        signed.map_err(|error| PluginsError::Disk { path, reason: error.to_message() })
     }
 
     fn write_file(&self, path: &Path, content: &[u8]) -> io::Result<()> {

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use portolan_types::InvalidValue;
+use portolan_types::{InvalidValue, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -39,9 +39,10 @@ impl FromStr for Digest {
         let mut digest = [0; 32];
         match hex::decode_to_slice(text, &mut digest) {
             Ok(()) => Ok(Self(digest)),
-            Err(_) => {
-                Err(InvalidValue(format!("{text:?} is no digest; it has 64 hexadecimal digits")))
-            }
+            Err(_) => Err(InvalidValue(message!(
+                "plugin-no-digest",
+                "{text:?} is no digest; it has 64 hexadecimal digits"
+            ))),
         }
     }
 }

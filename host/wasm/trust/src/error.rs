@@ -4,24 +4,28 @@ use std::path::PathBuf;
 
 use portolan_consensus::documents::{DocumentError, LostRace};
 use portolan_sandbox::LoadError;
+use portolan_types::{ErrorKind, Joined as _, Message, ToMessage};
 
 use crate::holder::{Holder, list as holders};
 use crate::users::{BrokenUser, list as users};
 
 /// Why plugins cannot be managed, or a version of one is not accepted.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, ToMessage)]
 pub enum PluginsError {
     /// The members are configured to run what their directories have.
     #[error(
         "plugins are managed as files here, because `plugins_trust` is \"directory\": put the component into the \
          plugin directory of every member"
     )]
+    #[message("plugin-plugins-managed-files-here-because")]
     Directory,
     /// It cannot be a plugin.
     #[error("the component cannot be used: {0}")]
+    #[message("plugin-component-cannot-used", error)]
     Component(#[from] LoadError),
     /// It is another plugin.
     #[error("the component is the plugin {found}, not {asked}")]
+    #[message("plugin-component-is")]
     OtherName {
         /// The name in its manifest.
         found: String,
@@ -30,21 +34,20 @@ pub enum PluginsError {
     },
     /// There is no such plugin, or no such version of it.
     #[error("{0}")]
-    NotFound(String),
+    NotFound(Message),
     /// The plugin is in use.
-    #[error("the plugin {name} is used by {}", .users.join(", "))]
+    #[error("the plugin {name} is used by {users}", users = .users.joined(", "))]
+    #[message("plugin-is-used-by")]
     InUse {
         /// The plugin.
         name: String,
         /// `the provider ali`
-        users: Vec<String>,
+        users: Vec<Message>,
     },
     /// The version does not work for all users of the plugin.
-    #[error(
-        "version {version} of the plugin {name} would break {}; the version before it goes on. Change what does \
-         not fit, or accept it all the same with `--force` (`?force=true`)",
-        users(.broken)
-    )]
+    #[error("version {version} of the plugin {name} would break {broken}; the version before it goes on. Change what does \
+         not fit, or accept it all the same with `--force` (`?force=true`)", broken = users(.broken))]
+    #[message("plugin-version-break-version-before-goes")]
     Breaks {
         /// The plugin.
         name: String,
@@ -55,27 +58,44 @@ pub enum PluginsError {
     },
     /// Members of the last release could not read its record.
     #[error("this plugin can be installed once all members run this version")]
+    #[message("plugin-can-installed-once-all-members")]
     Upgrading,
     /// Too few members have the component.
-    #[error("only a minority of the voters has the component now, so nothing was changed: {}", holders(.0))]
+    #[error("only a minority of the voters has the component now, so nothing was changed: {holders}", holders = holders(.0))]
+    #[message("plugin-only-minority-voters-component-now")]
     Minority(Vec<Holder>),
     /// Nobody has the component.
     #[error("no member has the component; install it again ({0})")]
-    Lost(String),
+    #[message("plugin-no-member-component", reason)]
+    Lost(Message),
     /// A component cannot be written to the data directory.
-    #[error("cannot keep a component in {}: {reason}", path.display())]
+    #[error("cannot keep a component in {path}: {reason}", path = path.display())]
+    #[message("plugin-cannot-keep-component")]
     Disk {
         /// The file.
         path: PathBuf,
         /// The system's error.
-        reason: String,
+        reason: Message,
     },
     /// Something else failed.
     #[error("{0}")]
-    Failed(String),
+    Failed(Message),
     /// The store refused or did not answer.
     #[error(transparent)]
     Document(#[from] DocumentError),
+}
+
+impl PluginsError {
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Component(_) | Self::OtherName { .. } => ErrorKind::Invalid,
+            Self::NotFound(_) => ErrorKind::NotFound,
+            Self::Directory | Self::InUse { .. } | Self::Breaks { .. } => ErrorKind::Conflict,
+            Self::Minority(_) | Self::Lost(_) | Self::Upgrading => ErrorKind::Unavailable,
+            Self::Document(DocumentError::Store(_)) => ErrorKind::Store,
+            Self::Disk { .. } | Self::Failed(_) | Self::Document(_) => ErrorKind::Internal,
+        }
+    }
 }
 
 impl LostRace for PluginsError {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures_util::future::{join, join_all};
 use portolan_consensus::documents::DocumentError;
 use portolan_consensus::{Consistency, Space, Worker};
+use portolan_types::{Joined as _, Message, ToMessage as _};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -86,14 +87,18 @@ impl PluginTrust {
         };
         let steps = records.iter().map(|(name, trusted)| async move {
             let error = self.bring(trusted).await.err()?;
-            Some((name.clone(), error.to_string()))
+            Some((name.clone(), error.to_message()))
         });
         let troubles = join_all(steps).await.into_iter().flatten();
-        let troubles: BTreeMap<String, String> = troubles.collect();
+        let troubles: BTreeMap<String, Message> = troubles.collect();
         let before = std::mem::replace(&mut *self.troubles.lock(), troubles.clone());
         for (plugin, error) in troubles {
             if before.get(&plugin) != Some(&error) {
-                tracing::warn!(plugin, error, "cannot run the trusted version of a plugin");
+                tracing::warn!(
+                    plugin,
+                    error = error.as_str(),
+                    "cannot run the trusted version of a plugin"
+                );
             }
         }
         self.plugins.keep_chosen(|name| records.contains_key(name));
@@ -130,7 +135,7 @@ impl PluginTrust {
         let components = Arc::clone(&self.components);
         blocking(move || {
             let cleaned = components.keep_only(&named, UNUSED_FOR);
-            cleaned.map_err(|error| PluginsError::Failed(error.to_string()))
+            cleaned.map_err(|error| PluginsError::Failed(error.to_message()))
         })
         .await
     }
@@ -154,7 +159,7 @@ impl PluginTrust {
     async fn settle_all(&self) -> Result<(), PluginsError> {
         for (name, users) in self.all_users().await? {
             if let Some(version) = self.plugins.get(&name) {
-                self.settle(&version, &users.join(", ")).await?;
+                self.settle(&version, &users.joined(", ")).await?;
             }
         }
         Ok(())

@@ -1,6 +1,7 @@
 //! Which members have a component.
 
 use portolan_consensus::MemberId;
+use portolan_types::{Joined as _, Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -10,16 +11,16 @@ pub struct Holder {
     /// Its id.
     pub member: MemberId,
     /// Why it does not have the component yet; none if it has.
-    pub missing: Option<String>,
+    pub missing: Option<Message>,
 }
 
 /// `member 3: no answer; member 4: …`
-pub(crate) fn list(holders: &[Holder]) -> String {
+pub(crate) fn list(holders: &[Holder]) -> Message {
     let missing = holders.iter().filter_map(|holder| {
         let reason = holder.missing.as_ref()?;
-        Some(format!("member {}: {reason}", holder.member))
+        Some(message!("plugin-member", "member {member}: {reason}", member = holder.member))
     });
-    missing.collect::<Vec<_>>().join("; ")
+    missing.collect::<Vec<_>>().joined("; ")
 }
 
 /// Whether more than half of the voters have a component.
@@ -39,7 +40,7 @@ mod tests {
     fn learners_do_not_make_a_majority() {
         let holder = |member, has_it: bool| Holder {
             member,
-            missing: (!has_it).then(|| "no answer".to_owned()),
+            missing: (!has_it).then(|| "no answer".into()),
         };
         let holders = [holder(1, true), holder(2, false), holder(3, false)];
         assert!(!is_majority(&[1, 2, 3], &holders));

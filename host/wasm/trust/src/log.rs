@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use portolan_consensus::{Member, MemberId};
 use portolan_sandbox::{LogLine, Plugins};
-use portolan_types::InvalidValue;
+use portolan_types::{InvalidValue, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -49,7 +49,13 @@ impl FromStr for LogCursor {
             member.parse().ok().zip(at_us.parse().ok())
         };
         let pairs: Option<_> = text.split_terminator('_').map(pair).collect();
-        pairs.map(Self).ok_or_else(|| "this is not the `next` of an earlier answer".into())
+        pairs.map(Self).ok_or_else(|| {
+            message!(
+                "plugin-not-next-earlier-answer",
+                "this is not the `next` of an earlier answer"
+            )
+            .into()
+        })
     }
 }
 

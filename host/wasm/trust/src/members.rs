@@ -10,11 +10,11 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use portolan_consensus::{AskTimeout, Member, MemberId};
 use portolan_sandbox::Package;
+use portolan_types::{Joined as _, Message, ToMessage as _, message};
 use serde::{Deserialize, Serialize};
 
 use crate::component_store::read;
-use crate::log;
-use crate::{Digest, Holder, Log, LogCursor, PluginTrust, PluginsError, TrustMode};
+use crate::{Digest, Holder, Log, LogCursor, PluginTrust, PluginsError, TrustMode, log};
 
 const PART: &str = "plugin-part";
 const KEEP: &str = "plugin-keep";
@@ -59,11 +59,14 @@ impl PluginTrust {
             async move {
                 let stored = match (trust, serde_json::from_slice(&question)) {
                     (Some(trust), Ok(asked)) => trust.keep_for_others(asked).await,
-                    _ => Err(PluginsError::Failed("it is stopping".to_owned())),
+                    _ => Err(PluginsError::Failed(message!(
+                        "plugin-it-is-stopping",
+                        "it is stopping"
+                    ))),
                 };
                 let reason = stored.err().map(|error| error.to_string());
                 // Plain data: serde_json cannot fail on it.
-                serde_json::to_vec(&reason).unwrap_or_default()
+                portolan_types::messages::json::answer(&reason)
             }
         });
         let weak = Arc::downgrade(self);
@@ -174,19 +177,24 @@ impl PluginTrust {
                             tracing::info!(%digest, from = id, "got the component of a plugin");
                             return Ok(package);
                         }
-                        Err(error) => reasons.push(format!("member {id}: {error}")),
+                        Err(error) => {
+                            reasons.push(message!("status-member", "member {id}: {error}"))
+                        }
                     }
                 }
                 Ok(_) => {
                     component.clear();
-                    reasons.push(format!("member {id} has sent something else"));
+                    reasons.push(message!(
+                        "plugin-member-sent-something-else",
+                        "member {id} has sent something else"
+                    ));
                 }
                 Err(reason) => reasons.push(reason),
             }
         }
         Err(PluginsError::Lost(match reasons.is_empty() {
-            true => "there is no other member".to_owned(),
-            false => reasons.join("; "),
+            true => message!("plugin-no-other-member", "there is no other member"),
+            false => reasons.joined("; "),
         }))
     }
 
@@ -196,18 +204,22 @@ impl PluginTrust {
         id: MemberId,
         digest: Digest,
         component: &mut Vec<u8>,
-    ) -> Result<Option<String>, String> {
+    ) -> Result<Option<String>, Message> {
         loop {
             let offset = component.len() as u64;
             let question = serde_json::to_vec(&ChunkRequest { digest, offset }).unwrap_or_default();
             let answer = self.member.ask(id, PART, question, PART_WITHIN).await;
-            let answer = answer.map_err(|error| error.to_string())?;
+            let answer = answer.map_err(|error| error.to_message())?;
             let Some((length, part)) = answer.split_first_chunk() else {
-                return Err(format!("member {id} does not have it"));
+                return Err(message!(
+                    "plugin-member-does-not-have-it",
+                    "member {id} does not have it"
+                ));
             };
             let length = u64::from_be_bytes(*length);
             if length > self.plugins.component_bytes() as u64 {
-                return Err(format!(
+                return Err(message!(
+                    "plugin-bytes-more-than-sandbox-component",
                     "it has {length} bytes, more than `sandbox.component_bytes` allows here"
                 ));
             }
@@ -227,8 +239,9 @@ impl PluginTrust {
                 self.member.ask(id, KEEP, question.clone(), AskTimeout::Silence(KEEP_WITHIN));
             async move {
                 let missing = match answer.await {
-                    Ok(answer) => serde_json::from_slice(&answer)
-                        .unwrap_or_else(|_| Some("it runs another version".to_owned())),
+                    Ok(answer) => serde_json::from_slice(&answer).unwrap_or_else(|_| {
+                        Some(message!("plugin-runs-another-version", "it runs another version"))
+                    }),
                     Err(error) => Some(error.reason),
                 };
                 Holder { member: id, missing }
@@ -251,5 +264,5 @@ pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, PluginsError> + Send + 'static,
 ) -> Result<T, PluginsError> {
     let done = tokio::task::spawn_blocking(work).await;
-    done.unwrap_or_else(|error| Err(PluginsError::Failed(error.to_string())))
+    done.unwrap_or_else(|error| Err(PluginsError::Failed(Message::verbatim(error))))
 }

@@ -2,7 +2,7 @@
 
 use portolan_consensus::documents::Document;
 use portolan_sandbox::{Asks, CredentialUse, Plugin, PluginKind, PluginState, PluginStatus};
-use portolan_types::now_ms;
+use portolan_types::{Message, now_ms};
 use serde::{Deserialize, Serialize};
 
 use crate::digest::Digest;
@@ -67,7 +67,7 @@ impl Trusted {
     }
 
     /// The state of the plugin on a member that does not have the component yet.
-    pub(crate) fn awaited(self, name: String, error: Option<String>) -> PluginStatus {
+    pub(crate) fn awaited(self, name: String, error: Option<Message>) -> PluginStatus {
         PluginStatus {
             name,
             version: Some(self.version),

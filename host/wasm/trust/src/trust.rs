@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use portolan_consensus::documents::{Documents, LostRace as _, Stored, decode, encode};
 use portolan_consensus::{Consistency, Feature, Member, Revision, Space, Txn};
 use portolan_sandbox::{Package, Plugin, PluginState, PluginStatus, Plugins, Trust, Verdict};
+use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -45,7 +46,7 @@ pub struct PluginTrust {
     pub(crate) components: Arc<ComponentStore>,
     pub(crate) users: OnceLock<Arc<dyn Users>>,
     /// Why this member cannot run the trusted versions of some plugins, by their names.
-    pub(crate) troubles: Arc<Mutex<BTreeMap<String, String>>>,
+    pub(crate) troubles: Arc<Mutex<BTreeMap<String, Message>>>,
 }
 
 /// A version that is trusted from now on.
@@ -193,7 +194,7 @@ impl PluginTrust {
         // To compile it can take longer than a client waits. The work goes on then.
         let work = async move { trust.take_in(&name, package, &by, force).await };
         let done = tokio::spawn(work).await;
-        done.unwrap_or_else(|error| Err(PluginsError::Failed(error.to_string())))
+        done.unwrap_or_else(|error| Err(PluginsError::Failed(Message::verbatim(error))))
     }
 
     /// Goes back to the version that was trusted before, through [`PluginTrust::accept`].
@@ -206,7 +207,8 @@ impl PluginTrust {
         self.check_mode()?;
         let trusted = self.load(name).await?.ok_or_else(|| not_trusted(name))?;
         let previous = trusted.document.previous.ok_or_else(|| {
-            PluginsError::NotFound(format!(
+            PluginsError::NotFound(message!(
+                "plugin-group-trusted-no-other-version",
                 "the group has trusted no other version of the plugin {name} before"
             ))
         })?;
@@ -350,7 +352,7 @@ impl PluginTrust {
     }
 
     /// The users of each plugin that has any, as far as this member knows.
-    pub async fn all_users(&self) -> Result<BTreeMap<String, Vec<String>>, PluginsError> {
+    pub async fn all_users(&self) -> Result<BTreeMap<String, Vec<Message>>, PluginsError> {
         match self.users.get() {
             Some(users) => users.all(&self.member).await,
             None => Ok(BTreeMap::new()),
@@ -392,7 +394,8 @@ impl Trust for PluginTrust {
 }
 
 fn not_trusted(name: &str) -> PluginsError {
-    PluginsError::NotFound(format!(
+    PluginsError::NotFound(message!(
+        "plugin-group-accepted-no-version-portolan",
         "the group has accepted no version of a plugin {name}; `portolan plugin list` shows all plugins"
     ))
 }
@@ -414,8 +417,8 @@ mod tests {
 
     #[async_trait]
     impl Users for Ali {
-        async fn all(&self, _: &Member) -> Result<BTreeMap<String, Vec<String>>, PluginsError> {
-            let user = ("alidns".to_owned(), vec!["the provider ali".to_owned()]);
+        async fn all(&self, _: &Member) -> Result<BTreeMap<String, Vec<Message>>, PluginsError> {
+            let user = ("alidns".to_owned(), vec!["the provider ali".into()]);
             Ok(self.0.lock().then_some(user).into_iter().collect())
         }
 

@@ -1,11 +1,11 @@
 //! The port to the users of plugins.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use async_trait::async_trait;
 use portolan_consensus::Member;
 use portolan_sandbox::Plugin;
+use portolan_types::{Joined as _, Message, ToMessage, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +15,7 @@ use crate::error::PluginsError;
 #[async_trait]
 pub trait Users: Send + Sync {
     /// The users of each plugin that has any, such as `the provider ali`, as far as this member knows.
-    async fn all(&self, member: &Member) -> Result<BTreeMap<String, Vec<String>>, PluginsError>;
+    async fn all(&self, member: &Member) -> Result<BTreeMap<String, Vec<Message>>, PluginsError>;
 
     /// Tries a version of a plugin for all users of that plugin, without any request to the outside. Returns
     /// those for whom it does not work.
@@ -31,19 +31,20 @@ pub trait Users: Send + Sync {
 #[schemars(rename = "Broken")]
 pub struct BrokenUser {
     /// Who: `the provider ali`.
-    pub user: String,
+    pub user: Message,
     /// Why.
-    pub reason: String,
+    pub reason: Message,
 }
 
-impl fmt::Display for BrokenUser {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ({})", self.user, self.reason)
+impl ToMessage for BrokenUser {
+    fn to_message(&self) -> Message {
+        message!("{user} ({reason})", user = self.user, reason = self.reason)
     }
 }
 
+portolan_types::display_message!(BrokenUser);
+
 /// `the provider ali (settings.url: …), the provider b (…)`
-pub(crate) fn list(broken: &[BrokenUser]) -> String {
-    let texts: Vec<String> = broken.iter().map(ToString::to_string).collect();
-    texts.join(", ")
+pub(crate) fn list(broken: &[BrokenUser]) -> Message {
+    broken.joined(", ")
 }

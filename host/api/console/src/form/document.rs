@@ -19,6 +19,7 @@
 
 use std::collections::BTreeMap;
 
+use portolan_types::{Message, message};
 use serde_json::{Map, Value, json};
 
 use super::read::LARGEST_FILE;
@@ -31,7 +32,9 @@ const TYPED: [&str; 7] = ["text", "number", "numbers", "duration", "list", "rows
 const STRUCTURAL: [&str; 4] = ["fixed", "object", "array", "map"];
 /// The other kinds of fields that visitors see.
 const OTHERS: [&str; 3] = ["pick", "path", "query"];
-const REQUIRED: &str = "is empty; fill it in";
+fn required() -> Message {
+    message!("console-is-empty-fill-it-in", "is empty; fill it in")
+}
 
 struct Builder<'a> {
     form: &'a Form,
@@ -61,7 +64,11 @@ impl Form {
             && upload.bytes.len() > LARGEST_FILE
         {
             places.add("file", "file");
-            let reason = format!("is larger than {} MiB", LARGEST_FILE >> 20);
+            let reason = message!(
+                "console-larger-than-mib",
+                "is larger than {largest_file} MiB",
+                largest_file = LARGEST_FILE >> 20
+            );
             return Err(Failure::field("file", reason));
         }
         let mut builder =
@@ -152,10 +159,10 @@ impl<'a> Builder<'a> {
         if form.get(name).is_some() || is_body && form.upload.is_some() {
             Ok(())
         } else if form.get(&format!("secret:{name}")).is_some() {
-            let reason = "could not be kept; enter it again";
+            let reason = message!("console-could-not-kept", "could not be kept; enter it again");
             Err(Failure::field(place, reason))
         } else if form.is("required", name) {
-            Err(Failure::field(place, REQUIRED))
+            Err(Failure::field(place, required()))
         } else {
             Ok(())
         }
@@ -212,7 +219,10 @@ impl<'a> Builder<'a> {
         for (index, row) in rows.into_iter().enumerate() {
             let key_field = format!("text:{row}/{key}");
             if key_field.len() > LONGEST_NAME {
-                return Err(Failure::field(place, "the document has no such place"));
+                return Err(Failure::field(
+                    place,
+                    message!("console-document-no-such-place", "the document has no such place"),
+                ));
             }
             if index == 0 {
                 self.places.add(place, &key_field);
@@ -226,9 +236,13 @@ impl<'a> Builder<'a> {
                 continue;
             }
             let refusal = match name.len() {
-                0 => Some(REQUIRED),
-                length if is_map && length > LONGEST_NAME => Some("is too long"),
-                _ if members.contains_key(name) => Some("is listed twice"),
+                0 => Some(required()),
+                length if is_map && length > LONGEST_NAME => {
+                    Some(message!("console-is-too-long", "is too long"))
+                }
+                _ if members.contains_key(name) => {
+                    Some(message!("console-is-listed-twice", "is listed twice"))
+                }
                 _ => None,
             };
             let part = Part {
@@ -293,14 +307,25 @@ fn as_shown(kind: &str, value: &Value) -> Option<Value> {
 
 fn number(place: &str, text: &str) -> Result<Value, Failure> {
     let number = text.trim().parse::<u64>().map(Value::from);
-    number.map_err(|_| Failure::field(place, "is not a whole number of 0 or more"))
+    number.map_err(|_| {
+        Failure::field(
+            place,
+            message!("console-not-whole-number-more", "is not a whole number of 0 or more"),
+        )
+    })
 }
 
 fn milliseconds(place: &str, text: &str) -> Result<Value, Failure> {
     let duration = humantime::parse_duration(text.trim()).ok();
     let ms = duration.and_then(|it| u64::try_from(it.as_millis()).ok());
     ms.map(Value::from).ok_or_else(|| {
-        Failure::field(place, "is not a duration with its unit, such as `30s` or `1h 30m`")
+        Failure::field(
+            place,
+            message!(
+                "console-not-duration-unit-such-h",
+                "is not a duration with its unit, such as `30s` or `1h 30m`"
+            ),
+        )
     })
 }
 
@@ -327,7 +352,8 @@ fn is_empty(value: &Value) -> bool {
 }
 
 fn parse(place: &str, text: &str) -> Result<Value, Failure> {
-    serde_json::from_str(text).map_err(|error| Failure::field(place, format!("not JSON: {error}")))
+    serde_json::from_str(text)
+        .map_err(|error| Failure::field(place, message!("console-not-json", "not JSON: {error}")))
 }
 
 pub(super) fn find<'a>(document: &'a Value, path: &str) -> Option<&'a Value> {
@@ -339,7 +365,10 @@ fn reach<'a>(document: &'a mut Value, path: &str) -> Result<&'a mut Value, Failu
     let mut member = document;
     for name in path.split_terminator('/') {
         if !(member.is_object() || member.is_null()) {
-            return Err(Failure::field(path, "the document has no such place"));
+            return Err(Failure::field(
+                path,
+                message!("console-document-no-such-place", "the document has no such place"),
+            ));
         }
         member = &mut member[name];
     }

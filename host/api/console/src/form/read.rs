@@ -8,6 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use futures_util::stream;
 use multer::Multipart;
+use portolan_types::{Message, message};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
@@ -51,7 +52,7 @@ impl Form {
 
     /// Reads `multipart/form-data`. A page cannot choose a file again, so it keeps one in `kept-file:NAME`, in base64.
     pub(super) async fn read_parts(body: Body, boundary: String) -> Result<Self, Failure> {
-        let malformed = |error: multer::Error| Failure::field("form", error);
+        let malformed = |error: multer::Error| Failure::field("form", Message::verbatim(error));
         let (_room, bytes) = wait_for(body, WITH_FILE).await?;
         let mut parts = Multipart::new(stream::iter([Ok::<_, Infallible>(bytes)]), boundary);
         let (mut pairs, mut chosen, mut kept) = (Vec::new(), None, None);
@@ -104,7 +105,7 @@ async fn wait_for(
 
 fn add(pairs: &mut Vec<(String, String)>, name: &str, value: &str) -> Result<(), Failure> {
     if pairs.len() == MOST_FIELDS {
-        return Err(Failure::field("form", "too many fields"));
+        return Err(Failure::field("form", message!("console-too-many-fields", "too many fields")));
     }
     // Browsers send each line break as CR LF.
     pairs.push((name.to_owned(), value.replace("\r\n", "\n")));

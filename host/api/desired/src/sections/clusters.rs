@@ -6,6 +6,7 @@ mod tls;
 use portolan_access::Scope;
 use portolan_dns::InvalidField;
 use portolan_shards::{Automatic, ClusterRef, ClusterSettings, ShardsError};
+use portolan_types::{Message, ToMessage as _};
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -76,9 +77,9 @@ impl Section for Clusters {
         schema
     }
 
-    fn name(&self, written: &str) -> Result<String, String> {
+    fn name(&self, written: &str) -> Result<String, Message> {
         let cluster = written.parse::<ClusterRef>();
-        Ok(cluster.map_err(|error| error.to_string())?.to_string())
+        Ok(cluster.map_err(|error| error.to_message())?.to_string())
     }
 
     fn normalize(&self, _name: &str, given: &mut Fields) -> Result<Fields, InvalidField> {

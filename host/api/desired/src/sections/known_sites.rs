@@ -3,6 +3,7 @@
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::InvalidField;
 use portolan_site_model::is_same_site;
+use portolan_types::message;
 use serde_json::Value;
 
 use super::clusters::Clusters;
@@ -27,7 +28,8 @@ pub(super) async fn unknown_sites(
             if let Some(site) = change.after.as_ref().and_then(|it| it.text(field))
                 && !known.iter().any(|it| is_same_site(it, site))
             {
-                let message = format!(
+                let message = message!(
+                    "apply-no-site-code-add-sites",
                     "no site has the code {site}; add it to `sites`, or to the `placement` of a node"
                 );
                 unknown.push((index, InvalidField::new(field, message)));

@@ -6,7 +6,7 @@ use portolan_api_types::resource::Force;
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::{BindingName, InvalidField};
 use portolan_steering::{BindingSpec, BindingView, changed_grant};
-use portolan_types::Revision;
+use portolan_types::{Message, Revision};
 use schemars::SchemaGenerator;
 use serde_json::{Value, json};
 
@@ -135,7 +135,7 @@ impl Section for ProviderResource {
         schema
     }
 
-    fn name(&self, written: &str) -> Result<String, String> {
+    fn name(&self, written: &str) -> Result<String, Message> {
         Ok(BindingName::parse(written)?.into())
     }
 

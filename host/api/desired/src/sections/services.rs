@@ -8,7 +8,7 @@ use portolan_api_types::resource::NoOptions;
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::{DomainName, InvalidField, ServiceName, ZoneName};
 use portolan_lines::{Service, Site, Target as ServiceTarget, host_conflict};
-use portolan_types::Revision;
+use portolan_types::{Message, Revision, ToMessage as _};
 use schemars::SchemaGenerator;
 use serde_json::{Value, json};
 
@@ -71,7 +71,7 @@ async fn check_reach(context: &Context<'_>, change: &EntryChange) -> Result<(), 
     }
     let require = |field: &str, verb, cluster: String| {
         let allowed = context.who.may(Scope::Shards, verb, Target::One(&cluster));
-        allowed.map_err(|why| DesiredError::Denied(InvalidField::new(field, why.to_string())))
+        allowed.map_err(|why| DesiredError::Denied(InvalidField::new(field, why.to_message())))
     };
     for follow in follows.iter().flatten().filter(|_| follows[0] != follows[1]) {
         let [namespace, cluster] =
@@ -165,7 +165,7 @@ impl Section for ServiceResource {
         schema
     }
 
-    fn name(&self, written: &str) -> Result<String, String> {
+    fn name(&self, written: &str) -> Result<String, Message> {
         Ok(ServiceName::parse(written)?.into())
     }
 

@@ -5,7 +5,7 @@ use portolan_api_types::resource::{NoOptions, Resource};
 use portolan_api_types::sites::{CredentialResource, HookResource, WindowResource};
 use portolan_dns::InvalidField;
 use portolan_site_model::{Hook, Window};
-use portolan_types::{Revision, from_json};
+use portolan_types::{Revision, ToMessage as _, from_json};
 use schemars::SchemaGenerator;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -169,6 +169,6 @@ fn parse<T: DeserializeOwned>(name: &str, mut body: Value) -> Result<T, InvalidF
     }
     from_json(&body).map_err(|error| {
         let at = Some(error.path().to_string()).filter(|path| path != ".");
-        InvalidField::new(at.unwrap_or_default(), error.inner().to_string())
+        InvalidField::new(at.unwrap_or_default(), error.inner().to_message())
     })
 }

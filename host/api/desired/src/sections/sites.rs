@@ -7,7 +7,7 @@ use portolan_consensus::Consistency::Stale;
 use portolan_dns::{InvalidField, SiteCode};
 use portolan_health::Check;
 use portolan_lines::{STANDARD_PRIORITY, Site};
-use portolan_types::Revision;
+use portolan_types::{Message, Revision};
 use schemars::SchemaGenerator;
 use serde_json::{Value, json};
 
@@ -157,7 +157,7 @@ impl Section for SiteResource {
         schema
     }
 
-    fn name(&self, written: &str) -> Result<String, String> {
+    fn name(&self, written: &str) -> Result<String, Message> {
         Ok(SiteCode::parse(written)?.into())
     }
 

@@ -7,6 +7,7 @@ use portolan_dns::{InvalidField, ZoneName};
 use portolan_dnssec::{DnssecError, SigningPhase};
 use portolan_nameserver::PLUGIN;
 use portolan_steering::{EditOptions, RecordSpec};
+use portolan_types::Message;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -91,7 +92,7 @@ impl Section for Zones {
         schema
     }
 
-    fn name(&self, written: &str) -> Result<String, String> {
+    fn name(&self, written: &str) -> Result<String, Message> {
         Ok(ZoneName::parse(written)?.into())
     }
 

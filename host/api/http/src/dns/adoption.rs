@@ -10,6 +10,7 @@ use portolan_api_types::adoption::{
     ServiceConversion,
 };
 use portolan_api_types::dns::ROOT;
+use portolan_types::message;
 use serde_json::json;
 
 use crate::identity::Client;
@@ -55,7 +56,7 @@ impl AllZones {
             (AdoptionError::BeyondZone(why), Err(refusal)) => ApiError::new(
                 StatusCode::FORBIDDEN,
                 "forbidden",
-                format!("{why}: {}", refusal.sentence()),
+                message!("{why}: {sentence}", sentence = refusal.sentence()),
             ),
             (AdoptionError::BeyondZone(why), Ok(())) => ApiError::internal(why),
         })

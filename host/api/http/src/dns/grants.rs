@@ -4,7 +4,8 @@
 use portolan_access::{Scope, Target, Verb};
 use portolan_api_types::dns::ProviderResource;
 use portolan_consensus::Revision;
-use portolan_steering::{ErrorKind, GRANT_FIELDS, changed_grant};
+use portolan_steering::{GRANT_FIELDS, changed_grant};
+use portolan_types::ErrorKind;
 use serde_json::{Value, json};
 
 use crate::ApiError;

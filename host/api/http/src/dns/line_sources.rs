@@ -6,6 +6,7 @@ use portolan_api_types::line_sources::{
     ClientAddress, LOOKUP, LineImport, LineLookup, LineSourceResource, LineSourceView,
 };
 use portolan_api_types::resource::Resource as _;
+use portolan_types::Message;
 
 use crate::identity::Client;
 use crate::json::{self, Json};
@@ -81,7 +82,7 @@ async fn lookup(
 ) -> Result<Json<LineLookup>, ApiError> {
     let (address, files) = (address.to_canonical(), state.lines.clone());
     let listed = tokio::task::spawn_blocking(move || files.map(|it| it.matches(address))).await;
-    let listed = listed.map_err(|error| ApiError::internal(error.to_string()))?;
+    let listed = listed.map_err(|error| ApiError::internal(Message::verbatim(error)))?;
     let mut matches = listed.unwrap_or_default();
     matches.extend(state.steering.line_data.matches(address).await?);
     Ok(Json(LineLookup::new(address, matches)))

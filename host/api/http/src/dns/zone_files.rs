@@ -9,6 +9,7 @@ use portolan_api_types::Via;
 use portolan_api_types::dns::{ROOT, RecordSpec, RecordsSpec, RecordsView};
 use portolan_consensus::Revision;
 use portolan_dns::ZoneName;
+use portolan_types::message;
 use portolan_zone_files::{
     CheckAnswer, CheckedImport, ExportFormat, FileImport, ImportContext, ImportOptions,
     ImportReport, WorkbookFormat, ZoneSets, from_specs, lacks_name_servers, name_servers, to_specs,
@@ -84,11 +85,12 @@ async fn import(
     }
     if let Some(first) = report.problems.first().filter(|_| !options.skip) {
         let (reason, count) = (&first.reason, report.problems.len());
-        let text = format!(
+        let text = message!(
+            "api-nothing-changed-because-file-entries",
             "{reason}; nothing was changed, because {count} of the file's entries cannot be imported: \
              ?dry_run=true lists them, and ?skip=true leaves them out"
         );
-        return Err(ApiError::invalid(text).at(&first.place));
+        return Err(ApiError::invalid(text).at(first.place.as_str()));
     }
     if report.diff.changes.is_empty() {
         return Ok(Document(report, revision));
@@ -106,10 +108,11 @@ async fn read(
     lacks_name_servers: bool,
 ) -> Result<FileImport, ApiError> {
     if WorkbookFormat::of(&bytes) == Some(WorkbookFormat::Xls) {
-        return Err(ApiError::invalid(
+        return Err(ApiError::invalid(message!(
+            "api-xls-workbook-password",
             "this is an xls, or a workbook with a password; save it as xlsx or CSV, or import an xls with \
-             `portolan dns zone import`",
-        ));
+             `portolan dns zone import`"
+        )));
     }
     client.reserve_for_file(&bytes).await?;
     let memory = client.memory.clone();
@@ -118,7 +121,9 @@ async fn read(
         let _memory = memory;
         let context = ImportContext { lacks_name_servers, include: None };
         let file = FileImport::read_in(context, &zone, &bytes, &options);
-        file.map_err(|error| ApiError::invalid(format!("cannot import the file: {error}")))
+        file.map_err(|error| {
+            ApiError::invalid(message!("api-cannot-import-file", "cannot import the file: {error}"))
+        })
     });
     file.await
 }

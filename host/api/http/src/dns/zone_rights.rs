@@ -10,7 +10,8 @@ use portolan_consensus::Revision;
 use portolan_consensus::documents::check_revision;
 use portolan_dns::ZoneName;
 use portolan_lines::{Addresses, Service};
-use portolan_steering::{ErrorKind, Services};
+use portolan_steering::Services;
+use portolan_types::{ErrorKind, Message, message};
 
 use crate::identity::Client;
 use crate::resource::{Change, Rights, WriteRequest, hidden};
@@ -61,7 +62,7 @@ pub(crate) fn site(client: &Client, mut view: SiteView) -> SiteView {
         (site.check, site.check_address, site.member) = (None, None, None);
         site.other_members.clear();
         site.addresses.retain(|_, it| matches!(it, Addresses::Fixed(_)));
-        view.reason = String::new();
+        view.reason = Message::default();
     }
     view
 }
@@ -88,14 +89,15 @@ pub(super) async fn check(
         // The refusal names the zone.
         return Err(match (may_read(client, zone), is_put) {
             (true, _) => refusal,
-            (false, true) => forbidden(format!(
+            (false, true) => forbidden(message!(
+                "api-service-another-zone-called-choose",
                 "a service of another zone is called {name}; choose another name"
             ))
             .at("name"),
             (false, false) => hidden("service", name),
         });
     }
-    check_revision(format!("the service {name}"), write.revision, found)?;
+    check_revision(message!("dns-service", "the service {name}"), write.revision, found)?;
     let service = match change {
         Change::Put(body) => Services::parse(name, body, None)?,
         Change::Patch(patch) => Services::parse(name, patch, before.as_ref())?,
@@ -159,6 +161,6 @@ fn may_steer(client: &Client, service: Option<&Service>) -> Result<(), ApiError>
     allowed.map_err(|refusal| refusal.at("follow"))
 }
 
-fn forbidden(message: String) -> ApiError {
+fn forbidden(message: Message) -> ApiError {
     ApiError::new(StatusCode::FORBIDDEN, "forbidden", message)
 }

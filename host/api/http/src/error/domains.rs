@@ -1,4 +1,5 @@
-//! The one place where a domain error gets its HTTP status and its code.
+//! The one place where a domain error gets its HTTP status and its code. Both follow from its kind, except where a
+//! release has promised others.
 
 use http::StatusCode;
 use portolan_access::{
@@ -15,11 +16,29 @@ use portolan_kv::KvError;
 use portolan_plugins::PluginsError;
 use portolan_shards::ShardsError;
 use portolan_site_model::SitesError;
+use portolan_steering::SteeringError;
 use portolan_steering::line_data::LineDataError;
-use portolan_steering::{ErrorKind, SteeringError};
 use portolan_troubles::WebhooksError;
+use portolan_types::{ErrorKind, ToMessage};
 
 use super::{ApiError, FullerError};
+
+impl ApiError {
+    fn of(kind: ErrorKind, error: &impl ToMessage) -> Self {
+        let (status, code) = match kind {
+            ErrorKind::Invalid => (StatusCode::UNPROCESSABLE_ENTITY, "invalid"),
+            ErrorKind::NotFound => (StatusCode::NOT_FOUND, "not_found"),
+            ErrorKind::Conflict => (StatusCode::CONFLICT, "conflict"),
+            ErrorKind::Precondition => (StatusCode::PRECONDITION_FAILED, "changed_meanwhile"),
+            ErrorKind::Unavailable => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
+            ErrorKind::Provider => (StatusCode::BAD_GATEWAY, "provider"),
+            ErrorKind::Internal | ErrorKind::Store => {
+                (StatusCode::INTERNAL_SERVER_ERROR, "internal")
+            }
+        };
+        Self::new(status, code, error.to_message())
+    }
+}
 
 impl From<StoreError> for ApiError {
     fn from(error: StoreError) -> Self {
@@ -71,7 +90,7 @@ impl From<StoreError> for ApiError {
             StoreError::Stopped { .. } => (StatusCode::INTERNAL_SERVER_ERROR, "stopped"),
             StoreError::Unreadable { .. } => (StatusCode::INTERNAL_SERVER_ERROR, "internal"),
         };
-        Self::new(status, code, error.to_string())
+        Self::new(status, code, error.to_message())
     }
 }
 
@@ -79,10 +98,7 @@ impl From<DocumentError> for ApiError {
     fn from(error: DocumentError) -> Self {
         match error {
             DocumentError::Store(store) => store.into(),
-            DocumentError::Changed(text) => {
-                Self::new(StatusCode::PRECONDITION_FAILED, "changed_meanwhile", text)
-            }
-            DocumentError::Unreadable { .. } => Self::internal(error.to_string()),
+            other => Self::of(other.kind(), &other),
         }
     }
 }
@@ -102,7 +118,7 @@ impl From<TrustError> for ApiError {
                 (StatusCode::INTERNAL_SERVER_ERROR, "internal")
             }
         };
-        Self::new(status, code, error.to_string())
+        Self::new(status, code, error.to_message())
     }
 }
 
@@ -117,7 +133,7 @@ impl From<LoginError> for ApiError {
             | LoginError::NoRole { .. }
             | LoginError::Malformed => (StatusCode::UNAUTHORIZED, "bad_token"),
         };
-        Self::new(status, code, error.to_string())
+        Self::new(status, code, error.to_message())
     }
 }
 
@@ -129,27 +145,27 @@ impl From<ClearanceError> for ApiError {
             ClearanceError::RoleChanged(_) => (StatusCode::SERVICE_UNAVAILABLE, "role_changed"),
             ClearanceError::NoLeader(_) => (StatusCode::SERVICE_UNAVAILABLE, "no_leader"),
         };
-        Self::new(status, code, error.to_string())
+        Self::new(status, code, error.to_message())
     }
 }
 
 impl From<Refusal> for ApiError {
     fn from(refusal: Refusal) -> Self {
-        Self::new(StatusCode::FORBIDDEN, "forbidden", refusal.to_string())
+        Self::new(StatusCode::FORBIDDEN, "forbidden", refusal.to_message())
     }
 }
 
 impl From<TooManyRunning> for ApiError {
     fn from(error: TooManyRunning) -> Self {
         let status = StatusCode::TOO_MANY_REQUESTS;
-        Self::new(status, "too_many_requests", error.to_string())
+        Self::new(status, "too_many_requests", error.to_message())
     }
 }
 
 impl From<LoginThrottled> for ApiError {
     fn from(error: LoginThrottled) -> Self {
         let status = StatusCode::TOO_MANY_REQUESTS;
-        Self::new(status, "too_many_logins", error.to_string())
+        Self::new(status, "too_many_logins", error.to_message())
     }
 }
 
@@ -157,163 +173,118 @@ impl From<AccessError> for ApiError {
     fn from(error: AccessError) -> Self {
         match error {
             AccessError::Invalid { at, message } => Self::invalid(message).at(at),
-            AccessError::NotFound(message) => Self::not_found(message),
-            AccessError::Conflict(message) => Self::new(StatusCode::CONFLICT, "conflict", message),
-            AccessError::Upgrading => {
-                Self::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", error.to_string())
-            }
             AccessError::Document(error) => error.into(),
+            other => Self::of(other.kind(), &other),
         }
     }
 }
 
 impl From<ShardsError> for ApiError {
     fn from(error: ShardsError) -> Self {
-        let (status, code) = match &error {
-            ShardsError::Document(DocumentError::Store(store)) => return store.clone().into(),
+        let usual = Self::of(error.kind(), &error);
+        let (status, code) = match error {
+            ShardsError::Document(DocumentError::Store(store)) => return store.into(),
             ShardsError::OtherCluster { other, plain, named } => {
-                let fuller =
-                    FullerError { cluster: other.to_string(), error: (**named).clone().into() };
-                let fuller = Some(Box::new(fuller));
-                return Self { fuller, ..(**plain).clone().into() };
+                let fuller = FullerError { cluster: other.to_string(), error: (*named).into() };
+                return Self { fuller: Some(Box::new(fuller)), ..(*plain).into() };
             }
-            ShardsError::Invalid { .. } => (StatusCode::BAD_REQUEST, "invalid"),
-            ShardsError::NotFound(_) => (StatusCode::NOT_FOUND, "not_found"),
-            ShardsError::Exists(_) => (StatusCode::CONFLICT, "exists"),
-            ShardsError::Conflict(_) => (StatusCode::CONFLICT, "conflict"),
+            ShardsError::Invalid { at, message } => {
+                return Self::new(StatusCode::BAD_REQUEST, usual.code, message).at(at);
+            }
+            ShardsError::Exists(_) => (usual.status, "exists"),
             ShardsError::NotEmpty(_) => (StatusCode::FORBIDDEN, "not_empty"),
-            ShardsError::Unavailable(_) => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
-            ShardsError::Policy(_) => (StatusCode::BAD_GATEWAY, "policy_failed"),
+            ShardsError::Policy(_) => (usual.status, "policy_failed"),
             ShardsError::Node { error, .. } => match error {
                 NodeError::Password(_) => (StatusCode::BAD_REQUEST, "node_password"),
                 NodeError::Tls(_) => (StatusCode::BAD_REQUEST, "node_tls"),
                 NodeError::WrongServer(_) => (StatusCode::BAD_REQUEST, "wrong_server"),
-                NodeError::Unreachable(_) => (StatusCode::BAD_GATEWAY, "node_unreachable"),
+                NodeError::Unreachable(_) => (usual.status, "node_unreachable"),
                 NodeError::Unsupported(_) => (StatusCode::CONFLICT, "node_too_old"),
-                NodeError::Stranger(_) => (StatusCode::BAD_GATEWAY, "node_replaced"),
+                NodeError::Stranger(_) => (usual.status, "node_replaced"),
                 NodeError::Loading | NodeError::Refused(_) | NodeError::InvalidReply(_) => {
-                    (StatusCode::BAD_GATEWAY, "node_error")
+                    (usual.status, "node_error")
                 }
             },
-            ShardsError::Secret(_) | ShardsError::Document(_) => {
-                (StatusCode::INTERNAL_SERVER_ERROR, "internal")
-            }
+            _ => return usual,
         };
-        match error {
-            ShardsError::Invalid { at, message } => Self::new(status, code, message).at(at),
-            other => Self::new(status, code, other.to_string()),
-        }
+        Self { status, code, ..usual }
     }
 }
 
 impl From<SteeringError> for ApiError {
     fn from(error: SteeringError) -> Self {
-        let (status, code) = match (error.kind(), &error) {
-            (_, SteeringError::Store(store)) => return store.clone().into(),
-            (_, SteeringError::Provider { error: ProviderError::Denied(_), .. }) => {
-                (StatusCode::BAD_GATEWAY, "grant_missing")
-            }
-            (ErrorKind::Invalid, _) => (StatusCode::UNPROCESSABLE_ENTITY, "invalid"),
-            (ErrorKind::NotFound, _) => (StatusCode::NOT_FOUND, "not_found"),
-            (ErrorKind::Conflict, _) => (StatusCode::CONFLICT, "conflict"),
-            (ErrorKind::Precondition, _) => (StatusCode::PRECONDITION_FAILED, "changed_meanwhile"),
-            (ErrorKind::Unavailable, _) => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
-            (ErrorKind::Provider, _) => (StatusCode::BAD_GATEWAY, "provider"),
-            (ErrorKind::Internal | ErrorKind::Store, _) => {
-                (StatusCode::INTERNAL_SERVER_ERROR, "internal")
-            }
-        };
         let at = error.at().filter(|at| !at.is_empty()).map(str::to_owned);
-        Self { at, ..Self::new(status, code, error.message()) }
+        let usual = Self { at, ..Self::of(error.kind(), &error.message()) };
+        match error {
+            SteeringError::Store(store) => store.into(),
+            SteeringError::Provider { error: ProviderError::Denied(_), .. } => {
+                Self { code: "grant_missing", ..usual }
+            }
+            _ => usual,
+        }
     }
 }
 
 impl From<SitesError> for ApiError {
     fn from(error: SitesError) -> Self {
-        let (status, code) = match error {
-            SitesError::Store(error) => return error.into(),
-            SitesError::Invalid { at, message } => return Self::invalid(message).at(at),
-            SitesError::NotFound(_) => (StatusCode::NOT_FOUND, "not_found"),
-            SitesError::Conflict(_) => (StatusCode::CONFLICT, "conflict"),
-            SitesError::Unavailable(_) => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
-        };
-        Self::new(status, code, error.to_string())
+        match error {
+            SitesError::Store(error) => error.into(),
+            SitesError::Invalid { at, message } => Self::invalid(message).at(at),
+            other => Self::of(other.kind(), &other),
+        }
     }
 }
 
 impl From<DnssecError> for ApiError {
     fn from(error: DnssecError) -> Self {
-        let (status, code) = match error {
-            DnssecError::Document(error) => return error.into(),
-            DnssecError::Invalid { at, message } => return Self::invalid(message).at(at),
-            DnssecError::NotServed(_) | DnssecError::NotSigned(_) => {
-                (StatusCode::NOT_FOUND, "not_found")
-            }
-            DnssecError::Conflict(_) => (StatusCode::CONFLICT, "conflict"),
-            DnssecError::Unavailable(_) => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
-        };
-        Self::new(status, code, error.to_string())
+        match error {
+            DnssecError::Document(error) => error.into(),
+            DnssecError::Invalid { at, message } => Self::invalid(message).at(at),
+            other => Self::of(other.kind(), &other),
+        }
     }
 }
 
 impl From<LineDataError> for ApiError {
     fn from(error: LineDataError) -> Self {
-        let (status, code) = match error {
-            LineDataError::Invalid { at, message } => {
-                return SteeringError::invalid(at, message).into();
-            }
-            LineDataError::Document(error) => return SteeringError::from(error).into(),
-            LineDataError::NotFound(_) => (StatusCode::NOT_FOUND, "not_found"),
-            LineDataError::Conflict(_) => (StatusCode::CONFLICT, "conflict"),
-            LineDataError::Unavailable(_) => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
-        };
-        Self::new(status, code, error.to_string())
+        match error {
+            LineDataError::Invalid { at, message } => SteeringError::invalid(at, message).into(),
+            LineDataError::Document(error) => SteeringError::from(error).into(),
+            other => Self::of(other.kind(), &other),
+        }
     }
 }
 
 impl From<WebhooksError> for ApiError {
     fn from(error: WebhooksError) -> Self {
-        let (status, code) = match error {
-            WebhooksError::Invalid(field) => {
-                return SteeringError::invalid(field.at, field.message).into();
-            }
-            WebhooksError::Steering(error) => return error.into(),
-            WebhooksError::Document(error) => return SteeringError::from(error).into(),
-            WebhooksError::NotFound(_) => (StatusCode::NOT_FOUND, "not_found"),
-            WebhooksError::OtherKey(_) => (StatusCode::CONFLICT, "conflict"),
-            WebhooksError::NoKey => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
-            WebhooksError::Send(_) => (StatusCode::BAD_GATEWAY, "provider"),
-        };
-        Self::new(status, code, error.to_string())
+        match error {
+            WebhooksError::Invalid(field) => SteeringError::invalid(field.at, field.message).into(),
+            WebhooksError::Steering(error) => error.into(),
+            WebhooksError::Document(error) => SteeringError::from(error).into(),
+            other => Self::of(other.kind(), &other),
+        }
     }
 }
 
 impl From<PluginsError> for ApiError {
     fn from(error: PluginsError) -> Self {
-        let (status, code) = match &error {
-            PluginsError::Document(DocumentError::Store(store)) => return store.clone().into(),
-            PluginsError::Directory => (StatusCode::CONFLICT, "plugins_are_files"),
-            PluginsError::Component(_) | PluginsError::OtherName { .. } => {
-                (StatusCode::UNPROCESSABLE_ENTITY, "invalid")
+        let usual = Self::of(error.kind(), &error);
+        match error {
+            PluginsError::Document(DocumentError::Store(store)) => store.into(),
+            PluginsError::Directory => Self { code: "plugins_are_files", ..usual },
+            PluginsError::InUse { .. } => Self { code: "in_use", ..usual },
+            PluginsError::Breaks { .. } => Self { code: "breaks_users", ..usual },
+            PluginsError::Disk { .. } => {
+                Self { status: StatusCode::INSUFFICIENT_STORAGE, code: "disk", ..usual }
             }
-            PluginsError::NotFound(_) => (StatusCode::NOT_FOUND, "not_found"),
-            PluginsError::InUse { .. } => (StatusCode::CONFLICT, "in_use"),
-            PluginsError::Breaks { .. } => (StatusCode::CONFLICT, "breaks_users"),
-            PluginsError::Minority(_) | PluginsError::Lost(_) | PluginsError::Upgrading => {
-                (StatusCode::SERVICE_UNAVAILABLE, "unavailable")
-            }
-            PluginsError::Disk { .. } => (StatusCode::INSUFFICIENT_STORAGE, "disk"),
-            PluginsError::Failed(_) | PluginsError::Document(_) => {
-                (StatusCode::INTERNAL_SERVER_ERROR, "internal")
-            }
-        };
-        Self::new(status, code, error.to_string())
+            _ => usual,
+        }
     }
 }
 
 impl From<DesiredError> for ApiError {
     fn from(error: DesiredError) -> Self {
-        let message = error.to_string();
+        let message = error.to_message();
         match error {
             DesiredError::Invalid(field) => SteeringError::from(field).into(),
             DesiredError::Denied(field) => {
@@ -339,35 +310,31 @@ impl From<DesiredError> for ApiError {
 
 impl From<KeyringError> for ApiError {
     fn from(error: KeyringError) -> Self {
-        let (status, code) = match &error {
-            KeyringError::Document(DocumentError::Store(store)) => return store.clone().into(),
-            KeyringError::NoKey => (StatusCode::SERVICE_UNAVAILABLE, "not_initialised"),
-            KeyringError::InProgress => (StatusCode::CONFLICT, "in_progress"),
-            KeyringError::NotAMember(_) => (StatusCode::UNPROCESSABLE_ENTITY, "not_members"),
-            KeyringError::Document(_) | KeyringError::File(_) => {
-                (StatusCode::INTERNAL_SERVER_ERROR, "internal")
-            }
-        };
-        Self::new(status, code, error.to_string())
+        let usual = Self::of(error.kind(), &error);
+        match error {
+            KeyringError::Document(DocumentError::Store(store)) => store.into(),
+            KeyringError::NoKey => Self { code: "not_initialised", ..usual },
+            KeyringError::InProgress => Self { code: "in_progress", ..usual },
+            KeyringError::NotAMember(_) => Self { code: "not_members", ..usual },
+            KeyringError::Document(_) | KeyringError::File(_) => usual,
+        }
     }
 }
 
 impl From<KvError> for ApiError {
     fn from(error: KvError) -> Self {
-        let (status, code) = match &error {
-            KvError::Document(DocumentError::Store(store)) => return store.clone().into(),
-            KvError::Invalid { at, message } => return Self::invalid(message).at(*at),
-            KvError::NoLease(_) => (StatusCode::NOT_FOUND, "no_lease"),
-            KvError::Contended(_) => (StatusCode::CONFLICT, "changed_meanwhile"),
-            KvError::Future { .. } => (StatusCode::CONFLICT, "future_revision"),
-            KvError::Compacted { .. } | KvError::PageGone(_) => (StatusCode::GONE, "compacted"),
-            KvError::TooSlow => (StatusCode::GONE, "too_slow"),
-            KvError::Document(_) => (StatusCode::INTERNAL_SERVER_ERROR, "internal"),
-        };
-        let oldest = match error {
-            KvError::Compacted { oldest } => Some(oldest.0),
-            _ => None,
-        };
-        Self { oldest, ..Self::new(status, code, error.to_string()) }
+        let usual = Self::of(error.kind(), &error);
+        let gone = |code, oldest| Self { status: StatusCode::GONE, code, oldest, ..usual.clone() };
+        match error {
+            KvError::Document(DocumentError::Store(store)) => store.into(),
+            KvError::Invalid { at, message } => Self::invalid(message).at(at),
+            KvError::NoLease(_) => Self { code: "no_lease", ..usual },
+            KvError::Contended(_) => Self { code: "changed_meanwhile", ..usual },
+            KvError::Future { .. } => Self { code: "future_revision", ..usual },
+            KvError::Compacted { oldest } => gone("compacted", Some(oldest.0)),
+            KvError::PageGone(_) => gone("compacted", None),
+            KvError::TooSlow => gone("too_slow", None),
+            KvError::Document(_) => usual,
+        }
     }
 }

@@ -7,6 +7,7 @@ use portolan_access::{Scope, Target, Verb, decide};
 use portolan_api_types::kv::NewLease;
 use portolan_consensus::Key;
 use portolan_kv::{Lease, LeaseId};
+use portolan_types::message;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -91,7 +92,10 @@ async fn allowed(
     if may(client, verb, &lease) {
         return Ok(lease);
     }
-    let text = format!("another token holds the lease {id}; that needs `keys:{verb}` for all keys");
+    let text = message!(
+        "api-another-token-holds-lease-needs",
+        "another token holds the lease {id}; that needs `keys:{verb}` for all keys"
+    );
     Err(ApiError::new(StatusCode::FORBIDDEN, "forbidden", text))
 }
 

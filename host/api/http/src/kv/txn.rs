@@ -7,6 +7,7 @@ use bytes::Bytes;
 use portolan_access::{Scope, Target, Verb};
 use portolan_api_types::kv::{Item, Txn, TxnComparison, TxnOutcome, TxnStep};
 use portolan_kv::{Comparison, Expectation, KeyOperation, Transaction};
+use portolan_types::message;
 
 use super::ENCODED;
 use crate::computed::encoded;
@@ -93,7 +94,10 @@ fn bytes(text: Option<String>, base64: Option<String>) -> Result<Option<Bytes>, 
         (Some(_), Some(_)) => Err(ApiError::invalid("give value or value_base64, not both")),
         (None, Some(base64)) => match STANDARD.decode(base64) {
             Ok(value) => Ok(Some(value.into())),
-            Err(error) => Err(ApiError::invalid(format!("value_base64 is not base64: {error}"))),
+            Err(error) => Err(ApiError::invalid(message!(
+                "api-value-base64-not-base64",
+                "value_base64 is not base64: {error}"
+            ))),
         },
     }
 }

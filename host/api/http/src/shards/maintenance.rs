@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use axum::extract::State;
 use portolan_api_types::clusters::{DrainNodeBody, MAX_RESUME_TIMEOUT_MS, ResumeNodeBody};
+use portolan_types::message;
 
 use super::envelope::{Data, OptionalBody, Shared, as_400, done};
 use crate::ApiError;
@@ -30,7 +31,10 @@ pub(crate) async fn resume_node(
     OptionalBody(ResumeNodeBody { timeout_ms, force }): OptionalBody<ResumeNodeBody>,
 ) -> Result<Data, ApiError> {
     if timeout_ms > MAX_RESUME_TIMEOUT_MS {
-        let text = format!("at most {MAX_RESUME_TIMEOUT_MS}; to wait longer, repeat the request");
+        let text = message!(
+            "api-most-wait-longer-repeat-request",
+            "at most {MAX_RESUME_TIMEOUT_MS}; to wait longer, repeat the request"
+        );
         return Err(as_400(ApiError::invalid(text).at("timeout_ms")));
     }
     client.changed("resume force", false, force);

@@ -6,6 +6,7 @@ use portolan_api_types::clusters::{
 };
 use portolan_engine::parse_ranges;
 use portolan_shards::{JobAction, MigrationRequest};
+use portolan_types::{ToMessage as _, message};
 
 use super::envelope::{Body, Data, Shared, as_400, data};
 use crate::ApiError;
@@ -23,7 +24,7 @@ pub(crate) async fn migrate(
         NumberOrText::Text(text) => text,
     };
     let ranges = parse_ranges(&text)
-        .map_err(|error| as_400(ApiError::invalid(error.to_string()).at("slot")))?;
+        .map_err(|error| as_400(ApiError::invalid(error.to_message()).at("slot")))?;
     let request = MigrationRequest {
         target: body.target,
         slot_only: body.slot_only.is_true() || body.slot_only_of_kvctl.is_true(),
@@ -54,7 +55,8 @@ pub(crate) async fn change_migration(
         "pause" => JobAction::Pause,
         "resume" => JobAction::Resume,
         other => {
-            return Err(ApiError::not_found(format!(
+            return Err(ApiError::not_found(message!(
+                "api-migration-can-cancelled-paused-resumed",
                 "a migration can be cancelled, paused and resumed: write cancel, pause or resume, not \
                  {other:?}"
             )));

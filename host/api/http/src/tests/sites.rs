@@ -66,3 +66,25 @@ async fn clients_of_the_first_release_find_no_new_scope_in_built_in_roles() {
     }
     daemon.member.lifecycle().shutdown().await.unwrap();
 }
+
+#[tokio::test]
+async fn errors_and_stored_events_have_their_ids_and_arguments() {
+    let daemon = Daemon::closed().await;
+    let token = daemon.token("root", "admin").await;
+    let get = async |path| {
+        let (_, answer) = text(daemon.with(&token, "GET", path, "").await).await;
+        serde_json::from_str::<Value>(&answer).unwrap()
+    };
+    let error = &get("/api/v1/dns/services/shop").await["error"];
+    assert!(error["message"].as_str().unwrap().starts_with("no service is called shop"));
+    assert_eq!(error["message_id"], "dns-no-service-called-get-api");
+    assert_eq!(error["message_args"], json!({"name": "shop"}));
+
+    let site = r#"{"addresses": ["203.0.113.1"]}"#;
+    assert!(daemon.status(&token, "PUT", "/api/v1/dns/sites/sh", site).await < 300);
+    assert_eq!(daemon.status(&token, "POST", "/api/v1/dns/sites/sh/drain", "").await, 200);
+    let events = get("/api/v1/dns/events").await;
+    let events = events["events"].as_array().unwrap();
+    assert!(events.iter().any(|it| it["message_args"]["code"] == "sh"), "{events:?}");
+    daemon.member.lifecycle().shutdown().await.unwrap();
+}

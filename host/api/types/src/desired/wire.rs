@@ -1,5 +1,6 @@
 //! The requests and answers about the whole desired state.
 
+use portolan_types::Message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -55,7 +56,7 @@ pub struct StateProblem {
     /// The keys and indexes that lead there: `["sites", "a", "lines", "0"]`.
     pub path: Vec<String>,
     /// What is wrong, and what to do.
-    pub message: String,
+    pub message: Message,
     /// The path of the other one, if something is there twice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub other: Option<Vec<String>>,
@@ -66,7 +67,7 @@ pub struct StateProblem {
 
 impl StateProblem {
     /// A problem below `path`. `at` is the path of a field as the domains write it: `check.status[1]`.
-    pub fn new(path: &[String], at: &str, message: impl Into<String>) -> Self {
+    pub fn new(path: &[String], at: &str, message: impl Into<Message>) -> Self {
         let steps = at.split(['.', '[', ']']).filter(|step| !step.is_empty());
         Self {
             path: path.iter().cloned().chain(steps.map(Into::into)).collect(),
@@ -76,11 +77,11 @@ impl StateProblem {
         }
     }
 
-    pub fn denied(path: &[String], at: &str, message: String) -> Self {
+    pub fn denied(path: &[String], at: &str, message: Message) -> Self {
         Self { denied: true, ..Self::new(path, at, message) }
     }
 
-    pub fn twice(path: &[String], first: Vec<String>, message: String) -> Self {
+    pub fn twice(path: &[String], first: Vec<String>, message: Message) -> Self {
         Self { other: Some(first), ..Self::new(path, "", message) }
     }
 }

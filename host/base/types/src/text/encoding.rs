@@ -6,6 +6,7 @@ use encoding_rs::GB18030;
 use zeroize::Zeroizing;
 
 use crate::text::Kind;
+use crate::{Message, message};
 
 /// The byte order mark.
 pub(crate) const BOM: char = '\u{feff}';
@@ -37,9 +38,10 @@ fn zeros(bytes: &[u8], side: usize) -> usize {
 /// No text has a NUL. It comes from a binary file, or from UTF-16 that was appended to UTF-8.
 pub(crate) fn refuse_nul(text: &str) -> io::Result<()> {
     match text.split_once('\0') {
-        Some((before, _)) => {
-            Err(not_text(before, "has a NUL byte: the file is not text, or mixes encodings"))
-        }
+        Some((before, _)) => Err(not_text(
+            before,
+            &message!("text-nul-byte", "has a NUL byte: the file is not text, or mixes encodings"),
+        )),
         None => Ok(()),
     }
 }
@@ -49,12 +51,16 @@ fn from_utf16(bytes: Vec<u8>, unit: fn([u8; 2]) -> u16) -> io::Result<String> {
     let (pairs, rest) = bytes.as_chunks();
     let mut text = String::with_capacity(bytes.len());
     for character in char::decode_utf16(pairs.iter().copied().map(unit)) {
-        let character = character.map_err(|_| not_text(&text, "is damaged UTF-16"))?;
+        let character = character
+            .map_err(|_| not_text(&text, &message!("text-is-damaged-utf", "is damaged UTF-16")))?;
         text.push(character);
     }
     match rest {
         [] => Ok(text),
-        _ => Err(not_text(&text, "ends within a character of UTF-16")),
+        _ => Err(not_text(
+            &text,
+            &message!("text-ends-within-character-utf", "ends within a character of UTF-16"),
+        )),
     }
 }
 
@@ -76,7 +82,12 @@ fn from_legacy(bytes: &[u8], kind: Kind) -> io::Result<String> {
         match str::from_utf8(data) {
             Ok(data) => text.push_str(data),
             Err(_) if kind == Kind::Lines => text.push_str(&gbk(data)),
-            Err(_) => return Err(not_text(&text, "is neither UTF-8 nor UTF-16")),
+            Err(_) => {
+                return Err(not_text(
+                    &text,
+                    &message!("text-neither-utf-nor-utf", "is neither UTF-8 nor UTF-16"),
+                ));
+            }
         }
         text.push_str(&String::from_utf8_lossy(comment));
     }
@@ -118,8 +129,8 @@ impl Comments {
 }
 
 /// An error about the line in which `before` ends.
-fn not_text(before: &str, cause: &str) -> io::Error {
+fn not_text(before: &str, cause: &Message) -> io::Error {
     let line = 1 + before.matches(['\r', '\n']).count() - before.matches("\r\n").count();
-    let reason = format!("line {line} {cause}; save it as UTF-8");
+    let reason = message!("text-line-save-utf", "line {line} {cause}; save it as UTF-8");
     io::Error::new(ErrorKind::InvalidData, reason)
 }

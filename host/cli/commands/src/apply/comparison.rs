@@ -145,7 +145,7 @@ pub(crate) async fn fetch<A: Payload>(
 }
 
 fn locate(files: &StateFiles, problem: &StateProblem) -> Mistake {
-    let mut mistake = files.mistake(&problem.path, &problem.message);
+    let mut mistake = files.mistake(&problem.path, problem.message.as_str());
     if let Some(other) = &problem.other {
         let other = files.mistake(other, "").place();
         mistake.message.push_str(&format!("; the first is at {other}"));

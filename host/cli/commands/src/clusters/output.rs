@@ -4,6 +4,7 @@ use portolan_api_types::Call;
 use portolan_api_types::client::Reply;
 use portolan_api_types::clusters::Envelope;
 use portolan_shards::PushReport;
+use portolan_types::Message;
 use serde::Deserialize as _;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -74,7 +75,7 @@ fn warnings(answer: &Value) -> Vec<String> {
     });
     let of_cluster = answer["data"]["cluster"]["warnings"].as_array();
     let of_cluster = of_cluster.into_iter().flatten().map(json_text);
-    failed.chain(pushed.warnings).chain(of_cluster).collect()
+    failed.chain(pushed.warnings.iter().map(Message::to_string)).chain(of_cluster).collect()
 }
 
 #[cfg(test)]

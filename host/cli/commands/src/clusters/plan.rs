@@ -5,6 +5,7 @@ use indicatif::HumanBytes;
 use portolan_api_types::Call;
 use portolan_api_types::clusters::{self as api, Planned};
 use portolan_shards::{ClusterRef, PlanView};
+use portolan_types::Joined as _;
 
 use super::listing::{ClusterFilter, each, print_all};
 use super::output::{print, show, show_any};
@@ -122,7 +123,7 @@ pub(super) fn plan_text(plan: &PlanView, width: Option<u16>) -> String {
         parts.push(moves_table(plan, width));
     }
     if !plan.nothing_to_do.is_empty() {
-        let reasons = plan.nothing_to_do.join("\nNothing to do: ");
+        let reasons = plan.nothing_to_do.joined("\nNothing to do: ");
         parts.push(format!("Nothing to do: {reasons}"));
     }
     if !plan.rejected.is_empty() {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use indicatif::{HumanBytes, HumanDuration, MultiProgress, ProgressBar, ProgressStyle};
 use portolan_api_types::clusters as api;
 use portolan_shards::{ClusterRef, Job, JobState, JobView};
-use portolan_types::now_ms;
+use portolan_types::{Message, now_ms};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -193,7 +193,7 @@ fn describe(migration: &JobView, now_ms: u64) -> String {
         }));
     }
     if migration.job.state != JobState::Done {
-        parts.extend(migration.job.reason.clone());
+        parts.extend(migration.job.reason.as_ref().map(Message::to_string));
     }
     parts.join(", ")
 }

@@ -3,6 +3,7 @@
 use portolan_api_types::clusters::{self as api, FailoverBody, MigrateBody, NumberOrText};
 use portolan_engine::SlotRange;
 use portolan_shards::{JobView, NodeStatus, PlanView, ShardView};
+use portolan_types::Message;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, from_value, json};
 
@@ -57,7 +58,7 @@ fn a_shard_is_read_as_the_contract_shows_it() {
     assert_eq!(busy.migrating_slot.0, SlotRange::single(5));
     assert_eq!(busy.import_slot.0, None);
     let reason = "no answer".to_owned();
-    assert_eq!(busy.nodes[0].status, Some(NodeStatus::Down { reason }));
+    assert_eq!(busy.nodes[0].status, Some(NodeStatus::Down { reason: Message::verbatim(reason) }));
 
     let empty: ShardView = shard(json!({"import_slot": "7-9", "migrating_slot": {"a": 1}}));
     assert_eq!((empty.slot_count(), empty.migrating_slot.0), (0, None));

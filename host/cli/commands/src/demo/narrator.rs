@@ -50,11 +50,11 @@ impl Narrator {
             self.unshown.push(ScreenEvent::now("group", Tone::Plain, text));
         }
         for event in group.call(dns::events()).await?.events {
-            self.add(("dns", None), event.number, event.at_ms, event.text);
+            self.add(("dns", None), event.number, event.at_ms, event.text.to_string());
         }
         if self.has_database {
             for event in group.call(clusters::events(&CLUSTER.parse()?)).await?.data.events {
-                self.add(("database", None), event.number, event.at_ms, event.text);
+                self.add(("database", None), event.number, event.at_ms, event.text.to_string());
             }
         }
         for plan in group.call(sites::plans()).await?.plans {
@@ -82,7 +82,7 @@ fn milestones(plan: &Plan) -> Vec<(u64, String)> {
     let done = plan.steps.iter().filter(|it| it.state == StepState::Done);
     let mut all = Vec::from_iter(done.filter_map(|it| Some((it.ended_ms?, achievement(it)?))));
     let others = plan.report.timeline.iter().filter(|it| !is_routine(&it.text));
-    all.extend(others.map(|it| (it.at_ms, it.text.clone())));
+    all.extend(others.map(|it| (it.at_ms, it.text.to_string())));
     all.sort_by_key(|(at_ms, _)| *at_ms);
     all
 }

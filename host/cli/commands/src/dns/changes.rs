@@ -135,7 +135,7 @@ impl Run for ZoneRevertCommand {
             return Ok(());
         }
         if let Some(obstacle) = preview.obstacle {
-            return Err(ClientError::refused(409, obstacle));
+            return Err(ClientError::refused(409, obstacle.to_string()));
         }
         // The server refuses conflicts and names them, so there is nothing to ask.
         let is_refused = preview.conflicts > 0 && !self.force;

@@ -3,6 +3,7 @@
 use clap::{Args, Subcommand};
 use portolan_api_types::dnssec::{self, SigningSpec, SigningView};
 use portolan_dns::ZoneName;
+use portolan_types::Joined as _;
 
 use super::joined;
 use crate::table::{table, time, word};
@@ -68,9 +69,14 @@ impl Run for DnssecCommand {
 }
 
 fn zones_table(zones: &[SigningView], width: Option<u16>) -> String {
-    let rows = zones
-        .iter()
-        .map(|it| [it.zone.to_string(), word(&it.phase), it.next.clone(), it.troubles.join("; ")]);
+    let rows = zones.iter().map(|it| {
+        [
+            it.zone.to_string(),
+            word(&it.phase),
+            it.next.to_string(),
+            it.troubles.joined("; ").to_string(),
+        ]
+    });
     table(["ZONE", "PHASE", "NEXT", "TROUBLE"], rows, width)
 }
 

@@ -35,7 +35,7 @@ fn changes_table<'a>(
             ("RECORDS", change.key.to_string()),
             ("BEFORE", or_empty(change.before.as_ref())),
             ("AFTER", or_empty(change.after.as_ref())),
-            ("WHY", change.reason.clone()),
+            ("WHY", change.reason.to_string()),
             ("MEMBER", change.by.to_string()),
         ]
     });

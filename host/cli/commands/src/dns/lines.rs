@@ -112,7 +112,7 @@ async fn await_download(session: &Session, name: &str) -> Result<(), ClientError
         let source = reply.read()?;
         match (source.status.downloading, &source.status.trouble) {
             (true, _) => tokio::time::sleep(POLL).await,
-            (false, Some(trouble)) => return Err(ClientError::Failed(trouble.clone())),
+            (false, Some(trouble)) => return Err(ClientError::Failed(trouble.to_string())),
             (false, None) => return session.confirm(&reply, &text::summary(&source)),
         }
     }

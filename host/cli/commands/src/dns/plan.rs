@@ -153,7 +153,7 @@ async fn failure(
         let mut troubles = zone.troubles.iter();
         let first = troubles.find(|it| it.kind == RecordTroubleKind::Failing);
         let first = first.map(|it| format!("{}: {}", it.key, it.reason));
-        let reason = zone.error.or(first);
+        let reason = zone.error.map(|it| it.to_string()).or(first);
         let reason = reason.as_deref().unwrap_or("it cannot be changed");
         format!("{}: {reason}", zone.zone)
     }))

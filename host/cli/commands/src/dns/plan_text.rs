@@ -132,7 +132,12 @@ fn refusal(sign: Sign, refusal: &RefusalView) -> Row {
         Sign::Refused => "refused",
         _ => "warning",
     };
-    Row { sign, key: refusal.key.to_string(), what: what.to_owned(), why: refusal.reason.clone() }
+    Row {
+        sign,
+        key: refusal.key.to_string(),
+        what: what.to_owned(),
+        why: refusal.reason.to_string(),
+    }
 }
 
 fn widest(rows: &[Row], cell: impl Fn(&Row) -> &String) -> usize {

@@ -5,6 +5,7 @@ use portolan_api_types::dns::{self, ServiceResource, ServiceView};
 use portolan_api_types::resource::Resource as _;
 use portolan_dns::{LineCode, ServiceName, SiteCode};
 use portolan_lines::{Amount, Figure, FigureReport, Figures};
+use portolan_types::Message;
 use serde_json::{Value, json};
 
 use super::site_changes::NONE;
@@ -123,7 +124,7 @@ fn figure(text: &str) -> Result<(&str, Option<Amount>), String> {
         (code, NONE) => Ok((code, None)),
         (code, number) => {
             let number: f64 = number.parse().map_err(|error| format!("{usage}: {error}"))?;
-            Ok((code, Some(number.try_into()?)))
+            Ok((code, Some(number.try_into().map_err(|error: Message| error.to_string())?)))
         }
     }
 }

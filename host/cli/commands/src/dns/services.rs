@@ -234,11 +234,12 @@ fn owner_row(line: &LineCode, family: Family, owner: &OwnerView) -> [String; 5] 
     if !owner.left_out.is_empty() {
         sites = format!("{sites} without {}", joined(&owner.left_out));
     }
-    let mut why = owner.why.clone();
+    let mut why = owner.why.to_string();
     if !owner.waits_for.is_empty() {
-        why = format!("{why}; waits for its fail-back to {}", joined(&owner.waits_for));
+        why =
+            format!("{why}; waits for its fail-back to {owner}", owner = joined(&owner.waits_for));
     }
-    [line.to_string(), family.to_string(), sites, time(owner.since_ms), why]
+    [line.to_string(), family.to_string(), sites, time(owner.since_ms), why.to_string()]
 }
 
 fn or_nobody(sites: &str) -> &str {

@@ -143,7 +143,7 @@ fn sites_table(list: &SiteList, width: Option<u16>) -> String {
             ("ADDRESSES", joined(host.chain(addresses))),
             ("MEMBER", or_empty(view.site.member)),
             ("LAST PUSH", or_empty(view.pushed_ms.map(time))),
-            ("REASON", view.reason.clone()),
+            ("REASON", view.reason.to_string()),
         ]
     });
     labelled_table(rows, width)

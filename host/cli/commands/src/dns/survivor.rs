@@ -26,7 +26,8 @@ fn survivor_text(zones: &[SurvivorView], width: Option<u16>) -> String {
     let header = ["ZONE", "SITE", "QUORUM", "OTHERS SEEN", "HOLDS", "WANTS"];
     let mut lines = vec![table(header, rows, width)];
     for zone in zones {
-        let notes = zone.error.iter().chain(&zone.left_out);
+        let notes =
+            zone.error.as_deref().into_iter().chain(zone.left_out.iter().map(String::as_str));
         lines.extend(notes.map(|note| format!("{}: {note}", zone.zone)));
     }
     lines.join("\n")

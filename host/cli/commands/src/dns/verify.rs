@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use clap::Args;
 use portolan_api_types::dns::{self, ServiceFilter, Verification};
 use portolan_dns::BindingName;
+use portolan_types::Message;
 use portolan_verify::{Answer, LineReport, NameReport, Verdict};
 
 use super::joined;
@@ -98,7 +99,8 @@ fn row(
 
 /// Servers are named only if they disagree.
 fn answered(answers: &[Answer]) -> String {
-    let text = |it: &Answer| it.error.clone().unwrap_or_else(|| list(&it.addresses));
+    let text =
+        |it: &Answer| it.error.as_ref().map_or_else(|| list(&it.addresses), Message::to_string);
     match answers {
         [] => "not asked".to_owned(),
         [first, others @ ..] if others.iter().all(|it| text(it) == text(first)) => text(first),

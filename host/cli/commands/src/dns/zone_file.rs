@@ -65,7 +65,7 @@ impl Run for ZoneFileCommand {
 
 /// The record sets of an answer, by their keys.
 fn by_key(records: Vec<RecordSpec>) -> Result<ZoneSets, ClientError> {
-    from_specs(records).map_err(|it| ClientError::Failed(it.0))
+    from_specs(records).map_err(|it| ClientError::Failed(it.0.to_string()))
 }
 
 /// What the server would answer to these records. None if it is of a release that has no dry run.

@@ -7,6 +7,7 @@ use indicatif::BinaryBytes;
 use portolan_api_types::plugins::{self, Acceptance, PluginView};
 use portolan_sandbox::{Limits, PluginStatus};
 use portolan_troubles::short_digest;
+use portolan_types::Message;
 use serde_json::json;
 
 use super::{elsewhere_text, facts, version_text};
@@ -53,7 +54,7 @@ pub(super) fn plugin_text(plugin: &PluginView) -> String {
     let signed = status.signed_by.iter();
     let mut lines = Vec::from_iter(signed.map(|key| format!("signed with the key {key}")));
     lines.extend(status.included.then(|| "included in the program".to_owned()));
-    lines.extend(status.error.clone());
+    lines.extend(status.error.as_ref().map(Message::to_string));
     lines.extend(plugin.elsewhere.iter().map(elsewhere_text));
     let description = status.description.as_deref().unwrap_or_default();
     lines.extend(facts::about(description, &status.provenance));

@@ -23,7 +23,7 @@ pub(super) struct Pin {
 
 fn digest(text: &str) -> Result<Digest, String> {
     let digits = text.strip_prefix("sha256:").unwrap_or(text);
-    digits.parse::<Digest>().map_err(|error| error.0)
+    digits.parse::<Digest>().map_err(String::from)
 }
 
 /// Reads a plugin, and checks it. Nothing parses a component that has another digest than the pinned one.

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use portolan_site_model::{
     Dependency, Forecast, LineMove, MasterMove, QuorumForecast, Risk, SiteChange,
 };
+use portolan_types::{Joined as _, Message};
 
 use crate::session::table::{count, labelled_table, or_empty};
 use crate::sites::layout::{Layout, joined, paragraphs, span};
@@ -118,25 +119,29 @@ fn dependencies<'a>(
         [
             ("STATE", it.state.to_string()),
             ("DEPENDENCY", it.kind.to_string()),
-            ("OF", it.subject.clone()),
+            ("OF", it.subject.to_string()),
             ("CHECKED BY", joined(it.checked_by.iter().map(|id| format!("#{id}")))),
             ("WHEN", or_empty(when)),
-            ("FINDING", it.message.clone()),
+            ("FINDING", it.message.to_string()),
         ]
     });
     layout.section_of(DEPENDENCIES, heading, rows)
 }
 
-fn unknowable(all: &[String]) -> String {
+fn unknowable(all: &[Message]) -> String {
     match all {
         [] => String::new(),
-        _ => format!("Portolan cannot know:\n  {}", all.join("\n  ")),
+        _ => format!("Portolan cannot know:\n  {}", all.joined("\n  ")),
     }
 }
 
 pub(crate) fn risks(heading: &str, risks: &[Risk], layout: Layout) -> String {
     let rows = risks.iter().map(|it| {
-        [("RISK", it.kind.to_string()), ("OF", it.subject.clone()), ("WHY", it.message.clone())]
+        [
+            ("RISK", it.kind.to_string()),
+            ("OF", it.subject.to_string()),
+            ("WHY", it.message.to_string()),
+        ]
     });
     layout.section(heading, rows)
 }
@@ -292,7 +297,7 @@ Would not recover:
         ]);
         forecast.dependencies = serde_json::from_value(dependencies).unwrap();
         forecast.risks = Vec::from_iter(forecast.dependencies[0].risk());
-        (forecast.at_ms, forecast.unknowable) = (5_000, vec!["the load".to_owned()]);
+        (forecast.at_ms, forecast.unknowable) = (5_000, vec!["the load".into()]);
         let text = loss(&forecast, Layout::default());
         assert!(text.starts_with("If sh died now, its recovery is NOT PROVEN."), "{text}");
         let end = "\

@@ -3,6 +3,7 @@
 use portolan_site_model::{
     Direction, Order, Phase, Plan, PlanState, PlanView, SiteChange, Step, StepKind,
 };
+use portolan_types::Message;
 
 use crate::session::table::{labelled_table, or_empty, time};
 use crate::sites::forecast_text::effects;
@@ -60,7 +61,7 @@ pub(crate) fn whole(view: &PlanView, layout: Layout) -> String {
         ]
     });
     let timeline = plan.report.timeline.iter().filter(|_| has_begun);
-    let timeline = timeline.map(|it| [("TIME", time(it.at_ms)), ("EVENT", it.text.clone())]);
+    let timeline = timeline.map(|it| [("TIME", time(it.at_ms)), ("EVENT", it.text.to_string())]);
     paragraphs([
         introduction(view, layout),
         in_full.section("Steps:", steps),
@@ -118,7 +119,7 @@ fn standing(plan: &Plan) -> String {
         PlanState::Paused => format!("is paused{at}."),
         PlanState::Failed => {
             let note = current.and_then(|(_, step)| step.note.as_ref());
-            format!("has failed{at}: {}", note.unwrap_or(&reason))
+            format!("has failed{at}: {}", note.map_or(&*reason, Message::as_str))
         }
         PlanState::Refused => format!("was refused, and has changed nothing: {reason}"),
         PlanState::RolledBack => format!("was taken back{at}."),

@@ -25,7 +25,7 @@ pub(super) fn text(group: &GroupStatus, width: Option<u16>) -> String {
             member.address.clone(),
             word(&member.role),
             heard.unwrap_or_default(),
-            member.state.clone(),
+            member.state.to_string(),
         ]
     });
     let header = ["MEMBER", "ADDRESS", "ROLE", "HEARD", "STATE"];

@@ -19,7 +19,7 @@ pub(super) fn sites(sites: &[SiteView], width: Option<u16>) -> String {
             site.code().to_string(),
             word(&site.state),
             or_empty(site.since_ms.map(time)),
-            site.reason.clone(),
+            site.reason.to_string(),
         ]
     });
     let odd = table(["SITE", "STATE", "SINCE", "REASON"], rows, width);
@@ -58,7 +58,7 @@ pub(super) fn zones(zones: &[ZoneStatus], width: Option<u16>) -> String {
 fn reasons(zone: &ZoneStatus) -> Vec<String> {
     const SHOWN: usize = 3;
     if let Some(error) = &zone.error {
-        return vec![error.clone()];
+        return vec![error.to_string()];
     }
     let troubles = zone.troubles.iter();
     let mut reasons: Vec<String> = troubles

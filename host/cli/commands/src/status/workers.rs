@@ -13,7 +13,7 @@ pub(super) fn text(workers: &[WorkerStatus], width: Option<u16>) -> String {
             worker.view.name.clone(),
             worker.member.to_string(),
             time(error.since_ms),
-            error.reason.clone(),
+            error.reason.to_string(),
         ])
     });
     let rows: Vec<_> = failing.collect();

@@ -1,5 +1,6 @@
 //! Reads the state of a node.
 
+use portolan_types::{Message, message};
 use redis::Pipeline;
 
 use super::text::parse_version;
@@ -78,7 +79,7 @@ impl Kvrocks {
         let reason = match probe.role {
             Role::Master if is_doubtful => self.try_write(node, &probe, info).await?,
             Role::Master => None,
-            Role::Slave => no_room(info).map(str::to_owned),
+            Role::Slave => no_room(info).map(Message::verbatim),
         };
         writes.is_refused = reason.is_some();
         self.writes.lock().insert(node.addr.clone(), writes);
@@ -92,7 +93,7 @@ impl Kvrocks {
         node: &NodeAccess,
         probe: &Probe,
         info: &str,
-    ) -> Result<Option<String>, NodeError> {
+    ) -> Result<Option<Message>, NodeError> {
         if field(info, "cluster_enabled") != Some("0") {
             let members = self.topology(node).await?.unwrap_or_default().members;
             let me = members.iter().find(|it| Some(&it.id) == probe.id.as_ref());
@@ -120,13 +121,13 @@ fn process(info: &str) -> Option<String> {
 }
 
 /// Why a node has no room for more data.
-fn no_room(info: &str) -> Option<&'static str> {
+fn no_room(info: &str) -> Option<Message> {
     let count = |name| number::<u64>(info, name).unwrap_or(0);
     let is_full = |used, total, room| count(total) > 0 && count(used) + room >= count(total);
     if is_full("used_disk_size", "disk_capacity", LITTLE_ROOM) {
-        Some("its disk is full")
+        Some(message!("node-its-disk-is-full", "its disk is full"))
     } else if is_full("used_db_size", "max_db_size", 0) {
-        Some("it has reached `max-db-size`")
+        Some(message!("node-reached-max-db-size", "it has reached `max-db-size`"))
     } else {
         None
     }

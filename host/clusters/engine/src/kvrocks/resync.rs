@@ -4,6 +4,7 @@
 //! number is beyond its master's gets a full copy. So the replica becomes a master without slots for a moment, and
 //! logs padding until it is well ahead. It keeps its data until the copy has arrived.
 
+use portolan_types::message;
 use redis::Cmd;
 
 use super::Kvrocks;
@@ -33,7 +34,10 @@ impl Kvrocks {
         let me = members.find(|member| Some(&member.id) == probe.id.as_ref());
         let has_topology = probe.cluster_state == ClusterState::At(topology.version);
         let Some(me) = me.filter(|me| has_topology && me.role == Role::Slave) else {
-            return Err(NodeError::Refused("it has another topology".into()));
+            return Err(NodeError::Refused(message!(
+                "node-it-has-another-topology",
+                "it has another topology"
+            )));
         };
         (me.role, me.master) = (Role::Master, None);
         self.force_nodes(replica, &lines(&apart), topology.version).await?;
@@ -56,7 +60,10 @@ impl Kvrocks {
                 return Ok(ours);
             }
         }
-        Err(NodeError::Refused("it is too far behind its master".into()))
+        Err(NodeError::Refused(message!(
+            "node-too-far-behind-master",
+            "it is too far behind its master"
+        )))
     }
 
     /// Logs a batch that deletes the empty key of RocksDB's default column family, which Kvrocks never writes. Such

@@ -2,6 +2,8 @@
 
 use std::fmt::Write as _;
 
+use portolan_types::{Message, message};
+
 use super::hold::NOBODY;
 use crate::info::field;
 use crate::migration::{Migration, MigrationState};
@@ -31,10 +33,9 @@ pub(super) fn parse_import(info: &str) -> Option<(SlotRange, &str)> {
 
 /// Reads `CLUSTERX VERSION`: -1 for a node that is in no cluster.
 pub(super) fn parse_version(text: &str) -> Result<Option<u64>, NodeError> {
-    let version: i64 = text
-        .trim()
-        .parse()
-        .map_err(|_| NodeError::InvalidReply(format!("CLUSTERX VERSION: {text:?}")))?;
+    let version: i64 = text.trim().parse().map_err(|_| {
+        NodeError::InvalidReply(message!("node-clusterx-version", "CLUSTERX VERSION: {text:?}"))
+    })?;
     Ok(u64::try_from(version).ok())
 }
 
@@ -61,7 +62,7 @@ pub(super) fn lines(topology: &Topology) -> String {
 }
 
 /// Reads `CLUSTER NODES`: `<id> <host:port@bus> <flags> <master> <ping> <pong> <epoch> <link> <slots>`.
-pub(super) fn parse_nodes(text: &str) -> Result<Vec<TopologyNode>, String> {
+pub(super) fn parse_nodes(text: &str) -> Result<Vec<TopologyNode>, Message> {
     let line = |line: &str| -> Option<TopologyNode> {
         let fields: Vec<&str> = line.split_ascii_whitespace().collect();
         let is_slave = fields.get(2)?.split(',').any(|flag| flag == "slave" || flag == "replica");
@@ -82,7 +83,9 @@ pub(super) fn parse_nodes(text: &str) -> Result<Vec<TopologyNode>, String> {
     };
     text.lines()
         .filter(|text| !text.trim().is_empty() && !text.starts_with(NOBODY))
-        .map(|text| line(text).ok_or_else(|| format!("CLUSTER NODES: {text:?}")))
+        .map(|text| {
+            line(text).ok_or_else(|| message!("node-cluster-nodes", "CLUSTER NODES: {text:?}"))
+        })
         .collect()
 }
 

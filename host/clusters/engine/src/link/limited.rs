@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 
+use portolan_types::message;
 use redis::{Arg, Cmd};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
@@ -37,7 +38,8 @@ impl Unanswered {
         if arrived.fetch_add(bytes, Ordering::Relaxed) <= limit << 20 {
             return Ok(());
         }
-        let reason = format!("its answer is longer than {limit} MiB");
+        let reason =
+            message!("node-answer-longer-than-mib", "its answer is longer than {limit} MiB");
         Err(io::Error::new(io::ErrorKind::InvalidData, reason))
     }
 }

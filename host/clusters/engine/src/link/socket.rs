@@ -5,6 +5,7 @@ use std::io;
 use std::time::Duration;
 
 use futures_util::future::select_ok;
+use portolan_types::{Message, message};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{sleep, timeout};
@@ -78,15 +79,19 @@ pub(super) async fn open_tls(
             pending::<()>().await;
         }
     };
-    let in_clear =
-        || NodeError::Tls("this port does not speak TLS: name the node's `tls-port`".into());
+    let in_clear = || {
+        NodeError::Tls(message!(
+            "node-port-not-speak-tls-name",
+            "this port does not speak TLS: name the node's `tls-port`"
+        ))
+    };
     let greeted = tokio::select! {
         greeted = greeted => greeted,
         () = answers_in_clear => return Err(in_clear()),
     };
     match greeted {
         Ok((line, _)) if line.starts_with("-DENIED") || line.starts_with("-ERR max") => {
-            Err(NodeError::Refused(line[1..].to_owned()))
+            Err(NodeError::Refused(Message::verbatim(&line[1..])))
         }
         Ok((_, stream)) => Ok(Ok(stream)),
         Err(error) => match protocol_error(&error) {
@@ -102,15 +107,16 @@ pub(super) async fn open_tls(
 pub(super) async fn turned_away(addr: &NodeAddr) -> Option<NodeError> {
     let greeting = timeout(GREETING_TIMEOUT, async { read_line(dial(addr).await?).await });
     let words = greeting.await.ok()?.ok()?;
-    Some(NodeError::Refused(words.strip_prefix('-')?.to_owned()))
+    Some(NodeError::Refused(Message::verbatim(words.strip_prefix('-')?)))
 }
 
 /// The error for a port that was addressed in clear, if it speaks TLS.
 pub(super) async fn expects_tls(addr: &NodeAddr) -> Option<NodeError> {
-    let text =
-        "this port speaks TLS, and was addressed in clear: give the cluster its settings for TLS";
-    (timeout(HANDSHAKE_TIMEOUT, speaks_tls(addr)).await == Ok(true))
-        .then(|| NodeError::Tls(text.into()))
+    let text = message!(
+        "node-port-speaks-tls-addressed-clear",
+        "this port speaks TLS, and was addressed in clear: give the cluster its settings for TLS"
+    );
+    (timeout(HANDSHAKE_TIMEOUT, speaks_tls(addr)).await == Ok(true)).then_some(NodeError::Tls(text))
 }
 
 /// Whether nothing listens at the address of a server: it has ended. A busy server still accepts connections.

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, HashSet};
 
+use portolan_types::{Message, message};
+
 use super::Profile;
 use super::harmless::is_harmless;
 
@@ -16,7 +18,7 @@ pub struct Difference {
     /// What an operator accepts it by: the name of a setting, `users`, `modules`, `commands`, `version` or `settings`.
     pub name: String,
     /// As the end of a sentence about the replica. It has no secret.
-    pub text: String,
+    pub text: Message,
     /// How bad it is.
     pub severity: Severity,
 }
@@ -33,11 +35,11 @@ pub enum Severity {
 }
 
 impl Difference {
-    fn new(severity: Severity, name: &str, text: String) -> Self {
+    fn new(severity: Severity, name: &str, text: Message) -> Self {
         Self { name: name.to_owned(), text, severity }
     }
 
-    fn of(name: &str, text: String) -> Self {
+    fn of(name: &str, text: Message) -> Self {
         Self::new(Severity::Differs, name, text)
     }
 }
@@ -47,15 +49,23 @@ impl Profile {
     pub fn differences_from(&self, master: &Self) -> Vec<Difference> {
         let mut found = Vec::from_iter(self.lack_of_room(master));
         if self.version != master.version {
-            let text = format!("runs {}, and its master {}", self.version, master.version);
+            let text = message!(
+                "node-runs-and-its-master",
+                "runs {version}, and its master {master_version}",
+                version = self.version,
+                master_version = master.version
+            );
             found.push(Difference::of("version", text));
         }
         if self.is_paused {
-            let text = "is paused: send it CLIENT UNPAUSE".to_owned();
+            let text = message!("node-paused-send", "is paused: send it CLIENT UNPAUSE");
             found.push(Difference::of("pause", text));
         }
         let hidden = |name: &str, right: &str| {
-            let text = format!("cannot be compared in its {name}: allow `{right}` at both nodes");
+            let text = message!(
+                "node-cannot-compared-allow-both-nodes",
+                "cannot be compared in its {name}: allow `{right}` at both nodes"
+            );
             Vec::from([Difference::new(Severity::Unknown, name, text)])
         };
         let parts = [
@@ -85,7 +95,8 @@ impl Profile {
         let is_full = |limit: &u64| needed > limit / 100 * FULL_PERCENT;
         let limit = self.room.limit.filter(is_lower).filter(is_full);
         let room = limit.or(self.room.machine.filter(|it| needed > *it))?;
-        let text = format!(
+        let text = message!(
+            "node-room-bytes-needs-master-evict",
             "has room for {room} bytes and needs {needed}, so as a master it would evict keys or refuse writes: give it \
              as much room as its master has"
         );
@@ -113,8 +124,11 @@ fn settings(ours: &Named, master: &Named) -> Vec<Difference> {
             return None;
         }
         let text = match [value, theirs].iter().all(|it| can_be_shown(name, it)) {
-            true => format!("has `{name} {value}`, and its master `{name} {theirs}`"),
-            false => format!("has another `{name}` than its master"),
+            true => message!(
+                "node-has-and-its-master",
+                "has `{name} {value}`, and its master `{name} {theirs}`"
+            ),
+            false => message!("node-another-than-master", "has another `{name}` than its master"),
         };
         Some(Difference::of(name, text))
     });
@@ -131,24 +145,32 @@ fn can_be_shown(name: &str, value: &str) -> bool {
 }
 
 /// The names that the master has, and that the replica lacks or has otherwise.
-fn unlike(ours: &Named, master: &Named) -> Option<String> {
+fn unlike(ours: &Named, master: &Named) -> Option<Message> {
     let unlike = master.iter().filter(|(name, it)| ours.get(*name) != Some(it));
     listed(unlike.map(|(name, _)| name.as_str()))
 }
 
-fn listed<'a>(names: impl Iterator<Item = &'a str>) -> Option<String> {
-    Some(Vec::from_iter(names.take(10)).join(", ")).filter(|it| !it.is_empty())
+fn listed<'a>(names: impl Iterator<Item = &'a str>) -> Option<Message> {
+    Some(Message::verbatim(Vec::from_iter(names.take(10)).join(", "))).filter(|it| !it.is_empty())
 }
 
 fn users(ours: &Named, master: &Named) -> Vec<Difference> {
     let text = |names| {
-        format!("lacks users of its master, or gives them other passwords or rights: {names}")
+        message!(
+            "node-lacks-users-master-gives-other",
+            "lacks users of its master, or gives them other passwords or rights: {names}"
+        )
     };
     Vec::from_iter(unlike(ours, master).map(|names| Difference::of("users", text(names))))
 }
 
 fn modules(ours: &Named, master: &Named) -> Vec<Difference> {
-    let text = |names| format!("lacks modules of its master, or has other versions: {names}");
+    let text = |names| {
+        message!(
+            "node-lacks-modules-master-other-versions",
+            "lacks modules of its master, or has other versions: {names}"
+        )
+    };
     Vec::from_iter(unlike(ours, master).map(|names| Difference::of("modules", text(names))))
 }
 
@@ -158,7 +180,8 @@ fn commands(ours: &str, master: &str) -> Vec<Difference> {
     }
     let ours = HashSet::<&str>::from_iter(ours.split(' '));
     let lacking = listed(master.split(' ').filter(|it| !ours.contains(it)));
-    let text = |names| format!("lacks commands of its master: {names}");
+    let text =
+        |names| message!("node-lacks-commands-master", "lacks commands of its master: {names}");
     Vec::from_iter(lacking.map(|names| Difference::of("commands", text(names))))
 }
 
@@ -180,7 +203,7 @@ mod tests {
 
     fn differs(name: &str, master: &str, successor: &str) -> Option<String> {
         let mut found = with(&[(name, successor)]).differences_from(&with(&[(name, master)]));
-        found.pop().map(|it| it.text)
+        found.pop().map(|it| it.text.to_string())
     }
 
     #[test]

@@ -3,6 +3,7 @@
 //! A replica in cluster mode cannot be detached without losing its data. So its `masterauth` gets a prefix, and the
 //! master refuses its next connection. The prefix shows any leader that the node is held, and what to restore.
 
+use portolan_types::message;
 use zeroize::Zeroizing;
 
 use super::Redis;
@@ -24,8 +25,12 @@ impl Redis {
 
     pub(super) async fn invalidate_password(&self, node: &NodeAccess) -> Result<(), NodeError> {
         let password = self.master_password(node).await?;
-        let password =
-            password.ok_or_else(|| NodeError::Refused("it does not allow CONFIG GET".into()))?;
+        let password = password.ok_or_else(|| {
+            NodeError::Refused(message!(
+                "node-not-allow-config-get",
+                "it does not allow CONFIG GET"
+            ))
+        })?;
         if password.starts_with(PREFIX) {
             return Ok(());
         }

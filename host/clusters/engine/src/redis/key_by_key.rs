@@ -8,6 +8,7 @@
 
 use std::time::Duration;
 
+use portolan_types::{Message, message};
 use redis::{Cmd, Pipeline, Value};
 use tokio::time::Instant;
 
@@ -15,7 +16,6 @@ use super::topology::resolve;
 use super::view::GossipView;
 use super::{Redis, databases};
 use crate::migration::{Migration, MigrationState, Transfer};
-use crate::names::NodeId;
 use crate::node::{NodeAccess, NodeError};
 use crate::slots::{SlotRange, SlotSet};
 
@@ -92,9 +92,12 @@ impl Redis {
         let at_source = source.owner(slot) == Some(&transfer.source_id);
         let at_target = target.owner(slot) == Some(&transfer.target_id);
         if !at_source && source.owner(slot) != Some(&transfer.target_id) {
-            return Err(NodeError::Refused(format!(
-                "slot {slot} belongs to {}, as the source sees it",
-                source.owner(slot).map_or("nobody", NodeId::as_str)
+            return Err(NodeError::Refused(message!(
+                "node-slot-belongs-source-sees",
+                "slot {slot} belongs to {owner}, as the source sees it",
+                owner = source
+                    .owner(slot)
+                    .map_or(message!("access-nobody", "nobody"), Message::verbatim)
             )));
         }
         let mut keys = 0;

@@ -7,6 +7,7 @@
 
 use std::collections::HashMap;
 
+use portolan_types::{Message, message};
 use redis::{Cmd, Value};
 use tokio::time::Instant;
 
@@ -30,7 +31,7 @@ struct AtomicMigration {
     slots: SlotSet,
     target: Option<NodeId>,
     state: String,
-    message: String,
+    message: Message,
     bytes_left: Option<u64>,
 }
 
@@ -87,11 +88,12 @@ impl Redis {
         for database in databases(&info).into_iter().filter(|at| *at >= has) {
             let slots = transfer.slots.into();
             if self.keys_in(&transfer.source, database, &slots).await? > 0 {
-                return Err(NodeError::Refused(format!(
-                    "it has keys of these slots in database {database}, and {} has only {has}: start that \
-                     server with `cluster-databases {}` first",
-                    transfer.target.addr,
-                    database + 1
+                return Err(NodeError::Refused(message!(
+                    "node-keys-these-slots-database-only",
+                    "it has keys of these slots in database {database}, and {addr} has only {has}: start that \
+                     server with `cluster-databases {other_database}` first",
+                    addr = transfer.target.addr,
+                    other_database = database + 1
                 )));
             }
         }
@@ -197,7 +199,7 @@ impl Redis {
         let newest = own.iter().find(|own| ours(own, transfer));
         Ok(newest.map(|own| Migration {
             bytes_left: own.bytes_left,
-            reason: Some(format!("{}: {}", own.state, own.message)),
+            reason: Some(message!("{state}: {message}", state = own.state, message = own.message)),
             ..Migration::new(
                 slots,
                 to,
@@ -223,7 +225,8 @@ impl Redis {
             (&target, &transfer.source_id, &transfer.target.addr),
         ] {
             if view.get(other).is_none() {
-                return Err(NodeError::Refused(format!(
+                return Err(NodeError::Refused(message!(
+                    "node-not-know-yet",
                     "{addr} does not know the node {other} yet"
                 )));
             }
@@ -268,7 +271,7 @@ fn atomic_migration(row: &HashMap<String, Value>) -> AtomicMigration {
         slots: ranges.collect::<Vec<SlotRange>>().into(),
         target: text("target_node").parse().ok(),
         state: text("state"),
-        message: text("message"),
+        message: Message::verbatim(text("message")),
         bytes_left: text("remaining_repl_size").parse().ok(),
     }
 }

@@ -1,5 +1,6 @@
 //! Reads the state of a node.
 
+use portolan_types::message;
 use redis::Pipeline;
 
 use super::{Redis, stranger};
@@ -69,9 +70,15 @@ fn limit_error(info: &str) -> Option<WriteRefusal> {
     let used = bytes("used_memory").saturating_sub(bytes("mem_not_counted_for_evict"));
     let evicts = field(info, "maxmemory_policy") != Some("noeviction");
     let reason = if !evicts && (1..used).contains(&bytes("maxmemory")) {
-        "OOM it has reached `maxmemory`, and evicts nothing"
+        message!(
+            "node-oom-reached-maxmemory-evicts-nothing",
+            "OOM it has reached `maxmemory`, and evicts nothing"
+        )
     } else if field(info, "min_slaves_good_slaves") == Some("0") {
-        "NOREPLICAS it has fewer replicas than `min-replicas-to-write`"
+        message!(
+            "node-noreplicas-fewer-replicas-than-min",
+            "NOREPLICAS it has fewer replicas than `min-replicas-to-write`"
+        )
     } else {
         return None;
     };

@@ -9,6 +9,7 @@
 
 use std::time::Duration;
 
+use portolan_types::message;
 use redis::{Cmd, Pipeline, Value};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -81,7 +82,8 @@ impl Redis {
             OldMaster::Itself if is_decided => self.hand_over(node, &node.to(addr)).await,
             OldMaster::Itself => Err(replaced_by(addr)),
             OldMaster::Silent if old.is_there() && !self.has_ended(addr).await => {
-                Err(NodeError::Refused(format!(
+                Err(NodeError::Refused(message!(
+                    "node-master-busy",
                     "its master {addr} is busy: it does not answer, but the other nodes do not mark it as \
                      failed"
                 )))
@@ -162,9 +164,10 @@ impl Redis {
                 let epoch = self.turns.take(Turn::Epoch, cluster).await;
                 match began.elapsed() < PAUSE - HAND_OVER {
                     true => Ok(epoch),
-                    false => Err(NodeError::Refused(
-                        "the pause of its master might have ended before it had taken over".into(),
-                    )),
+                    false => Err(NodeError::Refused(message!(
+                        "node-pause-master-might-ended-before",
+                        "the pause of its master might have ended before it had taken over"
+                    ))),
                 }
             };
             let epoch = ready.await;
@@ -205,9 +208,10 @@ impl Redis {
                 return Ok(());
             }
             if Instant::now() > deadline {
-                return Err(NodeError::Refused(format!(
-                    "it did not get the last writes of its master within {} s",
-                    HAND_OVER.as_secs()
+                return Err(NodeError::Refused(message!(
+                    "node-not-get-last-writes-master",
+                    "it did not get the last writes of its master within {seconds} s",
+                    seconds = HAND_OVER.as_secs()
                 )));
             }
             sleep(WHILE_PAUSED).await;
@@ -269,9 +273,10 @@ impl Redis {
             return Ok(Pushed::Changed);
         }
         executed?;
-        Err(NodeError::Refused(
-            "it did not become the master, although it was told to take over".into(),
-        ))
+        Err(NodeError::Refused(message!(
+            "node-not-become-master-although-told",
+            "it did not become the master, although it was told to take over"
+        )))
     }
 
     async fn has_role_within(
@@ -299,7 +304,8 @@ fn shares_history(one: &Probe, other: &Probe) -> bool {
 }
 
 fn replaced_by(master: &NodeAddr) -> NodeError {
-    NodeError::Refused(format!(
+    NodeError::Refused(message!(
+        "node-nodes-made-master-instead-next",
         "the nodes have made {master} the master instead, and the next probe adopts that; to make this node \
          the master again, fail over to it with POST …/failover"
     ))

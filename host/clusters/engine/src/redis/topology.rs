@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use portolan_types::{Message, message};
 use redis::Cmd;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -33,9 +34,10 @@ impl Redis {
                 return Ok(());
             }
         }
-        Err(NodeError::Refused(
-            "other nodes keep introducing it to their cluster: have them forget it".into(),
-        ))
+        Err(NodeError::Refused(message!(
+            "node-other-nodes-keep-introducing-cluster",
+            "other nodes keep introducing it to their cluster: have them forget it"
+        )))
     }
 
     /// Applies a topology to a node.
@@ -47,8 +49,12 @@ impl Redis {
         force: bool,
     ) -> Result<Pushed, NodeError> {
         let member = topology.members.iter().find(|member| member.id == *id);
-        let member =
-            member.ok_or_else(|| NodeError::Refused(format!("{id} is not in its topology")))?;
+        let member = member.ok_or_else(|| {
+            NodeError::Refused(message!(
+                "node-is-not-in-its-topology",
+                "{id} is not in its topology"
+            ))
+        })?;
         let mut view = self.view_of(node, id).await?;
         self.disable_replica_migration(node).await?;
         if force && self.part(node, &view, topology).await? == Pushed::Changed {
@@ -94,7 +100,8 @@ impl Redis {
         if actual == id {
             return Ok(view);
         }
-        Err(NodeError::Refused(format!(
+        Err(NodeError::Refused(message!(
+            "node-id-not-reset-another-server",
             "its id is {actual} and not {id}: it was reset, or another server runs there"
         )))
     }
@@ -143,10 +150,11 @@ impl Redis {
         if strangers.is_empty() {
             return Ok(pushed);
         }
-        Err(NodeError::Refused(format!(
-            "it knows nodes that nobody added here: {}; adopt them with POST …/sync?adopt=true, or have \
+        Err(NodeError::Refused(message!(
+            "node-knows-nodes-nobody-added-here",
+            "it knows nodes that nobody added here: {strangers}; adopt them with POST …/sync?adopt=true, or have \
              them forgotten with POST …/sync?force=true",
-            strangers.join(", ")
+            strangers = strangers.join(", ")
         )))
     }
 
@@ -229,10 +237,11 @@ impl Redis {
             return Ok(Pushed::Unchanged);
         }
         let owner = elsewhere.iter().next().and_then(|slot| view.owner(slot));
-        Err(NodeError::Refused(format!(
-            "the nodes have given its slots {elsewhere} to {}: adopt that with POST …/sync?adopt=true, \
+        Err(NodeError::Refused(message!(
+            "node-nodes-given-slots-adopt-post",
+            "the nodes have given its slots {elsewhere} to {owner}: adopt that with POST …/sync?adopt=true, \
              then migrate them back if you want them here",
-            owner.map_or("another node", NodeId::as_str)
+            owner = owner.map_or(message!("node-another", "another node"), Message::verbatim)
         )))
     }
 
@@ -258,9 +267,10 @@ impl Redis {
     ) -> Result<Pushed, NodeError> {
         let followed = view.me().master.as_ref();
         if let Some(stranger) = followed.filter(|id| !force && !is_known(topology, id)) {
-            return Err(NodeError::Refused(format!(
+            return Err(NodeError::Refused(message!(
+                "node-follows-nobody-added-here",
                 "it follows {stranger}, a node that nobody added here: adopt that with POST \
-                 …/sync?adopt=true, or undo it with POST …/sync?force=true",
+                 …/sync?adopt=true, or undo it with POST …/sync?force=true"
             )));
         }
         self.execute(node, &["CLUSTER", "RESET"]).await?;
@@ -292,9 +302,10 @@ impl Redis {
         let deadline = Instant::now() + GOSSIP;
         while self.read_state(node).await?.is_cluster_down {
             if Instant::now() > deadline {
-                return Err(NodeError::Refused(
-                    "CLUSTERDOWN: it does not reach the masters of all slots yet".into(),
-                ));
+                return Err(NodeError::Refused(message!(
+                    "node-clusterdown-not-reach-masters-all",
+                    "CLUSTERDOWN: it does not reach the masters of all slots yet"
+                )));
             }
             sleep(LOOK_AGAIN).await;
         }
@@ -325,9 +336,16 @@ impl Redis {
             }
             if Instant::now() > deadline {
                 return Err(NodeError::Refused(if known {
-                    format!("it still serves {} and follows nobody", me.slots)
+                    message!(
+                        "node-still-serves-follows-nobody",
+                        "it still serves {slots} and follows nobody",
+                        slots = me.slots
+                    )
                 } else {
-                    format!("it has not heard yet that {master} is a master")
+                    message!(
+                        "node-not-heard-yet-master",
+                        "it has not heard yet that {master} is a master"
+                    )
                 }));
             }
             sleep(LOOK_AGAIN).await;
@@ -365,6 +383,11 @@ pub(super) async fn resolve(addr: &NodeAddr) -> Result<String, NodeError> {
     let found = tokio::net::lookup_host((addr.host(), addr.port())).await;
     let first = found.ok().and_then(|mut addresses| addresses.next());
     let host = addr.host();
-    let unknown = || NodeError::Refused(format!("the name {host} of another node has no address"));
+    let unknown = || {
+        NodeError::Refused(message!(
+            "node-name-another-no-address",
+            "the name {host} of another node has no address"
+        ))
+    };
     Ok(first.ok_or_else(unknown)?.ip().to_string())
 }

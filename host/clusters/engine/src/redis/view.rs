@@ -1,5 +1,7 @@
 //! A cluster as one of its nodes sees it: `CLUSTER NODES`.
 
+use portolan_types::{Message, message};
+
 use crate::names::{NodeAddr, NodeId};
 use crate::node::Peer;
 use crate::slots::{SlotRange, SlotSet};
@@ -51,14 +53,18 @@ impl GossipView {
     ///
     /// # Errors
     /// The line that does not have this format.
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
+    pub(super) fn parse(text: &str) -> Result<Self, Message> {
         let mut entries = Vec::new();
         for line in text.lines().filter(|line| !line.trim().is_empty()) {
             let fields: Vec<&str> = line.split_ascii_whitespace().collect();
             if fields.get(2).is_some_and(|flags| is(flags, "handshake")) {
                 continue;
             }
-            entries.push(entry(&fields).ok_or_else(|| format!("CLUSTER NODES: {line:?}"))?);
+            entries.push(
+                entry(&fields).ok_or_else(|| {
+                    message!("node-cluster-nodes-line", "CLUSTER NODES: {line:?}")
+                })?,
+            );
         }
         let me = entries
             .iter()

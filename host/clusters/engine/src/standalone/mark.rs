@@ -9,6 +9,7 @@
 
 use std::collections::HashMap;
 
+use portolan_types::message;
 use redis::{Cmd, Pipeline};
 use sha2::{Digest, Sha256};
 
@@ -122,11 +123,14 @@ pub fn check_identity(id: &NodeId, probe: &Probe) -> Result<(), NodeError> {
     let theirs = probe.id.as_ref().map(NodeId::as_str).unwrap_or_default();
     let difference = match probe.cluster_state {
         ClusterState::Outside if theirs.ends_with(directory) => return Ok(()),
-        ClusterState::Outside => "a server with another data directory",
+        ClusterState::Outside => {
+            message!("node-server-another-data-directory", "a server with another data directory")
+        }
         _ if theirs.starts_with(tag) => return Ok(()),
-        _ => "a server with the tag of another node",
+        _ => message!("node-server-tag-another", "a server with the tag of another node"),
     };
-    Err(NodeError::Stranger(format!(
+    Err(NodeError::Stranger(message!(
+        "node-answers-address",
         "{difference} answers at its address; remove it here, and add what runs there now as a new node"
     )))
 }

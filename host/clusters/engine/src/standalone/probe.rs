@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use portolan_types::{Message, message};
 use redis::{Pipeline, Value, from_redis_value};
 
 use super::Standalone;
@@ -59,14 +60,18 @@ pub(super) async fn read_while_loading(
             return Err(NodeError::Loading);
         }
     };
-    check_server(kind, &info)
-        .map_err(|what| NodeError::Stranger(format!("the server at its address {what}")))?;
+    check_server(kind, &info).map_err(|what| {
+        NodeError::Stranger(message!(
+            "node-server-at-its-address",
+            "the server at its address {what}"
+        ))
+    })?;
     if kind == EngineKind::Kvrocks && field(&info, "loading") == Some("1") {
         return Err(NodeError::Loading);
     }
     let settings = answers.into_iter().flat_map(from_redis_value::<HashMap<String, String>>);
     let mark = Mark::read(&settings.flatten().collect()).ok_or_else(|| {
-        NodeError::Unsupported("does not show its settings: a replica set needs the command CONFIG, and Redis 6.2 or later".into())
+        NodeError::Unsupported(message!("node-not-show-settings-replica", "does not show its settings: a replica set needs the command CONFIG, and Redis 6.2 or later"))
     })?;
     let mut probe = info::probe(&info, &mark.id(), mark.state())?;
     probe.is_fenced = mark.is_paused;
@@ -107,20 +112,24 @@ pub(super) fn master(info: &str) -> Option<[&str; 2]> {
 }
 
 /// The error says what the server is instead, as the end of a sentence.
-pub(super) fn check_server(kind: EngineKind, info: &str) -> Result<(), String> {
+pub(super) fn check_server(kind: EngineKind, info: &str) -> Result<(), Message> {
     let mode = field(info, "server_mode").or_else(|| field(info, "redis_mode"));
     let theirs = match field(info, "kvrocks_version").is_some() {
         true => EngineKind::Kvrocks,
         false => EngineKind::Redis,
     };
     match mode {
-        Some("sentinel") => {
-            Err("is a Sentinel: import the replica set with its address as `sentinel`".into())
+        Some("sentinel") => Err(message!(
+            "node-sentinel-import",
+            "is a Sentinel: import the replica set with its address as `sentinel`"
+        )),
+        Some("cluster") => Err(message!(
+            "node-cluster-mode",
+            "is in cluster mode: a replica set needs `cluster-enabled no`"
+        )),
+        _ if theirs != kind => {
+            Err(message!("node-is-not", "is a {theirs} node, not a {kind} node"))
         }
-        Some("cluster") => {
-            Err("is in cluster mode: a replica set needs `cluster-enabled no`".into())
-        }
-        _ if theirs != kind => Err(format!("is a {theirs} node, not a {kind} node")),
         _ => Ok(()),
     }
 }

@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use portolan_types::message;
 use redis::{Cmd, Pipeline};
 use tokio::time::sleep;
 
@@ -155,7 +156,10 @@ impl Session<'_> {
             && version > topology.version
             && !mode.force
         {
-            return Err(NodeError::Refused(format!("it has the later version {version}")));
+            return Err(NodeError::Refused(message!(
+                "node-it-has-later-version",
+                "it has the later version {version}"
+            )));
         }
         self.mark.set(id, topology.version);
         let is_held = match topology.master_of(id) {

@@ -1,5 +1,6 @@
 //! A migration between two nodes, as each of them remembers it until the next one or a restart.
 
+use portolan_types::Message;
 use tokio::time::Instant;
 
 use crate::migration::{Migration, MigrationState};
@@ -23,7 +24,7 @@ pub(super) struct Export {
 impl Export {
     pub(super) fn report(&self) -> Migration {
         Migration {
-            reason: self.reason.clone(),
+            reason: self.reason.as_ref().map(Message::verbatim),
             ..Migration::new(self.slots, self.destination.clone(), self.state)
         }
     }

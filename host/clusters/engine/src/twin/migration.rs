@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use portolan_types::Message;
 use tokio::time::Instant;
 
 use super::export::{Export, SlotImport};
@@ -20,22 +21,22 @@ const LEAST: Duration = Duration::from_millis(20);
 
 impl TwinNetwork {
     pub(super) fn migrate(&mut self, transfer: &Transfer) -> Result<Started, NodeError> {
-        let refused = |reason: &str| Err(NodeError::Refused(reason.into()));
+        let refused = |reason: &Message| Err(NodeError::Refused(reason.into()));
         let (slots, id) = (transfer.slots, &transfer.target_id);
         let Some(source) = self.nodes.get_mut(&transfer.source.addr) else {
-            return refused("ERR no such node");
+            return refused(&"ERR no such node".into());
         };
         let Some(target) = source.membership.as_ref().and_then(|now| now.get(id)) else {
-            return refused("ERR Can't find the destination node id");
+            return refused(&"ERR Can't find the destination node id".into());
         };
         if !source.is_master_of(slots) {
-            return refused("ERR Can't migrate slot which doesn't belong to me");
+            return refused(&"ERR Can't migrate slot which doesn't belong to me".into());
         }
         if target.role == Role::Slave {
-            return refused("ERR Can't migrate slot to a slave");
+            return refused(&"ERR Can't migrate slot to a slave".into());
         }
         if *id == transfer.source_id {
-            return refused("ERR Can't migrate slot to myself");
+            return refused(&"ERR Can't migrate slot to myself".into());
         }
         let to = target.addr.clone();
         let last = source.run.export.as_ref();

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use portolan_types::Message;
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
@@ -252,23 +253,23 @@ impl TwinNode {
         topology: &Topology,
         force: bool,
     ) -> Result<Pushed, NodeError> {
-        let refused = |reason: &str| Err(NodeError::Refused(reason.into()));
+        let refused = |reason: &Message| Err(NodeError::Refused(reason.into()));
         if self.refuses_pushes {
-            return refused("ERR it takes no topology, as it was told");
+            return refused(&"ERR it takes no topology, as it was told".into());
         }
         if !topology.members.iter().any(|member| member.id == *id) {
-            return refused("ERR the node is not in its topology");
+            return refused(&"ERR the node is not in its topology".into());
         }
         let mut served = SlotSet::default();
         for range in topology.members.iter().flat_map(|m| m.slots.ranges()) {
             if served.overlaps(*range) {
-                return refused("ERR Slot distribution is overlapped");
+                return refused(&"ERR Slot distribution is overlapped".into());
             }
             served.insert(*range);
         }
         match &self.membership {
             Some(now) if !force && topology.version < now.topology.version => {
-                refused("ERR Invalid cluster version")
+                refused(&"ERR Invalid cluster version".into())
             }
             Some(now)
                 if !force && topology.version == now.topology.version && now.me().id == *id =>

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use portolan_types::Message;
 use rand::Rng;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -100,7 +101,7 @@ impl Engine for Twin {
 
     async fn test_write(&self, node: &NodeAccess, slots: SlotRange) -> Result<(), NodeError> {
         let taken = self.on(node, |node| check_writable(node, slots.first())).await?;
-        taken.map_err(|error| NodeError::Refused(error.to_string()))
+        taken.map_err(|error| NodeError::Refused(Message::verbatim(error)))
     }
 
     async fn hold(&self, node: &NodeAccess) -> Result<(), NodeError> {

@@ -31,6 +31,7 @@ mod shortfall;
 mod tests;
 
 use portolan_engine::NodeId;
+use portolan_types::Message;
 
 pub(crate) use self::data::note_versions;
 pub(crate) use self::failover::{candidate, given_up, is_barred};
@@ -59,7 +60,7 @@ pub(super) struct RoundInputs<'a> {
     /// Whether to compare the full topology of nodes that have the right version.
     pub(super) compares: bool,
     /// The nodes at which such a comparison has found other content.
-    pub(super) differing: &'a [String],
+    pub(super) differing: &'a [Message],
 }
 
 impl RoundInputs<'_> {
@@ -96,7 +97,7 @@ pub(super) struct RoundPlan {
     /// Problems to report once, however many rounds they last.
     pub(super) notices: Vec<NewEvent>,
     /// Why masters that are down or refuse writes stay, by the index of their shard.
-    pub(super) refusals: Vec<(usize, String)>,
+    pub(super) refusals: Vec<(usize, Message)>,
     /// Masters whose process is new, and whose data counts from now on.
     pub(super) trusted: Vec<(NodeId, DataReading)>,
     /// Masters that may have less than their replicas, now or when they return.
@@ -147,7 +148,7 @@ impl RoundPlan {
     }
 
     /// Makes a replica the master. `sequence` is its sequence number.
-    fn promote(&mut self, index: usize, replica: &Node, sequence: u64, text: String) {
+    fn promote(&mut self, index: usize, replica: &Node, sequence: u64, text: Message) {
         if self.cluster.promote(index, &replica.id, Some(sequence)).is_ok() {
             self.events.push((EventKind::Failover, text));
             self.is_urgent = true;

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use portolan_engine::{ClusterState, NodeError, NodeId, Role};
+use portolan_types::{Message, message};
 use tokio::time::Instant;
 
 use super::decide::{Repair, RoundInputs, candidate, decide, heard_for_s};
@@ -52,7 +53,7 @@ impl SiteLoss<'_> {
         aftermath.hold_elections();
         let cluster_down = aftermath.why_cluster_is_down();
         let shards = before.shards().zip(aftermath.cluster.probed(&aftermath.seen));
-        shards.filter_map(|(was, is)| aftermath.outlook(was, is, cluster_down)).collect()
+        shards.filter_map(|(was, is)| aftermath.outlook(was, is, cluster_down.as_ref())).collect()
     }
 
     fn takes_master_of(self, shard: &Shard) -> bool {
@@ -70,7 +71,7 @@ struct Aftermath<'a> {
     health: ProbeHistory,
     now: Instant,
     /// Those of the last round.
-    refusals: Vec<(usize, String)>,
+    refusals: Vec<(usize, Message)>,
 }
 
 impl<'a> Aftermath<'a> {
@@ -94,7 +95,7 @@ impl<'a> Aftermath<'a> {
                 probe.is_barred |= settings.abstains;
             }
             if node.is_at(loss.site) {
-                *seen = Err(NodeError::Unreachable(String::new()));
+                *seen = Err(NodeError::Unreachable(Message::default()));
             }
         }
         Self {
@@ -206,18 +207,22 @@ impl<'a> Aftermath<'a> {
     }
 
     /// Why the masters that are left answer `CLUSTERDOWN`.
-    fn why_cluster_is_down(&self) -> Option<&'static str> {
+    fn why_cluster_is_down(&self) -> Option<Message> {
         let (all, alive) = self.masters();
         let mut shards = self.cluster.shards.iter();
         if !self.cluster.uses_gossip() || !shards.any(|it| self.loss.takes_master_of(it)) {
             None
         } else if alive <= all / 2 {
-            Some("the cluster would be left without a majority of its masters")
+            Some(message!(
+                "cluster-left-without-majority-masters",
+                "the cluster would be left without a majority of its masters"
+            ))
         } else {
             let needs_all = self.before.settings.iter().any(|it| it.needs_all_slots);
-            (needs_all && alive < all).then_some(
-                "another shard would have no master, and `cluster-require-full-coverage` is on",
-            )
+            (needs_all && alive < all).then_some(message!(
+                "cluster-another-shard-no-master-require",
+                "another shard would have no master, and `cluster-require-full-coverage` is on"
+            ))
         }
     }
 
@@ -225,7 +230,7 @@ impl<'a> Aftermath<'a> {
         &self,
         was: ProbedShard<'_>,
         is: ProbedShard<'_>,
-        cluster_down: Option<&str>,
+        cluster_down: Option<&Message>,
     ) -> Option<ShardOutlook> {
         let (index, (master, seen)) = (is.index, is.master()?);
         if master.is_at(self.loss.site) {
@@ -259,12 +264,24 @@ impl<'a> Aftermath<'a> {
         let is_short =
             left < required as usize && is.nodes().any(|(it, _)| it.is_at(self.loss.site));
         let refusal = cluster_down
-            .or(is_short.then_some("it would have fewer replicas than `min-replicas-to-write`"))
-            .or(lost.and(probe.write_refusal.as_ref()).map(|it| it.reason.as_str()));
+            .cloned()
+            .or_else(|| {
+                is_short.then(|| {
+                    message!(
+                        "cluster-fewer-replicas-than-min-replicas",
+                        "it would have fewer replicas than `min-replicas-to-write`"
+                    )
+                })
+            })
+            .or(lost.and(probe.write_refusal.as_ref()).map(|it| it.reason.clone()));
         let obstacle = refusal.map(|reason| {
             Obstacle::new(
                 ObstacleKind::NoWrites,
-                format!("{} would refuse writes: {reason}", master.addr),
+                message!(
+                    "cluster-would-refuse-writes",
+                    "{addr} would refuse writes: {reason}",
+                    addr = master.addr
+                ),
             )
         });
         (successor.is_some() || obstacle.is_some()).then_some(ShardOutlook {
@@ -279,10 +296,17 @@ impl<'a> Aftermath<'a> {
             return Obstacle::no_copy(self.loss.site);
         }
         let refusal = self.refusals.iter().find(|(index, _)| *index == shard.index);
-        let reason = refusal.map_or("the group would have no quorum", |(_, reason)| reason);
+        let reason = refusal.map_or(
+            message!("cluster-group-no-quorum", "the group would have no quorum"),
+            |(_, reason)| reason.clone(),
+        );
         Obstacle::new(
             ObstacleKind::NoFailover,
-            format!("its master {} would not be replaced: {reason}", master.addr),
+            message!(
+                "cluster-master-not-replaced",
+                "its master {addr} would not be replaced: {reason}",
+                addr = master.addr
+            ),
         )
     }
 

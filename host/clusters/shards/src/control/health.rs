@@ -4,6 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use portolan_engine::{Lineage, NodeError, NodeId, Probe, Role, SlotSet};
+use portolan_types::{Message, message};
 use tokio::time::Instant;
 
 use crate::events::{EventKind, NewEvent};
@@ -136,7 +137,7 @@ pub(super) struct ProbeHistory {
     handovers: HashMap<(u64, u64), Instant>,
     events: Vec<NewEvent>,
     /// What was already reported, so that it is not repeated with every probe.
-    reported: HashSet<String>,
+    reported: HashSet<Message>,
     /// When the last round began.
     now: Instant,
 }
@@ -222,9 +223,13 @@ impl ProbeHistory {
                     health.is_down = true;
                     let text = match error {
                         NodeError::Unreachable(reason) => {
-                            format!("{} does not answer: {reason}", node.addr)
+                            message!(
+                                "cluster-does-not-answer",
+                                "{addr} does not answer: {reason}",
+                                addr = node.addr
+                            )
                         }
-                        error => format!("{} {error}", node.addr),
+                        error => message!("{addr} {error}", addr = node.addr),
                     };
                     self.events.extend((!node.is_resting()).then_some((EventKind::NodeDown, text)));
                 }
@@ -234,7 +239,8 @@ impl ProbeHistory {
             _ => {
                 health.misses = Streak::default();
                 if std::mem::take(&mut health.is_down) {
-                    let text = format!("{} answers again", node.addr);
+                    let text =
+                        message!("cluster-answers-again", "{addr} answers again", addr = node.addr);
                     self.events.extend((!node.is_resting()).then_some((EventKind::NodeUp, text)));
                     // Problems of the node may be reported again.
                     self.reported.clear();
@@ -433,12 +439,12 @@ impl ProbeHistory {
         }
     }
 
-    pub(super) fn report(&mut self, kind: EventKind, text: String) {
+    pub(super) fn report(&mut self, kind: EventKind, text: Message) {
         self.events.push((kind, text));
     }
 
     /// Reports a problem once, however many rounds it lasts.
-    pub(super) fn report_once(&mut self, kind: EventKind, text: String) {
+    pub(super) fn report_once(&mut self, kind: EventKind, text: Message) {
         if self.reported.insert(text.clone()) {
             self.events.push((kind, text));
         }

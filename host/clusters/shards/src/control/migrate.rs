@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use portolan_consensus::documents::{PutDocument as _, Stored, until_settled};
 use portolan_consensus::{Consistency, Revision, Space, Txn, Worker};
 use portolan_engine::{CONFLICT_PREFIX, EngineKind};
+use portolan_types::{Message, message};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
@@ -31,9 +32,14 @@ const LOOK_AGAIN: Duration = Duration::from_millis(300);
 /// How long a migration that cannot start lets others go first, in milliseconds.
 const POSTPONE_MS: u64 = 1_000;
 /// What to do about a migration that takes very long.
-const SLOW: &str = "its source is still sending: with `migrate-type redis-command` that never ends if \
+fn slow() -> Message {
+    message!(
+        "cluster-source-still-sending",
+        "its source is still sending: with `migrate-type redis-command` that never ends if \
                     clients write more to these slots than `migrate-speed` allows; raise that, or set \
-                    `migrate-type raw-key-value`. Migrations between other shards continue meanwhile";
+                    `migrate-type raw-key-value`. Migrations between other shards continue meanwhile"
+    )
+}
 
 /// The id of a migration, and when its attempt began.
 type AttemptId = (u64, Option<u64>);
@@ -181,7 +187,11 @@ fn apply(next: NextStep, entry: &mut Job, cluster: &Cluster, now_ms: u64) -> Ste
             (entry.source, entry.was_there) = (Some(source), was_there);
             entry.receiver = receiver;
             entry.enter(JobState::Starting);
-            let text = format!("slots {} are moving", entry.slots);
+            let text = message!(
+                "cluster-slots-are-moving",
+                "slots {slots} are moving",
+                slots = entry.slots
+            );
             add_event(EventKind::MigrationStarted, text);
         }
         NextStep::State(state) => {
@@ -203,7 +213,7 @@ fn apply(next: NextStep, entry: &mut Job, cluster: &Cluster, now_ms: u64) -> Ste
         }
         NextStep::Progress(migration) => {
             entry.progressed(migration.keys, migration.bytes_left);
-            entry.reason = entry.is_slow(now_ms).then(|| SLOW.to_owned());
+            entry.reason = entry.is_slow(now_ms).then(slow);
         }
         NextStep::Move { slots, from, to, keys } => {
             let mut moved = cluster.clone();
@@ -220,12 +230,19 @@ fn apply(next: NextStep, entry: &mut Job, cluster: &Cluster, now_ms: u64) -> Ste
                 let is_over = cluster.engine == EngineKind::Redis || entry.slot_only;
                 let state = [JobState::Running, JobState::Done][usize::from(is_over)];
                 entry.enter(state);
-                let text = format!("slots {} moved from shard {from} to shard {to}", entry.slots);
+                let text = message!(
+                    "cluster-slots-moved-shard-shard",
+                    "slots {slots} moved from shard {from} to shard {to}",
+                    slots = entry.slots
+                );
                 add_event(EventKind::MigrationDone, text);
             } else if !is_target {
                 // The keys were at a third shard: the migration continues from there.
                 entry.state = JobState::Queued;
-                let text = format!("slots {slots} moved from shard {from} to shard {to}");
+                let text = message!(
+                    "cluster-slots-moved-shard-shard",
+                    "slots {slots} moved from shard {from} to shard {to}"
+                );
                 add_event(EventKind::MigrationDone, text);
             } else {
                 outcome.needs_push = false;
@@ -233,13 +250,15 @@ fn apply(next: NextStep, entry: &mut Job, cluster: &Cluster, now_ms: u64) -> Ste
             outcome.cluster = Some(moved);
         }
         NextStep::Conflicts(keys) => {
-            let cause = format!(
-                "clients wrote them anew at the source of migration {} after they had moved; the moved ones stay, and \
+            let cause = message!(
+                "cluster-clients-wrote-anew-source-migration",
+                "clients wrote them anew at the source of migration {id} after they had moved; the moved ones stay, and \
                  the others are at the target under names that match `*{CONFLICT_PREFIX}*`",
-                entry.id
+                id = entry.id
             );
             let from = entry.ends(cluster).map_or(0, |(from, _)| from);
-            let (kind, text) = writes_lost(from, &format!("up to {keys} keys"), &cause);
+            let (kind, text) =
+                writes_lost(from, &message!("cluster-up-to-keys", "up to {keys} keys"), &cause);
             add_event(kind, text);
         }
         NextStep::Retry(reason) => {
@@ -255,22 +274,39 @@ fn apply(next: NextStep, entry: &mut Job, cluster: &Cluster, now_ms: u64) -> Ste
     outcome
 }
 
-fn cancelled(job: &Job) -> String {
+fn cancelled(job: &Job) -> Message {
     match job.slots_done {
-        0 => format!("the migration of slots {} was cancelled", job.slots),
-        done => format!(
-            "the migration of slots {} was cancelled after {done} of them had moved; those stay where \
+        0 => message!(
+            "cluster-migration-slots-cancelled",
+            "the migration of slots {slots} was cancelled",
+            slots = job.slots
+        ),
+        done => message!(
+            "cluster-migration-slots-cancelled-after-moved",
+            "the migration of slots {slots} was cancelled after {done} of them had moved; those stay where \
              they are",
-            job.slots
+            slots = job.slots
         ),
     }
 }
 
-fn failure(job: &Job) -> String {
-    let reason = job.reason.as_deref().unwrap_or("the reason is unknown");
+fn failure(job: &Job) -> Message {
+    let reason = job
+        .reason
+        .clone()
+        .unwrap_or_else(|| message!("cluster-reason-is-unknown", "the reason is unknown"));
     match job.state {
-        JobState::Failed => format!("slots {} are not moved: {reason}", job.slots),
-        _ => format!("slots {} were not moved in attempt {}: {reason}", job.slots, job.attempts),
+        JobState::Failed => message!(
+            "cluster-slots-not-moved",
+            "slots {slots} are not moved: {reason}",
+            slots = job.slots
+        ),
+        _ => message!(
+            "cluster-slots-not-moved-attempt",
+            "slots {slots} were not moved in attempt {attempts}: {reason}",
+            slots = job.slots,
+            attempts = job.attempts
+        ),
     }
 }
 

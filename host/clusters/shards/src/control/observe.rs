@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use portolan_engine::{ClusterState, LogComparison, NodeId, Peer, Probe, Role, SinceStart};
+use portolan_types::Message;
 use tokio::time::timeout;
 
 use super::exit_watchers::HoldState;
@@ -47,7 +48,7 @@ pub(super) struct Evidence {
     /// Whether that address accepts no connection either, if the master is down.
     pub(super) is_silent: bool,
     /// Why replicas of a replica set could not take over, if its master is in doubt.
-    pub(super) blockers: BTreeMap<NodeId, String>,
+    pub(super) blockers: BTreeMap<NodeId, Message>,
     /// What a master that was restarted has done since.
     pub(super) since_start: Option<SinceStart>,
     /// The votes against a master that is down.
@@ -146,7 +147,11 @@ impl Observer<'_> {
     }
 
     /// Only a replica set needs a new connection for a failover.
-    async fn blockers(self, shard: ProbedShard<'_>, is_in_doubt: bool) -> BTreeMap<NodeId, String> {
+    async fn blockers(
+        self,
+        shard: ProbedShard<'_>,
+        is_in_doubt: bool,
+    ) -> BTreeMap<NodeId, Message> {
         let mut asked = vec![];
         for (node, _) in
             shard.answering().filter(|_| is_in_doubt && !self.cluster.mode.is_sharded())

@@ -7,6 +7,7 @@ use std::time::Duration;
 use portolan_consensus::documents::{Document, Stored, encode};
 use portolan_consensus::{Consistency, Space, Txn};
 use portolan_engine::{Lineage, NodeId, PING_BYTES, Probe};
+use portolan_types::{Message, message};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -97,10 +98,16 @@ pub(crate) async fn unchecked(
     cluster_ref: &ClusterRef,
     master: &Node,
     probe: &Probe,
-) -> Option<String> {
+) -> Option<Message> {
     let readings = Readings::load(store, cluster_ref).await;
     let is_another = readings.processes.get(&master.id)? != probe.process.as_ref()?;
-    is_another.then(|| format!("{} was restarted, and its data is being checked", master.addr))
+    is_another.then(|| {
+        message!(
+            "cluster-restarted-data-being-checked",
+            "{addr} was restarted, and its data is being checked",
+            addr = master.addr
+        )
+    })
 }
 
 /// What was stored last, and when.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use portolan_consensus::Worker;
 use portolan_sandbox::migration::{Budget, Trigger};
+use portolan_types::message;
 use tokio_util::sync::CancellationToken;
 
 use super::until_needed;
@@ -28,7 +29,10 @@ pub(super) async fn run(
         let mut result = Box::pin(balance_once(shards, cluster_ref)).await;
         if let Err(error) = result {
             // The event tells why. The worker fails only if even that cannot be stored.
-            let text = format!("the cluster could not be balanced: {error}");
+            let text = message!(
+                "cluster-could-not-balanced",
+                "the cluster could not be balanced: {error}"
+            );
             result = shards.store.record(cluster_ref, &[(EventKind::PlanFailed, text)]).await;
         }
         worker.report(&result);

@@ -36,7 +36,7 @@ pub(super) async fn run(member: &Member, shards: &Shards) {
     let blockers = shards.nodes.blockers.clone();
     member.on_ask(TOPIC, move |_| {
         // Plain data: serde_json cannot fail on it.
-        std::future::ready(serde_json::to_vec(&blockers.own()).unwrap_or_default())
+        std::future::ready(portolan_types::messages::json::answer(&blockers.own()))
     });
     tokio::join!(rehearse(member, shards), ask_others(member, shards));
 }

@@ -4,6 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use portolan_engine::{ClusterState, NodeError, NodeId, Pushed, Topology, TopologyNode};
+use portolan_types::{Joined as _, Message, ToMessage as _, message};
 use tokio::task::JoinSet;
 
 use super::decide::Repair;
@@ -23,14 +24,14 @@ const MAX_INTERRUPTIONS: u32 = 3;
 #[derive(Debug)]
 enum RepairResult {
     /// The node has the right topology. The text says what it had before; none if there was nothing to do.
-    UpToDate(Option<String>),
+    UpToDate(Option<Message>),
     /// The node has other content at the stored version.
-    Differs(String),
+    Differs(Message),
     /// Its resynchronisation has begun, with this mark, or the text says why not.
-    Resync(Result<u64, String>),
-    Conflict(String),
+    Resync(Result<u64, Message>),
+    Conflict(Message),
     /// The connection broke during a push. The text is for a conflict, if that goes on.
-    Interrupted(String),
+    Interrupted(Message),
     /// There is nothing to record; the next round sees whether more is needed.
     Nothing,
 }
@@ -41,7 +42,7 @@ pub(super) struct RepairTasks {
     busy: HashSet<NodeId>,
     tasks: JoinSet<(NodeId, u64, RepairResult)>,
     /// A version and the nodes that got it. They become one event as soon as no repair is running.
-    pushed: (u64, Vec<String>),
+    pushed: (u64, Vec<Message>),
     /// The last version that has its event.
     reported: u64,
     /// How often in a row the push of a version to a node was interrupted.
@@ -61,7 +62,7 @@ impl RepairTasks {
     }
 
     /// Records the results of finished repairs. Returns the nodes that have other content at the `current` version.
-    pub(super) fn collect(&mut self, current: u64, health: &mut ProbeHistory) -> Vec<String> {
+    pub(super) fn collect(&mut self, current: u64, health: &mut ProbeHistory) -> Vec<Message> {
         let mut differing = vec![];
         self.interruptions.retain(|(_, version), _| *version == current);
         while let Some(done) = self.tasks.try_join_next() {
@@ -101,7 +102,7 @@ impl RepairTasks {
         differing
     }
 
-    fn record_push(&mut self, version: u64, to: String, health: &mut ProbeHistory) {
+    fn record_push(&mut self, version: u64, to: Message, health: &mut ProbeHistory) {
         if self.pushed.0 != version {
             self.report(health);
             self.pushed.0 = version;
@@ -113,7 +114,11 @@ impl RepairTasks {
         let (version, nodes) = (self.pushed.0, std::mem::take(&mut self.pushed.1));
         if !nodes.is_empty() && version != self.reported {
             self.reported = version;
-            let text = format!("version {version} was given to {}", nodes.join(", "));
+            let text = message!(
+                "cluster-version-was-given-to",
+                "version {version} was given to {nodes}",
+                nodes = nodes.joined(", ")
+            );
             health.report(EventKind::TopologyPushed, text);
         }
     }
@@ -153,9 +158,7 @@ impl Repairer {
             Repair::Compare(cluster_state) => self.compare(desired, node, &describe(cluster_state)).await,
             Repair::Hold => match self.holder.hold(&desired.cluster, node).await {
                 Ok(()) | Err(NodeError::Unreachable(_) | NodeError::Loading) => RepairResult::Nothing,
-                Err(error) => RepairResult::Conflict(format!(
-                    "{addr} cannot be kept from copying its master, which may have lost data: it {error}"
-                )),
+                Err(error) => RepairResult::Conflict(message!("cluster-cannot-kept-copying-master-may", "{addr} cannot be kept from copying its master, which may have lost data: it {error}")),
             },
             Repair::Fence => {
                 // Without the fence, the writes that it takes meanwhile are counted.
@@ -164,39 +167,42 @@ impl Repairer {
             }
             Repair::Withhold(withholds) => match self.holder.withhold(&desired.cluster, node, withholds).await {
                 Ok(()) | Err(NodeError::Unreachable(_) | NodeError::Loading) => RepairResult::Nothing,
-                Err(error) => RepairResult::Conflict(format!(
-                    "{addr} cannot be told whether to send copies of its data: it {error}"
-                )),
+                Err(error) => RepairResult::Conflict(message!("cluster-cannot-told-whether-send-copies", "{addr} cannot be told whether to send copies of its data: it {error}")),
             },
             Repair::Release => match self.release(desired, node).await {
                 Ok(()) | Err(NodeError::Unreachable(_) | NodeError::Loading) => RepairResult::Nothing,
-                Err(error) => RepairResult::Conflict(format!("{addr} is still kept from its master: it {error}")),
+                Err(error) => RepairResult::Conflict(message!("cluster-still-kept-master", "{addr} is still kept from its master: it {error}")),
             },
             Repair::Resync => RepairResult::Resync(self.resync(desired, node).await.map_err(|error| {
-                format!(
-                    "{addr} could not be resynchronised: it {error}; if that lasts, stop it, empty its data \
-                     directory and start it again, with the same `use-rsid-psync` as its master"
-                )
+                message!("cluster-could-not-resynchronised", "{addr} could not be resynchronised: it {error}; if that lasts, stop it, empty its data \
+                     directory and start it again, with the same `use-rsid-psync` as its master")
             })),
         }
     }
 
-    async fn push(&self, desired: &DesiredTopology, node: &Node, was: &str) -> RepairResult {
-        let (is_interrupted, reason) =
-            match self.nodes.push(&self.cluster_ref, desired, node, false).await {
-                Ok(Pushed::Unchanged) => return RepairResult::UpToDate(None),
-                Ok(_) => return RepairResult::UpToDate(Some(format!("{} ({was})", node.addr))),
-                // It waits for a migration or a successor, which say why.
-                Err(ShardsError::Unavailable(_)) => return RepairResult::Nothing,
-                Err(ShardsError::Node { error, .. }) => (
-                    matches!(error, NodeError::Unreachable(_) | NodeError::Loading),
-                    error.to_string(),
-                ),
-                Err(error) => (false, error.to_string()),
-            };
-        let text = format!(
-            "{} is {was} and does not take version {}: {reason}",
-            node.addr, desired.cluster.version
+    async fn push(&self, desired: &DesiredTopology, node: &Node, was: &Message) -> RepairResult {
+        let (is_interrupted, reason) = match self
+            .nodes
+            .push(&self.cluster_ref, desired, node, false)
+            .await
+        {
+            Ok(Pushed::Unchanged) => return RepairResult::UpToDate(None),
+            Ok(_) => {
+                return RepairResult::UpToDate(Some(message!("{addr} ({was})", addr = node.addr)));
+            }
+            // It waits for a migration or a successor, which say why.
+            Err(ShardsError::Unavailable(_)) => return RepairResult::Nothing,
+            Err(ShardsError::Node { error, .. }) => (
+                matches!(error, NodeError::Unreachable(_) | NodeError::Loading),
+                error.to_message(),
+            ),
+            Err(error) => (false, error.to_message()),
+        };
+        let text = message!(
+            "cluster-not-take-version",
+            "{addr} is {was} and does not take version {version}: {reason}",
+            addr = node.addr,
+            version = desired.cluster.version
         );
         match is_interrupted {
             true => RepairResult::Interrupted(text),
@@ -204,7 +210,7 @@ impl Repairer {
         }
     }
 
-    async fn compare(&self, desired: &DesiredTopology, node: &Node, was: &str) -> RepairResult {
+    async fn compare(&self, desired: &DesiredTopology, node: &Node, was: &Message) -> RepairResult {
         let Ok((engine, access)) = self.nodes.reach(&desired.cluster, node) else {
             return RepairResult::Nothing;
         };
@@ -215,14 +221,16 @@ impl Repairer {
             // An exit watcher may have held it since the round.
             Ok(probe) if probe.is_held => RepairResult::Nothing,
             Ok(_) if differs(&theirs, &desired.of(&node.id)) => {
-                RepairResult::Differs(format!("{} is {was}", node.addr))
+                RepairResult::Differs(message!("cluster-is", "{addr} is {was}", addr = node.addr))
             }
             // The node has stored the version without changing its role. A push of its id and topology makes it
             // try again.
             Ok(probe) if probe.role != node.role => match self.push(desired, node, was).await {
-                RepairResult::UpToDate(_) => {
-                    RepairResult::UpToDate(Some(format!("{} (in another role)", node.addr)))
-                }
+                RepairResult::UpToDate(_) => RepairResult::UpToDate(Some(message!(
+                    "cluster-in-another-role",
+                    "{addr} (in another role)",
+                    addr = node.addr
+                ))),
                 outcome => outcome,
             },
             Ok(_) => RepairResult::UpToDate(None),
@@ -241,18 +249,20 @@ impl Repairer {
         let cluster = &desired.cluster;
         let index = cluster.nodes().find(|(_, other)| other.id == node.id);
         let master = index.and_then(|(index, _)| cluster.shards[index].master());
-        let master = master.ok_or_else(|| NodeError::Refused("it has no master".into()))?;
+        let master = master.ok_or_else(|| {
+            NodeError::Refused(message!("cluster-it-has-no-master", "it has no master"))
+        })?;
         let (engine, access) = self.nodes.reach(cluster, node)?;
         let (_, master) = self.nodes.reach(cluster, master)?;
         engine.resync(&access, &master, &desired.topology).await
     }
 }
 
-fn describe(cluster_state: ClusterState) -> String {
+fn describe(cluster_state: ClusterState) -> Message {
     match cluster_state {
-        ClusterState::At(version) => format!("at version {version}"),
-        ClusterState::Outside => "in no cluster".into(),
-        ClusterState::Gossip => "not as it should be".into(),
+        ClusterState::At(version) => message!("cluster-at-version", "at version {version}"),
+        ClusterState::Outside => message!("cluster-in-no", "in no cluster"),
+        ClusterState::Gossip => message!("cluster-not-as-it-should-be", "not as it should be"),
     }
 }
 

@@ -6,6 +6,7 @@ use std::collections::{HashSet, VecDeque};
 use portolan_engine::{
     ClusterMode, EngineKind, NodeAddr, NodeId, Role, SLOTS, SlotSet, even_split,
 };
+use portolan_types::{Message, message};
 
 use super::{Cluster, Handover, NewNode, Node, Outage, Shard};
 use crate::error::ShardsError;
@@ -24,21 +25,33 @@ impl Cluster {
     ) -> Result<Self, ShardsError> {
         let count = nodes.len();
         if count == 0 {
-            return Err(ShardsError::invalid("nodes", "a cluster needs at least one node"));
+            return Err(ShardsError::invalid(
+                "nodes",
+                message!("cluster-needs-least-one-node", "a cluster needs at least one node"),
+            ));
         }
         if per_shard == 0 || !count.is_multiple_of(per_shard) {
             return Err(ShardsError::invalid(
                 "replicas",
-                format!(
+                message!(
+                    "cluster-nodes-cannot-divided-into-shards",
                     "{count} nodes cannot be divided into shards of {per_shard}: give a multiple of \
                      {per_shard} nodes (`replicas` counts the master too)"
                 ),
             ));
         }
-        let shards =
-            u16::try_from(count / per_shard).ok().filter(|shards| *shards <= SLOTS).ok_or_else(
-                || ShardsError::invalid("nodes", format!("more shards than the {SLOTS} slots")),
-            )?;
+        let shards = u16::try_from(count / per_shard)
+            .ok()
+            .filter(|shards| *shards <= SLOTS)
+            .ok_or_else(|| {
+                ShardsError::invalid(
+                    "nodes",
+                    message!(
+                        "cluster-more-shards-than-slots",
+                        "more shards than the {SLOTS} slots"
+                    ),
+                )
+            })?;
         let mut nodes = nodes.into_iter();
         let shards = even_split(shards)
             .into_iter()
@@ -142,7 +155,10 @@ impl Cluster {
     /// Adds a shard without slots; the first node is its master.
     pub fn add_shard(&mut self, nodes: Vec<NewNode>) -> Result<(), ShardsError> {
         if nodes.is_empty() {
-            return Err(ShardsError::invalid("nodes", "a shard needs at least one node"));
+            return Err(ShardsError::invalid(
+                "nodes",
+                message!("cluster-shard-needs-least-one-node", "a shard needs at least one node"),
+            ));
         }
         let version = self.next_version();
         self.shards.push(Shard { id: self.next_shard, ..new_shard(nodes, version) });
@@ -156,15 +172,17 @@ impl Cluster {
     pub fn remove_shard(&mut self, index: usize) -> Result<Shard, ShardsError> {
         let shard = self.shard(index)?;
         if !shard.slots.is_empty() {
-            return Err(ShardsError::Conflict(format!(
-                "shard {index} serves {} slots: migrate them to other shards first",
-                shard.slots.count()
+            return Err(ShardsError::Conflict(message!(
+                "cluster-shard-serves-slots",
+                "shard {index} serves {count} slots: migrate them to other shards first",
+                count = shard.slots.count()
             )));
         }
         if self.shards.len() == 1 {
-            return Err(ShardsError::Conflict(
-                "it is the only shard: delete the cluster instead".into(),
-            ));
+            return Err(ShardsError::Conflict(message!(
+                "cluster-only-shard",
+                "it is the only shard: delete the cluster instead"
+            )));
         }
         self.version = self.next_version();
         let shard = self.shards.remove(index);
@@ -176,7 +194,8 @@ impl Cluster {
     pub fn add_node(&mut self, index: usize, node: NewNode, role: Role) -> Result<(), ShardsError> {
         let shard = self.shard_mut(index)?;
         if role == Role::Master && shard.master().is_some() {
-            return Err(ShardsError::Conflict(format!(
+            return Err(ShardsError::Conflict(message!(
+                "cluster-shard-master",
                 "shard {index} has a master: add the node as slave, then fail over to it"
             )));
         }
@@ -189,15 +208,14 @@ impl Cluster {
     /// Removes a replica from a shard.
     pub fn remove_node(&mut self, index: usize, id: &NodeId) -> Result<Node, ShardsError> {
         let shard = self.shard_mut(index)?;
-        let at = shard
-            .nodes
-            .iter()
-            .position(|node| node.id == *id)
-            .ok_or_else(|| ShardsError::NotFound(format!("node {id} in shard {index}")))?;
+        let at = shard.nodes.iter().position(|node| node.id == *id).ok_or_else(|| {
+            ShardsError::NotFound(message!("cluster-node-in-shard", "node {id} in shard {index}"))
+        })?;
         if shard.nodes[at].role == Role::Master {
-            return Err(ShardsError::Conflict(format!(
-                "{} is the master of shard {index}: fail over to another node first, or delete the shard",
-                shard.nodes[at].addr
+            return Err(ShardsError::Conflict(message!(
+                "cluster-master-shard-fail-over-another",
+                "{addr} is the master of shard {index}: fail over to another node first, or delete the shard",
+                addr = shard.nodes[at].addr
             )));
         }
         let node = shard.nodes.remove(at);
@@ -235,7 +253,7 @@ impl Cluster {
         let mut nodes = self.shards.iter_mut().flat_map(|shard| &mut shard.nodes);
         let node = nodes
             .find(|node| node.id == *id)
-            .ok_or_else(|| ShardsError::NotFound(format!("node {id}")))?;
+            .ok_or_else(|| ShardsError::NotFound(message!("cluster-node-id", "node {id}")))?;
         if node.addr != addr {
             node.addr = addr;
             self.version = self.next_version();
@@ -254,7 +272,10 @@ impl Cluster {
         let (version, is_sharded) = (self.next_version(), self.mode.is_sharded());
         let shard = self.shard_mut(index)?;
         if !shard.nodes.iter().any(|node| node.id == *id) {
-            return Err(ShardsError::NotFound(format!("node {id} in shard {index}")));
+            return Err(ShardsError::NotFound(message!(
+                "cluster-node-in-shard",
+                "node {id} in shard {index}"
+            )));
         }
         for node in &mut shard.nodes {
             if node.id == *id {
@@ -304,7 +325,7 @@ impl Cluster {
     }
 
     /// Fences the master of a shard, so that the replica `to` can take over without a loss.
-    pub fn begin_handover(&mut self, index: usize, to: &NodeId, timeout_ms: u64, reason: String) {
+    pub fn begin_handover(&mut self, index: usize, to: &NodeId, timeout_ms: u64, reason: Message) {
         self.version = self.next_version();
         self.shards[index].handover =
             Some(Handover { to: to.clone(), version: self.version, timeout_ms, reason });

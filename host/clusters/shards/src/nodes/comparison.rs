@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use portolan_engine::{Difference, EngineKind, NodeError, NodeId, Probe, Profile, Role, Severity};
+use portolan_types::{Message, message};
 use tokio::time::{Instant, sleep};
 
 use super::Nodes;
@@ -34,9 +35,9 @@ pub enum Link {
     /// It has all that its master had a moment ago.
     Live,
     /// It is linked, and has not got that in time.
-    Slow(String),
+    Slow(Message),
     /// It does not get its master's writes, or has lost some.
-    Broken(String),
+    Broken(Message),
 }
 
 impl Comparison {
@@ -111,7 +112,10 @@ impl Nodes {
         let copy = loop {
             let copy = self.probe(cluster, replica).await.ok()?;
             if !copy.is_linked || !shard.is_followed_by(&copy) {
-                let text = "is not linked to its master, so it gets no writes: see its log, and check its `masterauth`";
+                let text = message!(
+                    "cluster-not-linked-master-gets-no",
+                    "is not linked to its master, so it gets no writes: see its log, and check its `masterauth`"
+                );
                 return Some(Link::Broken(text.to_owned()));
             }
             if copy.sequence >= before.sequence {
@@ -119,7 +123,8 @@ impl Nodes {
             }
             if Instant::now() > deadline {
                 let (lag, unit) = (before.sequence - copy.sequence, cluster.engine.unit_of_lag());
-                return Some(Link::Slow(format!(
+                return Some(Link::Slow(message!(
+                    "cluster-still-lacks-master-second-ago",
                     "still lacks {lag} {unit} that its master had a second ago"
                 )));
             }
@@ -139,7 +144,8 @@ impl Nodes {
         let written = after.sequence.saturating_sub(copy.sequence) / KEY_BYTES;
         Some(match keys(&after).saturating_sub(keys(&copy) + written) {
             0 => Link::Live,
-            keys => Link::Broken(format!(
+            keys => Link::Broken(message!(
+                "cluster-lacks-least-keys-master",
                 "lacks at least {keys} keys of its master: have it copy the data anew"
             )),
         })
@@ -147,7 +153,8 @@ impl Nodes {
 }
 
 fn silent_for(seconds: u64) -> Link {
-    Link::Broken(format!(
+    Link::Broken(message!(
+        "cluster-no-contact-master-check-network",
         "has had no contact with its master for {seconds} s: check the network between them"
     ))
 }

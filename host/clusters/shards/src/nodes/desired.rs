@@ -110,6 +110,8 @@ fn histories(cluster: &Cluster) -> Vec<ReplicaHistory> {
 
 #[cfg(test)]
 mod tests {
+    use portolan_types::Message;
+
     use super::*;
     use crate::model::samples::cluster;
 
@@ -129,7 +131,7 @@ mod tests {
     fn only_a_fenced_master_learns_that_its_successor_owns_its_slots() {
         let mut cluster = cluster(1, 2);
         let [master, replica] = [0, 1].map(|at| cluster.shards[0].nodes[at].id.clone());
-        cluster.begin_handover(0, &replica, 100, String::new());
+        cluster.begin_handover(0, &replica, 100, Message::default());
         let owners = |cluster: &Cluster, id: &NodeId| -> Vec<NodeId> {
             let members = DesiredTopology::new(cluster.clone(), vec![]).of(id).members.clone();
             let owners = members.into_iter().filter(|it| !it.slots.is_empty());

@@ -2,6 +2,7 @@
 //! was emptied and restarted answers like the one before, and its replicas copy its empty data.
 
 use portolan_engine::{ClusterState, NodeError, Role};
+use portolan_types::{Message, message};
 
 use super::Nodes;
 use crate::model::{Cluster, Node};
@@ -13,10 +14,11 @@ pub(super) fn check_identity(node: &Node, seen: ProbeResult) -> ProbeResult {
     match &probe.id {
         // A node in no cluster accepts the id that it is given.
         Some(id) if *id != node.id && probe.cluster_state != ClusterState::Outside => {
-            Err(NodeError::Stranger(format!(
-                "the node {id} answers at its address, not {}; remove it here, and add what runs there now \
+            Err(NodeError::Stranger(message!(
+                "cluster-node-answers-address-not-remove",
+                "the node {id} answers at its address, not {node_id}; remove it here, and add what runs there now \
                  as a new node",
-                node.id
+                node_id = node.id
             )))
         }
         _ => Ok(probe),
@@ -41,12 +43,15 @@ impl Nodes {
         }
     }
 
-    async fn why_gone(&self, cluster: &Cluster, shard: ProbedShard<'_>) -> Option<String> {
+    async fn why_gone(&self, cluster: &Cluster, shard: ProbedShard<'_>) -> Option<Message> {
         if !cluster.mode.is_sharded() {
             return locked_out(shard);
         }
         if came_back_empty(shard) {
-            return Some("it came back without its data, which its replicas have".into());
+            return Some(message!(
+                "cluster-came-back-without-data-replicas",
+                "it came back without its data, which its replicas have"
+            ));
         }
         let (master, seen) = shard.master()?;
         let error = seen.as_ref().err()?;
@@ -54,8 +59,12 @@ impl Nodes {
             error,
             NodeError::Refused(_) | NodeError::Password(_) | NodeError::InvalidReply(_)
         );
-        (is_evasive && self.is_lost(cluster, shard, master).await)
-            .then(|| format!("the other nodes have lost it, and the server at its address {error}"))
+        (is_evasive && self.is_lost(cluster, shard, master).await).then(|| {
+            message!(
+                "cluster-other-nodes-lost-server-address",
+                "the other nodes have lost it, and the server at its address {error}"
+            )
+        })
     }
 
     /// Whether a replica is not linked to its master, and sees it as failing or without an address.
@@ -75,12 +84,16 @@ impl Nodes {
 
 /// Why the master of a replica set is gone, if the server at its address admits neither Portolan nor a replica. A
 /// new password alone leaves the links of replicas as they are.
-fn locked_out(shard: ProbedShard<'_>) -> Option<String> {
+fn locked_out(shard: ProbedShard<'_>) -> Option<Message> {
     let error = shard.master()?.1.as_ref().err()?;
     let mut links = shard.answering().map(|(_, probe)| probe.is_linked).peekable();
     let is_lost = links.peek().is_some() && !links.any(|is_linked| is_linked);
-    (is_lost && matches!(error, NodeError::Password(_) | NodeError::InvalidReply(_)))
-        .then(|| format!("the other nodes have lost it, and the server at its address {error}"))
+    (is_lost && matches!(error, NodeError::Password(_) | NodeError::InvalidReply(_))).then(|| {
+        message!(
+            "cluster-other-nodes-lost-server-address",
+            "the other nodes have lost it, and the server at its address {error}"
+        )
+    })
 }
 
 /// Whether a master is empty and in no cluster, while a replica has its data. A master that has only lost its

@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 use portolan_engine::{
     ClusterState, EngineKind, NodeAddr, NodeError, Pushed, Role, StrayWrites, Topology,
 };
+use portolan_types::{Message, ToMessage as _, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -30,7 +31,7 @@ pub struct PushReport {
     pub failed: Vec<Unreached>,
     /// The settings of new nodes that invite the loss of data, or in which a new master differs from the old one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Message>,
 }
 
 /// A node that did not get the topology.
@@ -39,7 +40,7 @@ pub struct Unreached {
     /// Its address.
     pub addr: NodeAddr,
     /// The reason.
-    pub reason: String,
+    pub reason: Message,
 }
 
 impl PushReport {
@@ -57,8 +58,8 @@ impl Unreached {
             addr: node.addr.clone(),
             reason: match error {
                 // The address is in `addr` already.
-                ShardsError::Node { error, .. } => error.to_string(),
-                error => error.to_string(),
+                ShardsError::Node { error, .. } => error.to_message(),
+                error => error.to_message(),
             },
         };
         tracing::warn!(addr = %unreached.addr, reason = %unreached.reason, "a node did not get its topology");
@@ -121,7 +122,11 @@ impl Nodes {
             async move {
                 if node.needs_resync && !force {
                     // Whether it was resynchronised can be seen only before the push.
-                    let text = format!("node {} has to be resynchronised", node.addr);
+                    let text = message!(
+                        "cluster-node-has-to-be-resynchronised",
+                        "node {addr} has to be resynchronised",
+                        addr = node.addr
+                    );
                     return Err(Unreached::new(node, ShardsError::Conflict(text)));
                 }
                 let pushed = self.push(cluster_ref, desired, node, force);
@@ -174,9 +179,11 @@ impl Nodes {
         };
         match self.probe(cluster, successor).await {
             Ok(probe) if probe.role == Role::Master => Ok(()),
-            _ => {
-                Err(ShardsError::Unavailable(format!("{} has not taken over yet", successor.addr)))
-            }
+            _ => Err(ShardsError::Unavailable(message!(
+                "cluster-not-taken-over-yet",
+                "{addr} has not taken over yet",
+                addr = successor.addr
+            ))),
         }
     }
 
@@ -193,10 +200,12 @@ impl Nodes {
             && (job.source.as_ref().is_some_and(|source| *source != node.id)
                 || self.has_no_topology(&desired.cluster, node).await?)
         {
-            return Err(ShardsError::Unavailable(format!(
-                "it gets its topology when the target of migration {} has said whether the slots {} have \
+            return Err(ShardsError::Unavailable(message!(
+                "cluster-gets-topology-when-target-migration",
+                "it gets its topology when the target of migration {id} has said whether the slots {slots} have \
                  arrived",
-                job.id, job.slots
+                id = job.id,
+                slots = job.slots
             )));
         }
         let engine = self.engine(&desired.cluster);
@@ -301,12 +310,22 @@ impl Nodes {
             return Ok(());
         }
         let what = match node.synced_at {
-            0 => format!("{addr} counts {writes} writes from before it joined its shard"),
-            _ => format!("{addr} has up to {writes} writes that its shard does not have"),
+            0 => message!(
+                "cluster-counts-writes-before-joined-shard",
+                "{addr} counts {writes} writes from before it joined its shard"
+            ),
+            _ => message!(
+                "cluster-up-writes-shard-not",
+                "{addr} has up to {writes} writes that its shard does not have"
+            ),
         };
         let text = match drops_them {
-            true => format!("{what}: it drops them as it becomes a replica"),
-            false => format!(
+            true => message!(
+                "cluster-drops-becomes-replica",
+                "{what}: it drops them as it becomes a replica"
+            ),
+            false => message!(
+                "cluster-keep-miss-many-writes-master",
                 "{what}, and would keep them and miss as many writes of its master: it cannot become the \
                  master until it is resynchronised, which follows when its master is stable"
             ),
@@ -323,8 +342,15 @@ impl Nodes {
             // The writes of a node that never had the shard's data were not the shard's. A master that has handed
             // over has acknowledged none since: what it has is the rest of an import.
             if node.synced_at > 0 && !cluster.shards[index].has_handed_over(now) {
-                let cause = format!("only {addr} has them, and another node is the master");
-                events.push(writes_lost(index, &format!("up to {writes} writes"), &cause));
+                let cause = message!(
+                    "cluster-only-another-node-master",
+                    "only {addr} has them, and another node is the master"
+                );
+                events.push(writes_lost(
+                    index,
+                    &message!("cluster-up-to-writes", "up to {writes} writes"),
+                    &cause,
+                ));
             }
             cluster.change_node(&node.id, |node| {
                 node.needs_resync |= !drops_them;

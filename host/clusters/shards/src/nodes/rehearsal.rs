@@ -8,6 +8,7 @@ use futures_util::future::{OptionFuture, join_all};
 use parking_lot::Mutex;
 use portolan_consensus::MemberId;
 use portolan_engine::{NodeAccess, NodeError, NodeId};
+use portolan_types::{Message, ToMessage as _, message};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -82,7 +83,7 @@ impl Rehearsals {
 pub(crate) struct Blocker {
     pub(crate) node: NodeId,
     /// With the remedy, as the end of a sentence about the node.
-    pub(crate) text: String,
+    pub(crate) text: Message,
     /// Whether the node has not answered, which may have been for a moment.
     pub(crate) is_silence: bool,
 }
@@ -93,17 +94,25 @@ impl Blocker {
         let text = match error {
             error if error.is_stuck() => return None,
             NodeError::Password(_) => {
-                "refuses the stored password on a new connection: record the right one with \
+                message!(
+                    "cluster-refuses-stored-password-new-connection",
+                    "refuses the stored password on a new connection: record the right one with \
                                        `portolan cluster set-password`"
-                    .to_owned()
+                )
             }
             NodeError::Refused(reason) if reason.contains("max number of clients") => {
-                "takes no new connection: raise its `maxclients`".to_owned()
+                message!(
+                    "cluster-takes-no-new-connection-raise",
+                    "takes no new connection: raise its `maxclients`"
+                )
             }
             NodeError::Unreachable(_) => {
-                "takes no new connection: check the network and the firewall".to_owned()
+                message!(
+                    "cluster-takes-no-new-connection",
+                    "takes no new connection: check the network and the firewall"
+                )
             }
-            error => error.to_string(),
+            error => error.to_message(),
         };
         Some(Self { node: node.id.clone(), text, is_silence: error.is_absence() })
     }
@@ -111,11 +120,11 @@ impl Blocker {
 
 impl Nodes {
     /// Why a node refuses to take part in a failover now. One that is slow to answer has not refused.
-    pub(crate) async fn blocker(&self, cluster: &Cluster, node: &Node) -> Option<String> {
+    pub(crate) async fn blocker(&self, cluster: &Cluster, node: &Node) -> Option<Message> {
         let (engine, access) = self.reach(cluster, node).ok()?;
         let error = self.in_time(cluster, engine.rehearse(&access)).await.err()?;
         let blocker = Blocker::of(node, &error).filter(|it| !it.is_silence)?;
-        Some(format!("{} {}", node.addr, blocker.text))
+        Some(message!("{addr} {text}", addr = node.addr, text = blocker.text))
     }
 
     /// Rehearses at all nodes that have a peer in their shard and are not known to be gone, and keeps the result.
@@ -181,13 +190,19 @@ impl Nodes {
                 };
                 let cause = match verdict {
                     Err(NodeError::Password(_)) => {
-                        "does not accept its `masterauth`: set that to the other's password"
-                            .to_owned()
+                        message!(
+                            "cluster-not-accept-masterauth-set-other",
+                            "does not accept its `masterauth`: set that to the other's password"
+                        )
                     }
                     Err(NodeError::Unsupported(reason)) => reason,
                     _ => continue,
                 };
-                let text = format!("could not follow {}, which {cause}", master.addr);
+                let text = message!(
+                    "cluster-could-not-follow",
+                    "could not follow {addr}, which {cause}",
+                    addr = master.addr
+                );
                 blockers.push(Blocker { node: replica.id.clone(), text, is_silence: false });
                 break;
             }
@@ -234,14 +249,18 @@ impl Blockers {
     }
 
     /// The texts about a node. One that this member has not found itself names a member that has.
-    pub(crate) fn of(&self, cluster_ref: &ClusterRef, node: &NodeId) -> Vec<String> {
+    pub(crate) fn of(&self, cluster_ref: &ClusterRef, node: &NodeId) -> Vec<Message> {
         let found = self.0.lock();
         let mut texts = BTreeMap::new();
         for (member, blockers) in &found.others {
             for blocker in blockers.iter().filter(|it| it.node == *node) {
                 texts.insert(
                     &blocker.text,
-                    format!("{} (tried from member {member})", blocker.text),
+                    message!(
+                        "cluster-tried-from-member",
+                        "{text} (tried from member {member})",
+                        text = blocker.text
+                    ),
                 );
             }
         }

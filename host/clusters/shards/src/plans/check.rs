@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use portolan_engine::{NodeError, NodeId, Probe, SlotSet};
+use portolan_types::{Message, message};
 
 use super::PlannedMove;
 use crate::migration::Migrations;
@@ -21,32 +22,50 @@ pub(crate) struct MoveChecks<'a> {
 
 impl MoveChecks<'_> {
     /// Why a move is refused; none if it is accepted.
-    pub(crate) fn refuse(&self, planned: &PlannedMove) -> Option<String> {
+    pub(crate) fn refuse(&self, planned: &PlannedMove) -> Option<Message> {
         self.check(planned).err()
     }
 
-    fn check(&self, planned: &PlannedMove) -> Result<(), String> {
+    fn check(&self, planned: &PlannedMove) -> Result<(), Message> {
         let index_of = |id: u64| {
             let index = self.cluster.index_of(id);
-            index.ok_or_else(|| format!("the cluster has no shard with the id {id} any more"))
+            index.ok_or_else(|| {
+                message!(
+                    "cluster-no-shard-id-any-more",
+                    "the cluster has no shard with the id {id} any more"
+                )
+            })
         };
         let (from, to) = (index_of(planned.from_shard)?, index_of(planned.to_shard)?);
         if from == to {
-            return Err(format!("shard {from} has these slots already"));
+            return Err(message!(
+                "cluster-shard-these-slots-already",
+                "shard {from} has these slots already"
+            ));
         }
         if !self.cluster.shards[from].slots.contains(planned.slots) {
-            return Err(format!("shard {from} does not serve all of these slots"));
+            return Err(message!(
+                "cluster-shard-not-serve-all-these",
+                "shard {from} does not serve all of these slots"
+            ));
         }
         if self.excluded.overlaps(planned.slots) {
-            return Err("some of these slots are excluded from being moved".into());
+            return Err(message!(
+                "cluster-some-these-slots-excluded-being",
+                "some of these slots are excluded from being moved"
+            ));
         }
         if self.cluster.shards[to].traits.draining {
-            return Err(format!("shard {to} is being drained"));
+            return Err(message!("cluster-shard-being-drained", "shard {to} is being drained"));
         }
         self.is_healthy(self.cluster.shards[from].master(), from)?;
         self.is_healthy(self.cluster.shards[to].master(), to)?;
         if let Some(job) = self.queue.about(planned.slots) {
-            return Err(format!("migration {} moves some of these slots", job.id));
+            return Err(message!(
+                "cluster-migration-moves-some-these-slots",
+                "migration {id} moves some of these slots",
+                id = job.id
+            ));
         }
         let mut recent = self.queue.jobs.iter().filter(|job| {
             job.slots.overlaps(planned.slots)
@@ -55,23 +74,30 @@ impl MoveChecks<'_> {
                     .is_some_and(|ended| self.now_ms.saturating_sub(ended) < self.cool_down_ms)
         });
         match recent.next() {
-            Some(job) => Err(format!(
-                "migration {} moved some of these slots less than {} s ago",
-                job.id,
-                self.cool_down_ms / 1_000
+            Some(job) => Err(message!(
+                "cluster-migration-moved-some-these-slots",
+                "migration {id} moved some of these slots less than {cool_down_ms} s ago",
+                id = job.id,
+                cool_down_ms = self.cool_down_ms / 1_000
             )),
             None => Ok(()),
         }
     }
 
-    fn is_healthy(&self, master: Option<&Node>, shard: usize) -> Result<(), String> {
-        let master = master.ok_or_else(|| format!("shard {shard} has no master"))?;
+    fn is_healthy(&self, master: Option<&Node>, shard: usize) -> Result<(), Message> {
+        let master = master
+            .ok_or_else(|| message!("cluster-shard-no-master", "shard {shard} has no master"))?;
         match self.seen.get(&master.id) {
             Some(Ok(_)) => Ok(()),
-            Some(Err(error)) => {
-                Err(format!("the master of shard {shard}: {}: {error}", master.addr))
-            }
-            None => Err(format!("the master of shard {shard} was not probed")),
+            Some(Err(error)) => Err(message!(
+                "cluster-master-of-shard",
+                "the master of shard {shard}: {addr}: {error}",
+                addr = master.addr
+            )),
+            None => Err(message!(
+                "cluster-master-shard-not-probed",
+                "the master of shard {shard} was not probed"
+            )),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Plans as users see them, with explanations.
 
+use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -34,7 +35,7 @@ pub struct PlanView {
     /// The score after all moves.
     pub score_after: f64,
     /// Why there are no moves.
-    pub nothing_to_do: Vec<String>,
+    pub nothing_to_do: Vec<Message>,
     /// The moves that the policy has considered and rejected.
     pub rejected: Vec<RejectedView>,
 }
@@ -97,20 +98,20 @@ impl PlanView {
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct Explanation {
     /// The summary.
-    pub summary: String,
+    pub summary: Message,
     /// The reason for each move, and whether the host accepts it.
-    pub moves: Vec<String>,
+    pub moves: Vec<Message>,
     /// Why there are no moves.
-    pub nothing_to_do: Vec<String>,
+    pub nothing_to_do: Vec<Message>,
     /// The rejected moves, and why.
-    pub rejected: Vec<String>,
+    pub rejected: Vec<Message>,
 }
 
 impl Explanation {
     pub(crate) fn of(plan: &PlanView) -> Self {
         let shard = |position: Option<usize>| match position {
-            Some(index) => format!("shard {index}"),
-            None => "a shard that is gone".to_owned(),
+            Some(index) => message!("cluster-shard", "shard {index}"),
+            None => message!("cluster-shard-that-is-gone", "a shard that is gone"),
         };
         let planned = plan.moves.iter().map(|step| &step.planned);
         let accepted: Vec<_> = planned.filter(|it| it.refused.is_none()).collect();
@@ -119,40 +120,47 @@ impl Explanation {
             let planned = &step.planned;
             let (from, to) = (shard(step.from), shard(step.to));
             let verdict = match (&planned.refused, planned.migration) {
-                (Some(refused), _) => format!("refused by the host: {refused}"),
-                (None, Some(id)) => format!("made by migration {id}"),
-                (None, None) => "can be made".to_owned(),
+                (Some(refused), _) => {
+                    message!("cluster-refused-by-host", "refused by the host: {refused}")
+                }
+                (None, Some(id)) => message!("cluster-made-by-migration", "made by migration {id}"),
+                (None, None) => message!("cluster-can-be-made", "can be made"),
             };
-            format!(
-                "slots {} from {from} to {to}: {} ({}); {verdict}",
-                planned.slots, planned.text, planned.reason
+            message!(
+                "cluster-slots-from-to",
+                "slots {slots} from {from} to {to}: {text} ({reason}); {verdict}",
+                slots = planned.slots,
+                text = Message::verbatim(&planned.text),
+                reason = planned.reason
             )
         });
         let rejected = plan.rejected.iter().map(|step| {
             let rejected = &step.rejected;
             let to = match rejected.to_shard {
-                Some(_) => format!(" to {}", shard(step.to)),
-                None => String::new(),
+                Some(_) => message!("cluster-to", " to {to}", to = shard(step.to)),
+                None => Message::default(),
             };
-            format!(
-                "slots {} from {}{to}: {} ({})",
-                rejected.slots,
-                shard(step.from),
-                rejected.text,
-                rejected.reason
+            message!(
+                "cluster-slots-from",
+                "slots {slots} from {from}{to}: {text} ({reason})",
+                slots = rejected.slots,
+                from = shard(step.from),
+                text = Message::verbatim(&rejected.text),
+                reason = rejected.reason
             )
         });
         Self {
-            summary: format!(
-                "plan {} of {} for version {}: {} of {} moves can be made, {slots} slots; score {:.4} \
-                 before, {:.4} after all of them",
-                plan.id,
-                plan.policy,
-                plan.version,
-                accepted.len(),
-                plan.moves.len(),
-                plan.score_before,
-                plan.score_after
+            summary: message!(
+                "cluster-plan-version-moves-can-made",
+                "plan {id} of {policy} for version {version}: {count} of {plan_count} moves can be made, {slots} slots; score {score_before:.4} \
+                 before, {score_after:.4} after all of them",
+                id = plan.id,
+                policy = plan.policy,
+                version = plan.version,
+                count = accepted.len(),
+                plan_count = plan.moves.len(),
+                score_before = plan.score_before,
+                score_after = plan.score_after
             ),
             moves: moves.collect(),
             nothing_to_do: plan.nothing_to_do.clone(),

@@ -7,7 +7,7 @@ use portolan_consensus::{Consistency, Revision, Space, Txn};
 use portolan_engine::{
     ClusterMode, EngineKind, NodeAccess, NodeAddr, NodeId, NodeTls, Role, TlsSettings, Topology,
 };
-use portolan_types::now_ms;
+use portolan_types::{Message, message, now_ms};
 use zeroize::Zeroizing;
 
 use super::inspection::Admission;
@@ -49,7 +49,10 @@ impl NewNodes {
             let addr: NodeAddr = addr.parse().map_err(ShardsError::invalid_name("placement"))?;
             placement.check()?;
             let node = nodes.get_mut(&addr).ok_or_else(|| {
-                ShardsError::invalid("placement", format!("{addr} is none of the nodes"))
+                ShardsError::invalid(
+                    "placement",
+                    message!("cluster-is-none-of-nodes", "{addr} is none of the nodes"),
+                )
             })?;
             placement.clone_into(node);
         }
@@ -120,7 +123,10 @@ impl Provisioner {
             ClusterMode::ReplicaSet => {
                 return Err(ShardsError::invalid(
                     "replicas",
-                    "all nodes of a replica set form one shard: leave this out",
+                    message!(
+                        "cluster-all-nodes-replica-set-form",
+                        "all nodes of a replica set form one shard: leave this out"
+                    ),
                 ));
             }
         };
@@ -155,13 +161,18 @@ impl Provisioner {
         &self,
         cluster_ref: &ClusterRef,
         cluster: &Cluster,
-    ) -> Vec<String> {
+    ) -> Vec<Message> {
         let rehearsal = self.nodes.rehearse(cluster_ref, cluster, false).await;
         let mut blockers = rehearsal.blockers.clone();
         blockers.retain(|it| !it.is_silence);
         let warnings = blockers.iter().filter_map(|blocker| {
             let (_, node) = cluster.nodes().find(|(_, it)| it.id == blocker.node)?;
-            Some(format!("a failover would not work: {} {}", node.addr, blocker.text))
+            Some(message!(
+                "cluster-failover-not-work",
+                "a failover would not work: {addr} {text}",
+                addr = node.addr,
+                text = blocker.text
+            ))
         });
         let warnings = warnings.collect();
         self.nodes.blockers.set_own(cluster_ref, blockers);
@@ -243,7 +254,10 @@ impl Provisioner {
 }
 
 fn exists(ClusterRef { namespace, cluster }: &ClusterRef) -> ShardsError {
-    ShardsError::Exists(format!("cluster {cluster} in namespace {namespace}"))
+    ShardsError::Exists(message!(
+        "cluster-in-namespace",
+        "cluster {cluster} in namespace {namespace}"
+    ))
 }
 
 /// The credentials for a node: the user name, and the sealed password.

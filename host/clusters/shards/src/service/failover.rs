@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use portolan_consensus::documents::until_settled;
 use portolan_engine::{NodeAddr, NodeError, NodeId, Peer, Probe, Role, Severity};
+use portolan_types::{Message, message};
 use tokio::time::{Instant, sleep};
 
 use super::PushReport;
@@ -55,7 +56,7 @@ impl FailoverRequest {
         match times.into_iter().find(|(_, ms)| *ms > MOST_MS) {
             Some((name, ms)) => Err(ShardsError::invalid(
                 format!("options.{name}"),
-                format!("{ms} is more than {MOST_MS}"),
+                message!("cluster-is-more-than", "{ms} is more than {MOST_MS}"),
             )),
             None => Ok(()),
         }
@@ -111,9 +112,13 @@ impl Failovers {
         note_versions(&mut cluster, &seen);
         let blocker = self.pass_over_blocked(&cluster, &mut seen).await;
         let shard = cluster.probed(&seen).nth(index);
-        let (shard, (master, here)) = shard
-            .and_then(|shard| Some((shard, shard.master()?)))
-            .ok_or_else(|| ShardsError::Conflict(format!("shard {index} has no master")))?;
+        let (shard, (master, here)) =
+            shard.and_then(|shard| Some((shard, shard.master()?))).ok_or_else(|| {
+                ShardsError::Conflict(message!(
+                    "cluster-shard-has-no-master",
+                    "shard {index} has no master"
+                ))
+            })?;
         let mut views = BTreeMap::new();
         for (node, _) in shard.answering() {
             views.insert(node.id.clone(), self.nodes.peers(&cluster, node).await);
@@ -142,27 +147,32 @@ impl Failovers {
             differences = self.nodes.objections(&cluster, master, replica).await;
         }
         if let Some(worst) = differences.first().filter(|it| it.severity == Severity::NoRoom) {
-            return Err(ShardsError::Conflict(format!(
-                "{} {}; nothing was changed",
-                replica.addr, worst.text
+            return Err(ShardsError::Conflict(message!(
+                "cluster-nothing-was-changed",
+                "{addr} {text}; nothing was changed",
+                addr = replica.addr,
+                text = worst.text
             )));
         }
         let mut pushed = match here {
             Err(error) if !request.force => {
-                return Err(ShardsError::Conflict(format!(
-                    "the master {} {error}, so it is unknown whether {} has all writes that it \
+                return Err(ShardsError::Conflict(message!(
+                    "cluster-master-unknown-whether-all-writes",
+                    "the master {addr} {error}, so it is unknown whether {replica_addr} has all writes that it \
                      acknowledged: wait for the automatic failover, or set \"force\": true",
-                    master.addr, replica.addr
+                    addr = master.addr,
+                    replica_addr = replica.addr
                 )));
             }
             Err(error) => {
                 let engine = self.nodes.engine(&cluster);
                 let has_ended = engine.has_ended(&master.addr).await;
                 if let Some(objection) = peers_object(&cluster, shard, &views, has_ended) {
-                    return Err(ShardsError::Conflict(format!(
-                        "the master {} {error}; but {objection}; nothing was changed: try again when the \
+                    return Err(ShardsError::Conflict(message!(
+                        "cluster-master-nothing-changed",
+                        "the master {addr} {error}; but {objection}; nothing was changed: try again when the \
                          other nodes mark it as failed too",
-                        master.addr
+                        addr = master.addr
                     )));
                 }
                 failover.replace(theirs).await?
@@ -171,13 +181,18 @@ impl Failovers {
                 failover.replace(theirs).await?
             }
             Ok(ours) => {
-                let held = theirs
-                    .is_held
-                    .then(|| format!("{} is still kept from its master", replica.addr));
+                let held = theirs.is_held.then(|| {
+                    message!(
+                        "cluster-is-still-kept-from-its-master",
+                        "{addr} is still kept from its master",
+                        addr = replica.addr
+                    )
+                });
                 if let Some(reason) =
                     unchecked(&self.store, &cluster_ref, master, ours).await.or(held)
                 {
-                    return Err(ShardsError::Conflict(format!(
+                    return Err(ShardsError::Conflict(message!(
+                        "cluster-nothing-changed",
                         "{reason}; nothing was changed: try again"
                     )));
                 }
@@ -188,8 +203,14 @@ impl Failovers {
             }
         };
         differences.retain(|it| it.severity == Severity::Differs);
-        let warnings =
-            differences.iter().map(|it| format!("the new master {} {}", replica.addr, it.text));
+        let warnings = differences.iter().map(|it| {
+            message!(
+                "cluster-new-master",
+                "the new master {addr} {text}",
+                addr = replica.addr,
+                text = it.text
+            )
+        });
         pushed.warnings.extend(warnings);
         Ok((replica.id.clone(), pushed))
     }
@@ -199,13 +220,16 @@ impl Failovers {
         &self,
         cluster: &Cluster,
         seen: &mut [ProbeResult],
-    ) -> Option<String> {
+    ) -> Option<Message> {
         let mut asked = vec![];
         for ((_, node), seen) in cluster.nodes().zip(seen) {
             if !cluster.mode.is_sharded() && node.role == Role::Slave && seen.is_ok() {
                 asked.push(async move {
                     let blocker = self.nodes.blocker(cluster, node).await?;
-                    *seen = Err(NodeError::Unsupported(format!("cannot take over: {blocker}")));
+                    *seen = Err(NodeError::Unsupported(message!(
+                        "cluster-cannot-take-over",
+                        "cannot take over: {blocker}"
+                    )));
                     Some(blocker)
                 });
             }
@@ -219,16 +243,19 @@ impl Failover<'_> {
     pub(super) fn check(self, cluster: &Cluster, queue: &Migrations) -> Result<(), ShardsError> {
         let index = self.index;
         if cluster.shard(index)?.handover.is_some() && !self.request.force {
-            return Err(ShardsError::Conflict(format!(
+            return Err(ShardsError::Conflict(message!(
+                "cluster-shard-changing-master-already",
                 "shard {index} is changing its master already"
             )));
         }
         let mut jobs = queue.jobs.iter().filter(|job| job.state.is_under_way());
         match jobs.find(|job| job.concerns(cluster, index)) {
-            Some(job) if !self.request.force => Err(ShardsError::Conflict(format!(
-                "migration {} from or to shard {index} is under way: wait for it, or interrupt the move of \
-                 the slots {} with \"force\": true",
-                job.id, job.slots
+            Some(job) if !self.request.force => Err(ShardsError::Conflict(message!(
+                "cluster-migration-shard-under-way",
+                "migration {id} from or to shard {index} is under way: wait for it, or interrupt the move of \
+                 the slots {slots} with \"force\": true",
+                id = job.id,
+                slots = job.slots
             ))),
             _ => Ok(()),
         }
@@ -285,9 +312,12 @@ impl Failover<'_> {
         }
         let (given_up, lost) =
             had.map(|had| given_up(cluster.engine, self.index, had, sequence)).unwrap_or_default();
-        let text = format!(
-            "{} takes over shard {} from {}, as requested{given_up}",
-            self.replica.addr, self.index, self.master.addr
+        let text = message!(
+            "cluster-takes-over-shard-requested",
+            "{addr} takes over shard {index} from {master_addr}, as requested{given_up}",
+            addr = self.replica.addr,
+            index = self.index,
+            master_addr = self.master.addr
         );
         Ok([(EventKind::Failover, text)].into_iter().chain(lost).collect())
     }
@@ -346,19 +376,25 @@ impl Failover<'_> {
             return Ok(pushed);
         }
         let failed = pushed.failed.iter().find(|failed| failed.addr == replica.addr);
-        let reason = failed.map_or("it is still a replica", |failed| &failed.reason);
-        let text = format!(
-            "{} has not taken over shard {index}, and {} is still its master: {reason}",
-            replica.addr, self.master.addr
+        let reason = failed
+            .map_or(message!("cluster-it-is-still-replica", "it is still a replica"), |failed| {
+                failed.reason.clone()
+            });
+        let text = message!(
+            "cluster-not-taken-over-shard-still-master",
+            "{addr} has not taken over shard {index}, and {master_addr} is still its master: {reason}",
+            addr = replica.addr,
+            master_addr = self.master.addr
         );
         let reverted = self.failovers.store.update(self.cluster_ref, |cluster| {
             // Clients may have been sent to one that a round has confirmed meanwhile.
             let is_open = uses_gossip || cluster.nodes().any(|(_, it)| it.is_appointed());
             match is_open.then(|| cluster.revert_failover(index, &replica.id)).flatten() {
                 Some(_) => Ok(vec![(EventKind::FailoverRefused, text.clone())]),
-                None => Err(ShardsError::Conflict(format!(
-                    "{} has not taken over: {reason}; check which node is the master now",
-                    replica.addr
+                None => Err(ShardsError::Conflict(message!(
+                    "cluster-not-taken-over",
+                    "{addr} has not taken over: {reason}; check which node is the master now",
+                    addr = replica.addr
                 ))),
             }
         });
@@ -394,13 +430,14 @@ impl Failover<'_> {
                 return Ok((ours, theirs));
             }
             if Instant::now() > deadline {
-                return Err(ShardsError::Conflict(format!(
-                    "{} is {} {} behind {} and did not catch up within {} ms; nothing was changed",
-                    self.replica.addr,
-                    ours.sequence.saturating_sub(theirs.sequence),
-                    self.cluster.engine.unit_of_lag(),
-                    self.master.addr,
-                    patience.as_millis()
+                return Err(ShardsError::Conflict(message!(
+                    "cluster-behind-not-catch-up-within",
+                    "{addr} is {sequence} {unit_of_lag} behind {master_addr} and did not catch up within {ms} ms; nothing was changed",
+                    addr = self.replica.addr,
+                    sequence = ours.sequence.saturating_sub(theirs.sequence),
+                    unit_of_lag = self.cluster.engine.unit_of_lag(),
+                    master_addr = self.master.addr,
+                    ms = patience.as_millis()
                 )));
             }
             sleep(LOOK_AGAIN).await;
@@ -408,17 +445,20 @@ impl Failover<'_> {
     }
 
     pub(super) fn overtaken(self) -> ShardsError {
-        ShardsError::Conflict(format!(
-            "the cluster has changed meanwhile, and shard {} was not failed over: try again",
-            self.index
+        ShardsError::Conflict(message!(
+            "cluster-changed-meanwhile-shard-not-failed",
+            "the cluster has changed meanwhile, and shard {index} was not failed over: try again",
+            index = self.index
         ))
     }
 
     fn not_following(self) -> ShardsError {
-        ShardsError::Conflict(format!(
-            "{} does not know yet that it is a replica of {}, so their data cannot be compared; nothing was \
+        ShardsError::Conflict(message!(
+            "cluster-not-know-yet-replica-data",
+            "{addr} does not know yet that it is a replica of {master_addr}, so their data cannot be compared; nothing was \
              changed",
-            self.replica.addr, self.master.addr
+            addr = self.replica.addr,
+            master_addr = self.master.addr
         ))
     }
 }
@@ -433,23 +473,33 @@ fn preferred<'a>(shard: ProbedShard<'a>, id: &str) -> Result<(&'a Node, &'a Prob
     let at = "preferred_node_id";
     let id: NodeId = id.parse().map_err(ShardsError::invalid_name(at))?;
     let (node, seen) = shard.node(&id).ok_or_else(|| {
-        ShardsError::invalid(at, format!("no node of shard {} has the id {id}", shard.index))
+        ShardsError::invalid(
+            at,
+            message!(
+                "cluster-no-node-shard-id",
+                "no node of shard {index} has the id {id}",
+                index = shard.index
+            ),
+        )
     })?;
     if node.role == Role::Master {
-        let text = format!("{} is the master already", node.addr);
+        let text =
+            message!("cluster-is-master-already", "{addr} is the master already", addr = node.addr);
         return Err(ShardsError::invalid(at, text));
     }
     if node.is_barred() {
-        let text = format!(
-            "{} is drained or has the priority 0: resume it, or give it another priority",
-            node.addr
+        let text = message!(
+            "cluster-drained-priority-resume-give-another",
+            "{addr} is drained or has the priority 0: resume it, or give it another priority",
+            addr = node.addr
         );
         return Err(ShardsError::invalid(at, text));
     }
     if node.needs_resync {
-        let text = format!(
-            "{} keeps writes that its master does not have: it has to be resynchronised first",
-            node.addr
+        let text = message!(
+            "cluster-keeps-writes-master-not",
+            "{addr} keeps writes that its master does not have: it has to be resynchronised first",
+            addr = node.addr
         );
         return Err(ShardsError::invalid(at, text));
     }

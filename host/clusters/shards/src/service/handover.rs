@@ -2,6 +2,7 @@
 //! [`Handover`](crate::model::Handover).
 
 use portolan_engine::{Arrival, ClusterMode, ClusterState, NodeError, Probe, Role};
+use portolan_types::message;
 use tokio::time::{Instant, sleep};
 
 use super::PushReport;
@@ -35,10 +36,12 @@ impl Failover<'_> {
             Ok(is_paused) => is_paused,
             Err(NodeError::Unsupported(_)) if can_fence || request.force => false,
             Err(NodeError::Unsupported(reason)) => {
-                return Err(ShardsError::Conflict(format!(
-                    "{} {reason}; Portolan fences such a master once all members are upgraded; with \"force\": \
-                     true, writes that it acknowledges while {} takes over can be lost",
-                    master.addr, replica.addr
+                return Err(ShardsError::Conflict(message!(
+                    "cluster-portolan-fences-such-master-once",
+                    "{addr} {reason}; Portolan fences such a master once all members are upgraded; with \"force\": \
+                     true, writes that it acknowledges while {replica_addr} takes over can be lost",
+                    addr = master.addr,
+                    replica_addr = replica.addr
                 )));
             }
             Err(error) => return Err(ShardsError::node(&master.addr)(error)),
@@ -71,10 +74,12 @@ impl Failover<'_> {
         match engine.check_fence(&access).await {
             Ok(()) => self.wait_until(|_, theirs| theirs.is_linked).await.map(|_| true),
             Err(NodeError::Unsupported(_)) if self.request.force => Ok(false),
-            Err(NodeError::Unsupported(reason)) => Err(ShardsError::Conflict(format!(
-                "{} {reason}; nothing was changed: with \"force\": true, writes that it acknowledges while {} takes over \
+            Err(NodeError::Unsupported(reason)) => Err(ShardsError::Conflict(message!(
+                "cluster-nothing-changed-force",
+                "{addr} {reason}; nothing was changed: with \"force\": true, writes that it acknowledges while {replica_addr} takes over \
                  can be lost",
-                self.master.addr, self.replica.addr
+                addr = self.master.addr,
+                replica_addr = self.replica.addr
             ))),
             Err(error) => Err(failed()(error)),
         }
@@ -110,7 +115,12 @@ impl Failover<'_> {
 
     pub(super) fn begin_handover(self, cluster: &mut Cluster) {
         let timeout_ms = u64::try_from(self.request.sync_timeout().as_millis()).unwrap_or(u64::MAX);
-        cluster.begin_handover(self.index, &self.replica.id, timeout_ms, "as requested".into());
+        cluster.begin_handover(
+            self.index,
+            &self.replica.id,
+            timeout_ms,
+            message!("cluster-as-requested", "as requested"),
+        );
     }
 
     /// Completes or aborts the handover that `fenced` has begun, by what [`Self::fence_and_wait`] has returned.
@@ -131,7 +141,11 @@ impl Failover<'_> {
             Ok(probes) => probes,
             Err(error) => {
                 cluster.abort_handover(index);
-                let text = format!("{} gets the slots of shard {index} back: {error}", master.addr);
+                let text = message!(
+                    "cluster-gets-the-slots-of-shard-back",
+                    "{addr} gets the slots of shard {index} back: {error}",
+                    addr = master.addr
+                );
                 return Ok(vec![(EventKind::FailoverRefused, text)]);
             }
         };
@@ -192,9 +206,11 @@ impl Failover<'_> {
             let transfer = nodes.transfer(self.cluster, &job, job.slots, self.master, target)?;
             let engine = nodes.engine(self.cluster);
             if engine.was_sent(&transfer).await == Ok(true) {
-                return Err(ShardsError::Conflict(format!(
-                    "{} has just sent the slots {}; nothing was changed: try again when they have their new owner",
-                    self.master.addr, job.slots
+                return Err(ShardsError::Conflict(message!(
+                    "cluster-just-sent-slots-nothing-changed",
+                    "{addr} has just sent the slots {slots}; nothing was changed: try again when they have their new owner",
+                    addr = self.master.addr,
+                    slots = job.slots
                 )));
             }
         }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use portolan_engine::{EngineKind, NodeId, Probe, Role};
+use portolan_types::{ToMessage, message};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -34,8 +35,8 @@ pub struct HandoverReport {
 }
 
 impl HandoverReport {
-    fn retry(&mut self, index: usize, reason: impl ToString) {
-        self.errors.push((index, ShardsError::Unavailable(reason.to_string())));
+    fn retry(&mut self, index: usize, reason: impl ToMessage) {
+        self.errors.push((index, ShardsError::Unavailable(reason.to_message())));
     }
 }
 
@@ -118,9 +119,10 @@ async fn check_ready(
     let ((ours, theirs), ()) = tokio::try_join!(keeps_up, check_epochs(failover))?;
     let follows = theirs.is_linked && cluster.shards[failover.index].is_followed_by(&theirs);
     if !follows || replica.needs_resync || ours.role != Role::Master {
-        return Err(ShardsError::Unavailable(format!(
-            "{} has not caught up with its master yet",
-            replica.addr
+        return Err(ShardsError::Unavailable(message!(
+            "cluster-not-caught-up-master-yet",
+            "{addr} has not caught up with its master yet",
+            addr = replica.addr
         )));
     }
     // The rounds would take a process that they do not know for a master that was restarted.
@@ -128,9 +130,10 @@ async fn check_ready(
     if !last.is_some_and(
         |last| matches!(last.of(&replica.id), Some(Ok(it)) if it.process == theirs.process),
     ) {
-        return Err(ShardsError::Unavailable(format!(
-            "the leader has not probed {} yet",
-            replica.addr
+        return Err(ShardsError::Unavailable(message!(
+            "cluster-leader-not-probed-yet",
+            "the leader has not probed {addr} yet",
+            addr = replica.addr
         )));
     }
     match unchecked(&failovers.store, cluster_ref, master, &ours).await {
@@ -155,9 +158,10 @@ async fn check_epochs(failover: Failover<'_>) -> Result<(), ShardsError> {
     });
     match is_agreed {
         true => Ok(()),
-        false => Err(ShardsError::Unavailable(format!(
-            "the nodes do not agree on the epoch of {} yet",
-            master.addr
+        false => Err(ShardsError::Unavailable(message!(
+            "cluster-nodes-not-agree-epoch-yet",
+            "the nodes do not agree on the epoch of {addr} yet",
+            addr = master.addr
         ))),
     }
 }

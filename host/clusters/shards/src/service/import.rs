@@ -5,6 +5,7 @@ use portolan_engine::{
     ClusterMode, EngineKind, NodeAccess, NodeAddr, NodeError, NodeId, NodeTls, Role, TlsSettings,
     Topology,
 };
+use portolan_types::{Joined as _, Message, message};
 
 use super::clusters::shards_of;
 use super::inventory::sentinels_warning;
@@ -92,9 +93,7 @@ impl Provisioner {
         let mut cluster = Cluster::of(kind, topology.version, shards);
         cluster.note_removed(topology.removed.iter().cloned());
         cluster.check().map_err(|reason| {
-            ShardsError::Conflict(format!(
-                "the cluster that {seed} describes is incomplete: {reason}; repair it before you import it"
-            ))
+            ShardsError::Conflict(message!("cluster-describes-incomplete", "the cluster that {seed} describes is incomplete: {reason}; repair it before you import it"))
         })?;
         Ok(cluster)
     }
@@ -106,7 +105,7 @@ impl Provisioner {
         seeds: &[String],
         from: &NewNodes,
         tls: Option<&NodeTls>,
-    ) -> Result<(Cluster, Vec<String>), ShardsError> {
+    ) -> Result<(Cluster, Vec<Message>), ShardsError> {
         let (mut addrs, mut standalone, mut first_error) = (vec![], None, None);
         for (index, seed) in seeds.iter().enumerate() {
             let at = format!("nodes[{index}]");
@@ -123,7 +122,12 @@ impl Provisioner {
         if let Some(kind) = standalone {
             return self.inspector.discover(kind, addrs, from, tls).await;
         }
-        let nobody = || ShardsError::invalid("nodes", "name a node of the cluster");
+        let nobody = || {
+            ShardsError::invalid(
+                "nodes",
+                message!("cluster-name-node", "name a node of the cluster"),
+            )
+        };
         Err(first_error.unwrap_or_else(nobody))
     }
 
@@ -146,7 +150,10 @@ impl Provisioner {
             Some(topology) => Ok((kind, Some(topology))),
             None => Err(ShardsError::invalid(
                 at,
-                format!("{seed} is in no cluster: create one instead of importing it"),
+                message!(
+                    "cluster-no-create",
+                    "{seed} is in no cluster: create one instead of importing it"
+                ),
             )),
         }
     }
@@ -159,16 +166,18 @@ impl Provisioner {
         let open = masters.map(|(_, node)| async move {
             let access = self.nodes.secrets.access(cluster, node).ok()?;
             let slots = engine.topology(&access).await.ok()??.migrating;
-            (!slots.is_empty()).then(|| format!("{slots} at {}", node.addr))
+            (!slots.is_empty())
+                .then(|| message!("cluster-at-slots-addr", "{slots} at {addr}", addr = node.addr))
         });
-        let open: Vec<String> = join_all(open).await.into_iter().flatten().collect();
+        let open: Vec<Message> = join_all(open).await.into_iter().flatten().collect();
         if open.is_empty() {
             return Ok(());
         }
-        Err(ShardsError::Conflict(format!(
-            "slots are half moved from one master to another: {}; finish that where it was started, or \
+        Err(ShardsError::Conflict(message!(
+            "cluster-slots-half-moved-one-master",
+            "slots are half moved from one master to another: {open}; finish that where it was started, or \
              with `redis-cli --cluster fix`, then try again",
-            open.join(", ")
+            open = open.joined(", ")
         )))
     }
 }
@@ -183,7 +192,7 @@ fn reached(cluster: &Cluster, seen: &[ProbeResult]) -> Result<PushReport, Shards
             continue;
         };
         if node.role == Role::Master {
-            masters.push(format!("{} {reason}", node.addr));
+            masters.push(message!("{addr} {reason}", addr = node.addr));
         }
         let error = ShardsError::node(&node.addr)(reason.clone());
         push.failed.push(Unreached::new(node, error));
@@ -191,10 +200,11 @@ fn reached(cluster: &Cluster, seen: &[ProbeResult]) -> Result<PushReport, Shards
     if masters.is_empty() {
         return Ok(push);
     }
-    Err(ShardsError::Conflict(format!(
-        "the nodes announce addresses at which these masters cannot be reached from here: {}; set \
+    Err(ShardsError::Conflict(message!(
+        "cluster-nodes-announce-addresses-these-masters",
+        "the nodes announce addresses at which these masters cannot be reached from here: {masters}; set \
          `cluster-announce-ip` there, or repair the cluster, before you import it",
-        masters.join("; ")
+        masters = masters.joined("; ")
     )))
 }
 

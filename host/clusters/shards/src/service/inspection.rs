@@ -6,6 +6,7 @@ use futures_util::future::try_join_all;
 use portolan_consensus::documents::{PutDocument as _, Stored};
 use portolan_consensus::{Consistency, Revision, Space, Txn};
 use portolan_engine::{ClusterMode, EngineKind, Inspection, NodeAccess, NodeAddr, NodeId, NodeTls};
+use portolan_types::message;
 use tokio::net::lookup_host;
 
 use super::replica_sets::follows;
@@ -54,11 +55,16 @@ impl Inspector {
             self.store.load(key, Consistency::Linearizable).await?;
         match owner {
             Some(Stored { document, .. }) => Err(ShardsError::OtherCluster {
-                plain: ShardsError::Exists(format!("node {addr} belongs to another cluster"))
-                    .into(),
-                named: Box::new(ShardsError::Exists(format!(
-                    "node {addr} belongs to cluster {} in namespace {}",
-                    document.cluster, document.namespace
+                plain: ShardsError::Exists(message!(
+                    "cluster-node-belongs-another",
+                    "node {addr} belongs to another cluster"
+                ))
+                .into(),
+                named: Box::new(ShardsError::Exists(message!(
+                    "cluster-node-belongs-namespace",
+                    "node {addr} belongs to cluster {cluster} in namespace {namespace}",
+                    cluster = document.cluster,
+                    namespace = document.namespace
                 ))),
                 other: document,
             }),
@@ -78,7 +84,10 @@ impl Inspector {
             let at = format!("nodes[{index}]");
             let addr: NodeAddr = text.parse().map_err(ShardsError::invalid_name(&at))?;
             if !seen.insert(addr.clone()) {
-                return Err(ShardsError::Exists(format!("node {addr} is named twice")));
+                return Err(ShardsError::Exists(message!(
+                    "cluster-node-is-named-twice",
+                    "node {addr} is named twice"
+                )));
             }
             self.check_free(&keys::address(&addr), &addr).await?;
             addrs.push(addr);
@@ -86,16 +95,22 @@ impl Inspector {
         let found = addrs.iter().map(|addr| self.check_fit(addr, request, expected));
         let found = try_join_all(found).await?;
         let Some((kind, _)) = found.first() else {
-            return Err(ShardsError::invalid("nodes", "at least one node is needed"));
+            return Err(ShardsError::invalid(
+                "nodes",
+                message!("cluster-least-one-node-needed", "at least one node is needed"),
+            ));
         };
         let kind = *kind;
         if let Some(at) = found.iter().position(|(other, _)| *other != kind) {
             return Err(ShardsError::invalid(
                 format!("nodes[{at}]"),
-                format!(
-                    "{} is a {} node and {} is a {kind} node: all nodes of a cluster must be of the same \
+                message!(
+                    "cluster-node-node",
+                    "{addrs} is a {found} node and {other_addrs} is a {kind} node: all nodes of a cluster must be of the same \
                      kind",
-                    addrs[at], found[at].0, addrs[0]
+                    addrs = addrs[at],
+                    found = found[at].0,
+                    other_addrs = addrs[0]
                 ),
             ));
         }
@@ -146,7 +161,8 @@ impl Inspector {
         let Inspection { id, in_cluster, is_empty } = inspection;
         let engine = self.nodes.engines.of(kind, expected.mode);
         let holds_keys = || {
-            ShardsError::Conflict(format!(
+            ShardsError::Conflict(message!(
+                "cluster-node-holds-keys",
                 "node {addr} holds keys: empty it (FLUSHALL) or take another node"
             ))
         };
@@ -155,7 +171,8 @@ impl Inspector {
             match &expected.master {
                 Some(master) if follows(&probe, master).await => {}
                 _ if in_cluster => {
-                    return Err(ShardsError::Conflict(format!(
+                    return Err(ShardsError::Conflict(message!(
+                        "cluster-node-master-replicas-already",
                         "node {addr} has a master or replicas already: import that replica set, or take another node"
                     )));
                 }
@@ -169,7 +186,8 @@ impl Inspector {
             let reset = engine.reset(&access).await;
             reset.map_err(ShardsError::node(addr))?;
         } else if in_cluster {
-            return Err(ShardsError::Conflict(format!(
+            return Err(ShardsError::Conflict(message!(
+                "cluster-node-already",
                 "node {addr} is in a cluster already: import that cluster, or reset the node (CLUSTER \
                  RESET) first"
             )));
@@ -217,7 +235,8 @@ async fn named_twice(
             Err(_) => None,
         };
         if let Some(other) = by_id.or(by_socket) {
-            return Err(ShardsError::Exists(format!(
+            return Err(ShardsError::Exists(message!(
+                "cluster-node-named-twice",
                 "node {addr} is named twice: it is {other} too"
             )));
         }

@@ -1,6 +1,7 @@
 //! Shows clusters, their shards and their nodes.
 
 use futures_util::future::join_all;
+use portolan_types::{Message, message};
 
 use super::replica_sets::unknown_replicas_warning;
 use super::{parse_cluster, parse_name};
@@ -132,10 +133,11 @@ impl Inventory {
 }
 
 /// The warning for nodes that Sentinels watch.
-pub(super) fn sentinels_warning(seen: &[ProbeResult]) -> Option<String> {
+pub(super) fn sentinels_warning(seen: &[ProbeResult]) -> Option<Message> {
     let count =
         seen.iter().flatten().map(|probe| probe.sentinels).max().filter(|count| *count > 0)?;
-    Some(format!(
+    Some(message!(
+        "cluster-sentinels-still-act-nodes-connected",
         "Sentinels still act on its nodes ({count} connected), and may undo a failover: stop them once the clients ask Portolan"
     ))
 }

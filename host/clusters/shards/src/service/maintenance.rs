@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use portolan_engine::{NodeId, Role};
+use portolan_types::{Message, message};
 use tokio::time::{Instant, sleep};
 
 use super::{FailoverRequest, Failovers};
@@ -45,13 +46,18 @@ impl Failovers {
         let drained = self.store.update(&cluster_ref, |cluster| {
             let (index, now) = cluster.find_node(node.id.as_str())?;
             if now.role == Role::Master && !force {
-                return Err(ShardsError::Conflict(format!(
-                    "{} has become the master meanwhile: try again",
-                    now.addr
+                return Err(ShardsError::Conflict(message!(
+                    "cluster-become-master-meanwhile",
+                    "{addr} has become the master meanwhile: try again",
+                    addr = now.addr
                 )));
             }
-            let event = (!now.is_drained)
-                .then(|| (EventKind::NodeDrained, format!("{} is drained", now.addr)));
+            let event = (!now.is_drained).then(|| {
+                (
+                    EventKind::NodeDrained,
+                    message!("cluster-is-drained", "{addr} is drained", addr = now.addr),
+                )
+            });
             cluster.change_node(&node.id, |node| node.set_drained(true));
             cluster.fit_min_replicas(index);
             Ok(Vec::from_iter(event))
@@ -75,7 +81,12 @@ impl Failovers {
         if timeout > MAX_WAIT {
             return Err(ShardsError::invalid(
                 "timeout_ms",
-                format!("{} is more than {}", timeout.as_millis(), MAX_WAIT.as_millis()),
+                message!(
+                    "cluster-is-more-than-ms--wait-ms",
+                    "{ms} is more than {_WAIT_ms}",
+                    ms = timeout.as_millis(),
+                    _WAIT_ms = MAX_WAIT.as_millis()
+                ),
             ));
         }
         let (cluster_ref, stored) = self.store.find(namespace, name).await?;
@@ -99,9 +110,16 @@ impl Failovers {
         }
         let resumed = self.store.update(&cluster_ref, |cluster| {
             let (_, now) = cluster.find_node(node.id.as_str())?;
-            let event = now
-                .is_drained
-                .then(|| (EventKind::NodeResumed, format!("{} is in service again", now.addr)));
+            let event = now.is_drained.then(|| {
+                (
+                    EventKind::NodeResumed,
+                    message!(
+                        "cluster-is-in-service-again",
+                        "{addr} is in service again",
+                        addr = now.addr
+                    ),
+                )
+            });
             cluster.change_node(&node.id, |node| node.set_drained(false));
             Ok(Vec::from_iter(event))
         });
@@ -148,22 +166,34 @@ impl Failovers {
     ) -> Result<(), ShardsError> {
         let (index, node) = cluster.find_node(id.as_str())?;
         let shard = &cluster.shards[index];
-        let waits = |reason: String| {
-            ShardsError::Unavailable(format!("{} stays drained: {reason}", node.addr))
+        let waits = |reason: Message| {
+            ShardsError::Unavailable(message!(
+                "cluster-stays-drained",
+                "{addr} stays drained: {reason}",
+                addr = node.addr
+            ))
         };
         let master = self.nodes.probe(cluster, shard.master().unwrap_or(node)).await;
-        let probe =
-            self.nodes.probe(cluster, node).await.map_err(|error| waits(format!("it {error}")))?;
-        let master = master.map_err(|error| waits(format!("its master {error}")))?;
+        let probe = self
+            .nodes
+            .probe(cluster, node)
+            .await
+            .map_err(|error| waits(message!("cluster-it", "it {error}")))?;
+        let master =
+            master.map_err(|error| waits(message!("cluster-its-master", "its master {error}")))?;
         if node.role == Role::Slave {
             if !probe.is_linked || !shard.is_followed_by(&probe) || probe.is_cluster_down {
-                return Err(waits("it does not follow its master yet".into()));
+                return Err(waits(message!(
+                    "cluster-not-follow-master-yet",
+                    "it does not follow its master yet"
+                )));
             }
             let lag = goal.get_or_insert(master.sequence).saturating_sub(probe.sequence);
             if lag > 0 && probe.sequence < master.sequence {
-                return Err(waits(format!(
-                    "it is {lag} {} behind its master",
-                    cluster.engine.unit_of_lag()
+                return Err(waits(message!(
+                    "cluster-it-is-behind-its-master",
+                    "it is {lag} {unit_of_lag} behind its master",
+                    unit_of_lag = cluster.engine.unit_of_lag()
                 )));
             }
         }
@@ -171,7 +201,10 @@ impl Failovers {
             && (node.role == Role::Master || node.has_synced && !node.needs_resync)
         {
             true => Ok(()),
-            false => Err(waits("the leader has not seen it with its shard's data yet".into())),
+            false => Err(waits(message!(
+                "cluster-leader-not-seen-shard-data",
+                "the leader has not seen it with its shard's data yet"
+            ))),
         }
     }
 }

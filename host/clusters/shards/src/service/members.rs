@@ -5,6 +5,7 @@ use std::collections::{HashMap, HashSet};
 use portolan_consensus::documents::{PutDocument as _, until_settled};
 use portolan_consensus::{Space, Txn};
 use portolan_engine::{ClusterState, NodeAddr, NodeError, NodeId, Role, Topology, check_identity};
+use portolan_types::{Message, ToMessage as _, message};
 
 use super::clusters::shards_of;
 use super::inspection::Admission;
@@ -41,15 +42,17 @@ impl Provisioner {
         let id = cluster.document.shard(index)?.id;
         let (_, queue) = self.store.queue(&cluster_ref).await?;
         if let Some(job) = queue.towards(id) {
-            return Err(ShardsError::Conflict(format!(
-                "migration {} moves the slots {} to shard {index}: wait for it or cancel it",
-                job.id, job.slots
+            return Err(ShardsError::Conflict(message!(
+                "cluster-migration-moves-slots-shard-wait",
+                "migration {id} moves the slots {slots} to shard {index}: wait for it or cancel it",
+                id = job.id,
+                slots = job.slots
             )));
         }
         // Found by its id, because its index may have changed meanwhile.
         self.change(namespace, name, |cluster| match cluster.index_of(id) {
             Some(index) => cluster.remove_shard(index).map(drop),
-            None => Err(ShardsError::NotFound(format!("shard {index}"))),
+            None => Err(ShardsError::NotFound(message!("cluster-shard", "shard {index}"))),
         })
         .await
     }
@@ -66,8 +69,12 @@ impl Provisioner {
         let cluster = self.store.find(namespace, name).await?.1.document;
         cluster.shard(index)?;
         let mut nodes = self.joining_nodes(&cluster, node).await?;
-        let node =
-            nodes.pop().ok_or_else(|| ShardsError::invalid("addr", "name the node's address"))?;
+        let node = nodes.pop().ok_or_else(|| {
+            ShardsError::invalid(
+                "addr",
+                message!("cluster-name-node-address", "name the node's address"),
+            )
+        })?;
         self.change(namespace, name, |cluster| cluster.add_node(index, node.clone(), role)).await
     }
 
@@ -129,15 +136,19 @@ impl Provisioner {
         let (_, node) = cluster
             .nodes()
             .find(|(_, node)| node.id == id)
-            .ok_or_else(|| ShardsError::NotFound(format!("node {id}")))?;
+            .ok_or_else(|| ShardsError::NotFound(message!("cluster-node-id", "node {id}")))?;
         let moved = Node { addr: addr.clone(), ..node.clone() };
         let probe = self.nodes.ask(&cluster, &moved).await;
         let probe = probe.map_err(ShardsError::node(&addr))?;
         let is_itself = !cluster.mode.is_sharded() && check_identity(&id, &probe).is_ok();
         let there = probe.id;
         if !is_itself && there.as_ref() != Some(&id) {
-            let there = there.map_or_else(|| "no id".to_owned(), |id| format!("the id {id}"));
-            return Err(ShardsError::Conflict(format!(
+            let there = there.map_or_else(
+                || message!("cluster-no-id", "no id"),
+                |id| message!("cluster-id", "the id {id}"),
+            );
+            return Err(ShardsError::Conflict(message!(
+                "cluster-node-not-another-one",
                 "the node at {addr} has {there}, not {id}: it is another one; add it as a node and \
                  remove the old one"
             )));
@@ -154,9 +165,10 @@ impl Provisioner {
         let (cluster_ref, stored) = self.store.find(namespace, name).await?;
         let (_, queue) = self.store.queue(&cluster_ref).await?;
         if let Some(job) = queue.jobs.iter().find(|job| job.state.is_under_way()) {
-            return Err(ShardsError::Conflict(format!(
-                "migration {} is under way: wait for it, then adopt",
-                job.id
+            return Err(ShardsError::Conflict(message!(
+                "cluster-migration-under-way",
+                "migration {id} is under way: wait for it, then adopt",
+                id = job.id
             )));
         }
         let cluster = stored.document;
@@ -180,10 +192,8 @@ impl Provisioner {
             cluster.adopt(topology.version, shards.clone());
             cluster.note_removed(topology.removed.iter().cloned());
             cluster.check().map_err(|reason| {
-                ShardsError::Conflict(format!(
-                    "the topology that the nodes report is incomplete: {reason}; repair it there before \
-                     you adopt it"
-                ))
+                ShardsError::Conflict(message!("cluster-topology-nodes-report-incomplete", "the topology that the nodes report is incomplete: {reason}; repair it there before \
+                     you adopt it"))
             })
         };
         // A node that the others no longer know may belong to another cluster by now, so it is not detached.
@@ -205,13 +215,23 @@ impl Provisioner {
             Some((version, node))
         });
         let newest = candidates.max_by_key(|(version, _)| *version);
-        let (_, node) = newest
-            .ok_or_else(|| ShardsError::Conflict("no node that answers knows a topology".into()))?;
+        let (_, node) = newest.ok_or_else(|| {
+            ShardsError::Conflict(message!(
+                "cluster-no-node-answers-knows-topology",
+                "no node that answers knows a topology"
+            ))
+        })?;
         let access = self.nodes.secrets.access(cluster, node)?;
         let engine = self.nodes.engine(cluster);
         let topology = engine.topology(&access).await;
         let topology = topology.map_err(ShardsError::node(&node.addr))?;
-        topology.ok_or_else(|| ShardsError::Conflict(format!("{} is in no cluster", node.addr)))
+        topology.ok_or_else(|| {
+            ShardsError::Conflict(message!(
+                "cluster-is-in-no-cluster",
+                "{addr} is in no cluster",
+                addr = node.addr
+            ))
+        })
     }
 
     /// Changes a cluster and its claimed addresses. Then pushes the topology to its nodes, and detaches
@@ -266,7 +286,7 @@ impl Provisioner {
                 self.store.check_upgraded()?;
             }
             // Another request may have added the same node since it was checked.
-            after.check().map_err(|error| ShardsError::Conflict(error.to_string()))?;
+            after.check().map_err(|error| ShardsError::Conflict(error.to_message()))?;
             let key = keys::cluster(&cluster_ref);
             let mut txn = Txn::new().put_if(Space::Shards, &key, stored.modified, &after);
             let (had, has) = (keys::owned_keys(&before), keys::owned_keys(&after));
@@ -291,10 +311,10 @@ fn membership_events(before: &Cluster, after: &Cluster) -> Vec<NewEvent> {
     use EventKind::{NodeAdded, NodeRemoved, ShardAdded, ShardRemoved};
     let mut events = vec![];
     let sides = [
-        (after, before, "added", "to", ShardAdded, NodeAdded),
-        (before, after, "removed", "from", ShardRemoved, NodeRemoved),
+        (after, before, "added", ShardAdded, NodeAdded),
+        (before, after, "removed", ShardRemoved, NodeRemoved),
     ];
-    for (with, without, verb, preposition, of_shard, of_node) in sides {
+    for (with, without, verb, of_shard, of_node) in sides {
         for (index, shard) in with.shards.iter().enumerate() {
             let other: Option<&Shard> = without.index_of(shard.id).map(|at| &without.shards[at]);
             let is_there =
@@ -304,10 +324,27 @@ fn membership_events(before: &Cluster, after: &Cluster) -> Vec<NewEvent> {
             match other {
                 None => events.push((
                     of_shard,
-                    format!("shard {index} was {verb}, with {}", addrs.join(", ")),
+                    message!(
+                        "cluster-shard-was-with",
+                        "shard {index} was {verb}, with {addrs}",
+                        addrs = addrs.join(", "),
+                        verb = Message::word(verb)
+                    ),
                 )),
                 Some(_) => events.extend(addrs.iter().map(|addr| {
-                    (of_node, format!("{addr} was {verb} {preposition} shard {index}"))
+                    let text = match of_node {
+                        NodeAdded => message!(
+                            "cluster-was-added-to-shard",
+                            "{node} was added to shard {index}",
+                            node = addr
+                        ),
+                        _ => message!(
+                            "cluster-was-removed-from-shard",
+                            "{node} was removed from shard {index}",
+                            node = addr
+                        ),
+                    };
+                    (of_node, text)
                 })),
             }
         }

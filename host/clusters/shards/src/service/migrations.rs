@@ -3,7 +3,7 @@
 use portolan_consensus::documents::{PutDocument as _, until_settled};
 use portolan_consensus::{Space, Txn};
 use portolan_engine::{EngineKind, Role, SlotRange};
-use portolan_types::now_ms;
+use portolan_types::{Message, message, now_ms};
 
 use crate::error::ShardsError;
 use crate::keys;
@@ -53,7 +53,13 @@ impl Migrator {
     ) -> Result<Vec<u64>, ShardsError> {
         let MigrationRequest { target, slot_only, force } = request;
         if force && !self.store.is_upgraded() {
-            return Err(ShardsError::invalid("force", "this needs all members to be upgraded"));
+            return Err(ShardsError::invalid(
+                "force",
+                message!(
+                    "cluster-needs-all-members-upgraded",
+                    "this needs all members to be upgraded"
+                ),
+            ));
         }
         until_settled(|| async {
             let (cluster_ref, cluster) = self.store.find(namespace, name).await?;
@@ -62,7 +68,7 @@ match slot_only { true => cluster.document.check_sharded()?, false => cluster.do
             if slot_only && cluster.document.engine == EngineKind::Redis {
                 return Err(ShardsError::invalid(
                     "slot_only",
-                    "a Redis or Valkey node cannot give a slot away without its keys: leave this out",
+                    message!("cluster-redis-valkey-node-cannot-give", "a Redis or Valkey node cannot give a slot away without its keys: leave this out"),
                 ));
             }
             let parts = parts(&cluster.document, ranges, target)
@@ -74,10 +80,7 @@ match slot_only { true => cluster.document.check_sharded()?, false => cluster.do
             let mut ids = Vec::new();
             for part in parts {
                 if let Some(job) = queue.about(part) {
-                    return Err(ShardsError::Conflict(format!(
-                        "migration {} of the slots {} is not over: wait for it or cancel it",
-                        job.id, job.slots
-                    )));
+                    return Err(ShardsError::Conflict(message!("cluster-migration-slots-not-over", "migration {id} of the slots {slots} is not over: wait for it or cancel it", id = job.id, slots = job.slots)));
                 }
                 let id = queue.add(part, target_id, slot_only);
                 queue.get_mut(id).into_iter().for_each(|job| job.force = force);
@@ -108,10 +111,11 @@ match slot_only { true => cluster.document.check_sharded()?, false => cluster.do
         if down.is_empty() {
             return Ok(());
         }
-        Err(ShardsError::Conflict(format!(
-            "all replicas of shard {index} are down ({}), so the keys would have one copy: bring one back, or \
+        Err(ShardsError::Conflict(message!(
+            "cluster-all-replicas-shard-down-keys",
+            "all replicas of shard {index} are down ({down}), so the keys would have one copy: bring one back, or \
              set \"force\": true",
-            down.join(", ")
+            down = down.join(", ")
         )))
     }
 
@@ -141,11 +145,12 @@ match slot_only { true => cluster.document.check_sharded()?, false => cluster.do
         until_settled(|| async {
             let (cluster_ref, cluster) = self.store.find(namespace, name).await?;
             let (revision, mut queue) = self.store.queue(&cluster_ref).await?;
-            let job = queue
-                .get_mut(id)
-                .ok_or_else(|| ShardsError::NotFound(format!("migration {id}")))?;
+            let job = queue.get_mut(id).ok_or_else(|| {
+                ShardsError::NotFound(message!("cluster-migration", "migration {id}"))
+            })?;
             if job.state.is_under_way() && !cluster.document.engine.can_stop_migrations() {
-                return Err(ShardsError::Conflict(format!(
+                return Err(ShardsError::Conflict(message!(
+                    "cluster-migration-under-way-kvrocks-cannot",
                     "migration {id} is under way, and Kvrocks cannot stop one: it ends by itself"
                 )));
             }
@@ -162,9 +167,10 @@ match slot_only { true => cluster.document.check_sharded()?, false => cluster.do
                     JobState::Queued
                 }
                 (_, state) => {
-                    return Err(ShardsError::Conflict(format!(
-                        "migration {id} is {}: that cannot be changed any more",
-                        format!("{state:?}").to_lowercase()
+                    return Err(ShardsError::Conflict(message!(
+                        "cluster-migration-cannot-changed-any-more",
+                        "migration {id} is {value}: that cannot be changed any more",
+                        value = Message::word(format!("{state:?}").to_lowercase())
                     )));
                 }
             };

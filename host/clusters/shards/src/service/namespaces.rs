@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use portolan_consensus::documents::{LostRace, PutDocument as _, until_settled};
 use portolan_consensus::{Consistency, Revision, Space, Txn};
+use portolan_types::message;
 use tokio::sync::Mutex;
 
 use super::parse_name;
@@ -29,12 +30,12 @@ impl Namespaces {
         let name = parse_name(name, "namespace")?;
         let key = keys::namespace(&name);
         if self.store.find_namespace(&name).await?.is_some() {
-            return Err(ShardsError::Exists(format!("namespace {name}")));
+            return Err(ShardsError::Exists(message!("cluster-namespace", "namespace {name}")));
         }
         let txn = Txn::new().put_if(Space::Shards, &key, Revision::ZERO, &Namespace::default());
         match self.store.commit(txn).await {
             Err(error) if error.is_lost_race() => {
-                Err(ShardsError::Exists(format!("namespace {name}")))
+                Err(ShardsError::Exists(message!("cluster-namespace", "namespace {name}")))
             }
             result => Ok(result.map(drop)?),
         }
@@ -61,10 +62,7 @@ impl Namespaces {
         until_settled(|| async {
             let stored = self.store.namespace(&name).await?;
             if let Some(cluster) = stored.document.clusters.first() {
-                return Err(ShardsError::NotEmpty(format!(
-                    "namespace {name} still has {} clusters, among them {cluster}: delete them first",
-                    stored.document.clusters.len()
-                )));
+                return Err(ShardsError::NotEmpty(message!("cluster-namespace-still-clusters-among-delete", "namespace {name} still has {count} clusters, among them {cluster}: delete them first", count = stored.document.clusters.len())));
             }
             let key = keys::namespace(&name);
             let txn = Txn::new()

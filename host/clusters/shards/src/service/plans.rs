@@ -10,7 +10,7 @@ use portolan_consensus::{Revision, Space, Txn};
 use portolan_engine::{NodeError, NodeId, Probe, Statistics};
 use portolan_plugins::Adopter;
 use portolan_sandbox::migration::Trigger;
-use portolan_types::now_ms;
+use portolan_types::{Joined as _, Message, message, now_ms};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Configurator;
@@ -170,19 +170,14 @@ impl Balancer {
             match plan.state(cluster, &inputs.queue) {
                 PlanState::Proposed => {}
                 PlanState::NothingToDo => {
-                    return Err(ShardsError::Conflict(format!("plan {id} has no moves")));
+                    return Err(ShardsError::Conflict(message!("cluster-plan-no-moves", "plan {id} has no moves")));
                 }
                 PlanState::Stale => {
-                    return Err(ShardsError::Conflict(format!(
-                        "plan {id} is for version {} of the topology, which has version {} now: ask \
-                         for a new plan",
-                        plan.version, cluster.version
-                    )));
+                    return Err(ShardsError::Conflict(message!("cluster-plan-version-topology-version-now", "plan {id} is for version {version} of the topology, which has version {cluster_version} now: ask \
+                         for a new plan", version = plan.version, cluster_version = cluster.version)));
                 }
                 _ => {
-                    return Err(ShardsError::Conflict(format!(
-                        "plan {id} was applied already"
-                    )));
+                    return Err(ShardsError::Conflict(message!("cluster-plan-applied-already", "plan {id} was applied already")));
                 }
             }
             let trigger = plan.trigger.clone();
@@ -197,18 +192,11 @@ impl Balancer {
                 }
             }
             if plan.accepted().next().is_none() {
-                let reasons = plan.moves.iter().filter_map(|p| p.refused.as_deref());
-                return Err(ShardsError::Conflict(format!(
-                    "no move of plan {id} can be made any more: {}",
-                    reasons.collect::<Vec<_>>().join("; ")
-                )));
+                let reasons = plan.moves.iter().filter_map(|p| p.refused.as_ref());
+                return Err(ShardsError::Conflict(message!("cluster-no-move-plan-can-made", "no move of plan {id} can be made any more: {reasons}", reasons = Vec::from_iter(reasons).joined("; "))));
             }
             plan.applied_at_ms = Some(now_ms());
-            let text = format!(
-                "plan {id} of {} ({trigger}) is applied: {} moves",
-                plan.policy,
-                plan.accepted().count()
-            );
+            let text = message!("cluster-plan-applied", "plan {id} of {policy} ({trigger}) is applied: {count} moves", trigger = Message::word(trigger), policy = plan.policy, count = plan.accepted().count());
             let view = PlanView::of(plan, cluster, &inputs.queue);
             let queue_key = keys::migrations(&cluster_ref);
             let cluster_key = keys::cluster(&cluster_ref);
@@ -248,9 +236,12 @@ impl Balancer {
             let binding = format!("{namespace}/{name}");
             let valid = self.policies.validate(&automatic.policy, &binding, &automatic.settings);
             valid.await.map_err(policy_error)?;
-            let adopted =
-                self.adopter.adopt(&automatic.policy, &format!("the cluster {binding}")).await;
-            adopted.map_err(|reason| policy_error(PolicyFailure::Failed(reason)))?;
+            let adopted = self
+                .adopter
+                .adopt(&automatic.policy, &message!("cluster-the-cluster", "the cluster {binding}"))
+                .await;
+            adopted
+                .map_err(|reason| policy_error(PolicyFailure::Failed(Message::verbatim(reason))))?;
         }
         self.configurator
             .note(namespace, name, |cluster| {
@@ -343,7 +334,7 @@ impl Balancer {
 }
 
 fn no_plan(id: u64) -> ShardsError {
-    ShardsError::NotFound(format!("plan {id}"))
+    ShardsError::NotFound(message!("cluster-plan", "plan {id}"))
 }
 
 fn policy_error(failure: PolicyFailure) -> ShardsError {

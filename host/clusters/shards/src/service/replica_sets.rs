@@ -9,6 +9,7 @@ use portolan_engine::{
     ClusterMode, ClusterState, EngineKind, NodeAddr, NodeError, NodeId, NodeTls, Probe, Role,
     SlotSet, WatchedMaster, tagged_anew, watched_by_sentinel,
 };
+use portolan_types::{Joined as _, Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::net::lookup_host;
@@ -67,7 +68,7 @@ pub(super) fn carry_over(
     watched: &WatchedMaster,
     options: &ShardsOptions,
     settings: &mut ClusterSettings,
-) -> Vec<String> {
+) -> Vec<Message> {
     let mut notes = vec![];
     let interval_ms = options.probe_interval().as_millis();
     if let Some(down_after_ms) = watched.down_after.map(|it| it.as_millis()) {
@@ -76,16 +77,16 @@ pub(super) fn carry_over(
             .clamp(1, MAX_FAILOVER_AFTER);
         if probes != options.failover_after {
             settings.failover_after = Some(probes);
-            notes.push(format!(
-                "the Sentinel has `down-after-milliseconds {down_after_ms}`, so `failover_after` is {probes} probes of \
-                 {interval_ms} ms; without that setting it is {}",
-                options.failover_after
-            ));
+            notes.push(message!("cluster-sentinel-down-after-milliseconds-failover", "the Sentinel has `down-after-milliseconds {down_after_ms}`, so `failover_after` is {probes} probes of \
+                 {interval_ms} ms; without that setting it is {failover_after}", failover_after = options.failover_after));
         }
     }
     let scripts = watched.scripts.iter();
     notes.extend(scripts.map(|name| {
-        format!("Portolan does not run the Sentinel's `{name}`: add a webhook instead")
+        message!(
+            "cluster-portolan-not-run-sentinel-add",
+            "Portolan does not run the Sentinel's `{name}`: add a webhook instead"
+        )
     }));
     notes
 }
@@ -95,7 +96,7 @@ pub(super) async fn unknown_replicas_warning(
     cluster_ref: &ClusterRef,
     cluster: &Cluster,
     seen: &[ProbeResult],
-) -> Option<String> {
+) -> Option<Message> {
     let shard = cluster.probed(seen).next()?;
     let listed = &shard.master()?.1.as_ref().ok()?.replicas;
     // A node may announce another address than it has here, and is listed while it waits for its copy.
@@ -118,7 +119,8 @@ pub(super) async fn unknown_replicas_warning(
         }
     }
     let addr = unknown.first()?;
-    Some(format!(
+    Some(message!(
+        "cluster-follows-master-no-node-here",
         "{addr} follows the master and is no node here, so it would not follow the next one: add it with `portolan node add \
          {cluster_ref} 0 {addr}`"
     ))
@@ -132,7 +134,7 @@ impl Inspector {
         seeds: Vec<NodeAddr>,
         from: &NewNodes,
         tls: Option<&NodeTls>,
-    ) -> Result<(Cluster, Vec<String>), ShardsError> {
+    ) -> Result<(Cluster, Vec<Message>), ShardsError> {
         let engine = self.nodes.engines.of(kind, ClusterMode::ReplicaSet);
         let (mut addrs, mut tried) = (seeds, BTreeSet::new());
         let (mut found, mut unreached) = (Vec::<(NodeAddr, Probe)>::new(), vec![]);
@@ -148,7 +150,10 @@ impl Inspector {
             if found.len() + unreached.len() == MAX_NODES {
                 return Err(ShardsError::invalid(
                     "nodes",
-                    format!("a replica set with more than {MAX_NODES} nodes cannot be imported"),
+                    message!(
+                        "cluster-replica-set-more-than-nodes",
+                        "a replica set with more than {MAX_NODES} nodes cannot be imported"
+                    ),
                 ));
             }
             let access = from.access(&addr, tls);
@@ -178,7 +183,10 @@ impl Inspector {
                 }
                 // Kvrocks announces its port in clear, even if it replicates over TLS.
                 Err(error @ (NodeError::Unreachable(_) | NodeError::Tls(_))) => {
-                    unreached.push(format!("{addr} is left out, because it {error}"));
+                    unreached.push(message!(
+                        "cluster-left-out-because",
+                        "{addr} is left out, because it {error}"
+                    ));
                 }
                 Err(error) => return Err(ShardsError::node(&addr)(error)),
             }
@@ -217,10 +225,11 @@ impl Inspector {
         };
         let key = keys::node(id);
         match self.store.load::<ClusterRef>(&key, Consistency::Linearizable).await? {
-            Some(owner) => Err(ShardsError::Exists(format!(
-                "{} has the tag of a node of {}; if its configuration file is a copy, remove `proc-title-template` \
+            Some(owner) => Err(ShardsError::Exists(message!(
+                "cluster-tag-node-if-configuration-file",
+                "{addr} has the tag of a node of {owner}; if its configuration file is a copy, remove `proc-title-template` \
                  (Kvrocks: `migrate-pipeline-size`) from it and restart it",
-                addr, owner.document
+                owner = owner.document
             ))),
             None => Ok(true),
         }
@@ -257,10 +266,12 @@ impl Inspector {
             let theirs =
                 cluster.settings.sentinel_name.as_deref().unwrap_or(other.cluster.as_str());
             if other != *owner && !cluster.mode.is_sharded() && theirs == name {
-                let plain = format!(
+                let plain = message!(
+                    "cluster-clients-know-another-replica-set",
                     "clients know another replica set as {name}: choose another `sentinel_name`"
                 );
-                let named = format!(
+                let named = message!(
+                    "cluster-clients-know-give-one-two",
                     "clients know {other} as {name}: give one of the two another `sentinel_name`"
                 );
                 let [plain, named] = [plain, named].map(|it| Box::new(ShardsError::Conflict(it)));
@@ -274,20 +285,22 @@ impl Inspector {
 /// Checks that the first node is the only master, and that all others follow it. Anything else would lose its data.
 async fn check_one_master(
     found: &[(NodeAddr, Probe)],
-    unreached: &[String],
+    unreached: &[Message],
 ) -> Result<(), ShardsError> {
     let Some(((master, _), replicas)) =
         found.split_first().filter(|((_, probe), _)| probe.role == Role::Master)
     else {
-        let reasons: Vec<_> = unreached.iter().map(|it| format!("; {it}")).collect();
-        return Err(ShardsError::Conflict(format!(
-            "no master answers, so the replica set cannot be imported{}",
-            reasons.concat()
+        let reasons: Vec<_> = unreached.iter().map(|it| message!("; {it}")).collect();
+        return Err(ShardsError::Conflict(message!(
+            "cluster-no-master-answers-replica-set",
+            "no master answers, so the replica set cannot be imported{concat}",
+            concat = reasons.joined("")
         )));
     };
     for (addr, probe) in replicas {
         if !follows(probe, master).await {
-            return Err(ShardsError::Conflict(format!(
+            return Err(ShardsError::Conflict(message!(
+                "cluster-not-direct-replica-master-make",
                 "{addr} is not a direct replica of the master {master}: make it one with REPLICAOF before you import them"
             )));
         }

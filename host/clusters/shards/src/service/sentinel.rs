@@ -44,7 +44,7 @@ impl Inventory {
         let answers = self.nodes.last_answers.clone();
         member.on_ask(TOPIC, move |_| {
             // Plain data: serde_json cannot fail on it.
-            std::future::ready(serde_json::to_vec(&answers.instances()).unwrap_or_default())
+            std::future::ready(portolan_types::messages::json::answer(&answers.instances()))
         });
     }
 

@@ -2,6 +2,7 @@
 
 use portolan_consensus::Feature;
 use portolan_engine::{EngineKind, NodeError};
+use portolan_types::message;
 
 use super::{Inspector, Provisioner};
 use crate::error::ShardsError;
@@ -46,19 +47,23 @@ impl Configurator {
         if settings.min_replicas_to_write.is_some() && engine == EngineKind::Kvrocks {
             return Err(ShardsError::invalid(
                 "min_replicas_to_write",
-                "this is only for Redis and Valkey",
+                message!("cluster-only-redis-valkey", "this is only for Redis and Valkey"),
             ));
         }
         if !settings.accepted_differences.is_empty()
             && !self.store.group.supports(Feature::Evidence)
         {
-            return Err(ShardsError::Conflict(
-                "`accepted_differences` needs all members to be upgraded".into(),
-            ));
+            return Err(ShardsError::Conflict(message!(
+                "cluster-accepted-differences-needs-all-members",
+                "`accepted_differences` needs all members to be upgraded"
+            )));
         }
         if settings.sentinel_name != former.sentinel_name {
             if mode.is_sharded() {
-                return Err(ShardsError::invalid("sentinel_name", "this is only for replica sets"));
+                return Err(ShardsError::invalid(
+                    "sentinel_name",
+                    message!("cluster-only-replica-sets", "this is only for replica sets"),
+                ));
             }
             self.inspector
                 .check_sentinel_name(
@@ -148,10 +153,11 @@ impl Configurator {
             .map(|((_, node), _)| node.addr.to_string())
             .collect();
         if !refusing.is_empty() {
-            return Err(ShardsError::Conflict(format!(
-                "this password is refused by {}: set it on every node first (CONFIG SET requirepass and \
+            return Err(ShardsError::Conflict(message!(
+                "cluster-password-refused-set-every-node",
+                "this password is refused by {refusing}: set it on every node first (CONFIG SET requirepass and \
                  masterauth)",
-                refusing.join(", ")
+                refusing = refusing.join(", ")
             )));
         }
         self.note(namespace, name, |cluster| self.seal_all(cluster, username, password))

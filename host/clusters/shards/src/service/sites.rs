@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use portolan_consensus::Feature;
 use portolan_consensus::documents::until_settled;
 use portolan_engine::{NodeError, NodeId, Role, Severity};
+use portolan_types::message;
 use tokio_util::sync::CancellationToken;
 
 use super::Failovers;
@@ -84,7 +85,14 @@ impl<'a> ClusterAtSites<'a> {
         }
         let waiting = step.cluster.nodes().filter(|(_, it)| step.successors.contains(&it.id));
         let waiting = waiting.map(|(index, it)| {
-            (index, ShardsError::Unavailable(format!("{} has not taken over yet", it.addr)))
+            (
+                index,
+                ShardsError::Unavailable(message!(
+                    "cluster-not-taken-over-yet",
+                    "{addr} has not taken over yet",
+                    addr = it.addr
+                )),
+            )
         });
         for (index, error) in step.errors.into_iter().chain(waiting) {
             if report.errors.iter().all(|(known, _)| *known != index) {
@@ -170,7 +178,10 @@ impl<'a> ClusterAtSites<'a> {
         let tested = async {
             let probe = nodes.probe(cluster, master).await?;
             if probe.role != Role::Master {
-                return Err(NodeError::Refused("it is still a replica".into()));
+                return Err(NodeError::Refused(message!(
+                    "cluster-it-is-still-replica",
+                    "it is still a replica"
+                )));
             }
             // A write that changes nothing may not reach the disk.
             if let Some(refusal) = probe.write_refusal {
@@ -185,9 +196,10 @@ impl<'a> ClusterAtSites<'a> {
     fn check_upgraded(self) -> Result<(), ShardsError> {
         match self.failovers.store.group.supports(Feature::Evacuations) {
             true => Ok(()),
-            false => Err(ShardsError::Conflict(
-                "moving masters between sites needs all members to be upgraded".into(),
-            )),
+            false => Err(ShardsError::Conflict(message!(
+                "cluster-moving-masters-between-sites-needs",
+                "moving masters between sites needs all members to be upgraded"
+            ))),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Sets and replaces how a cluster's nodes are reached over TLS.
 
 use portolan_engine::{NodeError, NodeTls, TlsSettings};
+use portolan_types::message;
 
 use super::Configurator;
 use crate::error::ShardsError;
@@ -34,9 +35,10 @@ impl Configurator {
                 if let Err(error) = after
                     && (before.is_ok() || !is_proven || matches!(error, NodeError::Tls(_)))
                 {
-                    return Err(ShardsError::Conflict(format!(
-                        "with these settings, {} {error}; nothing was changed: correct them, or store them with `force`",
-                        node.addr
+                    return Err(ShardsError::Conflict(message!(
+                        "cluster-these-settings-nothing-changed",
+                        "with these settings, {addr} {error}; nothing was changed: correct them, or store them with `force`",
+                        addr = node.addr
                     )));
                 }
             }

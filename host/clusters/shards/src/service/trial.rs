@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use portolan_sandbox::Plugin;
+use portolan_types::{Message, ToMessage as _};
 
 use super::Balancer;
 use crate::automatic::Automatic;
@@ -27,7 +28,7 @@ impl Balancer {
     pub async fn try_policy(
         &self,
         version: &Plugin,
-    ) -> Result<BTreeMap<String, String>, ShardsError> {
+    ) -> Result<BTreeMap<String, Message>, ShardsError> {
         let mut broken = BTreeMap::new();
         for (cluster, automatic) in self.automatics().await? {
             if automatic.policy != version.manifest().name {
@@ -39,7 +40,7 @@ impl Balancer {
                 Err(error) => Err(error),
             };
             if let Err(error) = tried {
-                broken.insert(cluster, error.to_string());
+                broken.insert(cluster, error.to_message());
             }
         }
         Ok(broken)

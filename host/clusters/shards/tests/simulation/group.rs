@@ -14,6 +14,7 @@ use portolan_consensus::{ClusterKey, Consistency, Error, Feature, Key, Op, Recor
 use portolan_engine::twin::Twin;
 use portolan_engine::{ClusterState, Engine, NodeAccess, NodeId};
 use portolan_shards::{ClusterRef, DownVotes, Event, EventKind, Group, ShardsOptions};
+use portolan_types::Message;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tokio::time::{Instant, sleep, timeout};
@@ -127,7 +128,7 @@ impl Group for MemoryGroup {
         &self,
         change: Txn,
         _: &str,
-        events: &[(EventKind, String)],
+        events: &[(EventKind, Message)],
     ) -> Result<Revision, DocumentError> {
         self.round_trip().await;
         let applied = self.apply(&change);

@@ -11,6 +11,7 @@ use portolan_consensus::{Op, Txn};
 use portolan_engine::NodeAddr;
 use portolan_engine::twin::Twin;
 use portolan_shards::{Cluster, EventKind, Job};
+use portolan_types::Message;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -73,7 +74,7 @@ impl Reasons {
 /// Follows the store.
 pub(crate) struct History {
     pub(crate) reasons: Mutex<Reasons>,
-    pub(crate) events: Mutex<Vec<(EventKind, String)>>,
+    pub(crate) events: Mutex<Vec<(EventKind, Message)>>,
     /// Rings when the topology has changed.
     pub(crate) changed: Notify,
     /// A planted defect: the events that count lost writes disappear.
@@ -130,7 +131,7 @@ impl History {
     }
 
     /// Checks a change at the moment of its commit.
-    pub(crate) fn committed(&self, change: &Txn, events: &[(EventKind, String)]) {
+    pub(crate) fn committed(&self, change: &Txn, events: &[(EventKind, Message)]) {
         for (kind, text) in events {
             self.trace.note(format!("event {kind}: {text}"));
         }
@@ -163,7 +164,7 @@ impl History {
         *self.jobs.lock() = queue.jobs;
     }
 
-    fn cluster_is(&self, after: Arc<Cluster>, events: &[(EventKind, String)]) {
+    fn cluster_is(&self, after: Arc<Cluster>, events: &[(EventKind, Message)]) {
         self.trace.check(after.check().map_err(|error| error.to_string()));
         self.ledger().enrol(&after);
         let Some(before) = self.cluster.lock().replace(after.clone()) else {
@@ -184,7 +185,7 @@ impl History {
         }
     }
 
-    fn check_masters(&self, before: &Cluster, after: &Cluster, events: &[(EventKind, String)]) {
+    fn check_masters(&self, before: &Cluster, after: &Cluster, events: &[(EventKind, Message)]) {
         for (index, shard) in after.shards.iter().enumerate() {
             let Some(was) = before.shards.iter().position(|was| was.id == shard.id) else {
                 continue;

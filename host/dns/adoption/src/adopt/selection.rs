@@ -9,6 +9,7 @@ use portolan_lines::{record_key, service_lines};
 use portolan_steering::ZoneDraft;
 use portolan_steering_store::SteeringError;
 use portolan_steering_store::records::check_name_sets;
+use portolan_types::{Message, message};
 
 use crate::candidates;
 
@@ -17,7 +18,7 @@ use crate::candidates;
 pub(super) struct Selection {
     pub(super) chosen: BTreeMap<RecordKey, Desired>,
     /// Those that stay unmanaged, and why.
-    pub(super) left: BTreeMap<RecordKey, String>,
+    pub(super) left: BTreeMap<RecordKey, Message>,
     /// How many are managed already.
     pub(super) managed: usize,
 }
@@ -45,8 +46,10 @@ impl Selection {
                     Ok(_) if !can_pause && !set.data.serves() => {
                         selection.leave(
                             key,
-                            "a set with only paused values needs this release on all members"
-                                .to_owned(),
+                            message!(
+                                "adopt-set-only-paused-values-needs",
+                                "a set with only paused values needs this release on all members"
+                            ),
                         );
                     }
                     Ok(desired) if !selection.left.contains_key(&key) => {
@@ -66,12 +69,12 @@ impl Selection {
         selection
     }
 
-    fn leave(&mut self, key: RecordKey, reason: String) {
+    fn leave(&mut self, key: RecordKey, reason: Message) {
         self.chosen.remove(&key);
         self.left.entry(key).or_insert(reason);
     }
 
-    fn leave_name(&mut self, name: &DomainName, reason: &str) {
+    fn leave_name(&mut self, name: &DomainName, reason: &Message) {
         for key in Vec::from_iter(at_name(&self.chosen, name).map(|(key, _)| key.clone())) {
             self.leave(key, reason.to_owned());
         }
@@ -107,8 +110,9 @@ impl Selection {
 
     fn heed(&mut self, draft: &ZoneDraft, plan: &Plan) {
         let provider = &plan.binding;
-        let refused =
-            plan.refused.iter().map(|it| (&it.key, format!("at {provider}: {}", it.reason)));
+        let refused = plan.refused.iter().map(|it| {
+            (&it.key, message!("adopt-at", "at {provider}: {reason}", reason = it.reason))
+        });
         let changed = plan.changes().map(|it| (&it.key, why_changed(provider.as_str(), it)));
         let mut blamed = BTreeSet::new();
         for (key, reason) in refused.chain(changed) {
@@ -122,7 +126,8 @@ impl Selection {
         }
         // Another set changes at the same name, for which the adoption may be the cause.
         for Action { key, .. } in plan.changes().filter(|it| !blamed.contains(&it.key.name)) {
-            let reason = format!(
+            let reason = message!(
+                "adopt-about-change-try-again-when",
                 "{key} is about to change at {provider}; try again when the zone is in sync"
             );
             self.leave_name(&key.name, &reason);
@@ -130,14 +135,19 @@ impl Selection {
     }
 }
 
-fn why_changed(provider: &str, action: &Action) -> String {
+fn why_changed(provider: &str, action: &Action) -> Message {
     match (&action.before, &action.after) {
         (Some(before), Some(after)) => {
             let (before, after) = (&before.data, &after.data);
-            format!("{provider} has it as {before}, and would get {after}")
+            message!(
+                "adopt-has-it-as-and-would",
+                "{provider} has it as {before}, and would get {after}"
+            )
         }
-        (None, _) => format!("{provider} does not have it, and would get it"),
-        (Some(_), None) => format!("{provider} would lose it"),
+        (None, _) => {
+            message!("adopt-does-not-have-it-and", "{provider} does not have it, and would get it")
+        }
+        (Some(_), None) => message!("adopt-would-lose-it", "{provider} would lose it"),
     }
 }
 
@@ -161,7 +171,7 @@ fn candidate(
     set: &RecordSet,
     key: &RecordKey,
     is_named: bool,
-) -> Result<Desired, String> {
+) -> Result<Desired, Message> {
     // It is desired already, and only its ownership is missing.
     if let Some(desired) = draft.records.get(key) {
         return Ok(desired.clone());
@@ -171,7 +181,10 @@ fn candidate(
     };
     if let Some((_, service)) = at_name(steered, &key.name).find(|(other, _)| is_in_the_way(other))
     {
-        return Err(format!("the service {service} has this line; let it adopt the records"));
+        return Err(message!(
+            "adopt-service-line",
+            "the service {service} has this line; let it adopt the records"
+        ));
     }
     candidates::desired(&draft.copy.zone, &draft.observed, set, key.clone(), is_named)
 }

@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use portolan_dns::{DomainName, LineCode, RecordKey, ServiceName, SiteCode, Ttl};
 use portolan_health::Check;
 use portolan_lines::{Owners, Service, Site};
+use portolan_types::Message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -46,7 +47,7 @@ pub struct ServiceProposal {
     /// The record sets that it stands for.
     pub replaces: Vec<RecordKey>,
     /// What to know before accepting it.
-    pub notes: Vec<String>,
+    pub notes: Vec<Message>,
     /// The sites that serve each line as long as all are healthy.
     #[serde(skip)]
     pub owners: Owners,

@@ -11,6 +11,7 @@ use portolan_lines::{
     AddressType, All, FailBack, Owners, STANDARD_PRIORITY, Service, Site, SiteAddresses,
     SiteChoice, SiteLine, SiteOverride, SitesTarget, Target, WithoutLines,
 };
+use portolan_types::{Message, message};
 
 use crate::proposals::answers::{Answers, Set};
 use crate::proposals::proposal::{Proposals, ProposedSite, ServiceChoices, ServiceProposal};
@@ -100,13 +101,18 @@ impl Proposer {
     ) -> Result<ServiceProposal, InvalidField> {
         let answers = Answers::of(sets);
         let Some((RecordKey { name, .. }, _)) = answers.replaced.first() else {
-            let sentence =
-                "the name has no served A or AAAA records that a service could stand for";
+            let sentence = message!(
+                "adopt-name-no-served-aaaa-records",
+                "the name has no served A or AAAA records that a service could stand for"
+            );
             return Err(InvalidField::new("name", sentence));
         };
         let addresses = answers.lines.values().flat_map(BTreeMap::keys);
         if BTreeSet::from_iter(addresses).len() > MAX_ADDRESSES {
-            let sentence = format!("the name has more than {MAX_ADDRESSES} different addresses");
+            let sentence = message!(
+                "adopt-name-more-than-different-addresses",
+                "the name has more than {MAX_ADDRESSES} different addresses"
+            );
             return Err(InvalidField::new("name", sentence));
         }
         let mut service = self.plain_service(zone, name, &answers, choices)?;
@@ -128,7 +134,8 @@ impl Proposer {
                         let owner = owner.entry(family).or_default();
                         owner.sites.push(self.pool.sites[index].code.clone());
                         owner.sites.sort();
-                        "it had these addresses already".clone_into(&mut owner.why);
+                        message!("adopt-these-addresses-already", "it had these addresses already")
+                            .clone_into(&mut owner.why);
                         service.spread |= owner.sites.len() > 1 || weight.is_some();
                     }
                 }
@@ -136,7 +143,10 @@ impl Proposer {
         }
         let new_codes = Vec::from_iter(self.pool.sites[first_new..].iter().map(|site| &site.code));
         if let Some((unknown, _)) = choices.sites.iter().find(|(_, it)| !new_codes.contains(it)) {
-            let sentence = format!("no new site with the code {unknown} is proposed");
+            let sentence = message!(
+                "adopt-no-new-site-code-proposed",
+                "no new site with the code {unknown} is proposed"
+            );
             return Err(InvalidField::new(format!("sites.{unknown}"), sentence));
         }
         let codes = duties.keys().map(|index| self.pool.sites[*index].code.clone());
@@ -173,9 +183,11 @@ impl Proposer {
     ) -> Result<Service, InvalidField> {
         let is_taken = |name: &str| self.services.contains(name);
         let own_name = match &choices.service {
-            Some(chosen) if is_taken(chosen.as_str()) => {
-                Err(format!("there is a service {chosen} already; choose another name").into())
-            }
+            Some(chosen) if is_taken(chosen.as_str()) => Err(message!(
+                "adopt-service-already",
+                "there is a service {chosen} already; choose another name"
+            )
+            .into()),
             Some(chosen) => Ok(chosen.clone()),
             None => {
                 let stem = name.as_str().replace('*', "any").replace('/', "-");
@@ -257,27 +269,39 @@ impl Proposer {
         service: &Service,
         sites: &[ProposedSite],
         answers: &Answers<'_>,
-    ) -> Vec<String> {
+    ) -> Vec<Message> {
         let staying = answers.staying.iter();
-        let mut notes = Vec::from_iter(
-            staying.map(|key| format!("{key} is no part of the service, and stays as it is")),
-        );
+        let mut notes = Vec::from_iter(staying.map(|key| {
+            message!(
+                "adopt-no-part-service-stays",
+                "{key} is no part of the service, and stays as it is"
+            )
+        }));
         let seconds = service.ttl.seconds();
         if seconds > LONG_TTL {
-            notes.push(format!("clients keep a dead address for up to {seconds} s; a shorter TTL makes failovers faster"));
+            notes.push(message!("adopt-clients-keep-dead-address-up", "clients keep a dead address for up to {seconds} s; a shorter TTL makes failovers faster"));
         }
         let others = [
             (
                 sites.len() == 1,
-                "it has only one site; add another, so that its lines can fail over",
+                message!(
+                    "adopt-only-one-site",
+                    "it has only one site; add another, so that its lines can fail over"
+                ),
             ),
             (
                 service.update_only,
-                "it has `update_only`, so that its paused values stay; no line fails over to an address that is paused there",
+                message!(
+                    "adopt-update-only-paused-values-stay",
+                    "it has `update_only`, so that its paused values stay; no line fails over to an address that is paused there"
+                ),
             ),
             (
                 self.has_open_service && sites.iter().any(|site| site.new.is_some()),
-                "other services run at all sites; the new sites get none of their lines, but their checks",
+                message!(
+                    "adopt-other-services-run-all-sites",
+                    "other services run at all sites; the new sites get none of their lines, but their checks"
+                ),
             ),
         ];
         notes.extend(others.into_iter().filter(|it| it.0).map(|it| it.1.to_owned()));

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 
 use portolan_dns::{Family, InvalidField, SiteCode};
 use portolan_lines::{Addresses, Intent, Site, SiteAddresses};
+use portolan_types::message;
 
 use crate::proposals::answers::Weighted;
 
@@ -90,7 +91,10 @@ impl SitePool {
         let proposed = SiteCode::parse(&proposed).map_err(|why| InvalidField::new("sites", why))?;
         let code = codes.get(&proposed).unwrap_or(&proposed).clone();
         if is_taken(code.as_str()) {
-            let sentence = format!("another site has the code {code}; choose a new one");
+            let sentence = message!(
+                "adopt-another-site-code-choose-new",
+                "another site has the code {code}; choose a new one"
+            );
             return Err(InvalidField::new(format!("sites.{proposed}"), sentence));
         }
         let mut addresses = BTreeMap::new();

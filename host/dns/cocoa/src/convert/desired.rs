@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use portolan_dns::{BindingName, ServiceName, SiteCode, ZoneName};
 use portolan_lines::{Service, Site};
 use portolan_steering::SteeringError;
+use portolan_types::ToMessage as _;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -51,7 +52,7 @@ impl DesiredDeployment {
 
     /// Records why something was left out; the error names the field in the request.
     pub(super) fn leave_out(&mut self, error: &SteeringError) {
-        self.data.left_out.push(error.to_string());
+        self.data.left_out.push(error.to_message());
     }
 
     pub(super) fn idle(&mut self, service: ManagedService) {
@@ -69,5 +70,5 @@ pub(super) fn at(rest: impl std::fmt::Display) -> String {
 /// A document in which missing fields have their default values.
 pub(super) fn with_defaults<T: DeserializeOwned>(body: Value) -> Result<T, SteeringError> {
     portolan_types::from_json(&body)
-        .map_err(|error| SteeringError::invalid("", error.inner().to_string()))
+        .map_err(|error| SteeringError::invalid("", error.inner().to_message()))
 }

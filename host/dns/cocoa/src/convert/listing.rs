@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use portolan_dns::{DomainName, ServiceName, ZoneName};
+use portolan_types::{Message, message};
 
 use super::desired::at;
 use crate::wire::{ClusterInfo, ManagedService};
@@ -31,7 +32,7 @@ pub(super) struct InvalidService<'a> {
     /// The path of the field.
     pub(super) at: String,
     pub(super) given: &'a ManagedService,
-    pub(super) reason: String,
+    pub(super) reason: Message,
 }
 
 impl<'a> Listing<'a> {
@@ -72,14 +73,19 @@ impl<'a> Listing<'a> {
                 known.nodes.extend(node);
             }
             Some(known) if known.name == name => {
-                let sentence = format!(
-                    "{name} is also the service {}; a service has one name and one record",
-                    known.domain
+                let sentence = message!(
+                    "cocoa-also-service-service-one-name",
+                    "{name} is also the service {domain}; a service has one name and one record",
+                    domain = known.domain
                 );
                 return Err(wrong("serviceName", sentence));
             }
             Some(known) => {
-                let sentence = format!("{domain} is also the record of the service {}", known.name);
+                let sentence = message!(
+                    "cocoa-also-record-service",
+                    "{domain} is also the record of the service {name}",
+                    name = known.name
+                );
                 return Err(wrong("record", sentence));
             }
             None => self.services.push(ListedService {

@@ -7,6 +7,7 @@ use portolan_dns::{Family, SiteCode};
 use portolan_health::{BySources, Detection};
 use portolan_lines::{Addresses, Detected, STANDARD_PRIORITY, Site, SiteLine};
 use portolan_steering::SteeringError;
+use portolan_types::{Message, message};
 use serde_json::json;
 
 use super::desired::{DesiredDeployment, at, with_defaults};
@@ -51,14 +52,19 @@ fn convert_node(
     let converter = NodeConverter { node, at, snapshot };
     let (site, data) = converter.read()?;
     if desired.names(&site.code) {
-        let sentence = format!("two nodes have the code {}", site.code);
+        let sentence =
+            message!("cocoa-two-nodes-code", "two nodes have the code {code}", code = site.code);
         return Err(converter.wrong("nodeCode")(sentence));
     }
     let same_member = |other: &&Site| other.member.is_some() && other.member == site.member;
     // An operator may have given one member several sites.
     let is_stored = snapshot.all_sites().any(|it| it.code == site.code && it.member == site.member);
     if let Some(other) = desired.sites.iter().find(same_member).filter(|_| !is_stored) {
-        let sentence = format!("is also the address of the node {}", other.code);
+        let sentence = message!(
+            "cocoa-also-address-node",
+            "is also the address of the node {code}",
+            code = other.code
+        );
         return Err(converter.wrong("nodeAddress")(sentence));
     }
     for (index, sentence) in Isps::parse(node.isps.as_deref().unwrap_or_default()).1 {
@@ -87,9 +93,10 @@ impl NodeConverter<'_> {
             SiteCode::parse(&self.node.node_code).map_err(|it| self.wrong("nodeCode")(it.0))?;
         let before = self.snapshot.site(&code);
         if let Some(other) = before.filter(|before| before.code != code) {
-            let sentence = format!(
-                "there is a site {}, and codes must differ in more than their case",
-                other.code
+            let sentence = message!(
+                "cocoa-site-codes-must-differ-more",
+                "there is a site {code}, and codes must differ in more than their case",
+                code = other.code
             );
             return Err(self.wrong("nodeCode")(sentence));
         }
@@ -123,7 +130,7 @@ impl NodeConverter<'_> {
         Ok((site, data))
     }
 
-    fn wrong(&self, field: impl std::fmt::Display) -> impl Fn(String) -> SteeringError {
+    fn wrong(&self, field: impl std::fmt::Display) -> impl Fn(Message) -> SteeringError {
         let at = format!("{}.{field}", self.at);
         move |sentence| SteeringError::invalid(at.clone(), sentence)
     }
@@ -136,9 +143,10 @@ impl NodeConverter<'_> {
     ) -> Result<NodeData, SteeringError> {
         let node = self.node;
         if !["", "leader", "follower"].contains(&node.work_mode.as_str()) {
-            let sentence = format!(
-                "`{}` is not a work mode; write leader or follower",
-                node.work_mode.escape_debug()
+            let sentence = message!(
+                "cocoa-not-work-mode",
+                "`{work_mode}` is not a work mode; write leader or follower",
+                work_mode = node.work_mode.escape_debug()
             );
             return Err(self.wrong("workMode")(sentence));
         }

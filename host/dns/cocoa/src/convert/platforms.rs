@@ -2,6 +2,7 @@
 
 use portolan_dns::BindingName;
 use portolan_steering::SteeringError;
+use portolan_types::{Message, message};
 
 use super::desired::{BindingChange, DesiredDeployment, at};
 use crate::snapshot::DeploymentSnapshot;
@@ -47,19 +48,23 @@ fn read(
     };
     let mut change = BindingChange::default();
     for (field, credential, value) in keys(platform) {
-        let wrong = |sentence: &str| SteeringError::invalid(format!("{at}.{field}"), sentence);
+        let wrong = |sentence: &Message| SteeringError::invalid(format!("{at}.{field}"), sentence);
         if value.given().is_some() {
             if called != ALI {
-                return Err(wrong(
+                return Err(wrong(&message!(
+                    "cocoa-cannot-handed-provider-whose-credentials",
                     "cannot be handed to this provider, whose credentials have other names; set them \
-                     at /api/v1/dns/providers, and send `***` here",
-                ));
+                     at /api/v1/dns/providers, and send `***` here"
+                )));
             }
             change.credentials.insert(credential, Hidden::clone(value));
         } else if !exists && value.is_masked() {
-            return Err(wrong("is masked, but no key is stored here; send the key itself"));
+            return Err(wrong(&message!(
+                "cocoa-masked-no-key-stored-here",
+                "is masked, but no key is stored here; send the key itself"
+            )));
         } else if !exists {
-            return Err(wrong("is empty"));
+            return Err(wrong(&message!("check-is-empty", "is empty")));
         }
     }
     Ok((name, change))
@@ -74,10 +79,11 @@ pub(super) fn new_name(platform: &str) -> Option<BindingName> {
 pub(super) fn unknown(at: String, platform: &str) -> SteeringError {
     SteeringError::invalid(
         at,
-        format!(
-            "`{}` is neither {ALI} nor the name of a provider here; create one with that name first, at \
+        message!(
+            "cocoa-neither-nor-name-provider-here",
+            "`{platform}` is neither {ALI} nor the name of a provider here; create one with that name first, at \
              /api/v1/dns/providers",
-            platform.escape_debug()
+            platform = platform.escape_debug()
         ),
     )
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use portolan_dns::{BindingName, ServiceName, SiteCode};
 use portolan_lines::{Service, SiteChoice, SitesTarget, Target};
 use portolan_steering::SteeringError;
+use portolan_types::message;
 use serde_json::{Value, json};
 
 use super::desired::{DesiredDeployment, with_defaults};
@@ -78,11 +79,12 @@ fn assign_zone(
         if platform.is_empty() || is_served {
             return Ok(());
         }
-        let sentence = format!(
-            "{} is served by the provider {serving}, which this contract calls {called}, and not by \
-             `{}`",
-            listed.zone,
-            platform.escape_debug()
+        let sentence = message!(
+            "cocoa-served-provider-contract-calls-not",
+            "{zone} is served by the provider {serving}, which this contract calls {called}, and not by \
+             `{platform}`",
+            zone = listed.zone,
+            platform = platform.escape_debug()
         );
         return Err(SteeringError::invalid(at, sentence));
     }

@@ -2,6 +2,7 @@
 
 use http::uri::{Authority, PathAndQuery};
 use portolan_dns::InvalidField;
+use portolan_types::{Message, message};
 use rustls::pki_types::ServerName;
 
 use super::spec::{Check, CheckKind, HttpCheck, Method, TlsCheck};
@@ -33,13 +34,14 @@ impl Check {
 }
 
 /// Checks the name of a command, as used here and in the configuration.
-pub(super) fn check_command_name(name: &str) -> Result<(), String> {
+pub(super) fn check_command_name(name: &str) -> Result<(), Message> {
     let allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-_.".contains(c);
     if name.is_empty() || name.len() > MAX_COMMAND || !name.chars().all(allowed) {
-        return Err(format!(
-            "`{}` cannot name a command: use a-z, 0-9, `-`, `_` and `.`, at most {MAX_COMMAND} \
+        return Err(message!(
+            "check-cannot-name-command",
+            "`{name}` cannot name a command: use a-z, 0-9, `-`, `_` and `.`, at most {MAX_COMMAND} \
              characters",
-            name.escape_debug()
+            name = name.escape_debug()
         ));
     }
     Ok(())
@@ -47,7 +49,9 @@ pub(super) fn check_command_name(name: &str) -> Result<(), String> {
 
 fn check_port(port: u16) -> Result<(), InvalidField> {
     match port {
-        0 => Err(InvalidField::new("port", "is 0; write 1 to 65535")),
+        0 => {
+            Err(InvalidField::new("port", message!("check-is-write-to", "is 0; write 1 to 65535")))
+        }
         _ => Ok(()),
     }
 }
@@ -57,17 +61,22 @@ fn check_tls(tls: &TlsCheck) -> Result<(), InvalidField> {
         check_server_name(name).map_err(|why| InvalidField::new("server_name", why))?;
     }
     match tls.min_days {
-        Some(days) if days > MAX_DAYS => {
-            Err(InvalidField::new("min_days", format!("is {days}; write 0 to {MAX_DAYS} days")))
-        }
+        Some(days) if days > MAX_DAYS => Err(InvalidField::new(
+            "min_days",
+            message!("check-is-write-to-days", "is {days}; write 0 to {MAX_DAYS} days"),
+        )),
         _ => Ok(()),
     }
 }
 
-fn check_server_name(name: &str) -> Result<(), String> {
+fn check_server_name(name: &str) -> Result<(), Message> {
     match ServerName::try_from(name) {
         Ok(_) => Ok(()),
-        Err(_) => Err(format!("`{}` is neither a host name nor an address", name.escape_debug())),
+        Err(_) => Err(message!(
+            "check-neither-host-name-nor-address",
+            "`{name}` is neither a host name nor an address",
+            name = name.escape_debug()
+        )),
     }
 }
 
@@ -79,11 +88,17 @@ fn check_http(http: &HttpCheck) -> Result<(), InvalidField> {
     }
     match http.status.len() {
         0 => {
-            return Err(InvalidField::new("status", "is empty, so no answer would be good"));
+            return Err(InvalidField::new(
+                "status",
+                message!("check-empty-no-answer-good", "is empty, so no answer would be good"),
+            ));
         }
         1..=MAX_RANGES => {}
         many => {
-            let sentence = format!("has {many} entries, more than {MAX_RANGES}; join ranges");
+            let sentence = message!(
+                "check-entries-more-than-join-ranges",
+                "has {many} entries, more than {MAX_RANGES}; join ranges"
+            );
             return Err(InvalidField::new("status", sentence));
         }
     }
@@ -93,43 +108,57 @@ fn check_http(http: &HttpCheck) -> Result<(), InvalidField> {
     http.tls.as_ref().map_or(Ok(()), check_tls)
 }
 
-fn check_path(path: &str) -> Result<(), String> {
+fn check_path(path: &str) -> Result<(), Message> {
     let shown = path.escape_debug();
     if path.len() > MAX_PATH {
-        return Err(format!("has {} bytes, more than {MAX_PATH}", path.len()));
+        return Err(message!(
+            "check-has-bytes-more-than",
+            "has {count} bytes, more than {MAX_PATH}",
+            count = path.len()
+        ));
     }
     if !path.starts_with('/') {
-        return Err(format!("`{shown}` does not begin with `/`"));
+        return Err(message!("check-does-not-begin-with", "`{shown}` does not begin with `/`"));
     }
     // The parser would cut off a fragment, which is never sent.
     let sendable = path.is_ascii() && !path.contains('#') && path.parse::<PathAndQuery>().is_ok();
     match sendable {
         true => Ok(()),
-        false => Err(format!(
+        false => Err(message!(
+            "check-cannot-asked",
             "`{shown}` cannot be asked for; write what is not a plain character as `%20`, and no `#`"
         )),
     }
 }
 
-fn check_host(host: &str) -> Result<(), String> {
+fn check_host(host: &str) -> Result<(), Message> {
     let authority = host.parse::<Authority>().ok();
     match authority.filter(|it| !it.as_str().contains('@') && !it.host().is_empty()) {
         Some(_) => Ok(()),
-        None => Err(format!(
-            "`{}` is not a host; write `shop.example.com` or `shop.example.com:8080`",
-            host.escape_debug()
+        None => Err(message!(
+            "check-not-host",
+            "`{host}` is not a host; write `shop.example.com` or `shop.example.com:8080`",
+            host = host.escape_debug()
         )),
     }
 }
 
-fn check_body_text(text: &str, method: Method) -> Result<(), String> {
+fn check_body_text(text: &str, method: Method) -> Result<(), Message> {
     if method == Method::Head {
-        return Err("an answer to HEAD has no body; use GET, or leave `body` out".to_owned());
+        return Err(message!(
+            "check-answer-head-no-body",
+            "an answer to HEAD has no body; use GET, or leave `body` out"
+        ));
     }
     match text.len() {
-        0 => Err("is empty, and every body holds that; leave it out".to_owned()),
+        0 => Err(message!(
+            "check-empty-every-body-holds",
+            "is empty, and every body holds that; leave it out"
+        )),
         1..=MAX_BODY_TEXT => Ok(()),
-        many => Err(format!("has {many} bytes, more than {MAX_BODY_TEXT}")),
+        many => {
+            Err(message!("check-bytes-more-than", "has {many} bytes, more than {MAX_BODY_TEXT}"))
+        }
     }
 }
 

@@ -125,6 +125,7 @@ pub fn latency_differs(before_ms: Option<u32>, now_ms: Option<u32>) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use portolan_types::Message;
     use std::ops::Range;
 
     use proptest::prelude::*;
@@ -161,7 +162,7 @@ mod tests {
                 continue;
             };
             let (result, seen) = match cuts[which].contains(&began) {
-                true => (Err(ProbeFailure::Down(String::new())), Elsewhere::Unreached),
+                true => (Err(ProbeFailure::Down(Message::default())), Elsewhere::Unreached),
                 false => (took(20), Elsewhere::Reached(at(began))),
             };
             reached[which] = seen;

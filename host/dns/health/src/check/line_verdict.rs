@@ -3,8 +3,7 @@
 //! The observers decide if more of them vote one way than the other, and these are enough. Those that are silent,
 //! or reach nothing, abstain. Otherwise the verdict of the voters holds for the line, too.
 
-use std::fmt;
-
+use portolan_types::{Message, ToMessage, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -33,12 +32,14 @@ impl LineVotes {
 }
 
 /// Text such as `2 of 3 observers reach it`.
-impl fmt::Display for LineVotes {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl ToMessage for LineVotes {
+    fn to_message(&self) -> Message {
         let (up, all) = (self.count(LineVote::Up), self.votes.len());
-        write!(f, "{up} of {all} observers reach it")
+        message!("check-of-observers-reach-it", "{up} of {all} observers reach it")
     }
 }
+
+portolan_types::display_message!(LineVotes);
 
 /// The middle one of some latencies; of two, the lower.
 pub fn median_ms(mut latencies_ms: Vec<u32>) -> Option<u32> {

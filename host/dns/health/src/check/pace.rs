@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use portolan_dns::InvalidField;
+use portolan_types::{Message, message};
 
 use super::state::TargetState;
 
@@ -74,20 +75,33 @@ impl Pace {
         let intervals = MIN_INTERVAL_MS..=HOUR_MS;
         let timeouts = MIN_TIMEOUT_MS..=MAX_TIMEOUT_MS;
         let counts = 1..=MAX_IN_A_ROW;
-        let ms = "milliseconds";
+        let ms = &Message::word("milliseconds");
         let bounds = [
             ("interval_ms", Some(self.interval_ms), intervals.clone(), ms),
             ("timeout_ms", Some(self.timeout_ms), timeouts.clone(), ms),
             ("down_interval_ms", self.down_interval_ms, intervals, ms),
             ("down_timeout_ms", self.down_timeout_ms, timeouts, ms),
-            ("down_after", Some(self.down_after.into()), counts.clone(), "failures in a row"),
-            ("up_after", Some(self.up_after.into()), counts, "successes in a row"),
+            (
+                "down_after",
+                Some(self.down_after.into()),
+                counts.clone(),
+                &message!("check-failures-in-row", "failures in a row"),
+            ),
+            (
+                "up_after",
+                Some(self.up_after.into()),
+                counts,
+                &message!("check-successes-in-row", "successes in a row"),
+            ),
             ("stable_ms", Some(self.stable_ms), 0..=HOUR_MS, ms),
         ];
         for (field, given, allowed, unit) in bounds {
             if let Some(given) = given.filter(|given| !allowed.contains(given)) {
                 let (least, most) = allowed.into_inner();
-                let sentence = format!("is {given}; write {least} to {most} {unit}");
+                let sentence = message!(
+                    "check-is-write-to-given-least",
+                    "is {given}; write {least} to {most} {unit}"
+                );
                 return Err(InvalidField::new(field, sentence));
             }
         }

@@ -2,13 +2,16 @@
 
 use std::time::Duration;
 
+use portolan_types::{Message, ToMessage};
+
 /// An invalid option.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("check option `{option}`: {reason}")]
+#[message("check-option")]
 pub struct ProbeSetupError {
     /// Its name: `extra_ca_file`, `commands.lag`.
     pub option: String,
-    pub reason: String,
+    pub reason: Message,
 }
 
 /// A successful probe.
@@ -19,12 +22,12 @@ pub struct Probed {
 }
 
 /// Why a probe did not succeed, in a short sentence.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum ProbeFailure {
     /// The target is at fault: it does not serve.
     #[error("{0}")]
-    Down(String),
+    Down(Message),
     /// The member could not run the probe. That says nothing about the target, so it must not vote "down".
     #[error("{0}")]
-    Unable(String),
+    Unable(Message),
 }

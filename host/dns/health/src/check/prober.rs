@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 use portolan_outbound::is_allowed;
+use portolan_types::{Message, message};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -87,7 +88,8 @@ impl Prober {
         // A command was enabled by this member's operator, whatever it dials.
         let is_command = matches!(check.kind, CheckKind::Command { .. });
         if !is_command && !is_allowed(address, self.0.private_networks.as_deref()) {
-            return Err(ProbeFailure::Unable(format!(
+            return Err(ProbeFailure::Unable(message!(
+                "check-no-private-network-member-checks",
                 "{address} is in no private network that this member checks: its operator can add one to \
                  checks.private_networks in the configuration"
             )));
@@ -97,9 +99,11 @@ impl Prober {
         let begun = Instant::now();
         match tokio::time::timeout(timeout, self.ask(address, &check.kind)).await {
             Ok(answer) => answer.map(|()| Probed { took: begun.elapsed() }),
-            Err(_) => {
-                Err(ProbeFailure::Down(format!("no answer within {} ms", timeout.as_millis())))
-            }
+            Err(_) => Err(ProbeFailure::Down(message!(
+                "dial-no-answer-within-ms",
+                "no answer within {ms} ms",
+                ms = timeout.as_millis()
+            ))),
         }
     }
 
@@ -117,7 +121,8 @@ impl Prober {
                 Some([program, arguments @ ..]) => {
                     command::run(name, program, arguments, address).await
                 }
-                _ => Err(ProbeFailure::Unable(format!(
+                _ => Err(ProbeFailure::Unable(message!(
+                    "check-member-not-enable-command",
                     "this member does not enable the command {name}"
                 ))),
             },
@@ -125,11 +130,14 @@ impl Prober {
     }
 }
 
-fn check_command(name: &str, line: &[String]) -> Result<(), String> {
+fn check_command(name: &str, line: &[String]) -> Result<(), Message> {
     check_command_name(name)?;
     match line.first() {
         Some(program) if !program.is_empty() => Ok(()),
-        _ => Err("names no program; write [\"/path/to/program\", \"argument\", …]".to_owned()),
+        _ => Err(message!(
+            "check-names-no-program",
+            "names no program; write [\"/path/to/program\", \"argument\", …]"
+        )),
     }
 }
 

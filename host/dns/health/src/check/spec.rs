@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use portolan_types::{Message, ToMessage, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -116,17 +117,19 @@ impl fmt::Display for Check {
 }
 
 /// In words, for logs and tables: `https :443 /healthz`.
-impl fmt::Display for CheckKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl ToMessage for CheckKind {
+    fn to_message(&self) -> Message {
         match self {
             Self::Http(http) => {
                 let scheme = if http.tls.is_some() { "https" } else { "http" };
-                write!(f, "{scheme} :{} {}", http.port, http.path)
+                Message::verbatim(format_args!("{scheme} :{} {}", http.port, http.path))
             }
-            Self::Tcp { port } => write!(f, "tcp :{port}"),
-            Self::Tls { port, .. } => write!(f, "tls :{port}"),
-            Self::Icmp => f.write_str("icmp"),
-            Self::Command { name } => write!(f, "command {name}"),
+            Self::Tcp { port } => Message::verbatim(format_args!("tcp :{port}")),
+            Self::Tls { port, .. } => Message::verbatim(format_args!("tls :{port}")),
+            Self::Icmp => "icmp".into(),
+            Self::Command { name } => message!("check-command", "command {name}"),
         }
     }
 }
+
+portolan_types::display_message!(CheckKind);

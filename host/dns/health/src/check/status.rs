@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -32,10 +33,11 @@ impl StatusRange {
         (self.first..=self.last).contains(&status)
     }
 
-    fn new(first: u16, last: u16) -> Result<Self, String> {
+    fn new(first: u16, last: u16) -> Result<Self, Message> {
         let valid = 100..=599;
         if !valid.contains(&first) || !valid.contains(&last) || first > last {
-            return Err(format!(
+            return Err(message!(
+                "check-holds-no-status",
                 "`{first}-{last}` holds no status; they go from 100 to 599, the smaller one first"
             ));
         }
@@ -44,21 +46,24 @@ impl StatusRange {
 }
 
 impl FromStr for StatusRange {
-    type Err = String;
-    fn from_str(text: &str) -> Result<Self, String> {
+    type Err = Message;
+    fn from_str(text: &str) -> Result<Self, Message> {
         let (first, last) = text.split_once('-').unwrap_or((text, text));
         let number = |part: &str| {
-            part.trim()
-                .parse::<u16>()
-                .map_err(|_| format!("`{text}` is not a status; write \"200-299\" or \"301\""))
+            part.trim().parse::<u16>().map_err(|_| {
+                message!(
+                    "check-not-status",
+                    "`{text}` is not a status; write \"200-299\" or \"301\""
+                )
+            })
         };
         Self::new(number(first)?, number(last)?)
     }
 }
 
 impl TryFrom<Written> for StatusRange {
-    type Error = String;
-    fn try_from(written: Written) -> Result<Self, String> {
+    type Error = Message;
+    fn try_from(written: Written) -> Result<Self, Message> {
         match written {
             Written::Number(status) => Self::new(status, status),
             Written::Text(text) => text.parse(),

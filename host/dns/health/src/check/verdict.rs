@@ -27,9 +27,7 @@
 //! target went down twice within an hour, doubled again if it went down three times, and so on, up to an
 //! hour. After an hour of quiet, earlier failures are forgotten.
 
-use std::fmt;
-
-use portolan_types::Document;
+use portolan_types::{Document, Joined as _, Message, ToMessage, message};
 use serde::{Deserialize, Serialize};
 
 use super::pace::{HOUR_MS, Pace};
@@ -83,22 +81,35 @@ impl Votes {
 }
 
 /// Text such as `2 of 3 voters see it down, 1 silent`, as a reason in logs and histories.
-impl fmt::Display for Votes {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl ToMessage for Votes {
+    fn to_message(&self) -> Message {
         let all = self.all();
         let (down, up) = ((self.down, "down"), (self.up, "up"));
         let ((most, seen), fewer) = match self.down >= self.up {
             true => (down, up),
             false => (up, down),
         };
-        write!(f, "{most} of {all} voters see it {seen}")?;
-        let others = [fewer, (self.unable, "unable to look"), (self.silent, "silent")];
-        for (count, what) in others.iter().filter(|(count, _)| *count > 0) {
-            write!(f, ", {count} {what}")?;
-        }
-        Ok(())
+        let mut parts = vec![message!(
+            "check-of-voters-see-it",
+            "{most} of {all} voters see it {seen}",
+            seen = Message::word(seen)
+        )];
+        let (fewer, unable, silent) = (fewer.0, self.unable, self.silent);
+        parts.extend((fewer > 0).then(|| match seen {
+            "down" => message!("check-up", "{count} up", count = fewer),
+            _ => message!("check-down", "{count} down", count = fewer),
+        }));
+        parts.extend((unable > 0).then(|| {
+            message!("check-unable-to-look-count", "{count} unable to look", count = unable)
+        }));
+        parts.extend(
+            (silent > 0).then(|| message!("check-silent", "{count} silent", count = silent)),
+        );
+        parts.joined(", ")
     }
 }
+
+portolan_types::display_message!(Votes);
 
 /// The group's decision on whether a target is up. Times are milliseconds since 1970.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -75,28 +76,32 @@ impl fmt::Display for Kind {
 }
 
 impl TryFrom<CheckSpec> for Check {
-    type Error = String;
+    type Error = Message;
 
-    fn try_from(mut spec: CheckSpec) -> Result<Self, String> {
+    fn try_from(mut spec: CheckSpec) -> Result<Self, Message> {
         let kind = match spec.kind {
             Kind::Http => CheckKind::Http(spec.take_http(None)),
             Kind::Https => {
                 let tls = spec.take_tls();
                 CheckKind::Http(spec.take_http(Some(tls)))
             }
-            Kind::Tcp => {
-                CheckKind::Tcp { port: spec.port.take().ok_or("a tcp check needs a `port`")? }
-            }
+            Kind::Tcp => CheckKind::Tcp {
+                port: spec
+                    .port
+                    .take()
+                    .ok_or(message!("check-tcp-needs-port", "a tcp check needs a `port`"))?,
+            },
             Kind::Tls => CheckKind::Tls {
                 port: spec.port.take().unwrap_or(HTTPS_PORT),
                 tls: spec.take_tls(),
             },
             Kind::Icmp => CheckKind::Icmp,
             Kind::Command => CheckKind::Command {
-                name: spec.command.take().ok_or(
+                name: spec.command.take().ok_or(message!(
+                    "check-command-needs-command-name-command",
                     "a command check needs `command`, the name of a command in the members' \
-                     configuration",
-                )?,
+                     configuration"
+                ))?,
             },
         };
         spec.refuse_leftovers()?;
@@ -145,7 +150,7 @@ impl CheckSpec {
     }
 
     /// Rejects fields that the type does not have. An operator would believe that they have an effect.
-    fn refuse_leftovers(&self) -> Result<(), String> {
+    fn refuse_leftovers(&self) -> Result<(), Message> {
         let left = [
             ("port", self.port.is_some()),
             ("path", self.path.is_some()),
@@ -160,9 +165,10 @@ impl CheckSpec {
         ];
         match left.iter().find(|(_, given)| *given) {
             None => Ok(()),
-            Some((field, _)) => Err(format!(
-                "`{field}` means nothing in a check of type {}; leave it out",
-                self.kind
+            Some((field, _)) => Err(message!(
+                "check-means-nothing-type-leave-out",
+                "`{field}` means nothing in a check of type {kind}; leave it out",
+                kind = self.kind
             )),
         }
     }

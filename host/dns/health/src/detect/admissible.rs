@@ -3,9 +3,10 @@
 use std::net::IpAddr;
 
 use portolan_dns::{embedded_ipv4, is_global};
+use portolan_types::{Message, message};
 
 /// Returns the address if a site may have it. The error is a sentence.
-pub(super) fn admissible(address: IpAddr, allow_private: bool) -> Result<IpAddr, String> {
+pub(super) fn admissible(address: IpAddr, allow_private: bool) -> Result<IpAddr, Message> {
     let never = address.is_unspecified()
         || address.is_multicast()
         || matches!(address, IpAddr::V4(address) if address.is_broadcast())
@@ -14,11 +15,11 @@ pub(super) fn admissible(address: IpAddr, allow_private: bool) -> Result<IpAddr,
     // Such an address leads to an IPv4 address, and only from some networks.
     let is_translated = matches!(address, IpAddr::V6(address) if embedded_ipv4(address).is_some());
     if never {
-        Err(format!("{address} is no address of a host"))
+        Err(message!("check-no-address-host", "{address} is no address of a host"))
     } else if allow_private || (is_global(address) && !is_translated) {
         Ok(address)
     } else {
-        Err(format!("{address} is not a global address"))
+        Err(message!("check-not-global-address", "{address} is not a global address"))
     }
 }
 

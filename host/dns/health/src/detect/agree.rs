@@ -44,6 +44,8 @@ fn leading(said: &[SourceAnswer]) -> Option<IpAddr> {
 
 #[cfg(test)]
 mod tests {
+    use portolan_types::Message;
+
     use super::*;
 
     /// In `sources`, `.` stands for no answer, and a letter for an address.
@@ -53,10 +55,10 @@ mod tests {
         let result = agree(&letters, |letter| {
             asked.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
             let answer = match letter {
-                '.' => Err("no answer".to_owned()),
+                '.' => Err("no answer".into()),
                 letter => Ok(IpAddr::from([8, 8, 8, *letter as u8])),
             };
-            std::future::ready(SourceAnswer { source: letter.to_string(), answer })
+            std::future::ready(SourceAnswer { source: Message::verbatim(letter), answer })
         })
         .await;
         let result = match result {

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::process::Stdio;
 
 use portolan_dns::Family;
+use portolan_types::{Message, ToMessage as _, message};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::process::{Child, Command};
 
@@ -31,10 +32,11 @@ pub(super) async fn detect(asking: &Asking<'_>, by: &ByCommand) -> Result<Vec<Ip
         .map_err(Failure::Nothing)
 }
 
-async fn run(asking: &Asking<'_>, name: &str) -> Result<String, String> {
+async fn run(asking: &Asking<'_>, name: &str) -> Result<String, Message> {
     let (commands, timeout) = (&asking.detector.commands, asking.detector.timeout);
     let Some([program, arguments @ ..]) = commands.get(name).map(Vec::as_slice) else {
-        return Err(format!(
+        return Err(message!(
+            "check-member-enables-no-command-name",
             "this member enables no command of that name; its operator can, under `commands` in \
              the daemon's configuration: {name} = [\"/path/to/program\"]"
         ));
@@ -59,28 +61,38 @@ async fn run(asking: &Asking<'_>, name: &str) -> Result<String, String> {
         .stderr(Stdio::piped())
         .kill_on_drop(true)
         .spawn()
-        .map_err(|error| format!("{program} cannot be started: {error}"))?;
+        .map_err(|error| {
+            message!("check-cannot-be-started", "{program} cannot be started: {error}")
+        })?;
     match tokio::time::timeout(timeout, finish(child)).await {
         Ok(output) => output,
-        Err(_) => Err(format!("it did not end within {} ms and was killed", timeout.as_millis())),
+        Err(_) => Err(message!(
+            "check-not-end-within-ms-killed",
+            "it did not end within {ms} ms and was killed",
+            ms = timeout.as_millis()
+        )),
     }
 }
 
 /// What the command printed, if it succeeded. Dropping the future kills the command.
-async fn finish(mut child: Child) -> Result<String, String> {
+async fn finish(mut child: Child) -> Result<String, Message> {
     let (output, complaint) = tokio::join!(text(child.stdout.take()), text(child.stderr.take()));
-    let status = child.wait().await.map_err(|error| error.to_string())?;
+    let status = child.wait().await.map_err(|error| error.to_message())?;
     if output.len() > MAX_OUTPUT {
-        return Err(format!("it printed more than {MAX_OUTPUT} bytes"));
+        return Err(message!(
+            "check-printed-more-than-bytes",
+            "it printed more than {MAX_OUTPUT} bytes"
+        ));
     }
     if status.success() {
         return Ok(output);
     }
-    let complaint: String = complaint.trim().chars().take(MAX_COMPLAINT).collect();
+    let complaint =
+        Message::verbatim(String::from_iter(complaint.trim().chars().take(MAX_COMPLAINT)));
     Err(if complaint.is_empty() {
-        format!("it failed: {status}")
+        message!("check-it-failed-status", "it failed: {status}")
     } else {
-        format!("it failed: {status}: {complaint}")
+        message!("check-it-failed", "it failed: {status}: {complaint}")
     })
 }
 
@@ -95,17 +107,18 @@ async fn text(stream: Option<impl AsyncRead + Unpin>) -> String {
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
-fn read(output: &str, family: Family, allow_private: bool) -> Result<Vec<IpAddr>, String> {
+fn read(output: &str, family: Family, allow_private: bool) -> Result<Vec<IpAddr>, Message> {
     let mut found = Vec::new();
     for word in output.split_whitespace() {
-        let address: IpAddr =
-            word.parse().map_err(|_| format!("it printed `{word}`, which is not an address"))?;
+        let address: IpAddr = word.parse().map_err(|_| {
+            message!("check-printed-not-address", "it printed `{word}`, which is not an address")
+        })?;
         if Family::of(address) == family {
             found.push(admissible(address, allow_private)?);
         }
     }
     if found.is_empty() {
-        return Err(format!("it printed no {family} address"));
+        return Err(message!("check-printed-no-address", "it printed no {family} address"));
     }
     Ok(found)
 }

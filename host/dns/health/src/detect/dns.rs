@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
-use hickory_proto::op::{Message, Query, ResponseCode};
+use hickory_proto::op::{Message as DnsMessage, Query, ResponseCode};
 use hickory_proto::rr::{Name, RData, RecordType};
 use portolan_dns::Family;
 use portolan_outbound::exchange_from;
+use portolan_types::{Message, message};
 use tokio::time::timeout;
 
 use super::Asking;
@@ -21,19 +22,26 @@ pub(super) async fn detect(asking: &Asking<'_>, by: &ByDns) -> Result<IpAddr, Fa
     agree(&reflectors, |reflector| async move {
         let answer = match timeout(patience, ask(asking, reflector)).await {
             Ok(answer) => answer,
-            Err(_) => Err(format!("no answer within {} ms", patience.as_millis())),
+            Err(_) => Err(message!(
+                "dial-no-answer-within-ms",
+                "no answer within {ms} ms",
+                ms = patience.as_millis()
+            )),
         };
-        SourceAnswer { source: reflector.to_string(), answer }
+        SourceAnswer { source: Message::verbatim(reflector), answer }
     })
     .await
 }
 
-async fn ask(asking: &Asking<'_>, reflector: &Reflector) -> Result<IpAddr, String> {
+async fn ask(asking: &Asking<'_>, reflector: &Reflector) -> Result<IpAddr, Message> {
     let (family, patience) = (asking.family, asking.detector.timeout);
     let (host, port) = reflector.host_and_port()?;
     let first = asking.resolve(host).await?.into_iter().next();
-    let server = SocketAddr::new(first.ok_or(format!("{host} has no address"))?, port);
-    let mut name = Name::from_ascii(&reflector.name).map_err(|error| error.to_string())?;
+    let server = SocketAddr::new(
+        first.ok_or(message!("check-has-no-address", "{host} has no address"))?,
+        port,
+    );
+    let mut name = Name::from_ascii(&reflector.name).map_err(Message::verbatim)?;
     // The response has the final dot too, and names with and without it are not equal.
     name.set_fqdn(true);
     let rtype = match (reflector.record, family) {
@@ -41,20 +49,20 @@ async fn ask(asking: &Asking<'_>, reflector: &Reflector) -> Result<IpAddr, Strin
         (AddressRecord::Address, Family::Ipv4) => RecordType::A,
         (AddressRecord::Address, Family::Ipv6) => RecordType::AAAA,
     };
-    let mut query = Message::query();
+    let mut query = DnsMessage::query();
     query.metadata.recursion_desired = true;
     query.add_query(Query::query(name, rtype));
     let response = exchange_from(&asking.egress, server, &query, patience).await?;
     let code = response.metadata.response_code;
     if code != ResponseCode::NoError {
-        return Err(format!("it answers {code}"));
+        return Err(message!("check-it-answers", "it answers {code}"));
     }
     admissible(only_answer(&response, family)?, asking.allow_private)
 }
 
 /// The only address in the answer section. A TXT record counts if the whole text is an address: Google adds
 /// one with the client's subnet if a resolver is in between.
-fn only_answer(response: &Message, family: Family) -> Result<IpAddr, String> {
+fn only_answer(response: &DnsMessage, family: Family) -> Result<IpAddr, Message> {
     let found: BTreeSet<IpAddr> = response
         .answers
         .iter()
@@ -71,7 +79,11 @@ fn only_answer(response: &Message, family: Family) -> Result<IpAddr, String> {
     let mut found = found.into_iter();
     match (found.next(), found.next()) {
         (Some(address), None) => Ok(address),
-        (None, _) => Err(format!("its answer holds no {family} address")),
-        (Some(first), Some(second)) => Err(format!("it answers both {first} and {second}")),
+        (None, _) => {
+            Err(message!("check-answer-holds-no-address", "its answer holds no {family} address"))
+        }
+        (Some(first), Some(second)) => {
+            Err(message!("check-it-answers-both-and", "it answers both {first} and {second}"))
+        }
     }
 }

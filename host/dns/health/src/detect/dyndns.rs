@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use portolan_dns::{DomainName, Family, InvalidField};
+use portolan_types::{Message, ToMessage, message};
 use url::form_urlencoded;
 
 use super::admissible::admissible;
@@ -27,10 +28,11 @@ pub struct DyndnsUpdate {
 }
 
 /// Why a query is no update.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum DyndnsError {
     /// It names too many hosts. The protocol has an answer of its own for that.
     #[error("hostname: has more than {MAX_HOSTNAMES} names")]
+    #[message("check-hostname-more")]
     TooManyHosts,
     /// Something else is wrong.
     #[error("{0}")]
@@ -41,9 +43,12 @@ impl DyndnsUpdate {
     /// Reads a query. Each option may be repeated, and have several values with commas between them. Routers send
     /// an empty value for a family that they lack, and options that mean nothing here, such as `system` and `mx`.
     pub fn parse(query: &str, caller: Option<IpAddr>) -> Result<Self, DyndnsError> {
-        let wrong = |at: &str, why: String| DyndnsError::Invalid(InvalidField::new(at, why));
+        let wrong = |at: &str, why: Message| DyndnsError::Invalid(InvalidField::new(at, why));
         if query.len() > MAX_QUERY {
-            return Err(wrong("query", format!("is longer than {MAX_QUERY} bytes")));
+            return Err(wrong(
+                "query",
+                message!("check-longer-than-bytes", "is longer than {MAX_QUERY} bytes"),
+            ));
         }
         let (mut hostnames, mut addresses) = (Vec::new(), BTreeSet::new());
         for (option, values) in form_urlencoded::parse(query.as_bytes()) {
@@ -57,19 +62,28 @@ impl DyndnsUpdate {
                         Ok(address) => {
                             return Err(wrong(
                                 &option,
-                                format!("{address} is not an ipv6 address"),
+                                message!(
+                                    "check-not-ipv6-address",
+                                    "{address} is not an ipv6 address"
+                                ),
                             ));
                         }
                         // Not repeated: a mistake in a router's template can put the password here.
                         Err(_) => {
                             return Err(wrong(
                                 &option,
-                                "has a value that is not an address".into(),
+                                message!(
+                                    "check-value-not-address",
+                                    "has a value that is not an address"
+                                ),
                             ));
                         }
                     },
                     "offline" if value.eq_ignore_ascii_case("yes") => {
-                        return Err(wrong(&option, "is not supported; drain the site".into()));
+                        return Err(wrong(
+                            &option,
+                            message!("check-not-supported", "is not supported; drain the site"),
+                        ));
                     }
                     _ => {}
                 }
@@ -96,7 +110,7 @@ impl DyndnsUpdate {
         &self,
         pushed: &BTreeMap<Family, &ByPush>,
     ) -> Result<BTreeMap<Family, Vec<IpAddr>>, InvalidField> {
-        let wrong = |why: String| InvalidField::new("myip", why);
+        let wrong = |why: Message| InvalidField::new("myip", why);
         let mut admitted = BTreeMap::<Family, Vec<IpAddr>>::new();
         for address in &self.addresses {
             let family = Family::of(*address);
@@ -106,11 +120,17 @@ impl DyndnsUpdate {
             let own = admitted.entry(family).or_default();
             own.push(admissible(*address, by.allow_private).map_err(wrong)?);
             if own.len() > MAX_ADDRESSES {
-                return Err(wrong(format!("has more than {MAX_ADDRESSES} {family} addresses")));
+                return Err(wrong(message!(
+                    "check-more-than-addresses",
+                    "has more than {MAX_ADDRESSES} {family} addresses"
+                )));
             }
         }
         if admitted.is_empty() {
-            let why = "has no address of a family that the site detects with the method `push`";
+            let why = message!(
+                "check-no-address-family-site-detects",
+                "has no address of a family that the site detects with the method `push`"
+            );
             return Err(wrong(why.to_owned()));
         }
         Ok(admitted)

@@ -1,9 +1,9 @@
 //! Why no address was found: what each method reported.
 
-use std::fmt;
 use std::net::IpAddr;
 
 use portolan_dns::Family;
+use portolan_types::{Joined as _, Message, ToMessage, message};
 
 /// No method found an address.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,22 +18,24 @@ pub struct DetectError {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FailedMethod {
     /// The method in words: `interface eth0`.
-    pub method: String,
+    pub method: Message,
     /// What it reported.
     pub failure: Failure,
 }
 
 /// Why a method found no address.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum Failure {
     /// The method could not be used, or its result does not count. A sentence.
     #[error("{0}")]
-    Nothing(String),
+    Nothing(Message),
     /// The sources that answered gave different addresses.
-    #[error("they disagree: {}", list(.0))]
+    #[error("they disagree: {answers}", answers = .0.joined(", "))]
+    #[message("check-they-disagree")]
     Disagreement(Vec<SourceAnswer>),
     /// Fewer than two sources answered.
-    #[error("two must agree, but fewer answered: {}", list(.0))]
+    #[error("two must agree, but fewer answered: {answers}", answers = .0.joined(", "))]
+    #[message("check-two-must-agree-fewer-answered")]
     TooFew(Vec<SourceAnswer>),
 }
 
@@ -41,9 +43,9 @@ pub enum Failure {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SourceAnswer {
     /// Its URL or name.
-    pub source: String,
+    pub source: Message,
     /// The address, or why there is none.
-    pub answer: Result<IpAddr, String>,
+    pub answer: Result<IpAddr, Message>,
 }
 
 impl DetectError {
@@ -60,30 +62,30 @@ impl DetectError {
 
 impl std::error::Error for DetectError {}
 
-impl fmt::Display for DetectError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "no {} address found: ", self.family)?;
-        if self.tried.is_empty() {
-            return f.write_str("no method is given");
-        }
-        for (index, FailedMethod { method, failure }) in self.tried.iter().enumerate() {
-            let separator = if index == 0 { "" } else { "; " };
-            write!(f, "{separator}{method}: {failure}")?;
-        }
-        Ok(())
+impl ToMessage for DetectError {
+    fn to_message(&self) -> Message {
+        let tried = self.tried.iter();
+        let tried = Vec::from_iter(
+            tried.map(|FailedMethod { method, failure }| message!("{method}: {failure}")),
+        );
+        let why = if tried.is_empty() {
+            message!("check-no-method-given", "no method is given")
+        } else {
+            tried.joined("; ")
+        };
+        message!("check-no-address-found", "no {family} address found: {why}", family = self.family)
     }
 }
 
-impl fmt::Display for SourceAnswer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+portolan_types::display_message!(DetectError);
+
+impl ToMessage for SourceAnswer {
+    fn to_message(&self) -> Message {
         match &self.answer {
-            Ok(address) => write!(f, "{} says {address}", self.source),
-            Err(why) => write!(f, "{} ({why})", self.source),
+            Ok(address) => message!("check-says", "{source} says {address}", source = self.source),
+            Err(why) => message!("{source} ({why})", source = self.source),
         }
     }
 }
 
-fn list(said: &[SourceAnswer]) -> String {
-    let said: Vec<String> = said.iter().map(SourceAnswer::to_string).collect();
-    said.join(", ")
-}
+portolan_types::display_message!(SourceAnswer);

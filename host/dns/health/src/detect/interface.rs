@@ -7,6 +7,7 @@ use std::net::{IpAddr, Ipv6Addr};
 use nix::ifaddrs::getifaddrs;
 use nix::net::if_::InterfaceFlags;
 use portolan_dns::Family;
+use portolan_types::{Joined as _, Message, message};
 
 use super::admissible::admissible;
 use super::error::Failure;
@@ -50,8 +51,10 @@ pub(super) fn address_of(entry: &nix::ifaddrs::InterfaceAddress) -> Option<IpAdd
     v4.or_else(|| storage.as_sockaddr_in6().map(|it| IpAddr::V6(it.ip())))
 }
 
-fn addresses(interface: &str, family: Family) -> Result<Vec<InterfaceAddress>, String> {
-    let all = getifaddrs().map_err(|error| format!("the interfaces cannot be listed: {error}"))?;
+fn addresses(interface: &str, family: Family) -> Result<Vec<InterfaceAddress>, Message> {
+    let all = getifaddrs().map_err(|error| {
+        message!("check-interfaces-cannot-listed", "the interfaces cannot be listed: {error}")
+    })?;
     // The file exists only on Linux. Elsewhere all addresses count as usable.
     let flags = flags(&fs::read_to_string(IF_INET6).unwrap_or_default(), interface);
     let mut exists = false;
@@ -59,7 +62,7 @@ fn addresses(interface: &str, family: Family) -> Result<Vec<InterfaceAddress>, S
     for entry in all.filter(|entry| entry.interface_name == interface) {
         exists = true;
         if !entry.flags.contains(InterfaceFlags::IFF_RUNNING) {
-            return Err("it is down, or has no carrier".to_owned());
+            return Err(message!("check-down-no-carrier", "it is down, or has no carrier"));
         }
         let of_family = address_of(&entry).filter(|address| Family::of(*address) == family);
         held.extend(of_family.map(|address| InterfaceAddress {
@@ -68,7 +71,10 @@ fn addresses(interface: &str, family: Family) -> Result<Vec<InterfaceAddress>, S
         }));
     }
     if !exists {
-        return Err("there is no such interface; `ip address` lists them".to_owned());
+        return Err(message!(
+            "check-no-such-interface",
+            "there is no such interface; `ip address` lists them"
+        ));
     }
     Ok(held)
 }
@@ -91,21 +97,29 @@ fn unfit(flags: u8) -> Option<&'static str> {
 }
 
 /// Chooses one of the addresses. The error says why each one is unusable.
-fn choose(by: &ByInterface, held: &[InterfaceAddress]) -> Result<IpAddr, String> {
+fn choose(by: &ByInterface, held: &[InterfaceAddress]) -> Result<IpAddr, Message> {
     let mut fit = Vec::new();
     let mut passed_over = Vec::new();
     for InterfaceAddress { address, unfit } in held {
         match (unfit, admissible(*address, by.allow_private)) {
-            (Some(unfit), _) => passed_over.push(format!("{address} is {unfit}")),
+            (Some(unfit), _) => passed_over.push(message!(
+                "check-is",
+                "{address} is {unfit}",
+                unfit = Message::word(unfit)
+            )),
             (None, Ok(address)) => fit.push(address),
             (None, Err(why)) => passed_over.push(why),
         }
     }
     if fit.is_empty() {
         return Err(if passed_over.is_empty() {
-            "it has no address of the family".to_owned()
+            message!("check-no-address-family", "it has no address of the family")
         } else {
-            format!("it has no usable address: {}", passed_over.join(", "))
+            message!(
+                "check-no-usable-address",
+                "it has no usable address: {passed_over}",
+                passed_over = passed_over.joined(", ")
+            )
         });
     }
     // After a redial the old prefix stays preferred until its lifetime ends, although it no longer works. Linux
@@ -115,10 +129,11 @@ fn choose(by: &ByInterface, held: &[InterfaceAddress]) -> Result<IpAddr, String>
     fit.sort_by_key(|address| (age(address), *address));
     fit.dedup();
     let chosen = fit.get(by.index).copied().ok_or_else(|| {
-        format!(
-            "it has {} usable addresses, and index {} is beyond them (the first is 0)",
-            fit.len(),
-            by.index
+        message!(
+            "check-usable-addresses-index-beyond-first",
+            "it has {count} usable addresses, and index {index} is beyond them (the first is 0)",
+            count = fit.len(),
+            index = by.index
         )
     });
     let Some(suffix) = by.suffix else {
@@ -132,7 +147,7 @@ fn choose(by: &ByInterface, held: &[InterfaceAddress]) -> Result<IpAddr, String>
     }
     match chosen? {
         IpAddr::V6(prefix) => admissible(joined(prefix, suffix, length).into(), by.allow_private),
-        IpAddr::V4(_) => Err("a suffix is for ipv6".to_owned()),
+        IpAddr::V4(_) => Err(message!("check-suffix-is-for-ipv6", "a suffix is for ipv6")),
     }
 }
 
@@ -170,7 +185,7 @@ mod tests {
     }
 
     fn chosen(by: &ByInterface, addresses: &[&str]) -> Result<String, String> {
-        choose(by, &held(addresses)).map(|address| address.to_string())
+        choose(by, &held(addresses)).map(|address| address.to_string()).map_err(|it| it.to_string())
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use portolan_types::{Message, ToMessage as _};
 use serde::{Deserialize, Serialize};
 
 use super::error::DetectError;
@@ -33,7 +34,7 @@ pub struct KnownAddresses {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Warning {
     /// The latest error.
-    pub message: String,
+    pub message: Message,
     /// When it first went wrong. No detection has succeeded since.
     pub since_ms: u64,
 }
@@ -79,7 +80,7 @@ pub fn settle(
         Err(error) => KnownAddresses {
             checked_ms: now_ms,
             trouble: Some(Warning {
-                message: error.to_string(),
+                message: error.to_message(),
                 since_ms: old.trouble.map_or(now_ms, |trouble| trouble.since_ms),
             }),
             ..old

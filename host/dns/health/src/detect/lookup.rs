@@ -8,6 +8,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use portolan_types::{Message, ToMessage as _, message};
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 
@@ -26,7 +27,7 @@ impl Lookups {
         &self,
         host: &str,
         patience: Duration,
-    ) -> Result<Vec<IpAddr>, String> {
+    ) -> Result<Vec<IpAddr>, Message> {
         let lookup = async { Ok(lookup_host((host, 0)).await?.map(|it| it.ip()).collect()) };
         self.or_last(host, patience, lookup).await
     }
@@ -36,7 +37,7 @@ impl Lookups {
         host: &str,
         patience: Duration,
         lookup: impl Future<Output = std::io::Result<Vec<IpAddr>>>,
-    ) -> Result<Vec<IpAddr>, String> {
+    ) -> Result<Vec<IpAddr>, Message> {
         let last = self.0.lock().get(host).cloned();
         let patience = if last.is_some() { patience / SHORT_WAIT } else { patience };
         let why = match timeout(patience, lookup).await {
@@ -48,10 +49,14 @@ impl Lookups {
                 known.insert(host.to_owned(), found.clone());
                 return Ok(found);
             }
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no answer within {} ms", patience.as_millis()),
+            Ok(Err(error)) => error.to_message(),
+            Err(_) => message!(
+                "dial-no-answer-within-ms",
+                "no answer within {ms} ms",
+                ms = patience.as_millis()
+            ),
         };
-        last.ok_or_else(|| format!("{host} cannot be looked up: {why}"))
+        last.ok_or_else(|| message!("check-cannot-looked-up", "{host} cannot be looked up: {why}"))
     }
 }
 

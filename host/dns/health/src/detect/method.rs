@@ -6,6 +6,7 @@ use std::net::Ipv6Addr;
 
 use hickory_proto::rr::Name;
 use portolan_dns::{Family, InvalidField};
+use portolan_types::{Message, ToMessage, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use url::Url;
@@ -163,13 +164,20 @@ pub fn validate_methods(family: Family, methods: &[Detection]) -> Result<(), Inv
     let uplink = methods.iter().find_map(Detection::via);
     for (index, method) in methods.iter().enumerate() {
         if matches!(method, Detection::Push(_)) && methods.len() > 1 {
-            return wrong(&format!("[{index}].method"), "is `push`, which must be the only method");
+            return wrong(
+                &format!("[{index}].method"),
+                &message!(
+                    "check-push-must-only-method",
+                    "is `push`, which must be the only method"
+                ),
+            );
         }
         if let Some(uplink) = uplink
             && (method.goes_out() || method.via().is_some())
             && method.via() != Some(uplink)
         {
-            let message = format!(
+            let message = message!(
+                "check-must-other-methods-could-find",
                 "must be {uplink}, as in the other methods, or it could find the address of another uplink"
             );
             return wrong(&format!("[{index}].via"), &message);
@@ -209,7 +217,13 @@ impl Detection {
         if let Some(Uplink::Source(source)) = self.via()
             && (Family::of(*source) != family || admissible(*source, true).is_err())
         {
-            return wrong("via", &format!("{source} cannot be the source of {family} connections"));
+            return wrong(
+                "via",
+                &message!(
+                    "check-cannot-source-connections",
+                    "{source} cannot be the source of {family} connections"
+                ),
+            );
         }
         match self {
             Self::Push(_) => Ok(()),
@@ -224,27 +238,50 @@ impl Detection {
 impl ByInterface {
     fn validate(&self, family: Family) -> Result<(), InvalidField> {
         if !is_interface_name(&self.name) {
-            return wrong("name", "is not an interface's name, such as eth0");
+            return wrong(
+                "name",
+                &message!(
+                    "check-not-interface-name-such-eth0",
+                    "is not an interface's name, such as eth0"
+                ),
+            );
         }
         let Some(suffix) = self.suffix else {
             return match self.prefix_length {
-                Some(_) => wrong("prefix_length", "goes with a `suffix`, which is left out"),
+                Some(_) => wrong(
+                    "prefix_length",
+                    &message!(
+                        "check-goes-suffix-left-out",
+                        "goes with a `suffix`, which is left out"
+                    ),
+                ),
                 None => Ok(()),
             };
         };
         if family == Family::Ipv4 {
-            return wrong("suffix", "is for ipv6; an ipv4 address is taken as it is");
+            return wrong(
+                "suffix",
+                &message!(
+                    "check-ipv6-ipv4-address-taken",
+                    "is for ipv6; an ipv4 address is taken as it is"
+                ),
+            );
         }
         let length = self.prefix_length();
         if !(1..=127).contains(&length) {
-            return wrong("prefix_length", "must be 1 to 127");
+            return wrong("prefix_length", &message!("check-must-be-to", "must be 1 to 127"));
         }
         if suffix.is_unspecified() {
-            return wrong("suffix", "is all zeros; write the address's end: ::1234");
+            return wrong(
+                "suffix",
+                &message!("check-all-zeros", "is all zeros; write the address's end: ::1234"),
+            );
         }
         if suffix.to_bits() >> (128 - u32::from(length)) != 0 {
-            let message =
-                format!("reaches into the first {length} bits; write the last ones alone: ::1234");
+            let message = message!(
+                "check-reaches-into-first-bits",
+                "reaches into the first {length} bits; write the last ones alone: ::1234"
+            );
             return wrong("suffix", &message);
         }
         Ok(())
@@ -264,15 +301,21 @@ impl BySources {
         let mut origins = BTreeMap::new();
         for (index, text) in urls.iter().enumerate() {
             let at = format!("urls[{index}]");
-            let url = Url::parse(text)
-                .map_err(|error| InvalidField::new(&at, format!("is not a URL: {error}")))?;
+            let url = Url::parse(text).map_err(|error| {
+                InvalidField::new(&at, message!("check-is-not-url", "is not a URL: {error}"))
+            })?;
             if !matches!(url.scheme(), "http" | "https") {
-                return wrong(&at, "is neither http nor https");
+                return wrong(
+                    &at,
+                    &message!("check-neither-http-nor-https", "is neither http nor https"),
+                );
             }
             let origin = url.origin().ascii_serialization();
             if let Some(first) = origins.insert(origin, index) {
-                let message =
-                    format!("has the same server as urls[{first}]; two different ones must agree");
+                let message = message!(
+                    "check-same-server-urls-two-different",
+                    "has the same server as urls[{first}]; two different ones must agree"
+                );
                 return wrong(&at, &message);
             }
         }
@@ -308,14 +351,19 @@ impl ByDns {
                 .host_and_port()
                 .map_err(|message| InvalidField::new(at("server"), message))?;
             Name::from_ascii(&reflector.name).map_err(|error| {
-                InvalidField::new(at("name"), format!("is not a name: {error}"))
+                InvalidField::new(
+                    at("name"),
+                    message!("check-is-not-name", "is not a name: {error}"),
+                )
             })?;
             if reflector.name.is_empty() {
-                return wrong(&at("name"), "is empty");
+                return wrong(&at("name"), &message!("check-is-empty", "is empty"));
             }
             if let Some(first) = servers.insert((host.to_ascii_lowercase(), port), index) {
-                let message =
-                    format!("is the same as in resolvers[{first}]; two different ones must agree");
+                let message = message!(
+                    "check-same-resolvers-two-different-ones",
+                    "is the same as in resolvers[{first}]; two different ones must agree"
+                );
                 return wrong(&at("server"), &message);
             }
         }
@@ -343,9 +391,14 @@ impl ByDns {
 
 impl Reflector {
     /// The host and the port. The error is a sentence.
-    pub(super) fn host_and_port(&self) -> Result<(&str, u16), String> {
+    pub(super) fn host_and_port(&self) -> Result<(&str, u16), Message> {
         let text = self.server.as_str();
-        let bad = || format!("`{text}` is not a host or host:port, such as resolver1.opendns.com");
+        let bad = || {
+            message!(
+                "check-not-host-host-port-such",
+                "`{text}` is not a host or host:port, such as resolver1.opendns.com"
+            )
+        };
         let (host, port) = match text.strip_prefix('[') {
             Some(rest) => {
                 let (host, port) = rest.split_once(']').ok_or_else(bad)?;
@@ -374,24 +427,34 @@ impl Reflector {
 impl ByCommand {
     fn validate(&self) -> Result<(), InvalidField> {
         if self.command.is_empty() {
-            return wrong("command", "is empty; name one that the daemon's configuration enables");
+            return wrong(
+                "command",
+                &message!(
+                    "check-empty-name",
+                    "is empty; name one that the daemon's configuration enables"
+                ),
+            );
         }
         Ok(())
     }
 }
 
-impl fmt::Display for Detection {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Interface(by) => write!(f, "interface {}", by.name),
-            Self::Sources(_) => f.write_str("sources"),
-            Self::Dns(_) => f.write_str("dns"),
-            Self::Command(by) => write!(f, "command {}", by.command),
-            Self::Push(_) => f.write_str("push"),
-        }?;
-        self.via().map_or(Ok(()), |uplink| write!(f, " via {uplink}"))
+impl ToMessage for Detection {
+    fn to_message(&self) -> Message {
+        let method = match self {
+            Self::Interface(by) => message!("check-interface", "interface {name}", name = by.name),
+            Self::Sources(_) => "sources".into(),
+            Self::Dns(_) => "dns".into(),
+            Self::Command(by) => message!("check-command", "command {name}", name = by.command),
+            Self::Push(_) => "push".into(),
+        };
+        let Some(uplink) = self.via() else { return method };
+        let via = message!("check-via", " via {uplink}");
+        message!("{method}{via}")
     }
 }
+
+portolan_types::display_message!(Detection);
 
 impl fmt::Display for Reflector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -404,14 +467,15 @@ fn enough(field: &str, count: usize) -> Result<(), InvalidField> {
         return Ok(());
     }
     let (least, most) = (SOURCES.start(), SOURCES.end());
-    let message = format!(
+    let message = message!(
+        "check-holds-give-two-must-agree",
         "holds {count}; give {least} to {most}, for two must agree, or leave it out for well-known \
          ones"
     );
     wrong(field, &message)
 }
 
-fn wrong(field: &str, message: &str) -> Result<(), InvalidField> {
+fn wrong(field: &str, message: &Message) -> Result<(), InvalidField> {
     Err(InvalidField::new(field, message))
 }
 

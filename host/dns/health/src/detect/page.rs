@@ -4,18 +4,23 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use portolan_dns::Family;
+use portolan_types::{Message, message};
 
 /// The only address of a family in a page. A page with several different ones gives no result, because
 /// nothing tells which one is ours. The error is a sentence.
-pub(super) fn only_address(page: &str, family: Family) -> Result<IpAddr, String> {
+pub(super) fn only_address(page: &str, family: Family) -> Result<IpAddr, Message> {
     let found = addresses(page, family);
     let mut found = found.iter();
     match (found.next(), found.next()) {
         (Some(address), None) => Ok(*address),
-        (None, _) => Err(format!("the answer holds no {family} address")),
-        (Some(first), Some(second)) => {
-            Err(format!("the answer holds several addresses, among them {first} and {second}"))
-        }
+        (None, _) => Err(message!(
+            "check-the-answer-holds-no-address",
+            "the answer holds no {family} address"
+        )),
+        (Some(first), Some(second)) => Err(message!(
+            "check-answer-holds-several-addresses-among",
+            "the answer holds several addresses, among them {first} and {second}"
+        )),
     }
 }
 

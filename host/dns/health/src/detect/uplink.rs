@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use nix::ifaddrs::getifaddrs;
 use nix::net::if_::InterfaceFlags;
 use portolan_outbound::Egress;
+use portolan_types::{Message, message};
 use serde::{Deserialize, Serialize};
 
 use super::interface::{address_of, is_interface_name};
@@ -27,16 +28,17 @@ pub enum Uplink {
 }
 
 impl TryFrom<String> for Uplink {
-    type Error = String;
+    type Error = Message;
 
-    fn try_from(text: String) -> Result<Self, String> {
+    fn try_from(text: String) -> Result<Self, Message> {
         // Neither a mistyped address nor an alias such as `eth0:1` is an interface that a socket can be bound to.
         let looks_like_address =
             text.contains(':') || text.chars().all(|it| it.is_ascii_digit() || it == '.');
         match text.parse() {
             Ok(address) => Ok(Self::Source(address)),
             Err(_) if is_interface_name(&text) && !looks_like_address => Ok(Self::Interface(text)),
-            Err(_) => Err(format!(
+            Err(_) => Err(message!(
+                "check-via-write-interface-such-ppp0",
                 "`via` is {text:?}; write an interface, such as ppp0, or a source address of the member"
             )),
         }
@@ -63,19 +65,24 @@ impl Uplink {
     ///
     /// A source address alone would not do: without a routing rule for it, Linux sends its packets along the default
     /// route. So sockets are also bound to the interface that has the address, unless that is loopback.
-    pub(super) fn egress(&self) -> Result<Egress, String> {
-        let mut all =
-            getifaddrs().map_err(|error| format!("the interfaces cannot be listed: {error}"))?;
+    pub(super) fn egress(&self) -> Result<Egress, Message> {
+        let mut all = getifaddrs().map_err(|error| {
+            message!("check-interfaces-cannot-listed", "the interfaces cannot be listed: {error}")
+        })?;
         match self {
             Self::Interface(name) if all.any(|it| it.interface_name == *name) => {
                 Ok(Egress { interface: Some(name.clone()), source: None })
             }
-            Self::Interface(_) => {
-                Err("there is no such interface; `ip address` lists them".to_owned())
-            }
+            Self::Interface(_) => Err(message!(
+                "check-no-such-interface",
+                "there is no such interface; `ip address` lists them"
+            )),
             Self::Source(source) => {
                 let holder = all.find(|it| address_of(it) == Some(*source));
-                let holder = holder.ok_or("no interface of the member has this address")?;
+                let holder = holder.ok_or(message!(
+                    "check-no-interface-member-address",
+                    "no interface of the member has this address"
+                ))?;
                 let device = holder.interface_name.split(':').next();
                 let device =
                     device.filter(|_| !holder.flags.contains(InterfaceFlags::IFF_LOOPBACK));

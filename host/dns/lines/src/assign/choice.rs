@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use portolan_dns::{Family, LineCode, SiteCode};
+use portolan_types::{Message, message};
 
 use crate::health::{Health, HealthView};
 use crate::left_out::left_out;
@@ -320,9 +321,9 @@ impl<'a, S: HealthView> Choice<'a, S> {
     }
 
     /// Why the line goes to `chosen`.
-    fn why(&self, chosen: &[SiteCode], is_faster: bool) -> String {
+    fn why(&self, chosen: &[SiteCode], is_faster: bool) -> Message {
         let Some(standing) = self.standing() else {
-            return "first served".to_owned();
+            return message!("line-first-served", "first served");
         };
         let left = standing.sites.iter().find(|code| !chosen.contains(code));
         let failure = left.and_then(|left| self.failure(left));
@@ -330,53 +331,70 @@ impl<'a, S: HealthView> Choice<'a, S> {
         let is_last_resort = |code: &SiteCode| self.service.is_last_resort(code);
         match (failure, joins) {
             (Some(failure), Some(joins)) if is_last_resort(joins) => {
-                format!("{failure}, and only the last resort is left")
+                message!(
+                    "line-only-last-resort-left",
+                    "{failure}, and only the last resort is left"
+                )
             }
             (Some(failure), _) => failure,
             (None, Some(_)) if left.is_some_and(is_last_resort) => {
-                "the last resort is no longer needed".to_owned()
+                message!("line-last-resort-no-longer-needed", "the last resort is no longer needed")
             }
-            (None, _) if standing.steered.is_some() => "the built-in rule decides again".to_owned(),
+            (None, _) if standing.steered.is_some() => {
+                message!("line-built-rule-decides-again", "the built-in rule decides again")
+            }
             (None, Some(joins)) => {
                 let by_latency = left.filter(|_| is_faster || standing.by_latency);
                 let compared = by_latency.and_then(|left| self.comparison(joins, left));
-                compared.unwrap_or_else(|| format!("{joins} is back"))
+                compared.unwrap_or_else(|| message!("line-is-back", "{joins} is back"))
             }
-            (None, None) => "the order of the sites changed".to_owned(),
+            (None, None) => message!("line-order-sites-changed", "the order of the sites changed"),
         }
     }
 
     /// Why a site cannot keep the line. None if it could.
-    fn failure(&self, code: &SiteCode) -> Option<String> {
+    fn failure(&self, code: &SiteCode) -> Option<Message> {
         let Some(site) = self.sites.iter().find(|site| site.code == *code) else {
-            return Some(format!("{code} is gone"));
+            return Some(message!("line-is-gone", "{code} is gone"));
         };
         if !self.able().any(|(rank, _)| rank.code == code) {
-            return Some(format!("{code} no longer serves it"));
+            return Some(message!("line-no-longer-serves", "{code} no longer serves it"));
         }
         let fails_for_all = self.view.health(self.service, site, self.family) == Health::Down;
         let line = self.line;
         Some(match (site.intent, self.fitness(site)) {
-            _ if self.view.is_evacuated(code) => format!("{code} is evacuated"),
-            (Intent::ForcedDown | Intent::Draining, _) => format!("{code} is {}", site.intent),
-            (_, None) if fails_for_all => format!("{code} is down"),
-            (_, None) => format!("{code} cannot be reached from {line}"),
+            _ if self.view.is_evacuated(code) => {
+                message!("line-is-evacuated", "{code} is evacuated")
+            }
+            (Intent::ForcedDown | Intent::Draining, _) => {
+                message!("line-is", "{code} is {intent}", intent = site.intent)
+            }
+            (_, None) if fails_for_all => message!("line-is-down", "{code} is down"),
+            (_, None) => {
+                message!("line-cannot-be-reached-from", "{code} cannot be reached from {line}")
+            }
             (_, Some(Fitness::Depleted)) if fails_for_all => {
-                format!("{code} has too few healthy addresses")
+                message!("line-too-few-healthy-addresses", "{code} has too few healthy addresses")
             }
             (_, Some(Fitness::Depleted)) => {
-                format!("{code} has too few addresses that can be reached from {line}")
+                message!(
+                    "line-too-few-addresses-can-reached",
+                    "{code} has too few addresses that can be reached from {line}"
+                )
             }
             _ => return None,
         })
     }
 
-    fn comparison(&self, joins: &SiteCode, left: &SiteCode) -> Option<String> {
+    fn comparison(&self, joins: &SiteCode, left: &SiteCode) -> Option<Message> {
         let latency_ms = |code: &SiteCode| {
             let site = self.sites.iter().find(|site| site.code == *code)?;
             self.latency_ms(site)
         };
         let (new_ms, old_ms, line) = (latency_ms(joins)?, latency_ms(left)?, self.line);
-        Some(format!("{line} reaches {joins} in {new_ms} ms, and {left} in {old_ms} ms"))
+        Some(message!(
+            "line-reaches-ms-ms",
+            "{line} reaches {joins} in {new_ms} ms, and {left} in {old_ms} ms"
+        ))
     }
 }

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use portolan_dns::{Family, SiteCode};
+use portolan_types::Message;
 
 use crate::policy::Proposed;
 use crate::service::Tier;
@@ -78,7 +79,7 @@ impl Offer {
                 false => weights.keys().cloned().collect(),
             };
             let reason = reason.to_owned();
-            (*family, Proposed { sites, weights, reason })
+            (*family, Proposed { sites, weights, reason: Message::verbatim(reason) })
         };
         self.by_family.iter().map(resolve).collect()
     }

@@ -86,7 +86,7 @@ impl Given {
         let sets = composed.desired.iter();
         let sets = sets.map(|it| format!("{} {}", it.key, it.to_set().data));
         let sets = sets.collect();
-        let warnings = warnings.into_iter().map(|it| it.reason).collect();
+        let warnings = warnings.into_iter().map(|it| it.reason.to_string()).collect();
         (composed, sets, warnings)
     }
 }

@@ -3,34 +3,72 @@
 use std::collections::BTreeSet;
 
 use portolan_dns::InvalidField;
+use portolan_types::{Message, message};
 
 use super::{Service, SiteOverride, Target};
 
 /// The most spares, overrides, and lines of one override.
 const MAX_ENTRIES: usize = 512;
 
-const WITHOUT_QUORUM: &str = "survivor mode has a fixed order of the sites with members, in which lines return \
-                              by themselves";
-const PRIMARY_SERVES: &str =
-    "the primary serves all lines alone, and the spares follow in their order";
-const MASTERS_DECIDE: &str = "the masters decide where its lines are, and when they move";
+fn without_quorum() -> Message {
+    message!(
+        "line-survivor-mode-fixed-order-sites",
+        "survivor mode has a fixed order of the sites with members, in which lines return \
+                              by themselves"
+    )
+}
+fn primary_serves() -> Message {
+    message!(
+        "line-primary-serves-all-lines-alone",
+        "the primary serves all lines alone, and the spares follow in their order"
+    )
+}
+fn masters_decide() -> Message {
+    message!(
+        "line-masters-decide-where-lines-when",
+        "the masters decide where its lines are, and when they move"
+    )
+}
 
 /// Two fields that exclude each other, and why.
-const CONFLICTS: [(&str, &str, &str); 13] = [
-    ("follow", "survivor", WITHOUT_QUORUM),
-    ("follow", "fail_back", MASTERS_DECIDE),
-    ("follow", "fastest", MASTERS_DECIDE),
-    ("follow", "policy", MASTERS_DECIDE),
-    ("fail_back", "survivor", WITHOUT_QUORUM),
-    ("last_resort", "survivor", WITHOUT_QUORUM),
-    ("fastest", "survivor", WITHOUT_QUORUM),
-    ("overrides", "primary", PRIMARY_SERVES),
-    ("spread", "primary", PRIMARY_SERVES),
-    ("fastest", "primary", PRIMARY_SERVES),
-    ("fastest", "spread", "one picks a site, and the other answers with all"),
-    ("fastest", "fail_back", "latency moves lines at any time, slowed only by `hold_ms`"),
-    ("policy", "fastest", "the policy gets the latencies, and decides"),
-];
+fn conflicts() -> [(&'static str, &'static str, Message); 13] {
+    [
+        ("follow", "survivor", without_quorum()),
+        ("follow", "fail_back", masters_decide()),
+        ("follow", "fastest", masters_decide()),
+        ("follow", "policy", masters_decide()),
+        ("fail_back", "survivor", without_quorum()),
+        ("last_resort", "survivor", without_quorum()),
+        ("fastest", "survivor", without_quorum()),
+        ("overrides", "primary", primary_serves()),
+        ("spread", "primary", primary_serves()),
+        ("fastest", "primary", primary_serves()),
+        (
+            "fastest",
+            "spread",
+            message!(
+                "line-one-picks-site-other-answers",
+                "one picks a site, and the other answers with all"
+            ),
+        ),
+        (
+            "fastest",
+            "fail_back",
+            message!(
+                "line-latency-moves-lines-any-time",
+                "latency moves lines at any time, slowed only by `hold_ms`"
+            ),
+        ),
+        (
+            "policy",
+            "fastest",
+            message!(
+                "line-policy-gets-latencies-decides",
+                "the policy gets the latencies, and decides"
+            ),
+        ),
+    ]
+}
 
 impl Service {
     /// Those of its fields that are set with which it chooses among its sites in its own way.
@@ -51,7 +89,10 @@ impl Service {
 
     pub(super) fn check_choice(&self) -> Result<(), InvalidField> {
         if let (Target::Cluster(_), Some(field)) = (&self.target, self.choice_fields().next()) {
-            let sentence = "is about sites, and the target is a cluster; leave it out";
+            let sentence = message!(
+                "line-about-sites-target-cluster",
+                "is about sites, and the target is a cluster; leave it out"
+            );
             return Err(InvalidField::new(field, sentence));
         }
         let is_set = |field| match field {
@@ -59,13 +100,19 @@ impl Service {
             "spread" => self.spread,
             _ => self.choice_fields().any(|it| it == field),
         };
-        let mut conflicts = CONFLICTS.into_iter();
+        let mut conflicts = conflicts().into_iter();
         if let Some((field, other, why)) = conflicts.find(|it| is_set(it.0) && is_set(it.1)) {
-            let sentence = format!("does not go with `{other}`: {why}; leave one of them out");
+            let sentence = message!(
+                "line-not-go-leave-one-out",
+                "does not go with `{other}`: {why}; leave one of them out"
+            );
             return Err(InvalidField::new(field, sentence));
         }
         if self.primary.is_none() && !self.spares.is_empty() {
-            return Err(InvalidField::new("spares", "need a `primary`; name one"));
+            return Err(InvalidField::new(
+                "spares",
+                message!("line-need-primary-name-one", "need a `primary`; name one"),
+            ));
         }
         check_count("spares", self.spares.len())?;
         check_count("overrides", self.overrides.len())?;
@@ -89,9 +136,15 @@ impl Service {
         let mut seen = BTreeSet::new();
         for (field, code) in self.named_sites().filter(|it| it.0 != "target.sites") {
             let sentence = if field != "policy.capacity" && !seen.insert(code) {
-                format!("the site {code} is named twice; a site has one role in a service")
+                message!(
+                    "line-site-named-twice",
+                    "the site {code} is named twice; a site has one role in a service"
+                )
             } else if !self.is_in_target(code) && !self.is_last_resort(code) {
-                format!("the site {code} is not in `target.sites`; add it there")
+                message!(
+                    "line-site-not-target-sites-add",
+                    "the site {code} is not in `target.sites`; add it there"
+                )
             } else {
                 continue;
             };
@@ -111,12 +164,16 @@ impl SiteOverride {
             let spelling = own.line.check_spelling();
             spelling.map_err(|sentence| InvalidField::new(&at, sentence))?;
             if !seen.insert(&own.line) {
-                let sentence = format!("the line {} is listed twice", own.line);
+                let sentence =
+                    message!("line-is-listed", "the line {line} is listed twice", line = own.line);
                 return Err(InvalidField::new(at, sentence));
             }
         }
         if self.weight == Some(0) {
-            let sentence = "is 0, which would serve nobody; give the site no `lines` instead";
+            let sentence = message!(
+                "line-serve-nobody",
+                "is 0, which would serve nobody; give the site no `lines` instead"
+            );
             return Err(InvalidField::new(".weight", sentence));
         }
         Ok(())
@@ -124,7 +181,8 @@ impl SiteOverride {
 }
 
 fn check_count(at: &str, count: usize) -> Result<(), InvalidField> {
-    let sentence = || format!("has {count} entries; the most is {MAX_ENTRIES}");
+    let sentence =
+        || message!("line-has-entries-most-is", "has {count} entries; the most is {MAX_ENTRIES}");
     match count > MAX_ENTRIES {
         true => Err(InvalidField::new(at, sentence())),
         false => Ok(()),

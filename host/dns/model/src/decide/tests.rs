@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use portolan_types::Message;
 use proptest::prelude::*;
 
 use super::decide;
@@ -22,7 +23,7 @@ struct Given {
     errors: BTreeMap<RecordKey, ProviderError>,
     observed: Observation,
     owned: Ownership,
-    kept: BTreeMap<RecordKey, String>,
+    kept: BTreeMap<RecordKey, Message>,
     /// The smallest TTL of the zone.
     min_ttl: u32,
     now_ms: u64,
@@ -176,7 +177,7 @@ fn what_is_not_known_stays_as_it_is() {
     let mut given = Given::new(vec![], vec![set("www A", &["192.0.2.1"])]);
     given = given.ours(set("www A", &["192.0.2.1"]));
     let why = "kept: no ipv4 address of sh is known".to_owned();
-    given.kept.insert(key("www A"), why.clone());
+    given.kept.insert(key("www A"), Message::verbatim(why.clone()));
     let plan = given.decide();
     assert_eq!(plan.changes().count(), 0);
     assert_eq!(plan.actions[0].reason, why);

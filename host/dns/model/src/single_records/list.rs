@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, HashSet};
 
+use portolan_types::{Message, message};
+
 use super::service::{Description, Record, RecordService};
 use super::weights::respell;
 use crate::page_count::PageCount;
@@ -28,7 +30,9 @@ pub(super) async fn list(
     name: Option<&DomainName>,
     budget: &mut ReadBudget,
 ) -> Result<Listed, ProviderError> {
-    let broken = |reason: String| ProviderError::Transient(format!("the list of {zone} {reason}"));
+    let broken = |reason: Message| {
+        ProviderError::Transient(message!("record-list-of", "the list of {zone} {reason}"))
+    };
     let mut listed = Listed::default();
     let mut page_count = PageCount::default();
     let (mut ids, mut cursors) = (HashSet::new(), HashSet::new());
@@ -43,7 +47,10 @@ pub(super) async fn list(
         listed.foreign += page.foreign;
         for mut record in page.records {
             if !ids.insert(record.id.clone()) {
-                let reason = "has an id twice: it changed while it was read, or ids are not unique";
+                let reason = message!(
+                    "record-id-twice",
+                    "has an id twice: it changed while it was read, or ids are not unique"
+                );
                 return Err(broken(reason.to_owned()));
             }
             budget.spend(text_in_set(&record.id)).map_err(broken)?;
@@ -68,10 +75,15 @@ pub(super) async fn list(
                 return Ok(listed);
             }
             Some(next) if cursors.insert(next.clone()) => cursor = Some(next),
-            Some(_) => return Err(broken("returns to a page that was read before".to_owned())),
+            Some(_) => {
+                return Err(broken(message!(
+                    "record-returns-page-read-before",
+                    "returns to a page that was read before"
+                )));
+            }
         }
     }
-    Err(broken(format!("has more than {MAX_PAGES} pages")))
+    Err(broken(message!("record-more-than-pages", "has more than {MAX_PAGES} pages")))
 }
 
 /// What a record takes at worst: alone under its key, and with the set that is made of it.

@@ -1,6 +1,7 @@
 //! Contents as a service has them.
 
 use portolan_rdata::{quote, strings};
+use portolan_types::Message;
 
 use super::service::Description;
 use crate::content::canonical;
@@ -8,10 +9,13 @@ use crate::names::RecordType;
 
 impl Description {
     /// The canonical form of a content once the service has it. Plain text has no boundaries between its strings.
-    pub(super) fn stored(&self, rtype: &RecordType, content: &str) -> Result<String, String> {
+    pub(super) fn stored(&self, rtype: &RecordType, content: &str) -> Result<String, Message> {
         let content = canonical(rtype, content)?;
         match self.is_plain(rtype) {
-            true => Ok(canonical(rtype, &quote(&strings(&content)?.concat()))?),
+            true => Ok(canonical(
+                rtype,
+                &quote(&strings(&content).map_err(Message::verbatim)?.concat()),
+            )?),
             false => Ok(content),
         }
     }

@@ -4,6 +4,7 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
 use parking_lot::Mutex;
+use portolan_types::Message;
 use proptest::prelude::*;
 
 use super::*;
@@ -89,7 +90,7 @@ impl RecordService for Service {
         cursor: Option<&str>,
     ) -> Result<Page, ProviderError> {
         if *asked != zone() {
-            return Err(ProviderError::NotFound(asked.to_string()));
+            return Err(ProviderError::NotFound(Message::verbatim(asked)));
         }
         let state = self.0.lock();
         let from = cursor.map_or(0, |cursor| cursor.parse().unwrap());

@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use portolan_consensus::Consistency;
 use portolan_dns::ZoneName;
 use portolan_dnssec::Signer;
-use portolan_types::MemberId;
+use portolan_types::{MemberId, Message, message};
 use serde::{Deserialize, Serialize};
 
 use super::orders::{ZoneSigning, signed_zones};
@@ -36,21 +36,17 @@ impl MemberReports {
     }
 
     /// What keeps members from serving a zone signed.
-    pub(super) fn faults(&self, zone: &ZoneName) -> Vec<String> {
+    pub(super) fn faults(&self, zone: &ZoneName) -> Vec<Message> {
         let mut faults = Vec::new();
         for (id, report) in &self.0 {
             let Some(report) = report else { continue };
             if report.has_secondaries {
-                faults.push(format!(
-                    "member {id} has secondaries, which cannot serve {zone} with DNSSEC and get no transfer of a \
-                     signed zone: remove `dns.transfer` and `dns.notify` from its configuration"
-                ));
+                faults.push(message!("local-member-secondaries-cannot-serve-dnssec", "member {id} has secondaries, which cannot serve {zone} with DNSSEC and get no transfer of a \
+                     signed zone: remove `dns.transfer` and `dns.notify` from its configuration"));
             }
             if report.locked.contains(zone) {
-                faults.push(format!(
-                    "the cluster key of member {id} does not open the keys of {zone}, so validating resolvers get \
-                     SERVFAIL there: see `portolan key`"
-                ));
+                faults.push(message!("local-cluster-key-member-not-open", "the cluster key of member {id} does not open the keys of {zone}, so validating resolvers get \
+                     SERVFAIL there: see `portolan key`"));
             }
         }
         faults
@@ -67,7 +63,7 @@ impl ZoneSigning {
                     Some(this) => this.own_report().await,
                     None => None,
                 };
-                serde_json::to_vec(&report).unwrap_or_default()
+                portolan_types::messages::json::answer(&report)
             }
         });
     }

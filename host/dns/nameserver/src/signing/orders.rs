@@ -10,7 +10,7 @@ use portolan_consensus::documents::{
 use portolan_consensus::{Feature, Member, Scan, Space, Txn};
 use portolan_dns::{DomainName, ZoneName};
 use portolan_dnssec::{DnssecError, Parents, SigningView, ZoneKey, ZoneKeys};
-use portolan_types::{Revision, now_ms};
+use portolan_types::{Joined as _, Revision, message, now_ms};
 
 use crate::documents::{ZoneDocument, sets_at, zone_key};
 use crate::options::Options;
@@ -75,13 +75,15 @@ impl ZoneSigning {
     ) -> Result<SigningView, DnssecError> {
         self.check_servers(parent_servers.unwrap_or_default())?;
         if !self.member.has_feature(Feature::Dnssec) {
-            let text =
-                "DNSSEC needs this release on all members; finish the upgrade, and try again";
+            let text = message!(
+                "local-dnssec-needs-release-all-members",
+                "DNSSEC needs this release on all members; finish the upgrade, and try again"
+            );
             return Err(DnssecError::Unavailable(text));
         }
         let faults = self.ask_members().await.faults(zone);
         if !faults.is_empty() {
-            return Err(DnssecError::Conflict(faults.join("; ")));
+            return Err(DnssecError::Conflict(faults.joined("; ")));
         }
         until_settled(|| async {
             let zone_key = zone_key(zone);
@@ -106,7 +108,8 @@ impl ZoneSigning {
         let others = format!("{}DNSKEY/", sets_at(zone, &DomainName::apex(zone)));
         let others = self.member.scan(Space::Steering, Scan::prefix(others), Linearizable);
         if !others.await.map_err(DocumentError::from)?.items.is_empty() {
-            return Err(DnssecError::Conflict(format!(
+            return Err(DnssecError::Conflict(message!(
+                "local-another-signer-not-publish-new",
                 "{zone} has another signer, which would not publish the new key in time; remove the DNSKEY records of \
                  the zone first"
             )));
@@ -168,8 +171,10 @@ impl ZoneSigning {
     }
 
     fn draw(&self, zone: &ZoneName) -> Result<ZoneKey, DnssecError> {
-        let lacking =
-            DnssecError::Unavailable("this member has no cluster key yet; ask another one");
+        let lacking = DnssecError::Unavailable(message!(
+            "local-member-no-cluster-key-yet",
+            "this member has no cluster key yet; ask another one"
+        ));
         ZoneKey::generate(&self.member.cluster_key().ok_or(lacking)?, zone, now_ms())
     }
 
@@ -177,7 +182,11 @@ impl ZoneSigning {
         if servers.len() > MOST_PARENT_SERVERS {
             return Err(DnssecError::Invalid {
                 at: "parent_servers".to_owned(),
-                message: format!("has {} entries, more than {MOST_PARENT_SERVERS}", servers.len()),
+                message: message!(
+                    "local-entries-more-than",
+                    "has {count} entries, more than {MOST_PARENT_SERVERS}",
+                    count = servers.len()
+                ),
             });
         }
         servers.iter().enumerate().try_for_each(|(index, server)| {

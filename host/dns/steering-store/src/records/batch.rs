@@ -1,7 +1,7 @@
 //! Edits of several record sets in one request.
 
 use portolan_dns::{InvalidField, LineCode, RecordType, SetId, ZoneName};
-use portolan_types::Revision;
+use portolan_types::{Revision, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -75,7 +75,12 @@ impl EditsSpec {
 impl EditSpec {
     fn check(self, zone: &ZoneName) -> Result<SetEdit, InvalidField> {
         let expected = self.etag.map(|tag| tag.trim_matches('"').parse::<u64>());
-        let not_a_tag = |_| InvalidField::new(".etag", "is not the `etag` of an earlier answer");
+        let not_a_tag = |_| {
+            InvalidField::new(
+                ".etag",
+                message!("dns-not-etag-earlier-answer", "is not the `etag` of an earlier answer"),
+            )
+        };
         let expected = expected.transpose().map_err(not_a_tag)?.map(Revision);
         let (key, after) = match (self.put, self.delete) {
             (Some(put), None) => {
@@ -93,7 +98,12 @@ impl EditSpec {
                 let (_, key) = address.parse().map_err(|it| it.within(".delete."))?;
                 (key, None)
             }
-            _ => return Err(InvalidField::new("", "needs either `put` or `delete`")),
+            _ => {
+                return Err(InvalidField::new(
+                    "",
+                    message!("dns-needs-either-put-delete", "needs either `put` or `delete`"),
+                ));
+            }
         };
         Ok(SetEdit { key, expected, after })
     }

@@ -2,7 +2,7 @@
 
 use portolan_consensus::documents::encode;
 use portolan_dns::{Desired, RecordKey, Refusal, cannot_coexist};
-use portolan_types::Revision;
+use portolan_types::{Revision, message};
 
 use crate::{DesiredSets, NameDocuments, NameWrite, SetChange, SetEdit, SteeringError, set_tag};
 
@@ -35,7 +35,10 @@ pub fn apply_edits(
             && one.key == other.key
         {
             let (key, first) = (&one.key, place(*first, "name"));
-            let why = format!("is about {key}, like {first}; a set has one edit");
+            let why = message!(
+                "dns-about-like-set-one-edit",
+                "is about {key}, like {first}; a set has one edit"
+            );
             return Err(SteeringError::invalid(place(*second, "name"), why));
         }
     }
@@ -101,9 +104,17 @@ pub fn check_tag(
         return Ok(());
     };
     Err(SteeringError::Precondition(match current {
-        None => format!("{key} does not exist: somebody may have deleted it meanwhile"),
-        Some(_) if expected == Revision::ZERO => format!("{key} exists already"),
-        Some(_) => format!("{key} has another ETag: somebody changed it meanwhile; read it again"),
+        None => message!(
+            "dns-not-exist",
+            "{key} does not exist: somebody may have deleted it meanwhile"
+        ),
+        Some(_) if expected == Revision::ZERO => {
+            message!("dns-exists-already", "{key} exists already")
+        }
+        Some(_) => message!(
+            "dns-another-etag-somebody-changed-meanwhile",
+            "{key} has another ETag: somebody changed it meanwhile; read it again"
+        ),
     }))
 }
 
@@ -121,14 +132,16 @@ fn fault(sets: &[Desired]) -> Option<(&'static str, Refusal)> {
     if bytes > MAX_NAME_BYTES {
         let key = keys().next()?;
         let name = &key.name;
-        let reason = format!(
+        let reason = message!(
+            "dns-record-sets-take-bytes-more",
             "the record sets of {name} take {bytes} bytes, more than the {MAX_NAME_BYTES} of one name"
         );
         return Some(("values", refusal(key, reason)));
     }
     keys().filter(|key| key.rtype.is("CNAME")).find_map(|cname| {
         let other = keys().find(|other| cannot_coexist(cname, other))?;
-        let reason = format!(
+        let reason = message!(
+            "dns-cname-allows-no-other-records",
             "a CNAME allows no other records at its name, so {cname} and {other} exclude each other"
         );
         Some(("type", refusal(cname, reason)))

@@ -1,12 +1,13 @@
 //! What the clients of a record set get while it serves nothing.
 
 use portolan_dns::{LineCode, RecordKey, unicode_name};
+use portolan_types::{Message, message};
 
 use crate::records::view::RecordSetView;
 
 /// Says what the clients of `key` get without it. `beside` are the sets at its name. `views` are the lines that are
 /// zones of their own, and so do not fall back.
-pub fn instead_of(key: &RecordKey, beside: &[RecordSetView], views: &[LineCode]) -> String {
+pub fn instead_of(key: &RecordKey, beside: &[RecordSetView], views: &[LineCode]) -> Message {
     let RecordKey { name, rtype, line, .. } = key;
     let name = unicode_name(name.as_str()).unwrap_or_else(|| name.to_string());
     let stands_in = |set: &&RecordSetView| {
@@ -23,15 +24,21 @@ pub fn instead_of(key: &RecordKey, beside: &[RecordSetView], views: &[LineCode])
     });
     match nearest {
         Some(set) if set.line == *line => {
-            format!("clients get the other {rtype} record sets of {name} on the line {line}")
+            message!(
+                "dns-clients-get-other-record-sets",
+                "clients get the other {rtype} record sets of {name} on the line {line}"
+            )
         }
-        Some(RecordSetView { rtype: other, line: around, .. }) => format!(
+        Some(RecordSetView { rtype: other, line: around, .. }) => message!(
+            "dns-clients-line-get-record-set",
             "clients on the line {line} get the {other} record set of {name} on the line {around}"
         ),
-        None if beside.iter().any(|set| stands_in(&set)) => format!(
+        None if beside.iter().any(|set| stands_in(&set)) => message!(
+            "dns-clients-line-get-no-record",
             "clients on the line {line} get no {rtype} record of {name}, unless an unmanaged record answers"
         ),
-        None => format!(
+        None => message!(
+            "dns-clients-get-no-record-unless",
             "clients get no {rtype} record of {name}, unless a wildcard or an unmanaged record answers"
         ),
     }

@@ -4,6 +4,7 @@ use portolan_dns::{
     Desired, DomainName, InvalidField, LineCode, RecordKey, RecordType, RecordValue, SetId, Ttl,
     ZoneName,
 };
+use portolan_types::message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -121,7 +122,8 @@ impl SetOperation {
     /// The error for a set that is not desired.
     pub fn not_found(zone: &ZoneName, key: &RecordKey) -> SteeringError {
         let name = for_shell(&key.name);
-        SteeringError::NotFound(format!(
+        SteeringError::NotFound(message!(
+            "dns-not-among-desired-records",
             "{key} is not among the desired records; if the provider has it, take it over with `portolan dns adopt \
              {zone} {name}`"
         ))
@@ -139,12 +141,15 @@ impl SetSpec {
             ("set_id", self.set_id.iter().all(|it| *it == key.set_id)),
         ];
         if let Some((field, _)) = agreements.into_iter().find(|(_, agrees)| !agrees) {
-            let why = format!("the path and the query say {key}");
+            let why = message!("dns-path-query-say", "the path and the query say {key}");
             return Err(InvalidField::new(field, why));
         }
         let set = spec(key, self.ttl, self.values.clone(), self.adopt).check(zone)?;
         if self.paused == Some(set.serves()) {
-            let why = "follows from `enabled` of the values, which says otherwise; leave it out";
+            let why = message!(
+                "dns-follows-enabled-values-says-otherwise",
+                "follows from `enabled` of the values, which says otherwise; leave it out"
+            );
             return Err(InvalidField::new("paused", why));
         }
         Ok(set)
@@ -228,5 +233,7 @@ fn position(
     let wanted = content(zone, &key.rtype, text);
     let wanted = wanted.map_err(|why| SteeringError::invalid(field, why))?;
     let found = values.iter().position(|value| value.content == wanted);
-    found.ok_or_else(|| SteeringError::NotFound(format!("{key} has no value {wanted}")))
+    found.ok_or_else(|| {
+        SteeringError::NotFound(message!("dns-has-no-value", "{key} has no value {wanted}"))
+    })
 }

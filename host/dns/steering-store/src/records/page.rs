@@ -12,6 +12,7 @@ use portolan_dns::{
     BindingName, Desired, DomainName, LineCode, RecordKey, RecordType, ServiceName, Ttl, ZoneName,
     from_key_part, to_key_part,
 };
+use portolan_types::message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -210,11 +211,14 @@ impl Pager {
     fn new(zone: &ZoneName, filter: &SetFilter) -> Result<Self, SteeringError> {
         let (limit, most) = (filter.limit.unwrap_or(STANDARD_LIMIT), SetFilter::MAX_LIMIT);
         if !(1..=most).contains(&limit) {
-            let why = format!("{limit} is not between 1 and {most}");
+            let why = message!(
+                "dns-is-not-between-and-limit-most",
+                "{limit} is not between 1 and {most}"
+            );
             return Err(SteeringError::invalid("limit", why));
         }
         if filter.find.as_ref().is_some_and(|it| it.len() > MAX_FIND) {
-            let why = format!("is longer than {MAX_FIND} bytes");
+            let why = message!("dns-longer-than-bytes", "is longer than {MAX_FIND} bytes");
             return Err(SteeringError::invalid("find", why));
         }
         if let Some(line) = &filter.line {
@@ -226,7 +230,12 @@ impl Pager {
             let key: RecordKey = serde_json::from_slice(&text).ok()?;
             Some((to_key_part(key.name.as_str()).into_owned(), key))
         });
-        let unknown = || SteeringError::invalid("after", "is not the `next` of an earlier page");
+        let unknown = || {
+            SteeringError::invalid(
+                "after",
+                message!("dns-not-next-earlier-page", "is not the `next` of an earlier page"),
+            )
+        };
         Ok(Self {
             matcher: Matcher::new(zone, filter),
             only_services: filter.source == Some(SetSource::Service),

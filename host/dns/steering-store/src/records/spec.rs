@@ -7,6 +7,7 @@ use portolan_dns::{
     BindingName, Desired, DomainName, InvalidField, LineCode, RecordKey, RecordType, RecordValue,
     SetId, Ttl, ZoneName, cannot_coexist, canonical,
 };
+use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -69,7 +70,8 @@ pub fn check_zone(
         if let Some((first, _)) = checked.get(&desired.key) {
             return Err(SteeringError::invalid(
                 format!("records[{index}]"),
-                format!(
+                message!(
+                    "dns-name-type-line-set-id",
                     "has the name, type, line and set_id of records[{first}]; join their values"
                 ),
             ));
@@ -92,7 +94,8 @@ fn check_cnames(checked: &BTreeMap<RecordKey, (usize, Desired)>) -> Result<(), S
             if let Some((other, at)) = sets.iter().find(|(other, _)| cannot_coexist(key, other)) {
                 return Err(SteeringError::invalid(
                     format!("records[{index}]"),
-                    format!(
+                    message!(
+                        "dns-cname-allows-no-other-records-name",
                         "a CNAME allows no other records at its name, but records[{at}] is {other}"
                     ),
                 ));
@@ -115,16 +118,25 @@ impl RecordSpec {
         if is_cname && is_apex {
             return Err(InvalidField::new(
                 "type",
-                format!("the zone's own name cannot be a CNAME: {zone} has SOA and NS records"),
+                message!(
+                    "dns-zone-own-name-cannot-cname",
+                    "the zone's own name cannot be a CNAME: {zone} has SOA and NS records"
+                ),
             ));
         }
         let mut values = check_values(zone, &self.rtype, "values", self.values)?;
-        let fail = |message: &str| Err(InvalidField::new("values", message));
+        let fail = |message: &Message| Err(InvalidField::new("values", message));
         if values.is_empty() {
-            return fail("is empty; a record set has at least one value, or is deleted");
+            return fail(&message!(
+                "dns-empty-record",
+                "is empty; a record set has at least one value, or is deleted"
+            ));
         }
         if is_cname && values.len() > 1 && values.iter().any(|value| value.weight.is_none()) {
-            return fail("are several, but a CNAME has one, unless each has a weight");
+            return fail(&message!(
+                "dns-several-cname-one-unless-each",
+                "are several, but a CNAME has one, unless each has a weight"
+            ));
         }
         values.sort();
         let key = RecordKey { name, rtype: self.rtype, line: self.line, set_id: self.set_id };
@@ -143,14 +155,15 @@ pub(crate) fn check_values(
     // By content: its position in the request, and in `values`.
     let mut places: HashMap<String, (usize, usize)> = HashMap::new();
     for (index, ValueSpec(mut value)) in given.into_iter().enumerate() {
-        let fail = |why: String| InvalidField::new(format!("{field}[{index}]"), why);
+        let fail = |why: Message| InvalidField::new(format!("{field}[{index}]"), why);
         value.content = content(zone, rtype, &value.content).map_err(fail)?;
         match places.get(&value.content) {
             // A value that is listed twice counts once.
             Some((_, known)) if values[*known] == value => {}
             Some((first, _)) => {
                 let content = &value.content;
-                return Err(fail(format!(
+                return Err(fail(message!(
+                    "dns-too-another-weight-enabled",
                     "{content} is in {field}[{first}] too, with another weight or `enabled`"
                 )));
             }
@@ -164,12 +177,13 @@ pub(crate) fn check_values(
 }
 
 /// The canonical form of a value's content, or why it has none.
-pub(crate) fn content(zone: &ZoneName, rtype: &RecordType, text: &str) -> Result<String, String> {
+pub(crate) fn content(zone: &ZoneName, rtype: &RecordType, text: &str) -> Result<String, Message> {
     let written = in_zone(rtype, text, zone);
     let content = canonical(rtype, &written)?;
     if content.len() > written.len() {
         // An answer can always be sent back, though escapes make it longer.
-        canonical(rtype, &content).map_err(|why| format!("{why}, with its escapes"))?;
+        canonical(rtype, &content)
+            .map_err(|why| message!("dns-with-its-escapes", "{why}, with its escapes"))?;
     }
     Ok(content)
 }

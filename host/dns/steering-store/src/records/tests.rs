@@ -4,7 +4,7 @@ use portolan_consensus::documents::encode;
 use portolan_consensus::{Record, Space, State};
 use portolan_dns::fixtures::{desired, key, zone};
 use portolan_dns::{Desired, LineCode, Owned, RecordType, RecordValue, SetId};
-use portolan_types::Revision;
+use portolan_types::{ErrorKind, Revision};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
@@ -12,8 +12,8 @@ use serde_json::{Value, from_value, json};
 
 use super::*;
 use crate::{
-    BindingIdentity, DesiredSets, ErrorKind, NameDocument, OwnedSets, ServicesAt, SteeringError,
-    ZoneCopy, keys,
+    BindingIdentity, DesiredSets, NameDocument, OwnedSets, ServicesAt, SteeringError, ZoneCopy,
+    keys,
 };
 
 fn checked(records: Value) -> Vec<Desired> {

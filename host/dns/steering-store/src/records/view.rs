@@ -3,7 +3,7 @@
 use portolan_dns::{
     Desired, LineCode, RecordKey, RecordType, ServiceName, SetId, Ttl, unicode_name,
 };
-use portolan_types::Revision;
+use portolan_types::{Message, Revision};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -41,10 +41,10 @@ pub struct RecordSetView {
     pub service: Option<ServiceName>,
     /// What clients get instead, if it serves nothing. Lists leave this out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub note: Option<String>,
+    pub note: Option<Message>,
     /// Why a provider does not have it as desired. The answer to a change leaves this out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub trouble: Option<String>,
+    pub trouble: Option<Message>,
 }
 
 impl RecordSetView {

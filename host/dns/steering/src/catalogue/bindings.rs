@@ -22,7 +22,7 @@ use portolan_steering_store::{
     Binding, SteeringError, SteeringStore, binding_name, delete_if, keys, put_if, revision_of,
     zone_name,
 };
-use portolan_types::Revision;
+use portolan_types::{Message, Revision, message};
 use portolan_verify::VerifySettings;
 use schemars::JsonSchema;
 use secrecy::SecretString;
@@ -223,7 +223,10 @@ impl Bindings {
             match self.store.serving(zone, Stale).await? {
                 Some((serving, _)) if serving == *name => return Ok(()),
                 Some((other, _)) => {
-                    let reason = format!("the provider {other} has just begun to serve {zone}");
+                    let reason = message!(
+                        "dns-provider-just-begun-serve",
+                        "the provider {other} has just begun to serve {zone}"
+                    );
                     return Err(SteeringError::Conflict(reason));
                 }
                 None => {}
@@ -269,7 +272,14 @@ impl Bindings {
         expected: Option<Revision>,
         decide: impl Fn(Option<Stored<Binding>>) -> A,
     ) -> Result<T, SteeringError> {
-        self.store.change(&keys::binding(name), &format!("provider {name}"), expected, decide).await
+        self.store
+            .change(
+                &keys::binding(name),
+                &message!("dns-provider-name", "provider {name}"),
+                expected,
+                decide,
+            )
+            .await
     }
 
     async fn replace(
@@ -306,7 +316,10 @@ impl Bindings {
         self.connections.providers.prepare(&binding.plugin).await;
         self.check_signed_zones(&binding).await?;
         if !binding.verify.is_default() && !self.store.member.has_feature(Feature::Verification) {
-            let message = "can be set once all members run this version";
+            let message = message!(
+                "dns-can-set-once-all-members",
+                "can be set once all members run this version"
+            );
             return Err(SteeringError::invalid("verify", message));
         }
         let is_local = !self.validate(name, &binding).await?.is_remote();
@@ -326,7 +339,7 @@ impl Bindings {
         // After the claims, whose guards fail if another binding joins one of the zones meanwhile.
         self.check_beside(name, &binding, is_local).await?;
         let adopted = self.adopter.adopt(&binding.plugin, &format!("the provider {name}")).await;
-        adopted.map_err(|reason| SteeringError::invalid("plugin", reason))?;
+        adopted.map_err(|reason| SteeringError::invalid("plugin", Message::verbatim(reason)))?;
         let revision = self.store.commit(txn).await?;
         self.store.member.side_effect(
             || tracing::info!(binding = %name, plugin = %binding.plugin, "provider binding set"),
@@ -352,9 +365,10 @@ impl Bindings {
                 && stored.document.plugin == binding.plugin
                 && let Some(index) = binding.zones.iter().position(is_shared)
             {
-                let message = format!(
-                    "{} is served by the provider {other} already, which is the same embedded DNS server",
-                    binding.zones[index]
+                let message = message!(
+                    "dns-served-provider-already-same-embedded",
+                    "{zones} is served by the provider {other} already, which is the same embedded DNS server",
+                    zones = binding.zones[index]
                 );
                 return Err(SteeringError::invalid(format!("zones[{index}]"), message));
             }
@@ -381,7 +395,8 @@ impl Bindings {
 }
 
 fn no_binding(name: &BindingName) -> SteeringError {
-    SteeringError::NotFound(format!(
+    SteeringError::NotFound(message!(
+        "adopt-no-provider-called-get-api",
         "no provider is called {name}; GET /api/v1/dns/providers lists them"
     ))
 }

@@ -4,10 +4,15 @@ use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_dns::{Desired, RecordType};
 use portolan_lines::{Service, Site, host_conflict, service_lines};
 use portolan_steering_store::{SteeringError, SteeringStore};
+use portolan_types::{Message, message};
 
 /// How a service makes room for a fixed record.
-pub(super) const LEAVE_THE_LINE: &str =
-    "a fixed record can only be on a line that the service leaves out of its `lines`";
+pub(super) fn leave_the_line() -> Message {
+    message!(
+        "dns-fixed-record-can-only-line",
+        "a fixed record can only be on a line that the service leaves out of its `lines`"
+    )
+}
 
 /// The index of a record that the service has too, on one of its lines. A CNAME allows no other record there.
 pub(super) async fn record_of(

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use portolan_steering_store::SteeringError;
-use portolan_types::from_json;
+use portolan_types::{ToMessage as _, from_json, message};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -25,7 +25,7 @@ pub(crate) fn parse<T: DeserializeOwned>(body: Value) -> Result<T, SteeringError
             root if root == "." => String::new(),
             path => path,
         };
-        SteeringError::invalid(at, error.into_inner().to_string())
+        SteeringError::invalid(at, error.into_inner().to_message())
     })
 }
 
@@ -36,7 +36,9 @@ pub(crate) fn check_name<T: PartialEq + Display>(
     path: &T,
 ) -> Result<(), SteeringError> {
     match given.is_some_and(|given| given != path) {
-        true => Err(SteeringError::invalid(field, format!("the path says {path}"))),
+        true => {
+            Err(SteeringError::invalid(field, message!("dns-path-says", "the path says {path}")))
+        }
         false => Ok(()),
     }
 }
@@ -44,14 +46,19 @@ pub(crate) fn check_name<T: PartialEq + Display>(
 /// A document as a request would give it, with a merge patch applied.
 pub(crate) fn patched(document: &impl Serialize, patch: &Value) -> Result<Value, SteeringError> {
     let mut document = serde_json::to_value(document)
-        .map_err(|error| SteeringError::invalid("", error.to_string()))?;
+        .map_err(|error| SteeringError::invalid("", error.to_message()))?;
     merge(&mut document, patch);
     Ok(document)
 }
 
 /// Refuses a merge patch that would replace the whole document.
 pub(crate) fn check_patch(patch: &Value) -> Result<(), SteeringError> {
-    let wrong = || SteeringError::invalid("", "a merge patch is a JSON object");
+    let wrong = || {
+        SteeringError::invalid(
+            "",
+            message!("dns-merge-patch-json-object", "a merge patch is a JSON object"),
+        )
+    };
     patch.as_object().map(drop).ok_or_else(wrong)
 }
 

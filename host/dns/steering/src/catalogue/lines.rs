@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use portolan_consensus::Consistency;
 use portolan_dns::{DnsProvider as _, LineCode, ZoneName};
 use portolan_steering_store::SteeringError;
+use portolan_types::message;
 
 use crate::connections::Connections;
 
@@ -32,14 +33,17 @@ pub(super) async fn check_lines(
     }
     match own.into_iter().find(|line| !listed.contains(line)) {
         Some(unknown) if !zones.is_empty() => {
-            let meant = unknown.probably_meant().map(|it| format!(" (did you mean `{it}`?)"));
+            let meant = unknown
+                .probably_meant()
+                .map(|it| message!("dns-did-you-mean", " (did you mean `{it}`?)"));
             Err(SteeringError::invalid(
                 at,
-                format!(
-                    "no provider here lists the line {unknown}{}; for the provider `local`, a line is named in a \
+                message!(
+                    "dns-no-provider-here-lists-line",
+                    "no provider here lists the line {unknown}{meant}; for the provider `local`, a line is named in a \
                      line source (`portolan dns line import`), in the lines file of a member, or in the \
                      provider's `settings.lines`",
-                    meant.unwrap_or_default()
+                    meant = meant.unwrap_or_default()
                 ),
             ))
         }

@@ -5,7 +5,7 @@ use portolan_consensus::documents::PutDocument as _;
 use portolan_consensus::{Space, Txn};
 use portolan_lines::Service;
 use portolan_steering_store::{Scope, ServicesAt, SteeringError, keys};
-use portolan_types::Revision;
+use portolan_types::{Revision, message};
 
 use super::services::shares_records;
 use super::{Services, check_level};
@@ -27,7 +27,10 @@ impl Services {
         for other in others.await?.into_documents().flat_map(|it| it.services) {
             let stored = self.store.load_service(&other, Stale).await?;
             if stored.is_some_and(|it| shares_records(service, &it.document)) {
-                let reason = format!("the service {other} already has these records");
+                let reason = message!(
+                    "dns-service-already-these-records",
+                    "the service {other} already has these records"
+                );
                 return Err(SteeringError::Conflict(reason));
             }
         }

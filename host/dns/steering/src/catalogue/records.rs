@@ -24,7 +24,7 @@ use portolan_steering_store::{
     DesiredSets, NameDocuments, Scope, SetEdit, SteeringError, SteeringStore, ZoneRecords, keys,
     revision_of, zone_name,
 };
-use portolan_types::Revision;
+use portolan_types::{Message, Revision, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -62,7 +62,7 @@ pub struct RefusalView {
     /// The record set.
     pub key: RecordKey,
     /// What is wrong and what to do.
-    pub reason: String,
+    pub reason: Message,
 }
 
 /// The desired record sets that operators define themselves, zone by zone.
@@ -146,8 +146,11 @@ impl Records {
         if records.is_empty() && !allow_empty {
             return Err(SteeringError::invalid(
                 "records",
-                "is empty, which would delete every owned record set in the zone; repeat with \
-                 ?allow_empty=true if that is meant",
+                message!(
+                    "dns-empty-delete-every-owned-record",
+                    "is empty, which would delete every owned record set in the zone; repeat with \
+                 ?allow_empty=true if that is meant"
+                ),
             ));
         }
         let lines = records.iter().map(|set| &set.key.line).collect();

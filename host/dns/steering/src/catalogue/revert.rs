@@ -12,6 +12,7 @@ use portolan_steering_store::{
     DesiredSets, NameDocument as _, NameWrite, OwnedSets, Scope, ServicesAt, SetEdit,
     SteeringError, ZoneCopy, keys, per_name, revision_of, set_tag,
 };
+use portolan_types::message;
 
 use super::conflicts::{may_write, record_of};
 use super::ownership::{giving_up, line_map_of};
@@ -200,7 +201,8 @@ impl Catalogue {
         let (key, read) = (keys::service(name), revision_of(&stored));
         let before = service_in(&delta.before);
         if stored.as_ref().map(|it| &it.document) != before {
-            return Err(SteeringError::Conflict(format!(
+            return Err(SteeringError::Conflict(message!(
+                "dns-service-just-changed-another-zone",
                 "the service {name} has just changed, or is in another zone now"
             )));
         }
@@ -232,7 +234,8 @@ impl Catalogue {
             let other = other.map(|it| DeltaSubject::Service(it.name.clone()));
             let set = record_of(&self.records.store, service, sets).await?;
             if let Some(other) = other.or(set.map(|at| DeltaSubject::Set(sets[at].key.clone()))) {
-                return Err(SteeringError::Conflict(format!(
+                return Err(SteeringError::Conflict(message!(
+                    "dns-service-same-records",
                     "the service {name} and {other} would have the same records; revert or delete the later one first"
                 )));
             }

@@ -19,7 +19,7 @@ use portolan_steering_store::{
     SteeringError, SteeringStore, ZoneCopy, ZoneServices, delete_if, keys, per_name, put_if,
     revision_of,
 };
-use portolan_types::Revision;
+use portolan_types::{Message, Revision, message};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value;
@@ -27,7 +27,7 @@ use serde_json::Value;
 pub use self::fail_back::ReleasedLines;
 pub use self::page::{ServicePage, ServiceQuery};
 pub use self::view::{OwnerView, ServiceView};
-use super::conflicts::{LEAVE_THE_LINE, check_hosts_of, may_write, record_of};
+use super::conflicts::{check_hosts_of, leave_the_line, may_write, record_of};
 use super::lines::check_lines;
 use super::{check_level, input};
 use crate::changes::record;
@@ -153,10 +153,22 @@ impl Services {
             let txn = txn.delete(Space::Steering, keys::figures(&name));
             let txn = self.index(txn, &stored.document, false).await?;
             let (txn, fate) = match keep_records {
-                true => (self.disown(txn, &stored.document).await?, "stay, unmanaged"),
-                false => (txn, "are deleted, including those that it adopted"),
+                true => (
+                    self.disown(txn, &stored.document).await?,
+                    message!("dns-stay-unmanaged", "stay, unmanaged"),
+                ),
+                false => (
+                    txn,
+                    message!(
+                        "dns-deleted-including-those-adopted",
+                        "are deleted, including those that it adopted"
+                    ),
+                ),
             };
-            let text = format!("the service {name} was deleted; its records {fate}");
+            let text = message!(
+                "dns-service-deleted",
+                "the service {name} was deleted; its records {fate}"
+            );
             self.store
                 .events()
                 .commit(record(&self.store, txn), &[(EventKind::Line, text)])
@@ -210,7 +222,12 @@ impl Services {
         decide: impl Fn(Option<Stored<Service>>) -> A,
     ) -> Result<T, SteeringError> {
         self.store
-            .change(&keys::service(name), &format!("the service {name}"), expected, decide)
+            .change(
+                &keys::service(name),
+                &message!("dns-service", "the service {name}"),
+                expected,
+                decide,
+            )
             .await
     }
 
@@ -239,7 +256,9 @@ impl Services {
         if let Some(policy) = &service.policy {
             let user = format!("the service {}", service.name);
             let adopted = self.adopter.adopt(&policy.plugin, &user).await;
-            adopted.map_err(|reason| SteeringError::invalid("policy.plugin", reason))?;
+            adopted.map_err(|reason| {
+                SteeringError::invalid("policy.plugin", Message::verbatim(reason))
+            })?;
         }
         let modified = self.store.commit(record(&self.store, txn)).await?;
         self.store.member.side_effect(
@@ -289,7 +308,10 @@ impl Services {
         match codes.find(|(_, code)| !known.contains(code) && !named(code)) {
             Some((field, unknown)) => Err(SteeringError::invalid(
                 field,
-                format!("no site has the code {unknown}; create it first"),
+                message!(
+                    "dns-no-site-code-create-first",
+                    "no site has the code {unknown}; create it first"
+                ),
             )),
             None => Ok(()),
         }
@@ -312,9 +334,11 @@ impl Services {
         let desired = desired.await?;
         let records = desired.at(&domain).map_or(&[][..], |document| &document.records);
         if let Some(index) = record_of(&self.store, service, records).await? {
-            return Err(SteeringError::Conflict(format!(
-                "{} is in the list of records of the zone; remove it there first: {LEAVE_THE_LINE}",
-                records[index].key
+            return Err(SteeringError::Conflict(message!(
+                "dns-list-records-zone",
+                "{key} is in the list of records of the zone; remove it there first: {leave_the_line}",
+                leave_the_line = leave_the_line(),
+                key = records[index].key
             )));
         }
         if service.survivor.is_some() {
@@ -337,9 +361,10 @@ impl Services {
             if let Some(other) = other.map(|stored| stored.document)
                 && shares_records(service, &other)
             {
-                return Err(SteeringError::Conflict(format!(
-                    "the service {} already has these records",
-                    other.name
+                return Err(SteeringError::Conflict(message!(
+                    "adopt-service-already-these-records",
+                    "the service {name} already has these records",
+                    name = other.name
                 )));
             }
         }

@@ -12,7 +12,7 @@ use portolan_lines::{EvacuatedSite, HealthView as _, Intent, Site, SiteState, up
 use portolan_steering_store::{
     EventKind, SnapshotHealth, SteeringError, SteeringStore, delete_if, keys, put_if, revision_of,
 };
-use portolan_types::{Revision, now_ms};
+use portolan_types::{Message, Revision, message, now_ms};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -31,7 +31,7 @@ pub struct SiteView {
     /// Its state.
     pub state: SiteState,
     /// Why it is in this state.
-    pub reason: String,
+    pub reason: Message,
     /// Whether it is evacuated. It then counts as draining, whatever its `intent` is.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub evacuated: bool,
@@ -190,7 +190,7 @@ impl Sites {
             let txn = delete_if(key, stored.modified)
                 .guard(Space::Steering, keys::EVACUATION, evacuation)
                 .delete(Space::Steering, keys::detected_addresses(&code));
-            let text = format!("the site {code} was deleted");
+            let text = message!("dns-site-was-deleted", "the site {code} was deleted");
             self.store.events().commit(txn, &[(EventKind::Site, text)]).await?;
             Ok(())
         })
@@ -202,7 +202,8 @@ impl Sites {
         let stored = self.store.load::<EvacuatedSite>(keys::EVACUATION, Stale).await?;
         match stored.as_ref().map(|it| &it.document) {
             Some(last) if last.site == *code && !last.has_returned => {
-                Err(SteeringError::Conflict(format!(
+                Err(SteeringError::Conflict(message!(
+                    "dns-site-evacuated",
                     "the site {code} is evacuated; end that first, with `portolan site return`"
                 )))
             }
@@ -224,10 +225,11 @@ impl Sites {
         if needs.is_empty() {
             return Ok(());
         }
-        Err(SteeringError::Conflict(format!(
-            "the site {code} serves {}, which name it or run nowhere else: let them run at others first, or \
+        Err(SteeringError::Conflict(message!(
+            "dns-site-serves-name-run-nowhere",
+            "the site {code} serves {needs}, which name it or run nowhere else: let them run at others first, or \
              repeat with ?force=true",
-            needs.join(", ")
+            needs = needs.join(", ")
         )))
     }
 
@@ -258,7 +260,9 @@ impl Sites {
         expected: Option<Revision>,
         decide: impl Fn(Option<Stored<Site>>) -> A,
     ) -> Result<T, SteeringError> {
-        self.store.change(&keys::site(code), &format!("the site {code}"), expected, decide).await
+        self.store
+            .change(&keys::site(code), &message!("line-site", "the site {code}"), expected, decide)
+            .await
     }
 
     /// Stores a site in place of `current`, if there is one.
@@ -273,7 +277,8 @@ impl Sites {
         if let Some(other) = current.as_ref().map(|it| &it.document.code)
             && *other != site.code
         {
-            return Err(SteeringError::Conflict(format!(
+            return Err(SteeringError::Conflict(message!(
+                "dns-site-codes-must-differ-more",
                 "there is a site {other}, and codes must differ in more than their case"
             )));
         }
@@ -328,9 +333,12 @@ impl Sites {
             revision: stored.modified,
         };
         if view.evacuated {
-            view.reason = "it is evacuated".to_owned();
+            view.reason = message!("dns-it-is-evacuated", "it is evacuated");
         } else if state == SiteState::Down && snapshot.dead_uplinks(&view.site).next().is_some() {
-            view.reason = "its uplink is down: the member finds no address through it".to_owned();
+            view.reason = message!(
+                "dns-uplink-down",
+                "its uplink is down: the member finds no address through it"
+            );
         }
         view
     }
@@ -363,19 +371,25 @@ impl Sites {
 }
 
 /// The event for a change of a site, if it deserves one.
-fn event_text(before: Option<&Site>, after: &Site) -> Option<String> {
+fn event_text(before: Option<&Site>, after: &Site) -> Option<Message> {
     let code = &after.code;
     match before {
-        None => Some(format!("the site {code} was added")),
+        None => Some(message!("dns-site-was-added", "the site {code} was added")),
         Some(before) if before.intent != after.intent => Some(match after.intent {
-            Intent::Auto => format!("the site {code} was resumed: its health decides again"),
-            intent => format!("the site {code} is {intent} by an operator"),
+            Intent::Auto => message!(
+                "dns-site-resumed",
+                "the site {code} was resumed: its health decides again"
+            ),
+            intent => {
+                message!("dns-site-is-by-operator", "the site {code} is {intent} by an operator")
+            }
         }),
-        Some(before) if before.addresses != after.addresses => {
-            Some(format!("the site {code} was given other addresses"))
-        }
+        Some(before) if before.addresses != after.addresses => Some(message!(
+            "dns-site-given-other-addresses",
+            "the site {code} was given other addresses"
+        )),
         Some(before) if before.host != after.host => {
-            Some(format!("the host of the site {code} was changed"))
+            Some(message!("dns-host-site-changed", "the host of the site {code} was changed"))
         }
         Some(_) => None,
     }
@@ -396,7 +410,8 @@ fn site_code(text: &str) -> Result<SiteCode, SteeringError> {
 }
 
 fn no_site(code: &SiteCode) -> SteeringError {
-    SteeringError::NotFound(format!(
+    SteeringError::NotFound(message!(
+        "dns-no-site-code-get-api",
         "no site has the code {code}; GET /api/v1/dns/sites lists them"
     ))
 }

@@ -2,6 +2,7 @@
 
 use portolan_dns::{Desired, DomainName, RecordData, RecordKey, RecordValue, ServiceName, Ttl};
 use portolan_lines::{Owners, Service};
+use portolan_types::{Message, ToMessage, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -15,14 +16,16 @@ pub enum DeltaSubject {
     Service(ServiceName),
 }
 
-impl std::fmt::Display for DeltaSubject {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+impl ToMessage for DeltaSubject {
+    fn to_message(&self) -> Message {
         match self {
-            Self::Set(key) => write!(f, "{key}"),
-            Self::Service(name) => write!(f, "service {name}"),
+            Self::Set(key) => message!("{key}"),
+            Self::Service(name) => message!("dns-service-name", "service {name}"),
         }
     }
 }
+
+portolan_types::display_message!(DeltaSubject);
 
 /// A [`Desired`] without its key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

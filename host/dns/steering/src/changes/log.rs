@@ -10,7 +10,7 @@ use portolan_lines::Service;
 use portolan_steering_store::{
     DesiredSets, NameDocument as _, SteeringError, SteeringStore, keys, zone_name,
 };
-use portolan_types::{Document, Revision, now_ms};
+use portolan_types::{Document, Revision, message, now_ms};
 
 use crate::changes::delta::{Delta, DeltaState, DeltaSubject};
 use crate::changes::entry::{Part, Start, StoredChange, part_key, time_in};
@@ -103,10 +103,8 @@ impl ChangeLog {
         let mut parts = Vec::new();
         for Loaded { id, parts: own, .. } in entries {
             parts.extend(own.ok_or_else(|| {
-                SteeringError::Conflict(format!(
-                    "the entry {id} cannot be reverted: its changes are not kept, because they exceed the size \
-                     of the history; a backup from before it has the records"
-                ))
+                SteeringError::Conflict(message!("dns-entry-cannot-reverted", "the entry {id} cannot be reverted: its changes are not kept, because they exceed the size \
+                     of the history; a backup from before it has the records"))
             })?);
         }
         // Other entries may have come between the transactions of a large one.
@@ -126,7 +124,8 @@ impl ChangeLog {
             let (zone, asked, earliest) = (&self.zone, rfc3339(at_ms), rfc3339(earliest_ms));
             return Err(SteeringError::invalid(
                 "as_of",
-                format!(
+                message!(
+                    "dns-history-not-reach-back-earliest",
                     "the history of {zone} does not reach back to {asked}; the earliest possible time is {earliest}"
                 ),
             ));
@@ -146,9 +145,7 @@ impl ChangeLog {
         let row = self.rows.iter().find(|(_, record)| record.created.0 == id);
         self.load(row.ok_or_else(|| {
             let zone = &self.zone;
-            SteeringError::NotFound(format!(
-                "the history of {zone} has no entry {id}; `portolan dns zone history {zone}` lists those that are kept"
-            ))
+            SteeringError::NotFound(message!("dns-history-no-entry-portolan-zone", "the history of {zone} has no entry {id}; `portolan dns zone history {zone}` lists those that are kept"))
         })?)
     }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, btree_map};
 use portolan_consensus::State;
 use portolan_dns::{DomainName, ZoneName};
 use portolan_steering_store::SteeringError;
-use portolan_types::now_ms;
+use portolan_types::{Joined as _, Message, ToMessage, message, now_ms};
 use sha2::{Digest as _, Sha256};
 
 use crate::changes::delta::{ChangeCounts, Delta, DeltaState, DeltaSubject};
@@ -41,8 +41,10 @@ impl RevertTarget {
             (Some(id), None) => return Ok(Self::StoredChange(id)),
             (None, Some(text)) => text,
             _ => {
-                let message =
-                    "name either the `entry` to revert, or the time `as_of` to go back to";
+                let message = message!(
+                    "dns-name-either-entry-revert-time",
+                    "name either the `entry` to revert, or the time `as_of` to go back to"
+                );
                 return Err(SteeringError::invalid("entry", message));
             }
         };
@@ -50,7 +52,8 @@ impl RevertTarget {
         let at_ms = parse_time(text, time_zone, now_ms);
         let at_ms = at_ms.map_err(|why| SteeringError::invalid("as_of", why))?;
         if at_ms > now_ms + CLOCK_SKEW_MS {
-            let message = format!("{} is in the future", rfc3339(at_ms));
+            let message =
+                message!("dns-is-in-future", "{at_ms} is in the future", at_ms = rfc3339(at_ms));
             return Err(SteeringError::invalid("as_of", message));
         }
         Ok(Self::Time(at_ms))
@@ -183,7 +186,7 @@ impl RevertPlan {
     pub fn preview(
         &self,
         query: &RevertQuery,
-        obstacle: Option<String>,
+        obstacle: Option<Message>,
     ) -> Result<RevertPreview, SteeringError> {
         let those = |conflict: bool| {
             let all = self.deltas.iter();
@@ -211,20 +214,22 @@ impl RevertPlan {
     /// Checks that this is the plan that the request has seen, and that it may overwrite the conflicts.
     pub fn check(&self, spec: &RevertSpec) -> Result<(), SteeringError> {
         if spec.preview != self.digest() {
-            return Err(SteeringError::Precondition(format!(
-                "{} has changed since the preview, so nothing was reverted; look at a new preview",
-                self.zone
+            return Err(SteeringError::Precondition(message!(
+                "dns-changed-since-preview-nothing-reverted",
+                "{zone} has changed since the preview, so nothing was reverted; look at a new preview",
+                zone = self.zone
             )));
         }
         if self.conflicts.is_empty() || spec.force {
             return Ok(());
         }
-        let named = self.conflicts.iter().take(NAMED).map(ToString::to_string);
-        let more = (self.conflicts.len() > NAMED).then(|| "…".to_owned());
+        let named = self.conflicts.iter().take(NAMED).map(ToMessage::to_message);
+        let more = (self.conflicts.len() > NAMED).then(|| Message::verbatim("…"));
         let (count, named) = (self.conflicts.len(), Vec::from_iter(named.chain(more)));
-        Err(SteeringError::Conflict(format!(
-            "nothing was reverted, because of later changes ({count}): {}; use force to overwrite them",
-            named.join(", ")
+        Err(SteeringError::Conflict(message!(
+            "dns-nothing-reverted-because-later-changes",
+            "nothing was reverted, because of later changes ({count}): {named}; use force to overwrite them",
+            named = named.joined(", ")
         )))
     }
 
@@ -238,9 +243,10 @@ impl RevertPlan {
             if now == delta.before {
                 remaining.push(delta);
             } else if now != delta.after {
-                return Err(SteeringError::Precondition(format!(
-                    "{} has changed while the revert ran; the history shows what was reverted until then",
-                    delta.subject
+                return Err(SteeringError::Precondition(message!(
+                    "dns-changed-while-revert-ran",
+                    "{subject} has changed while the revert ran; the history shows what was reverted until then",
+                    subject = delta.subject
                 )));
             }
         }

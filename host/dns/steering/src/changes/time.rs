@@ -4,7 +4,7 @@ use chrono::{
     DateTime, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, SecondsFormat, TimeZone as _,
 };
 use chrono_tz::Tz;
-use portolan_types::InvalidValue;
+use portolan_types::{InvalidValue, message};
 
 /// The longest text of a time, or of a time zone. Bytes.
 const MAX_TEXT: usize = 80;
@@ -34,10 +34,15 @@ const CHINESE: [(&str, &str); 12] = [
 pub fn parse_time(text: &str, time_zone: Option<&str>, now_ms: u64) -> Result<u64, InvalidValue> {
     let time_zone = time_zone.filter(|it| !it.is_empty()).unwrap_or("UTC");
     if text.len().max(time_zone.len()) > MAX_TEXT {
-        return Err(format!("a time, or a time zone, has at most {MAX_TEXT} bytes").into());
+        return Err(message!(
+            "dns-time-time-zone-most-bytes",
+            "a time, or a time zone, has at most {MAX_TEXT} bytes"
+        )
+        .into());
     }
     let not_a_time = || {
-        InvalidValue(format!(
+        InvalidValue(message!(
+            "dns-not-time",
             "`{text}` is not a time; write one such as `10m ago`, `14:30`, `yesterday 18:00` or `2026-03-01 14:30:05 +08:00`"
         ))
     };
@@ -49,12 +54,15 @@ pub fn parse_time(text: &str, time_zone: Option<&str>, now_ms: u64) -> Result<u6
     }
     let (local, clock) = split_clock(&plain);
     let clock = clock.or_else(|| Clock::parse(time_zone)).ok_or_else(|| {
-        format!("the time zone `{time_zone}` is not known; add one such as `+08:00` or `Asia/Shanghai` to the time")
+        message!("dns-time-zone-not-known", "the time zone `{time_zone}` is not known; add one such as `+08:00` or `Asia/Shanghai` to the time")
     })?;
     let today = clock.date_at(now_ms).ok_or_else(not_a_time)?;
     let local = date_and_time(&local.to_lowercase(), today).ok_or_else(not_a_time)?;
     let at_ms = clock.ms_of(local).ok_or_else(|| {
-        format!("the clocks were changed around `{text}`; add an offset such as `+01:00`")
+        message!(
+            "dns-clocks-changed-around-add-offset",
+            "the clocks were changed around `{text}`; add an offset such as `+01:00`"
+        )
     })?;
     let at_ms = u64::try_from(at_ms).ok().filter(|it| *it <= LAST_MS);
     at_ms.ok_or_else(not_a_time)
@@ -172,7 +180,7 @@ mod tests {
     const NOW_MS: u64 = 1_772_384_400_000;
 
     fn read(text: &str, time_zone: &str) -> String {
-        parse_time(text, Some(time_zone), NOW_MS).map_or_else(|why| why.0, rfc3339)
+        parse_time(text, Some(time_zone), NOW_MS).map_or_else(|why| why.0.to_string(), rfc3339)
     }
 
     #[test]

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use portolan_dns::{DomainName, RecordKey, ServiceName, ZoneName, unicode_name};
 use portolan_steering_store::SteeringError;
+use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -46,7 +47,7 @@ pub(crate) fn checked_limit(limit: Option<usize>) -> Result<usize, SteeringError
         limit @ 1..=MAX_LIMIT => Ok(limit),
         limit => Err(SteeringError::invalid(
             "limit",
-            format!("{limit} is not between 1 and {MAX_LIMIT}"),
+            message!("adopt-is-not-between-and", "{limit} is not between 1 and {MAX_LIMIT}"),
         )),
     }
 }
@@ -222,7 +223,7 @@ pub struct RevertPreview {
     pub conflicts: usize,
     /// Why the zone cannot have that state now, not even with `force`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub obstacle: Option<String>,
+    pub obstacle: Option<Message>,
     /// A page of the changes.
     pub changes: Vec<DeltaView>,
 }

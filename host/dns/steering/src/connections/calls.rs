@@ -11,6 +11,7 @@ use portolan_dns::{
 };
 use portolan_quota::{Priority, QuotaAccount};
 use portolan_steering_store::{Scope, SteeringError};
+use portolan_types::{Message, message};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::binding_watch::BindingWatch;
@@ -90,8 +91,12 @@ impl ProviderCalls {
         Err(ProviderError::Transient(self.overdue()))
     }
 
-    fn overdue(&self) -> String {
-        format!("not done within {:?} (`steering.read_ms`)", self.deadline)
+    fn overdue(&self) -> Message {
+        message!(
+            "dns-not-done-within-steering-read",
+            "not done within {deadline:?} (`steering.read_ms`)",
+            deadline = self.deadline
+        )
     }
 
     /// How many changes go into one write.
@@ -117,8 +122,10 @@ impl ProviderCalls {
         let leader = leaders_quota::wait(&self.watch.member, &self.binding, &pacer.quotas);
         let admitted = timeout(PLAN_WAITS, pacer.admit_after(Priority::Plan, requests, leader));
         admitted.await.map_err(|_| ProviderError::Throttled {
-            message: "what is left of the provider's quota is kept for failovers; try again later"
-                .to_owned(),
+            message: message!(
+                "dns-what-left-provider-quota-kept",
+                "what is left of the provider's quota is kept for failovers; try again later"
+            ),
             retry_after: None,
         })
     }
@@ -241,7 +248,10 @@ impl DnsProvider for ProviderCalls {
             let reason = match self.watch.unless_changed(applying).await {
                 Some(Ok(results)) => return results,
                 Some(Err(_)) => self.overdue(),
-                None => "the provider was changed or deleted meanwhile".to_owned(),
+                None => message!(
+                    "dns-the-provider-was-changed-or-deleted-meanwhile",
+                    "the provider was changed or deleted meanwhile"
+                ),
             };
             Err(ProviderError::UnknownOutcome(reason))
         };

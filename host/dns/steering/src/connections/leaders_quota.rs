@@ -26,7 +26,7 @@ pub async fn wait(member: &Member, binding: &BindingName, quotas: &Quotas) {
         // Plain data: serde_json cannot fail on it.
         let question = serde_json::to_vec(&(binding, requests)).unwrap_or_default();
         if let Err(error) = member.ask(leader, TOPIC, question, WITHIN).await {
-            tracing::debug!(%binding, reason = error.reason, "the leader does not pace this plan");
+            tracing::debug!(%binding, reason = error.reason.as_str(), "the leader does not pace this plan");
         }
     }
 }

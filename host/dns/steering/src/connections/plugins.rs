@@ -16,6 +16,7 @@ use portolan_sandbox::{
     self as sandbox, BindingError, CallError, CnameSupport, DnsPlugin, Grants, HostGrant, Plugin,
     PluginState, PluginStatus, Plugins, Tape,
 };
+use portolan_types::{Message, ToMessage, message};
 use serde_json::Value;
 use tokio::sync::watch;
 
@@ -54,7 +55,7 @@ impl Providers for PluginProviders {
         self.0.prepare(plugin).await;
     }
 
-    async fn credentials_fault(&self, plugin: &str, rotating: Value) -> Option<String> {
+    async fn credentials_fault(&self, plugin: &str, rotating: Value) -> Option<Message> {
         let rotating = serde_json::from_value(rotating).ok()?;
         self.0.get(plugin)?.credentials_fault(&rotating).await
     }
@@ -98,12 +99,15 @@ fn connect_with(
         .collect();
     if let Some(unknown) = credentials.keys().find(|given| !declared.contains(&given.as_str())) {
         let known = match declared.as_slice() {
-            [] => "it uses none".to_owned(),
-            names => format!("it uses {}", names.join(", ")),
+            [] => message!("dns-it-uses-none", "it uses none"),
+            names => message!("dns-it-uses", "it uses {names}", names = names.join(", ")),
         };
         return Err(refuse(
             format!("credentials.{unknown}"),
-            format!("the plugin {name} uses no credential of this name; {known}"),
+            message!(
+                "dns-plugin-uses-no-credential-name",
+                "the plugin {name} uses no credential of this name; {known}"
+            ),
         ));
     }
     let grants = Arc::new(Grants {
@@ -113,7 +117,7 @@ fn connect_with(
         settings,
         requests_per_second: calls_per_second,
         access: serde_json::from_value(access.fields.into())
-            .map_err(|error| refuse(String::new(), error.to_string()))?,
+            .map_err(|error| refuse(String::new(), error.to_message()))?,
         proxy_login: access.proxy_login,
         client_key: access.client_key,
         tape,
@@ -127,20 +131,26 @@ fn connect_with(
         BindingError::MissingCredential { name, description } => refuse(
             format!("credentials.{name}"),
             match description.as_str() {
-                "" => "is missing".to_owned(),
-                _ => format!("is missing ({description})"),
+                "" => message!("dns-is-missing-2", "is missing"),
+                _ => message!("dns-is-missing", "is missing ({description})"),
             },
         ),
     })?;
     let codes = &plugin.manifest().lines;
-    let wrong_lines = |why: String| {
-        let message = format!("`lines` in the manifest of the plugin {name}: {why}");
+    let wrong_lines = |why: Message| {
+        let message = message!(
+            "dns-lines-manifest-plugin",
+            "`lines` in the manifest of the plugin {name}: {why}"
+        );
         refuse("plugin".to_owned(), message)
     };
     if let Some(provider) = records::connect(plugin, &grants) {
         return match codes.is_empty() {
             true => Ok(provider),
-            false => Err(wrong_lines("only the world `dns-provider` has it".into())),
+            false => Err(wrong_lines(message!(
+                "dns-only-world-provider",
+                "only the world `dns-provider` has it"
+            ))),
         };
     }
     Ok(Arc::new(PluginProvider {
@@ -154,12 +164,12 @@ fn connect_with(
 fn granted(hosts: Vec<Value>) -> Result<Vec<HostGrant>, ConnectError> {
     let hosts = hosts.into_iter().enumerate().map(|(index, host)| {
         serde_json::from_value(host)
-            .map_err(|error| refuse(format!("hosts[{index}]"), error.to_string()))
+            .map_err(|error| refuse(format!("hosts[{index}]"), error.to_message()))
     });
     hosts.collect()
 }
 
-fn refuse(at: String, message: String) -> ConnectError {
+fn refuse(at: String, message: Message) -> ConnectError {
     ConnectError::Refused { at, message }
 }
 
@@ -177,9 +187,13 @@ fn missing(plugins: &Plugins, name: &str) -> ConnectError {
         return ConnectError::Awaited { plugin: name.to_owned() };
     }
     let reason = match status {
-        Some(status) => format!(
-            "the plugin {name} does not run: {}",
-            status.error.as_deref().unwrap_or("it is being loaded")
+        Some(status) => message!(
+            "dns-plugin-not-run",
+            "the plugin {name} does not run: {error}",
+            error = status
+                .error
+                .clone()
+                .unwrap_or_else(|| message!("dns-it-is-being-loaded", "it is being loaded"))
         ),
         None => {
             let names: Vec<&str> = known.iter().map(|status| status.name.as_str()).collect();
@@ -187,7 +201,8 @@ fn missing(plugins: &Plugins, name: &str) -> ConnectError {
                 true => "none".to_owned(),
                 false => names.join(", "),
             };
-            format!(
+            message!(
+                "dns-no-plugin-member-install-portolan",
                 "there is no plugin {name} on this member (there is: {names}); install it with `portolan \
                  plugin install`, or put its .wasm file into the plugin directory"
             )
@@ -301,21 +316,24 @@ impl DnsProvider for PluginProvider {
 fn reading(error: CallError) -> ProviderError {
     match error {
         CallError::Provider { error, .. } => provider_error(error),
-        CallError::Binding { error, .. } => ProviderError::Invalid(error.to_string()),
-        other => ProviderError::Transient(other.to_string()),
+        CallError::Binding { error, .. } => ProviderError::Invalid(error.to_message()),
+        other => ProviderError::Transient(other.to_message()),
     }
 }
 
 /// The error of a call that changes something. The change may have been made.
 fn writing(error: CallError) -> ProviderError {
     match error.may_have_acted() && error.provider().is_none() {
-        true => ProviderError::UnknownOutcome(error.to_string()),
+        true => ProviderError::UnknownOutcome(error.to_message()),
         false => reading(error),
     }
 }
 
-fn nonsense(reason: impl std::fmt::Display) -> ProviderError {
-    ProviderError::Transient(format!("the plugin returned an invalid result: {reason}"))
+fn nonsense(reason: impl ToMessage) -> ProviderError {
+    ProviderError::Transient(message!(
+        "dns-plugin-returned-invalid-result",
+        "the plugin returned an invalid result: {reason}"
+    ))
 }
 
 fn provider_error(error: sandbox::ProviderError) -> ProviderError {

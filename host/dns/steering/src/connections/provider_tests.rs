@@ -16,6 +16,7 @@ use portolan_dns::suite::{Place, run_live};
 use portolan_dns::{BindingName, ZoneName};
 use portolan_quota::Priority;
 use portolan_steering_store::{Binding, SteeringError};
+use portolan_types::{Message, ToMessage as _};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -41,7 +42,7 @@ pub struct ProviderTest {
     /// Whether the provider has passed; null while the suite runs.
     pub passed: Option<bool>,
     /// The step at which it has failed, and why.
-    pub failure: Option<String>,
+    pub failure: Option<Message>,
     /// Contents that the provider says it cannot hold, which it may.
     pub refused: Vec<String>,
     /// At the end, the account and all HTTP exchanges without secrets, as `portolan plugin test --replay` reads them.
@@ -88,7 +89,7 @@ impl Runs {
     }
 }
 
-type Answer = Result<Option<ProviderTest>, String>;
+type Answer = Result<Option<ProviderTest>, Message>;
 
 /// Lets this member answer the others.
 pub fn answer(connections: &Arc<Connections>) {
@@ -101,7 +102,7 @@ pub fn answer(connections: &Arc<Connections>) {
                 return Vec::new();
             };
             let answer = connections.carry_out(&name, order).await;
-            let answer: Answer = answer.map_err(|error| error.to_string());
+            let answer: Answer = answer.map_err(|error| error.to_message());
             serde_json::to_vec(&answer).unwrap_or_default()
         }
     });
@@ -122,8 +123,8 @@ impl Connections {
         // Plain data: serde_json cannot fail on it.
         let question = serde_json::to_vec(&(name, order)).unwrap_or_default();
         let answer: Answer = match member.ask(leader, TOPIC, question, ANSWER_WITHIN).await {
-            Ok(answer) => serde_json::from_slice(&answer).unwrap_or_else(|it| Err(it.to_string())),
-            Err(error) => Err(error.to_string()),
+            Ok(answer) => serde_json::from_slice(&answer).unwrap_or_else(|it| Err(it.to_message())),
+            Err(error) => Err(Message::verbatim(error)),
         };
         answer.map_err(SteeringError::Unavailable)
     }
@@ -195,7 +196,7 @@ impl Connections {
             *ended_at = Some(Instant::now());
             match result {
                 Ok(report) => view.refused = report.refused,
-                Err(broken) => view.failure = Some(broken.to_string()),
+                Err(broken) => view.failure = Some(Message::verbatim(broken)),
             }
         };
         tokio::spawn(work);

@@ -17,7 +17,7 @@ use portolan_consensus::documents::Stored;
 use portolan_dns::{DnsProvider, ProviderError};
 use portolan_quota::Priority;
 use portolan_steering_store::{Binding, SteeringOptions};
-use portolan_types::Revision;
+use portolan_types::{Message, Revision, ToMessage as _};
 use rand::Rng as _;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep_until};
@@ -46,7 +46,7 @@ pub struct Postponed {
     /// When calls may be sent again.
     pub until: Instant,
     /// Why they wait.
-    pub reason: String,
+    pub reason: Message,
 }
 
 /// The queue of one binding for calls of its provider.
@@ -105,7 +105,7 @@ impl BindingQueue {
         priority: Priority,
     ) -> Result<SemaphorePermit<'_>, Postponed> {
         // The semaphore is never closed, so this never happens. A pause of no length would do no harm.
-        let closed = |_| Postponed { until: Instant::now(), reason: "stopping".to_owned() };
+        let closed = |_| Postponed { until: Instant::now(), reason: Message::word("stopping") };
         let slot = self.slots[priority as usize].acquire().await.map_err(closed)?;
         let mut state = self.state.lock();
         if state.revision != revision {
@@ -202,7 +202,7 @@ impl BindingQueue {
         state.failures += 1;
         let own = Instant::now() + backoff(options, state.failures);
         let until = state.asked.as_ref().map_or(own, |asked| asked.until.max(own));
-        state.paused = Some(Postponed { until, reason: error.to_string() });
+        state.paused = Some(Postponed { until, reason: error.to_message() });
     }
 
     /// Ends the pause, because the provider answers.

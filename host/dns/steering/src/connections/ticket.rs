@@ -13,6 +13,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use portolan_dns::DomainName;
 use portolan_quota::{Priority, QuotaAccount};
+use portolan_types::{Message, message};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -77,9 +78,9 @@ impl Ticket {
     }
 
     /// Notes that a call ends for the sake of more urgent work, and returns the text of its error.
-    pub fn give_way(&self) -> String {
+    pub fn give_way(&self) -> Message {
         self.gave_way.store(true, Relaxed);
-        "more urgent work in the zone goes first".to_owned()
+        message!("dns-more-urgent-work-zone-goes", "more urgent work in the zone goes first")
     }
 
     /// Whether the work was given up in favour of more urgent work.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use portolan_dns::{DomainName, Family};
 use portolan_health::{Warning, settle};
 use portolan_steering_store::DetectedAddresses;
+use portolan_types::{Message, message};
 use portolan_verify::HostAnswer;
 
 /// The pause after a failure, and the shortest one: each new address is a write to the store.
@@ -19,7 +20,7 @@ const OVERLAP: Duration = Duration::from_secs(10);
 const MAX_ADDRESSES: usize = 8;
 
 /// The resolver's answer for each family, or why there is none.
-pub(super) type Answers = BTreeMap<Family, Result<HostAnswer, String>>;
+pub(super) type Answers = BTreeMap<Family, Result<HostAnswer, Message>>;
 
 /// What the leader remembers of a host name from one lookup to the next.
 pub(super) struct Resolution {
@@ -90,12 +91,21 @@ impl Resolution {
     }
 
     /// The same addresses with one warning, whatever the number of families.
-    fn troubled(&self, before: &DetectedAddresses, cause: &str, now_ms: u64) -> DetectedAddresses {
+    fn troubled(
+        &self,
+        before: &DetectedAddresses,
+        cause: &Message,
+        now_ms: u64,
+    ) -> DetectedAddresses {
         let mut after = before.clone();
         let family = before.known.keys().next().copied().unwrap_or(Family::Ipv4);
         let nothing = || settle(None, Ok(Vec::new()), 1, now_ms);
         after.known.entry(family).or_insert_with(nothing).trouble = Some(Warning {
-            message: format!("{} cannot be resolved: {cause}", self.host),
+            message: message!(
+                "dns-cannot-be-resolved",
+                "{host} cannot be resolved: {cause}",
+                host = self.host
+            ),
             since_ms: before.failure().map_or(now_ms, |it| it.since_ms),
         });
         after
@@ -104,11 +114,11 @@ impl Resolution {
 
 /// Why a lookup has failed. Some balancers never answer for a family that they lack, so an error counts only if that
 /// family is in use, or if the other one has no address either.
-fn failure(answers: &Answers, is_in_use: impl Fn(Family) -> bool) -> Option<String> {
+fn failure(answers: &Answers, is_in_use: impl Fn(Family) -> bool) -> Option<Message> {
     let is_empty = answers.values().flatten().all(|it| it.addresses.is_empty());
     let mut errors = answers.iter().filter(|it| is_empty || is_in_use(*it.0));
     let error = errors.find_map(|(_, answer)| answer.clone().err());
-    error.or_else(|| is_empty.then(|| "it has no address".to_owned()))
+    error.or_else(|| is_empty.then(|| message!("dns-it-has-no-address", "it has no address")))
 }
 
 #[cfg(test)]

@@ -8,13 +8,13 @@ use portolan_consensus::State;
 use portolan_consensus::documents::{Stored, decode};
 use portolan_dns::LineCode;
 use portolan_networks::{LineMatch, LineTable, PackedNetworks, RankedNetworks, merge};
-use portolan_types::{Revision, Trouble, TroubleKind};
+use portolan_types::{Message, Revision, ToMessage as _, Trouble, TroubleKind, message};
 
 use crate::line_data::source::{SOURCES, SPACE, Source, Version, digest};
 use crate::line_data::view::LineSourceView;
 
 /// The names of sources that cannot be read, each with the reason.
-type Faults = Vec<(String, String)>;
+type Faults = Vec<(String, Message)>;
 
 /// The sources at one revision of the store.
 #[derive(Default)]
@@ -69,7 +69,7 @@ impl Current {
                     let (created, modified) = (record.created, record.modified);
                     sources.insert(name, Stored { document, created, modified });
                 }
-                Err(error) => unreadable.push((name, error.to_string())),
+                Err(error) => unreadable.push((name, error.to_message())),
             }
         }
         (sources, unreadable)
@@ -82,8 +82,10 @@ impl Current {
 
     pub(crate) fn troubles(&self) -> Vec<Trouble> {
         let lost = self.unreadable.iter().chain(&self.merged.damaged).map(|(name, reason)| {
-            let message =
-                format!("the networks of the line source {name} are not in force: {reason}");
+            let message = message!(
+                "dns-networks-line-source-not-force",
+                "the networks of the line source {name} are not in force: {reason}"
+            );
             Trouble::new(TroubleKind::LineData, name, message)
         });
         let sources = self.sources.iter();
@@ -130,13 +132,14 @@ impl SourceInForce {
     }
 }
 
-fn load(version: &Version, state: &State) -> Result<PackedNetworks, String> {
+fn load(version: &Version, state: &State) -> Result<PackedNetworks, Message> {
     let chunks = version.keys().filter_map(|key| Some(state.get(SPACE, &key)?.value));
     let bytes = Vec::from_iter(chunks).concat();
     if digest(&bytes) != version.digest {
-        return Err(
-            "they are damaged in the store; delete the source, and import it again".to_owned()
-        );
+        return Err(message!(
+            "dns-damaged-store",
+            "they are damaged in the store; delete the source, and import it again"
+        ));
     }
-    PackedNetworks::parse(bytes).map_err(|error| error.to_string())
+    PackedNetworks::parse(bytes).map_err(|error| error.to_message())
 }

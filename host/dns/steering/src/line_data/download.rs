@@ -8,6 +8,7 @@ use std::time::Duration;
 use ipnet::IpNet;
 use portolan_networks::{MAX_FILE_BYTES, PackedNetworks, ReadOptions};
 use portolan_outbound::{Outbound, Reach, SetupError, why};
+use portolan_types::{Message, ToMessage as _, message};
 use reqwest::Response;
 use reqwest::header::LOCATION;
 use serde::{Deserialize, Serialize};
@@ -44,7 +45,10 @@ impl Downloader {
     /// Checks the options, and reads the certificates.
     pub fn new(options: DownloadOptions) -> Result<Self, SetupError> {
         if options.timeout_ms == 0 {
-            return Err(SetupError::option("downloads.timeout_ms", "is 0; write 1 or more"));
+            return Err(SetupError::option(
+                "downloads.timeout_ms",
+                message!("dns-is-write-or-more", "is 0; write 1 or more"),
+            ));
         }
         Ok(Self {
             outbound: Outbound::new(options.extra_ca_file.as_deref())?,
@@ -59,28 +63,32 @@ impl Downloader {
         url: Url,
         allow_private: bool,
         options: ReadOptions,
-    ) -> Result<PackedNetworks, String> {
+    ) -> Result<PackedNetworks, Message> {
         let file = async { self.body(self.get(url, allow_private).await?).await };
-        let overdue = |_| format!("not done within {:?} (`downloads.timeout_ms`)", self.timeout);
+        let overdue = |_| {
+            message!(
+                "dns-not-done-within-downloads-timeout",
+                "not done within {timeout:?} (`downloads.timeout_ms`)",
+                timeout = self.timeout
+            )
+        };
         let file = tokio::time::timeout(self.timeout, file).await.map_err(overdue)??;
         let read = crate::line_data::reader::read(options, file).await;
-        let read = read.map_err(|_| "the file cannot be read".to_owned())?;
+        let read = read.map_err(|_| message!("dns-file-cannot-read", "the file cannot be read"))?;
         read.map_err(|error| match error.row() {
-            Some(row) => format!(
-                "line {row} of the file is wrong; `portolan dns line import --dry-run` on a copy says why"
-            ),
-            None => error.to_string(),
+            Some(row) => message!("dns-line-file-wrong", "line {row} of the file is wrong; `portolan dns line import --dry-run` on a copy says why"),
+            None => error.to_message(),
         })
     }
 
     /// Follows redirects, by which most publishers hand out their files. Each target is checked like the first.
-    async fn get(&self, mut url: Url, allow_private: bool) -> Result<Response, String> {
+    async fn get(&self, mut url: Url, allow_private: bool) -> Result<Response, Message> {
         let reach =
             Reach { family: None, private: allow_private, networks: self.private_networks.clone() };
         let client = self.outbound.client(reach.clone(), self.timeout);
-        let client = client.map_err(|error| error.to_string())?;
+        let client = client.map_err(|error| error.to_message())?;
         for _ in 0..=MAX_REDIRECTS {
-            reach.admit_url(&url).map_err(|error| error.to_string())?;
+            reach.admit_url(&url).map_err(|error| error.to_message())?;
             let response = client.get(url.clone()).send().await;
             let response = response.map_err(|error| why(error, self.timeout))?;
             let status = response.status();
@@ -89,21 +97,31 @@ impl Downloader {
             }
             let target = response.headers().get(LOCATION).filter(|_| status.is_redirection());
             let Some(target) = target.and_then(|it| url.join(it.to_str().ok()?).ok()) else {
-                return Err(format!("the server answers {status}"));
+                return Err(message!("dns-server-answers", "the server answers {status}"));
             };
             if target.scheme() != "https" && target.scheme() != url.scheme() {
-                return Err("it redirects to a URL without https".to_owned());
+                return Err(message!(
+                    "dns-redirects-url-without-https",
+                    "it redirects to a URL without https"
+                ));
             }
             url = target;
         }
-        Err(format!("it redirects more than {MAX_REDIRECTS} times"))
+        Err(message!(
+            "dns-redirects-more-than-times",
+            "it redirects more than {MAX_REDIRECTS} times"
+        ))
     }
 
-    async fn body(&self, mut response: Response) -> Result<Vec<u8>, String> {
+    async fn body(&self, mut response: Response) -> Result<Vec<u8>, Message> {
         let mut file = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(|error| why(error, self.timeout))? {
             if file.len() + chunk.len() > MAX_FILE_BYTES {
-                return Err(format!("it is larger than {} MiB", MAX_FILE_BYTES >> 20));
+                return Err(message!(
+                    "dns-larger-than-mib",
+                    "it is larger than {max_file_bytes} MiB",
+                    max_file_bytes = MAX_FILE_BYTES >> 20
+                ));
             }
             file.extend_from_slice(&chunk);
         }

@@ -2,9 +2,10 @@
 
 use portolan_consensus::Error as StoreError;
 use portolan_consensus::documents::{DocumentError, LostRace};
+use portolan_types::{ErrorKind, Message, ToMessage};
 
 /// Why a request about line data fails.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum LineDataError {
     /// The request is wrong.
     #[error("{message}")]
@@ -12,25 +13,36 @@ pub enum LineDataError {
         /// Where: a field, or `body`.
         at: String,
         /// What is wrong, and what to do.
-        message: String,
+        message: Message,
     },
     /// No source has this name.
     #[error("there is no line source {0}")]
+    #[message("dns-no-line-source", name)]
     NotFound(String),
     /// The request does not fit the state of the source.
     #[error("{0}")]
-    Conflict(String),
+    Conflict(Message),
     /// The same request may succeed later.
     #[error("{0}")]
-    Unavailable(&'static str),
+    Unavailable(Message),
     /// The store has refused, or has something that cannot be read.
     #[error(transparent)]
     Document(#[from] DocumentError),
 }
 
 impl LineDataError {
-    pub(crate) fn invalid(at: impl ToString, message: impl ToString) -> Self {
-        Self::Invalid { at: at.to_string(), message: message.to_string() }
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Invalid { .. } => ErrorKind::Invalid,
+            Self::NotFound(_) => ErrorKind::NotFound,
+            Self::Conflict(_) => ErrorKind::Conflict,
+            Self::Unavailable(_) => ErrorKind::Unavailable,
+            Self::Document(error) => error.kind(),
+        }
+    }
+
+    pub(crate) fn invalid(at: impl ToString, message: impl ToMessage) -> Self {
+        Self::Invalid { at: at.to_string(), message: message.to_message() }
     }
 }
 

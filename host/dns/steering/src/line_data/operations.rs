@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use portolan_consensus::{ClusterKey, Consistency, Member, Worker};
 use portolan_networks::{LineMatch, LineTable};
-use portolan_types::{Revision, Trouble, now_ms};
+use portolan_types::{Message, Revision, Trouble, message, now_ms};
 use serde_json::Value;
 use tokio::sync::{Mutex, watch};
 use tokio_util::sync::CancellationToken;
@@ -160,12 +160,16 @@ impl LineData {
         let networks = networks.map_err(|error| LineDataError::invalid("body", error))?;
         let version = Version::of(&networks, now_ms());
         if version.count() == 0 {
-            return Err(LineDataError::invalid("body", "the file has no networks"));
+            return Err(LineDataError::invalid(
+                "body",
+                message!("dns-file-no-networks", "the file has no networks"),
+            ));
         }
         let decide = |old: Option<Source>| {
             let mut source = old.unwrap_or_default();
             if let Some(doubt) = source.doubt(&version).filter(|_| !import.force) {
-                return Err(LineDataError::Conflict(format!(
+                return Err(LineDataError::Conflict(message!(
+                    "dns-file-may-cut-short",
                     "the file may be cut short: {doubt}; if that is meant, add `--force` (`?force=true`)"
                 )));
             }
@@ -184,20 +188,22 @@ impl LineData {
             source.is_due = true;
             source.subscription.is_some()
         };
-        self.edit(name, request, "has no URL").await
+        self.edit(name, request, &message!("dns-has-no-url", "has no URL")).await
     }
 
     /// Puts a held download in force.
     pub async fn accept(&self, name: &str) -> Result<LineSourceView, LineDataError> {
         let accept =
             |source: &mut Source| source.held.take().map(|it| source.switch_to(it)).is_some();
-        self.edit(name, accept, "has no download that is held").await
+        self.edit(name, accept, &message!("dns-no-download-held", "has no download that is held"))
+            .await
     }
 
     /// Drops a held download. The next one is judged like any other.
     pub async fn discard(&self, name: &str) -> Result<LineSourceView, LineDataError> {
         let discard = |source: &mut Source| source.held.take().is_some();
-        self.edit(name, discard, "has no download that is held").await
+        self.edit(name, discard, &message!("dns-no-download-held", "has no download that is held"))
+            .await
     }
 
     /// Deletes a source with its networks.
@@ -218,13 +224,16 @@ impl LineData {
         &self,
         name: &str,
         edit: impl Fn(&mut Source) -> bool + Sync,
-        lack: &str,
+        lack: &Message,
     ) -> Result<LineSourceView, LineDataError> {
         let decide = |old: Option<Source>| {
             let mut source = old.ok_or_else(|| LineDataError::NotFound(name.to_owned()))?;
             match edit(&mut source) {
                 true => Ok(Some(source)),
-                false => Err(LineDataError::Conflict(format!("the line source {name} {lack}"))),
+                false => Err(LineDataError::Conflict(message!(
+                    "dns-line-source",
+                    "the line source {name} {lack}"
+                ))),
             }
         };
         change(&self.member, name, None, None, decide).await?;
@@ -274,7 +283,10 @@ impl LineData {
         let sealed = match old.filter(is_same) {
             Some(old) => old.sealed.clone(),
             None if url.path() == "/set" && url.query().is_none() => {
-                return Err(LineDataError::invalid("url", "is masked; give the whole URL"));
+                return Err(LineDataError::invalid(
+                    "url",
+                    message!("dns-masked-give", "is masked; give the whole URL"),
+                ));
             }
             None => BASE64.encode(self.key()?.seal(&context(name), url.as_str().as_bytes())),
         };
@@ -296,13 +308,16 @@ impl LineData {
         let sealed = BASE64.decode(&subscription.sealed).unwrap_or_default();
         let plain = self.key()?.open(&context(name), &sealed).ok();
         let url = plain.and_then(|plain| Url::parse(str::from_utf8(&plain).ok()?).ok());
-        let lost = "the URL was not sealed with this group's key; give it again";
+        let lost = message!(
+            "dns-url-not-sealed-group-key",
+            "the URL was not sealed with this group's key; give it again"
+        );
         url.ok_or_else(|| LineDataError::Conflict(lost.to_owned()))
     }
 
     fn key(&self) -> Result<ClusterKey, LineDataError> {
         self.member.cluster_key().ok_or(LineDataError::Unavailable(
-            "this member has not been given the cluster key yet, which seals URLs; ask another member",
+            message!("dns-member-not-given-cluster-key-yet", "this member has not been given the cluster key yet, which seals URLs; ask another member"),
         ))
     }
 }
@@ -316,5 +331,8 @@ async fn compute<T: Send + 'static>(
 }
 
 fn abnormal(_: tokio::task::JoinError) -> LineDataError {
-    LineDataError::Unavailable("the work on line data has ended abnormally")
+    LineDataError::Unavailable(message!(
+        "dns-work-line-data-ended-abnormally",
+        "the work on line data has ended abnormally"
+    ))
 }

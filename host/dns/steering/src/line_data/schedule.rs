@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use portolan_consensus::{Consistency, Member, Txn, Worker};
 use portolan_networks::ReadOptions;
-use portolan_types::now_ms;
+use portolan_types::{Message, ToMessage as _, message, now_ms};
 use tokio::time::{sleep, timeout};
 
 use crate::line_data::current::Current;
@@ -58,19 +58,22 @@ impl LineData {
         let options = ReadOptions { line: subscription.line.clone(), invert: subscription.invert };
         let networks = match self.unseal(name, subscription) {
             Ok(url) => downloader.networks(url, subscription.allow_private, options).await,
-            Err(error) => Err(error.to_string()),
+            Err(error) => Err(error.to_message()),
         };
         let reason = match networks {
             Ok(networks) => {
                 let version = Version::of(&networks, now_ms());
                 match self.record(name, subscription, Ok((&version, &networks))).await {
                     Ok(()) => return Ok(()),
-                    Err(error) => format!("its networks cannot be stored: {error}"),
+                    Err(error) => message!(
+                        "dns-networks-cannot-stored",
+                        "its networks cannot be stored: {error}"
+                    ),
                 }
             }
             Err(reason) => reason,
         };
-        tracing::warn!(source = name, reason, "line data cannot be downloaded");
+        tracing::warn!(source = name, reason = reason.as_str(), "line data cannot be downloaded");
         self.record(name, subscription, Err(&reason)).await
     }
 
@@ -78,14 +81,14 @@ impl LineData {
         &self,
         name: &str,
         subscription: &Subscription,
-        result: Result<Upload<'_>, &str>,
+        result: Result<Upload<'_>, &Message>,
     ) -> Result<(), LineDataError> {
         let decide = |mut source: Option<Source>| {
             // An operator may have deleted the source meanwhile, or given it another URL.
             let same = source.as_mut().filter(|it| it.subscription.as_ref() == Some(subscription));
             if let Some(source) = same {
                 let result = result.map(|(version, _)| version.clone());
-                source.downloaded(result.map_err(str::to_owned), now_ms());
+                source.downloaded(result.map_err(Message::clone), now_ms());
             }
             Ok(source)
         };

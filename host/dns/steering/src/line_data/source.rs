@@ -9,7 +9,7 @@ use portolan_consensus::Space;
 use portolan_dns::LineCode;
 use portolan_keyring::{Sealed, SealedDocuments, Secrets};
 use portolan_networks::{LineFormat, PackedNetworks};
-use portolan_types::{Document, Trouble, TroubleKind};
+use portolan_types::{Document, Message, Trouble, TroubleKind, message};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -85,7 +85,7 @@ pub(crate) struct Attempt {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Failure {
-    pub(crate) reason: String,
+    pub(crate) reason: Message,
     /// The first failure after the last success.
     pub(crate) since_ms: u64,
 }
@@ -98,7 +98,7 @@ impl Sealed for Source {
 
     fn visit(&mut self, name: &str, secrets: &mut Secrets<'_>) {
         if let Some(subscription) = &mut self.subscription {
-            let what = || format!("the URL of the line source {name}");
+            let what = || message!("dns-url-line-source", "the URL of the line source {name}");
             secrets.visit(what, &context(name), &mut subscription.sealed);
         }
     }
@@ -143,21 +143,25 @@ impl Source {
     }
 
     /// Why new networks look like a broken file: there are none, or a third of them or a whole family is gone.
-    pub(crate) fn doubt(&self, new: &Version) -> Option<String> {
+    pub(crate) fn doubt(&self, new: &Version) -> Option<Message> {
         if new.count() == 0 {
-            return Some("it has no networks".to_owned());
+            return Some(message!("dns-it-has-no-networks", "it has no networks"));
         }
         let old = self.data.as_ref()?;
         if new.count() * 3 < old.count() * 2 {
-            return Some(format!(
-                "the number of networks falls from {} to {}",
-                old.count(),
-                new.count()
+            return Some(message!(
+                "dns-the-number-of-networks-falls-from-to",
+                "the number of networks falls from {count} to {new_count}",
+                count = old.count(),
+                new_count = new.count()
             ));
         }
         let lost = (0..2).find(|&it| new.networks[it] == 0 && old.networks[it] > 0)?;
         let (family, before) = (["IPv4", "IPv6"][lost], old.networks[lost]);
-        Some(format!("the number of {family} networks falls from {before} to 0"))
+        Some(message!(
+            "dns-number-networks-falls",
+            "the number of {family} networks falls from {before} to 0"
+        ))
     }
 
     /// Puts networks in force. If they are so already, the stored chunks stay.
@@ -169,7 +173,7 @@ impl Source {
     }
 
     /// Takes in the result of a download.
-    pub(crate) fn downloaded(&mut self, result: Result<Version, String>, now_ms: u64) {
+    pub(crate) fn downloaded(&mut self, result: Result<Version, Message>, now_ms: u64) {
         let before = self.attempt.take().and_then(|attempt| attempt.failure);
         let failure = result.as_ref().err().map(|reason| Failure {
             reason: reason.clone(),
@@ -206,25 +210,35 @@ impl Source {
     /// A download that fails, and one that is held.
     pub(crate) fn trouble(&self, name: &str) -> Option<Trouble> {
         let meanwhile = match self.data {
-            Some(_) => "its last good networks stay in force",
-            None => "it has no networks meanwhile",
+            Some(_) => message!(
+                "dns-last-good-networks-stay-force",
+                "its last good networks stay in force"
+            ),
+            None => message!("dns-no-networks-meanwhile", "it has no networks meanwhile"),
         };
         let (text, since_ms) = match (self.failure(), &self.held) {
             (Some(Failure { reason, since_ms }), _) => {
                 let origin = &self.subscription.as_ref()?.origin;
-                (format!("cannot be downloaded from {origin}: {reason}; {meanwhile}"), *since_ms)
+                (
+                    message!(
+                        "dns-cannot-be-downloaded-from",
+                        "cannot be downloaded from {origin}: {reason}; {meanwhile}"
+                    ),
+                    *since_ms,
+                )
             }
             (None, Some(held)) => {
-                let text = format!(
-                    "has a download that is held, because {}; {meanwhile}. Run `portolan dns line accept {name}` \
+                let text = message!(
+                    "dns-download-held-because-run-portolan",
+                    "has a download that is held, because {doubt}; {meanwhile}. Run `portolan dns line accept {name}` \
                      or `portolan dns line discard {name}`",
-                    self.doubt(held)?
+                    doubt = self.doubt(held)?
                 );
                 (text, held.imported_ms)
             }
             (None, None) => return None,
         };
-        let message = format!("the line source {name} {text}");
+        let message = message!("dns-the-line-source", "the line source {name} {text}");
         Some(Trouble::new(TroubleKind::LineData, name, message).since(since_ms))
     }
 }

@@ -2,6 +2,7 @@
 
 use portolan_dns::LineCode;
 use portolan_networks::ReadOptions;
+use portolan_types::message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -52,7 +53,10 @@ impl LineSourceSpec {
     /// Reads a request, which may be a changed answer.
     pub fn parse(mut body: Value) -> Result<Self, LineDataError> {
         let Some(fields) = body.as_object_mut() else {
-            return Err(LineDataError::invalid("body", "expected an object"));
+            return Err(LineDataError::invalid(
+                "body",
+                message!("dns-expected-object", "expected an object"),
+            ));
         };
         fields.retain(|field, _| !["name", "revision", "status"].contains(&field.as_str()));
         let mut spec: Self = serde_path_to_error::deserialize(body)
@@ -68,11 +72,14 @@ impl LineSourceSpec {
         {
             return Err(LineDataError::invalid(
                 field,
-                "is for downloads; give a `url`, or leave it out",
+                message!("dns-downloads-give", "is for downloads; give a `url`, or leave it out"),
             ));
         }
         if spec.interval_ms.is_some_and(|it| !(MINUTE_MS..=90 * DAY_MS).contains(&it)) {
-            return Err(LineDataError::invalid("interval_ms", "must be from a minute to 90 days"));
+            return Err(LineDataError::invalid(
+                "interval_ms",
+                message!("dns-must-minute-days", "must be from a minute to 90 days"),
+            ));
         }
         spec.line = read_options(spec.line.as_ref(), spec.invert)?.line;
         Ok(spec)
@@ -95,7 +102,10 @@ pub(crate) fn read_options(
 pub(crate) fn parse_url(text: &str) -> Result<Url, LineDataError> {
     let url = Some(text.trim()).filter(|it| it.len() <= MAX_URL).and_then(|it| Url::parse(it).ok());
     url.filter(|url| ["http", "https"].contains(&url.scheme())).ok_or_else(|| {
-        let expected = format!("must be an http or https URL of at most {MAX_URL} bytes");
+        let expected = message!(
+            "dns-must-http-https-url-most",
+            "must be an http or https URL of at most {MAX_URL} bytes"
+        );
         LineDataError::invalid("url", expected)
     })
 }
@@ -111,7 +121,10 @@ pub(crate) fn check_name(name: &str) -> Result<(), LineDataError> {
         true => Ok(()),
         false => Err(LineDataError::invalid(
             "name",
-            format!("the name of a line source has 1 to {MAX_NAME} letters, digits, `-` and `_`"),
+            message!(
+                "dns-name-line-source-letters-digits",
+                "the name of a line source has 1 to {MAX_NAME} letters, digits, `-` and `_`"
+            ),
         )),
     }
 }

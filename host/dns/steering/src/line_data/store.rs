@@ -4,7 +4,7 @@
 use portolan_consensus::documents::{Documents, PutDocument as _, Stored, revision_of};
 use portolan_consensus::{Consistency, Error as StoreError, Feature, Member, Txn};
 use portolan_networks::{MAX_NETWORKS, PackedNetworks};
-use portolan_types::Revision;
+use portolan_types::{Revision, message};
 
 use crate::line_data::error::LineDataError;
 use crate::line_data::source::{CHUNK_BYTES, SOURCES, SPACE, Source, Version};
@@ -35,9 +35,10 @@ pub(crate) async fn change(
             return Ok(());
         }
         if !member.has_feature(Feature::LineData) {
-            return Err(LineDataError::Unavailable(
-                "line sources need this release on all members; finish the upgrade, and try again",
-            ));
+            return Err(LineDataError::Unavailable(message!(
+                "dns-line-sources-need-release-all",
+                "line sources need this release on all members; finish the upgrade, and try again"
+            )));
         }
         let mut txn = match &new {
             Some(new) => {
@@ -60,7 +61,9 @@ pub(crate) async fn change(
         documents.commit(txn).await?;
         Ok(())
     };
-    documents.change(&key, "the line source", expected, commit).await
+    documents
+        .change(&key, &message!("dns-line-source-2", "the line source"), expected, commit)
+        .await
 }
 
 /// Refuses a source that takes all of them past their limits.
@@ -73,7 +76,8 @@ async fn check_limits(
     let mut others = documents.list::<Source>(SOURCES, Consistency::Stale).await?;
     others.retain(|(other, _)| other != name);
     if old.is_none() && others.len() >= MAX_SOURCES {
-        return Err(LineDataError::Conflict(format!(
+        return Err(LineDataError::Conflict(message!(
+            "dns-line-sources-limit",
             "there are {MAX_SOURCES} line sources, which is the limit; one source can take several files"
         )));
     }
@@ -81,7 +85,8 @@ async fn check_limits(
     let others = others.iter().filter_map(|(_, stored)| stored.as_ref().ok());
     let all = count(new) + others.map(|it| count(&it.document)).sum::<usize>();
     if all > MAX_NETWORKS && count(new) > old.map_or(0, count) {
-        return Err(LineDataError::Conflict(format!(
+        return Err(LineDataError::Conflict(message!(
+            "dns-all-line-sources-together-networks",
             "all line sources together would have {all} networks; the limit is {MAX_NETWORKS}"
         )));
     }

@@ -65,7 +65,7 @@ fn a_failed_download_is_retried_with_backoff_up_to_the_interval() {
         let due_ms = source.next_download_ms().unwrap();
         pauses.push((due_ms - now_ms) / 60_000);
         now_ms = due_ms;
-        source.downloaded(Err("no answer".to_owned()), now_ms);
+        source.downloaded(Err("no answer".into()), now_ms);
     }
     assert_eq!(pauses, [60, 1, 1, 2, 4, 8, 16, 32, 60]);
     assert_eq!(source.trouble("a").unwrap().since_ms, Some(3_600_000));

@@ -3,7 +3,7 @@
 use portolan_consensus::documents::Stored;
 use portolan_dns::LineCode;
 use portolan_networks::LineFormat;
-use portolan_types::Revision;
+use portolan_types::{Message, Revision};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -58,7 +58,7 @@ pub struct LineSourceStatus {
     /// When the next one is due.
     pub next_download_ms: Option<u64>,
     /// What needs an operator.
-    pub trouble: Option<String>,
+    pub trouble: Option<Message>,
 }
 
 /// One import of a source's networks.

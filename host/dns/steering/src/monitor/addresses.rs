@@ -15,7 +15,7 @@ use portolan_lines::uplinks::{detected_by_member, is_uplink, pushed_families};
 use portolan_steering_store::{
     DetectedAddresses, EventKind, SteeringStore, keys, put_if, revision_of,
 };
-use portolan_types::now_ms;
+use portolan_types::{Message, message, now_ms};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -154,7 +154,7 @@ fn change_events(
     code: &SiteCode,
     before: &DetectedAddresses,
     after: &DetectedAddresses,
-) -> Vec<(EventKind, String)> {
+) -> Vec<(EventKind, Message)> {
     let mut events = Vec::new();
     for (family, known) in &after.known {
         let old = before.known.get(family);
@@ -162,12 +162,17 @@ fn change_events(
         if was != known.addresses {
             let text = match was {
                 [] => {
-                    format!("the site {code} has the {family} address {}", joined(&known.addresses))
+                    message!(
+                        "dns-site-has-address",
+                        "the site {code} has the {family} address {known}",
+                        known = joined(&known.addresses)
+                    )
                 }
-                was => format!(
-                    "the site {code} has the {family} address {} and no longer {}",
-                    joined(&known.addresses),
-                    joined(was)
+                was => message!(
+                    "dns-site-address-no-longer",
+                    "the site {code} has the {family} address {known} and no longer {was}",
+                    known = joined(&known.addresses),
+                    was = joined(was)
                 ),
             };
             events.push((EventKind::Address, text));
@@ -178,10 +183,14 @@ fn change_events(
         {
             events.push((EventKind::Address, unconfirmed(code, *family, trouble)));
         }
-        let uplink = format!("the {family} uplink of the site {code}");
+        let uplink = message!("dns-uplink-of-site", "the {family} uplink of the site {code}");
         match (old.and_then(|old| old.uplink_down_ms), known.uplink_down_ms) {
-            (None, Some(_)) => events.push((EventKind::Down, format!("{uplink} is down"))),
-            (Some(_), None) => events.push((EventKind::Up, format!("{uplink} is up again"))),
+            (None, Some(_)) => {
+                events.push((EventKind::Down, message!("dns-is-down", "{uplink} is down")))
+            }
+            (Some(_), None) => {
+                events.push((EventKind::Up, message!("dns-is-up-again", "{uplink} is up again")))
+            }
             _ => {}
         }
     }
@@ -189,7 +198,10 @@ fn change_events(
 }
 
 /// The text of the event and of the trouble for a detection that fails.
-pub(crate) fn unconfirmed(code: impl Display, family: Family, warning: &Warning) -> String {
+pub(crate) fn unconfirmed(code: impl Display, family: Family, warning: &Warning) -> Message {
     let why = &warning.message;
-    format!("the {family} address of the site {code} cannot be confirmed and stays as it is: {why}")
+    message!(
+        "dns-address-site-cannot-confirmed-stays",
+        "the {family} address of the site {code} cannot be confirmed and stays as it is: {why}"
+    )
 }

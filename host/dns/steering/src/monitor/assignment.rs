@@ -8,7 +8,7 @@ use portolan_dns::SiteCode;
 use portolan_lines::targets::{Target, TargetId};
 use portolan_lines::{FailBack, Owners, Service, Target as ServiceTarget, line_news, moves};
 use portolan_steering_store::{EventKind, SnapshotHealth, SteeringSnapshot, keys};
-use portolan_types::Revision;
+use portolan_types::{Message, Revision, message};
 
 use crate::monitor::evaluator::Writes;
 use crate::policies::Advices;
@@ -25,7 +25,7 @@ const MINUTE_MS: u64 = 60_000;
 struct Decision {
     /// The new owners as they are stored; none if they stay.
     text: Option<Bytes>,
-    news: Vec<String>,
+    news: Vec<Message>,
     moved_to: Vec<SiteCode>,
 }
 
@@ -88,7 +88,7 @@ pub(crate) fn changed_owners(
 /// first verdict may have ended, or at which a service may choose differently.
 pub(crate) fn next_decision_ms(
     snapshot: &SteeringSnapshot,
-    targets: &BTreeMap<TargetId, (Target, Vec<String>)>,
+    targets: &BTreeMap<TargetId, (Target, Vec<Message>)>,
     now_ms: u64,
 ) -> u64 {
     let returns = targets.iter().filter_map(|(id, (target, _))| match snapshot.verdict(id) {
@@ -113,21 +113,25 @@ pub(crate) fn next_decision_ms(
 const MAX_SINGLE_EVENTS: usize = 20;
 
 /// The events for what has happened to the lines of services.
-fn line_events(news: Vec<(&Service, String)>) -> Vec<(EventKind, String)> {
-    let mut alike: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+fn line_events(news: Vec<(&Service, Message)>) -> Vec<(EventKind, Message)> {
+    let mut alike: BTreeMap<Message, Vec<&str>> = BTreeMap::new();
     for (service, sentence) in news {
         let services = alike.entry(sentence).or_default();
         services.push(service.name.as_str());
     }
     let texts = alike.into_iter().flat_map(|(sentence, services)| {
         let together = services.len() > MAX_SINGLE_EVENTS;
-        let subjects: Vec<String> = match (together, services.as_slice()) {
+        let subjects: Vec<Message> = match (together, services.as_slice()) {
             (true, [first, .., last]) => {
-                vec![format!("{} services, {first} to {last}", services.len())]
+                vec![message!(
+                    "dns-services-to",
+                    "{count} services, {first} to {last}",
+                    count = services.len()
+                )]
             }
-            _ => services.into_iter().map(str::to_owned).collect(),
+            _ => services.into_iter().map(Message::verbatim).collect(),
         };
-        let texts = subjects.into_iter().map(|subject| format!("{subject}: {sentence}"));
+        let texts = subjects.into_iter().map(|subject| message!("{subject}: {sentence}"));
         texts.collect::<Vec<_>>()
     });
     texts.map(|text| (EventKind::Line, text)).collect()
@@ -148,11 +152,11 @@ mod tests {
         };
         let services: Vec<Service> = (0..100).map(service).collect();
         let sentence = "default (ipv4) goes from sh to bj: sh is down";
-        let moved = |service| (service, sentence.to_owned());
+        let moved = |service| (service, sentence.into());
         let few: Vec<_> = services[..2].iter().map(moved).collect();
         let texts = |moved| -> Vec<String> {
             let events: Vec<_> = line_events(moved);
-            events.into_iter().map(|(_, text)| text).collect()
+            events.into_iter().map(|(_, text)| text.to_string()).collect()
         };
         assert_eq!(texts(few), [format!("s000: {sentence}"), format!("s001: {sentence}")]);
         let all: Vec<_> = services.iter().map(moved).collect();

@@ -3,7 +3,7 @@
 use portolan_dns::{LineCode, TextFilter};
 use portolan_health::TargetState;
 use portolan_lines::targets::TargetId;
-use portolan_types::MemberId;
+use portolan_types::{MemberId, Message};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -17,7 +17,7 @@ pub struct CheckView {
     /// What is checked, and how.
     target: String,
     /// The sites and services that depend on it.
-    purposes: Vec<String>,
+    purposes: Vec<Message>,
     /// All voters, and the learners that answer and are on a line, by id.
     members: Vec<CheckVote>,
 }
@@ -44,7 +44,7 @@ struct CheckVote {
     line: Option<LineCode>,
     state: CheckState,
     /// Why it is not up; can be empty.
-    reason: String,
+    reason: Message,
 }
 
 #[derive(Debug, Clone, Copy, Serialize, JsonSchema)]

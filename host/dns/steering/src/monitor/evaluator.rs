@@ -11,7 +11,7 @@ use portolan_dns::{LineCode, SiteCode};
 use portolan_lines::targets::{Target, TargetId};
 use portolan_lines::{HealthView as _, SiteState};
 use portolan_steering_store::{EventKind, SnapshotHealth, SteeringError, SteeringSnapshot};
-use portolan_types::{Revision, now_ms};
+use portolan_types::{Message, Revision, now_ms};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -37,7 +37,7 @@ struct AssignmentCache {
     judges_lines: bool,
     /// Whether the votes in `members` change no verdict of `snapshot`.
     is_settled: bool,
-    targets: BTreeMap<TargetId, (Target, Vec<String>)>,
+    targets: BTreeMap<TargetId, (Target, Vec<Message>)>,
     /// When the passing of time alone can change a decision.
     again_ms: u64,
     /// Whether the owners could name addresses that are left out.
@@ -50,7 +50,7 @@ struct AssignmentCache {
 pub(crate) struct Writes {
     /// Key, revision on which the decision is based, and new value. Without a value, the document is deleted.
     pub(crate) documents: Vec<(String, Revision, Option<bytes::Bytes>)>,
-    pub(crate) events: Vec<(EventKind, String)>,
+    pub(crate) events: Vec<(EventKind, Message)>,
     /// The sites that get lines.
     pub(crate) moved_to: Vec<SiteCode>,
 }

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use portolan_health::{Check, ProbeFailure, ProbeOutcome, Probed, TargetState};
 use portolan_lines::targets::{Target, TargetId};
 use portolan_steering_store::{SteeringOptions, SteeringSnapshot, SteeringStore};
-use portolan_types::now_ms;
+use portolan_types::{Message, ToMessage as _, now_ms};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -38,7 +38,7 @@ struct Watches {
     /// What ends the task of each target. A probe under way still counts for its site.
     ends: BTreeMap<TargetId, CancellationToken>,
     /// By what is checked at which site, whether in IPv4, and how.
-    failures: HashMap<(String, bool, Check), Failures>,
+    failures: HashMap<(Message, bool, Check), Failures>,
 }
 
 /// Checks the health of sites and services from this member, and asks the others what they see.
@@ -109,7 +109,7 @@ impl HealthMonitor {
     }
 
     /// What this member's routine has last found at a target: when it was up, or why it is down. None without a verdict.
-    pub fn last_result(&self, target: &TargetId) -> Option<Result<u64, String>> {
+    pub fn last_result(&self, target: &TargetId) -> Option<Result<u64, Message>> {
         let seen = self.observations.of(target)?;
         match seen.state {
             TargetState::Up => Some(Ok(seen.last_up_ms)),
@@ -140,7 +140,7 @@ impl HealthMonitor {
 
     fn start_and_end_tasks(
         self: &Arc<Self>,
-        targets: BTreeMap<TargetId, (Target, Vec<String>)>,
+        targets: BTreeMap<TargetId, (Target, Vec<Message>)>,
         watches: &mut Watches,
     ) {
         watches.ends.retain(|id, end| {
@@ -212,7 +212,7 @@ impl HealthMonitor {
             Target::Member(id) if *id == member.id() => {}
             Target::Member(id) => {
                 let asked = member.ask(*id, HERE, Vec::new(), target.pace().timeout(state));
-                asked.await.map_err(|error| ProbeFailure::Down(error.to_string()))?;
+                asked.await.map_err(|error| ProbeFailure::Down(error.to_message()))?;
             }
         }
         let took = began.elapsed();

@@ -7,7 +7,7 @@ use portolan_health::{LineBasis, LineVerdict};
 use portolan_lines::targets::TargetId;
 use portolan_lines::{HealthView as _, Site, checks_at};
 use portolan_steering_store::{SnapshotHealth, SteeringSnapshot};
-use portolan_types::{Trouble, TroubleKind};
+use portolan_types::{Message, Trouble, TroubleKind, message};
 
 use crate::monitor::health_monitor::joined;
 use crate::monitor::matrix::{SiteChecks, services_by_site};
@@ -47,18 +47,20 @@ pub(crate) fn line_troubles(health_view: &SnapshotHealth<'_>) -> Vec<Trouble> {
             };
             let (code, targets) = (&site.code, some_of(&targets));
             let gets = stranded(health_view, line, site, served.get(code));
-            let message = format!(
+            let message = message!(
+                "dns-observers-cannot-reach-site-though",
                 "the observers of {line} cannot reach the site {code} ({targets}), though the voters can; {gets}"
             );
             let subject = format!("{code} on {line}");
             open.push(Trouble::new(TroubleKind::SiteDown, subject, message).since(since_ms));
         }
         if !unreached.is_empty() {
-            let message = format!(
-                "the observers of {line} cannot reach {}, though the voters can, and reach no other site that could \
+            let message = message!(
+                "dns-observers-cannot-reach-though-voters",
+                "the observers of {line} cannot reach {unreached}, though the voters can, and reach no other site that could \
                  take over, so nothing moves: either their uplink is broken, or clients of {line} cannot reach what \
                  they get; `portolan dns health` shows the lines",
-                some_of(&unreached)
+                unreached = some_of(&unreached)
             );
             let subject = format!("all on {line}");
             open.push(Trouble::new(TroubleKind::SiteDown, subject, message));
@@ -85,7 +87,7 @@ fn stranded(
     line: &LineCode,
     site: &Site,
     served: Option<&BTreeMap<&str, &LineCode>>,
-) -> String {
+) -> Message {
     let snapshot = health_view.snapshot;
     // A service that has the line itself moves it, or has the trouble `service-unserved`.
     let without_line = served.into_iter().flatten().filter(|(_, got)| **got != line);
@@ -96,21 +98,28 @@ fn stranded(
         found.any(|it| on(snapshot, &it.id(), line).and_then(down_since_ms).is_some())
     });
     match failing.collect::<Vec<_>>().as_slice() {
-        [] => format!(
+        [] => message!(
+            "dns-uses-other-sites-where-can",
             "{line} uses other sites where it can, at providers that have lines; check the path between the two"
         ),
-        names => format!(
-            "clients of {line} still get it from {}, which has no record for {line}; let one of its sites list the line, \
+        names => message!(
+            "dns-clients-still-get-no-record",
+            "clients of {line} still get it from {names}, which has no record for {line}; let one of its sites list the line, \
              or add it to its `lines`",
-            some_of(names)
+            names = some_of(names)
         ),
     }
 }
 
 /// `a, b, c and 2 more`.
-fn some_of(items: &[impl ToString]) -> String {
+fn some_of(items: &[impl ToString]) -> Message {
     match items.split_at_checked(MAX_NAMED) {
-        Some((named, more @ [_, ..])) => format!("{} and {} more", joined(named), more.len()),
-        _ => joined(items),
+        Some((named, more @ [_, ..])) => message!(
+            "dns-and-more",
+            "{named} and {count} more",
+            named = joined(named),
+            count = more.len()
+        ),
+        _ => Message::verbatim(joined(items)),
     }
 }

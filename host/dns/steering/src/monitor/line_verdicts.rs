@@ -8,7 +8,7 @@ use portolan_health::{LineBasis, LineVerdict, LineVotes, TargetState, Verdict, l
 use portolan_lines::LineVerdicts;
 use portolan_lines::targets::{Target, TargetId};
 use portolan_steering_store::{EventKind, SteeringSnapshot, keys};
-use portolan_types::Revision;
+use portolan_types::{Joined as _, Message, Revision, message};
 
 use crate::monitor::evaluator::Writes;
 use crate::monitor::observations::Observations;
@@ -36,7 +36,7 @@ pub(crate) struct LineJudge {
 struct Case<'a> {
     id: &'a TargetId,
     target: &'a Target,
-    purposes: &'a [String],
+    purposes: &'a [Message],
     voters: Option<&'a Verdict>,
     needed: usize,
     now_ms: u64,
@@ -53,7 +53,7 @@ impl LineJudge {
     pub(crate) fn changes(
         &mut self,
         snapshot: &SteeringSnapshot,
-        targets: &BTreeMap<TargetId, (Target, Vec<String>)>,
+        targets: &BTreeMap<TargetId, (Target, Vec<Message>)>,
         observers: &Observers<'_>,
         needed: usize,
         now_ms: u64,
@@ -148,7 +148,7 @@ impl LineJudge {
 /// The earliest time after `now_ms` at which a target has been up on a line for long enough.
 pub(crate) fn next_return_ms(
     snapshot: &SteeringSnapshot,
-    targets: &BTreeMap<TargetId, (Target, Vec<String>)>,
+    targets: &BTreeMap<TargetId, (Target, Vec<Message>)>,
     now_ms: u64,
 ) -> u64 {
     let observed =
@@ -196,7 +196,7 @@ impl Case<'_> {
         before: Option<&LineVerdict>,
         after: Option<&LineVerdict>,
         observers: &[&Observations],
-    ) -> Option<(EventKind, String)> {
+    ) -> Option<(EventKind, Message)> {
         let found = |it: Option<&LineVerdict>| {
             let basis = it.map_or(LineBasis::Voters, |it| it.basis);
             let is_down = it.and_then(LineVerdict::in_force).is_some_and(|it| !it.up);
@@ -207,26 +207,35 @@ impl Case<'_> {
             return None;
         }
         let (kind, what, decides) = match (before, after) {
-            (_, (_, true)) => (EventKind::Down, "down", ""),
+            (_, (_, true)) => (EventKind::Down, Message::word("down"), Message::default()),
             (_, (LineBasis::Isolated, _)) => (
                 EventKind::Down,
-                "unreachable",
-                "; they reach no other site either, so the voters decide",
+                Message::word("unreachable"),
+                message!(
+                    "dns-reach-no-other-site-either",
+                    "; they reach no other site either, so the voters decide"
+                ),
             ),
             ((_, true) | (LineBasis::Isolated, _), (LineBasis::Observers, _)) => {
-                (EventKind::Up, "up again", "")
+                (EventKind::Up, message!("dns-up-again", "up again"), Message::default())
             }
-            ((_, true), _) => {
-                (EventKind::Up, "counts as up again", "; too few agree, so the voters decide")
-            }
+            ((_, true), _) => (
+                EventKind::Up,
+                message!("dns-counts-up-again", "counts as up again"),
+                message!(
+                    "dns-too-few-agree-voters-decide",
+                    "; too few agree, so the voters decide"
+                ),
+            ),
             _ => return None,
         };
         let seen = observers.iter().filter_map(|all| all.get(self.id));
         let mut failures = seen.filter(|it| it.state == TargetState::Down && !it.reason.is_empty());
-        let reason = failures.next().map(|it| format!(": {}", it.reason));
-        let (purposes, target) = (self.purposes.join(", "), self.target);
+        let reason = failures.next().map(|it| message!(": {reason}", reason = it.reason));
+        let (purposes, target) = (self.purposes.joined(", "), self.target);
         let (reason, votes) = (reason.unwrap_or_default(), self.votes(observers));
-        let text = format!("{purposes}: {what} on {line} ({target}{reason}; {votes}{decides})");
+        let text =
+            message!("dns-on", "{purposes}: {what} on {line} ({target}{reason}; {votes}{decides})");
         Some((kind, text))
     }
 }

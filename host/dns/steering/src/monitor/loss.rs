@@ -7,7 +7,7 @@ use portolan_health::{Check, Elsewhere, LineVote, Pace, Tally, TargetState};
 use portolan_lines::targets::{self, Target, TargetId};
 use portolan_lines::{Service, Site, uplinks};
 use portolan_steering_store::{SteeringOptions, SteeringSnapshot};
-use portolan_types::MemberId;
+use portolan_types::{MemberId, Message};
 use tokio::time::Instant;
 
 use crate::monitor::evaluator::Writes;
@@ -18,7 +18,7 @@ use crate::monitor::reports::{MemberReport, MemberReports};
 use crate::monitor::vantage::Vantage;
 use crate::monitor::verdicts::changed_verdicts;
 
-type Targets = BTreeMap<TargetId, (Target, Vec<String>)>;
+type Targets = BTreeMap<TargetId, (Target, Vec<Message>)>;
 
 /// The death of a site.
 pub struct SiteLoss<'a> {
@@ -159,7 +159,7 @@ impl SiteLoss<'_> {
                     state: TargetState::Down,
                     since_ms: self.now_ms,
                     last_up_ms: self.now_ms,
-                    reason: String::new(),
+                    reason: Message::default(),
                     vote: seen.and_then(|it| it.vote).map(|_| LineVote::Down),
                     latency_ms: None,
                 };

@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 use portolan_dns::LineCode;
 use portolan_health::{LineVote, TargetState};
 use portolan_lines::targets::TargetId;
+use portolan_types::Message;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
@@ -21,8 +22,8 @@ pub(crate) struct TargetObservation {
     #[serde(default)]
     pub(crate) last_up_ms: u64,
     /// Why it is not up.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) reason: String,
+    #[serde(default, skip_serializing_if = "str::is_empty")]
+    pub(crate) reason: Message,
     /// What the member says for its line. None if it is on none, or does not judge this target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) vote: Option<LineVote>,
@@ -217,7 +218,7 @@ mod tests {
             state,
             since_ms: 0,
             last_up_ms: rand::random(),
-            reason: String::new(),
+            reason: Message::default(),
             vote: None,
             latency_ms: None,
         };

@@ -22,7 +22,7 @@ pub fn answer<P: Send + Sync + 'static, T: Serialize>(
     member.on_ask(topic, move |question| {
         let reply = part.upgrade().map(|part| answer(&part, &question));
         // Plain data, so serde_json cannot fail on it.
-        let reply = serde_json::to_vec(&reply).unwrap_or_default();
+        let reply = portolan_types::messages::json::answer(&reply);
         async move { reply }
     });
 }

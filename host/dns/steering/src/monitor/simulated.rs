@@ -8,7 +8,7 @@ use portolan_dns::LineCode;
 use portolan_health::{ProbeFailure, Probed};
 use portolan_lines::targets::{Target, TargetId};
 use portolan_steering_store::{SnapshotHealth, SteeringOptions, SteeringSnapshot};
-use portolan_types::MemberId;
+use portolan_types::{MemberId, Message};
 use rand::Rng;
 use tokio::time::Instant;
 
@@ -36,7 +36,7 @@ pub struct SimulatedGroup<'a> {
     /// The virtual time.
     pub now_ms: u64,
     options: &'a SteeringOptions,
-    targets: &'a BTreeMap<TargetId, (Target, Vec<String>)>,
+    targets: &'a BTreeMap<TargetId, (Target, Vec<Message>)>,
     /// In the order of `reports`.
     members: Vec<SimulatedMember<'a>>,
     judge: LineJudge,
@@ -59,7 +59,7 @@ impl<'a> SimulatedGroup<'a> {
     /// A group without members. `targets` are those of the snapshot.
     pub fn new(
         snapshot: SteeringSnapshot,
-        targets: &'a BTreeMap<TargetId, (Target, Vec<String>)>,
+        targets: &'a BTreeMap<TargetId, (Target, Vec<Message>)>,
         options: &'a SteeringOptions,
     ) -> Self {
         Self {

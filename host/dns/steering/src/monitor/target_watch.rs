@@ -7,6 +7,7 @@ use portolan_health::{
     Elsewhere, LineTally, LineVote, Pace, ProbeFailure, ProbeOutcome, Probed, Tally, TargetState,
 };
 use portolan_lines::targets::{Target, TargetId};
+use portolan_types::{ToMessage, message};
 use tokio::time::Instant;
 
 use crate::monitor::observations::TargetObservation;
@@ -63,7 +64,10 @@ impl<'a> TargetWatch<'a> {
                 state: self.tally.state(),
                 since_ms: now_ms,
                 last_up_ms: 0,
-                reason: "the site's other addresses have failed".to_owned(),
+                reason: message!(
+                    "dns-site-other-addresses-failed",
+                    "the site's other addresses have failed"
+                ),
                 vote: None,
                 latency_ms: None,
             }
@@ -97,9 +101,9 @@ impl<'a> TargetWatch<'a> {
         if result.is_ok() {
             self.last_up_ms = at_ms;
         }
-        let reason = result.as_ref().err().map(ToString::to_string);
+        let reason = result.as_ref().err().map(ToMessage::to_message);
         if tally.record(at_ms, ProbeOutcome::from(result), &self.pace) {
-            tracing::debug!(%target, sight = ?tally.state(), reason, "target state changed");
+            tracing::debug!(%target, sight = ?tally.state(), reason = reason.as_deref(), "target state changed");
         }
         let mut votes = false;
         if let (Some(vantage), Target::Server { .. }) = (vantage, target) {

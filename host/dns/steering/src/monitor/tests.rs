@@ -9,7 +9,7 @@ use portolan_health::{LineBasis, LineVote, TargetState, Verdict};
 use portolan_lines::targets::TargetId;
 use portolan_lines::{HealthView as _, LineHistory, LineVerdicts, Reachability};
 use portolan_steering_store::{SnapshotHealth, SteeringSnapshot, keys};
-use portolan_types::{Document, Revision};
+use portolan_types::{Document, Message, Revision};
 use serde_json::{Value, json};
 
 use crate::monitor::assignment::changed_owners;
@@ -84,7 +84,7 @@ impl Leader {
                 state: [TargetState::Down, TargetState::Up][usize::from(is_up)],
                 since_ms: 0,
                 last_up_ms: 0,
-                reason: "no answer".repeat((!is_up).into()),
+                reason: Message::verbatim("no answer".repeat((!is_up).into())),
                 vote: Some(vote),
                 latency_ms: is_up.then_some(latency_ms),
             };
@@ -114,7 +114,7 @@ impl Leader {
         for (key, _, value) in writes.documents {
             put(&mut self.snapshot, &key, value);
         }
-        self.events.extend(writes.events.into_iter().map(|it| it.1));
+        self.events.extend(writes.events.into_iter().map(|it| it.1.to_string()));
     }
 
     /// The owners of CT, CT-gd, CU and default.

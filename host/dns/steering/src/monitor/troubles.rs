@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use portolan_lines::{Health, HealthView as _, Site, targets};
 use portolan_steering_store::{SnapshotHealth, SteeringSnapshot};
-use portolan_types::{Trouble, TroubleKind};
+use portolan_types::{Joined as _, Message, ToMessage as _, Trouble, TroubleKind, message};
 
 use crate::monitor::addresses::unconfirmed;
 use crate::monitor::line_troubles::line_troubles;
@@ -15,7 +15,7 @@ pub fn site_troubles(snapshot: &SteeringSnapshot, now_ms: u64) -> Vec<Trouble> {
     let addresses = snapshot.addresses();
     let health_view = SnapshotHealth::new(snapshot, &addresses, now_ms);
     let mut open = line_troubles(&health_view);
-    let mut add = |kind: TroubleKind, subject: String, message: String, since_ms: u64| {
+    let mut add = |kind: TroubleKind, subject: Message, message: Message, since_ms: u64| {
         open.push(Trouble::new(kind, subject, message).since(since_ms));
     };
     let sites = snapshot.all_sites();
@@ -24,24 +24,25 @@ pub fn site_troubles(snapshot: &SteeringSnapshot, now_ms: u64) -> Vec<Trouble> {
     for site in &in_service {
         let code = &site.code;
         if health_view.site(site) == Health::Down {
-            let message = format!("the site {code} is down");
+            let message = message!("dns-site-is-down", "the site {code} is down");
             let since_ms = health_view.since_ms(site).unwrap_or(now_ms);
-            add(TroubleKind::SiteDown, code.to_string(), message, since_ms);
+            add(TroubleKind::SiteDown, Message::verbatim(code), message, since_ms);
             continue;
         }
         for address in health_view.site_health(site).down() {
             let target = targets::of_site_at(site, Some(address));
             let verdict = target.and_then(|target| snapshot.verdict(&target.id()));
             let since_ms = verdict.map_or(now_ms, |verdict| verdict.since_ms);
-            let subject = format!("{code} {address}");
-            let message = format!(
+            let subject = message!("{code} {address}");
+            let message = message!(
+                "dns-address-site-down",
                 "the address {address} of the site {code} is down; repair it, or remove it from the site"
             );
             add(TroubleKind::SiteDown, subject, message, since_ms);
         }
     }
     // A service may be down at several addresses of a site, which is one trouble.
-    let mut down = BTreeMap::<String, (Vec<String>, u64)>::new();
+    let mut down = BTreeMap::<Message, (Vec<Message>, u64)>::new();
     let services = snapshot.services.values().map(|it| &it.document);
     for (id, (target, purposes)) in targets::all(&in_service, services, &addresses) {
         // The check of the site itself has a trouble of its own.
@@ -49,19 +50,23 @@ pub fn site_troubles(snapshot: &SteeringSnapshot, now_ms: u64) -> Vec<Trouble> {
         if let Some(verdict) = snapshot.verdict(&id).filter(|verdict| !verdict.up) {
             for service in services {
                 let (targets, since_ms) = down.entry(service).or_insert((Vec::new(), u64::MAX));
-                targets.push(target.to_string());
+                targets.push(target.to_message());
                 *since_ms = verdict.since_ms.min(*since_ms);
             }
         }
     }
     for (service, (targets, since_ms)) in down {
-        let message = format!("{service} is down ({})", targets.join(", "));
+        let message = message!(
+            "dns-is-down-service-targets",
+            "{service} is down ({targets})",
+            targets = targets.joined(", ")
+        );
         add(TroubleKind::ServiceDown, service, message, since_ms);
     }
     for (name, stored) in &snapshot.services {
         if let Some(reason) = snapshot.why_unserved(&stored.document, &sites, &health_view) {
-            let message = format!("the service {name}: {reason}");
-            add(TroubleKind::ServiceUnserved, name.clone(), message, now_ms);
+            let message = message!("dns-the-service", "the service {name}: {reason}");
+            add(TroubleKind::ServiceUnserved, Message::verbatim(name.clone()), message, now_ms);
         }
     }
     for (code, stored) in &snapshot.detected {
@@ -72,7 +77,7 @@ pub fn site_troubles(snapshot: &SteeringSnapshot, now_ms: u64) -> Vec<Trouble> {
             if let Some(trouble) = &known.trouble {
                 let (subject, since_ms) = (format!("{code} {family}"), trouble.since_ms);
                 let message = unconfirmed(code, *family, trouble);
-                add(TroubleKind::AddressUnconfirmed, subject, message, since_ms);
+                add(TroubleKind::AddressUnconfirmed, Message::verbatim(subject), message, since_ms);
             }
         }
     }

@@ -6,7 +6,7 @@ use portolan_consensus::documents::encode;
 use portolan_health::{TargetState, Verdict, Votes};
 use portolan_lines::targets::{Target, TargetId};
 use portolan_steering_store::{EventKind, SteeringSnapshot, keys};
-use portolan_types::Revision;
+use portolan_types::{Joined as _, Message, Revision, message};
 
 use crate::monitor::evaluator::Writes;
 use crate::monitor::observations::{MemberView, Observations, TargetObservation};
@@ -15,7 +15,7 @@ use crate::monitor::reports::MemberReports;
 /// The writes for the verdicts that these votes change, and for those on targets that are no longer checked.
 pub(crate) fn changed_verdicts(
     snapshot: &SteeringSnapshot,
-    targets: &BTreeMap<TargetId, (Target, Vec<String>)>,
+    targets: &BTreeMap<TargetId, (Target, Vec<Message>)>,
     observations: &MemberReports,
     at_ms: u64,
 ) -> Writes {
@@ -72,24 +72,27 @@ fn event(
     before: Option<&Verdict>,
     after: &Verdict,
     target: &Target,
-    purposes: &[String],
+    purposes: &[Message],
     votes: &Votes,
     id: &TargetId,
     observations: &MemberReports,
-) -> Option<(EventKind, String)> {
-    let what = purposes.join(", ");
+) -> Option<(EventKind, Message)> {
+    let what = purposes.joined(", ");
     match (before, after.up) {
         (None, true) => None,
-        (_, true) => Some((EventKind::Up, format!("{what}: up again ({target}; {votes})"))),
+        (_, true) => Some((
+            EventKind::Up,
+            message!("dns-up-again-what-target", "{what}: up again ({target}; {votes})"),
+        )),
         (_, false) => {
             let down = |seen: &&TargetObservation| seen.state == TargetState::Down;
             let seen = observations
                 .voters()
                 .filter_map(MemberView::observations)
                 .filter_map(|it| it.get(id));
-            let reason = seen.filter(down).map(|seen| seen.reason.as_str()).next();
-            let reason = reason.unwrap_or("no answer");
-            let text = format!("{what}: down ({target}: {reason}; {votes})");
+            let reason = seen.filter(down).map(|seen| seen.reason.clone()).next();
+            let reason = reason.unwrap_or_else(|| message!("dns-no-answer", "no answer"));
+            let text = message!("dns-down", "{what}: down ({target}: {reason}; {votes})");
             Some((EventKind::Down, text))
         }
     }

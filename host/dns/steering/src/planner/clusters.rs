@@ -4,11 +4,12 @@ use std::net::IpAddr;
 
 use async_trait::async_trait;
 use portolan_lines::ClusterTarget;
+use portolan_types::{Message, ToMessage, message};
 
 /// Why the nodes of a cluster are not known: a sentence for the operator.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("{0}")]
-pub struct NodesUnknown(pub String);
+pub struct NodesUnknown(pub Message);
 
 /// A node of a shard that a service points to.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,7 +51,11 @@ pub struct NoClusters;
 #[async_trait]
 impl Clusters for NoClusters {
     async fn nodes(&self, target: &ClusterTarget) -> Result<Vec<IpAddr>, NodesUnknown> {
-        let reason = format!("there is no cluster {}", target.cluster);
+        let reason = message!(
+            "dns-there-is-no-cluster",
+            "there is no cluster {cluster}",
+            cluster = target.cluster
+        );
         Err(NodesUnknown(reason))
     }
 }

@@ -6,10 +6,11 @@ use portolan_dns::{
     Caps, Desired, DnsProvider as _, LineCode, Observation, Ownership, Plan, PlanInput, RecordKey,
     ZoneName, decide, leave_out_paused, normalize,
 };
-use portolan_lines::mirror_limits;
-use portolan_lines::{Composed, Served, Site, ZoneContext, fit, spare_unmanaged_names, use_cnames};
+use portolan_lines::{
+    Composed, Served, Site, ZoneContext, fit, mirror_limits, spare_unmanaged_names, use_cnames,
+};
 use portolan_steering_store::{SteeringError, SteeringSnapshot};
-use portolan_types::now_ms;
+use portolan_types::{Message, now_ms};
 
 use crate::connections::{CopyBinding, ProviderCalls};
 use crate::hosts::cname_targets;
@@ -23,14 +24,14 @@ pub(super) struct Comparer<'a> {
     pub(super) services: &'a [Served],
     pub(super) snapshot: &'a SteeringSnapshot,
     /// The record sets that must not change, because a site may hold them without the group.
-    pub(super) pinned: &'a BTreeMap<RecordKey, String>,
+    pub(super) pinned: &'a BTreeMap<RecordKey, Message>,
 }
 
 /// A plan, and the record sets that it was made from. All have the provider's keys.
 pub(super) struct Compared {
     pub(super) plan: Plan,
     pub(super) desired: Vec<Desired>,
-    pub(super) kept: BTreeMap<RecordKey, String>,
+    pub(super) kept: BTreeMap<RecordKey, Message>,
     /// The nested lines that the provider's codes stand for.
     pub(super) nested_lines: BTreeMap<LineCode, LineCode>,
 }

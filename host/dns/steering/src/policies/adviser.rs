@@ -9,7 +9,7 @@ use portolan_lines::{Advice, ServicePolicy};
 use portolan_sandbox::CallError;
 use portolan_sandbox::steering::Snapshot;
 use portolan_steering_store::{SnapshotHealth, SteeringError, SteeringSnapshot};
-use portolan_types::now_ms;
+use portolan_types::{Message, ToMessage as _, now_ms};
 use serde_json::Value;
 use tokio::sync::{Notify, Semaphore, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -180,23 +180,23 @@ async fn call(
     input: &Input,
     slots: &Semaphore,
 ) -> Answer {
-    let failed = |reason: String, may_pass: bool| Answer {
+    let failed = |reason: Message, may_pass: bool| Answer {
         advice: Arc::new(Advice::Failed),
         outcome: Err(reason),
         retry: may_pass.then(|| Instant::now() + RETRY),
     };
     let policy = match policies.find(&used.plugin, &input.snapshot.service, PATIENCE).await {
         Ok(policy) => policy,
-        Err(error) => return failed(error.to_string(), true),
+        Err(error) => return failed(error.to_message(), true),
     };
     let _slot = slots.acquire().await;
     match policy.steer(&input.snapshot, &settings(used)).await {
         Ok(proposal) => Answer {
             advice: Arc::new(input.advice(&proposal)),
-            outcome: Ok(proposal.warnings),
+            outcome: Ok(proposal.warnings.into_iter().map(Message::verbatim).collect()),
             retry: None,
         },
-        Err(error) => failed(error.to_string(), may_pass(&error)),
+        Err(error) => failed(error.to_message(), may_pass(&error)),
     }
 }
 

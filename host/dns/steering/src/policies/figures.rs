@@ -9,7 +9,7 @@ use portolan_lines::{FigureReport, Figures, Service, service_lines};
 use portolan_steering_store::{
     SteeringError, SteeringSnapshot, delete_if, keys, put_if, revision_of,
 };
-use portolan_types::{Revision, now_ms};
+use portolan_types::{Revision, message, now_ms};
 
 use crate::policies::lookup::Policies;
 
@@ -33,15 +33,20 @@ impl Policies {
         let name = ServiceName::parse(name).map_err(|why| SteeringError::invalid("name", why))?;
         let store = &self.store;
         if !store.member.has_feature(Feature::AddressHealth) {
-            let text =
-                "figures need this release on all members; finish the upgrade, and try again";
+            let text = message!(
+                "dns-figures-need-release-all-members",
+                "figures need this release on all members; finish the upgrade, and try again"
+            );
             return Err(SteeringError::Unavailable(text.to_owned()));
         }
         until_settled(|| async {
             let service = store.load_service(&name, Linearizable).await?;
             let stored = service.ok_or_else(|| SteeringError::no_service(&name))?;
             if revision.is_some_and(|it| it != stored.modified) {
-                let text = format!("the service {name} was changed meanwhile; try again");
+                let text = message!(
+                    "dns-service-changed-meanwhile",
+                    "the service {name} was changed meanwhile; try again"
+                );
                 return Err(SteeringError::Precondition(text));
             }
             let (service, key) = (&stored.document, keys::figures(&name));

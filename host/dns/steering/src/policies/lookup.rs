@@ -10,6 +10,7 @@ use portolan_lines::{Service, ServicePolicy};
 use portolan_sandbox::steering::{NoSteeringPolicy, SteeringPolicy};
 use portolan_sandbox::{BindingError, CallError, Plugin, Plugins, PolicyError};
 use portolan_steering_store::{SteeringError, SteeringStore};
+use portolan_types::{Message, ToMessage as _};
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
@@ -95,8 +96,8 @@ impl Policies {
         };
         let found = self.find(&wanted.plugin, service.name.as_str(), REQUEST_PATIENCE);
         let policy = found.await.map_err(|error| match error {
-            NoSteeringPolicy::NotYet(_) => SteeringError::Unavailable(error.to_string()),
-            _ => SteeringError::invalid("policy.plugin", error.to_string()),
+            NoSteeringPolicy::NotYet(_) => SteeringError::Unavailable(error.to_message()),
+            _ => SteeringError::invalid("policy.plugin", error.to_message()),
         })?;
         policy.validate(&settings(wanted)).await.map_err(refusal)
     }
@@ -119,7 +120,7 @@ impl Policies {
     pub async fn try_version(
         &self,
         version: &Plugin,
-    ) -> Result<BTreeMap<ServiceName, String>, SteeringError> {
+    ) -> Result<BTreeMap<ServiceName, Message>, SteeringError> {
         let mut broken = BTreeMap::new();
         for (name, used) in self.users().await? {
             if used.plugin != version.manifest().name {
@@ -134,7 +135,7 @@ impl Policies {
             match tried {
                 // The version before may lack the same figures.
                 Ok(()) | Err(CallError::Policy { error: PolicyError::Unusable(_), .. }) => {}
-                Err(error) => drop(broken.insert(name, error.to_string())),
+                Err(error) => drop(broken.insert(name, error.to_message())),
             }
         }
         Ok(broken)
@@ -182,11 +183,11 @@ fn refusal(error: CallError) -> SteeringError {
             )
         }
         CallError::Policy { error, .. } => {
-            SteeringError::invalid("policy.settings", error.to_string())
+            SteeringError::invalid("policy.settings", error.to_message())
         }
         CallError::Busy { .. } | CallError::Breaker { .. } | CallError::Host { .. } => {
-            SteeringError::Unavailable(error.to_string())
+            SteeringError::Unavailable(error.to_message())
         }
-        _ => SteeringError::invalid("policy.plugin", error.to_string()),
+        _ => SteeringError::invalid("policy.plugin", error.to_message()),
     }
 }

@@ -7,10 +7,10 @@ use portolan_lines::{PolicyStatus, Service};
 use portolan_steering_store::{
     EventKind, SteeringError, SteeringSnapshot, SteeringStore, delete_if, keys, put_if, revision_of,
 };
-use portolan_types::{Trouble, TroubleKind, now_ms};
+use portolan_types::{Message, Trouble, TroubleKind, message, now_ms};
 
 /// The warnings of a call, or why it has failed.
-pub(crate) type Outcome = Result<Vec<String>, String>;
+pub(crate) type Outcome = Result<Vec<Message>, Message>;
 
 /// The failure or the warnings of a service's policy. None if there is nothing to tell.
 pub fn status<'s>(stored: &'s SteeringSnapshot, service: &Service) -> Option<&'s PolicyStatus> {
@@ -23,7 +23,8 @@ pub fn troubles(stored: &SteeringSnapshot) -> Vec<Trouble> {
     let trouble = |name: &String| {
         let status = status(stored, &stored.services.get(name)?.document)?;
         let failure = status.failure.as_ref()?;
-        let message = format!(
+        let message = message!(
+            "dns-policy-service-fails-built-rule",
             "the policy of the service {name} fails, so the built-in rule decides: {failure}"
         );
         Some(Trouble::new(TroubleKind::PolicyFailed, name, message).since(status.failing_since_ms?))
@@ -71,8 +72,12 @@ async fn store_one(
         return Ok(());
     }
     let text = match (&before.failure, &after.failure) {
-        (None, Some(failure)) => Some(format!("{name}: its policy fails: {failure}")),
-        (Some(_), None) => Some(format!("{name}: its policy works again")),
+        (None, Some(failure)) => {
+            Some(message!("dns-its-policy-fails", "{name}: its policy fails: {failure}"))
+        }
+        (Some(_), None) => {
+            Some(message!("dns-policy-works-again", "{name}: its policy works again"))
+        }
         _ => None,
     };
     let txn = match after == PolicyStatus::default() {

@@ -1,6 +1,5 @@
 //! Plans, as operators see them: what would change now.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
@@ -8,6 +7,7 @@ use futures_util::stream::{self, BoxStream, StreamExt as _};
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_dns::{ActionKind, BindingName, Plan, RecordData, RecordKey, Refusal, ZoneName};
 use portolan_steering_store::{ActiveCopy, RecordTroubleKind, Scope, SteeringError, zone_name};
+use portolan_types::{Message, ToMessage as _};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio_util::task::AbortOnDropHandle;
@@ -31,7 +31,7 @@ pub struct PlanView {
     pub provider: Option<BindingName>,
     /// Why there is no plan for this zone.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub error: Option<String>,
+    pub error: Option<Message>,
     /// The changes in order, and then the record sets that would stay as they are.
     pub actions: Vec<ActionView>,
     /// The record sets that are refused.
@@ -56,7 +56,7 @@ pub struct ActionView {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after: Option<RecordData>,
     /// Why.
-    pub reason: Cow<'static, str>,
+    pub reason: Message,
     /// Why the leader's last try has failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<Box<ChangeError>>,
@@ -66,7 +66,7 @@ pub struct ActionView {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ChangeError {
     /// The provider's words.
-    pub message: String,
+    pub message: Message,
     /// When it was rejected, unless the cause passes by itself. Milliseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rejected_ms: Option<u64>,
@@ -157,7 +157,7 @@ impl PlanView {
         Self {
             zone: active.copy.zone,
             provider: active.binding.filter(|_| active.is_mirrored),
-            error: Some(error.to_string()),
+            error: Some(error.to_message()),
             actions: Vec::new(),
             refused: Vec::new(),
             warnings: Vec::new(),

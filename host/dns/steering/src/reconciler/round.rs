@@ -16,7 +16,7 @@ use std::time::Duration;
 use portolan_consensus::Error;
 use portolan_quota::Priority;
 use portolan_steering_store::{Scope, SteeringError, ZoneCopy, ZoneState};
-use portolan_types::now_ms;
+use portolan_types::{ToMessage as _, message, now_ms};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -102,12 +102,15 @@ impl Round<'_> {
             // Work in progress, not a failure. The next round starts when the plugin is ready.
             Err(EarlyEnd::Failed(SteeringError::Compiling { plugin, .. })) => {
                 memory.status.state = ZoneState::Unknown;
-                memory.status.error = Some(format!("the plugin {plugin} is being compiled"));
+                memory.status.error = Some(message!(
+                    "dns-plugin-being-compiled",
+                    "the plugin {plugin} is being compiled"
+                ));
                 interval
             }
             Err(EarlyEnd::Failed(error @ SteeringError::Awaited { .. })) => {
                 memory.status.state = ZoneState::Unknown;
-                memory.status.error = Some(error.to_string());
+                memory.status.error = Some(error.to_message());
                 interval
             }
             Err(EarlyEnd::Failed(error)) => {
@@ -116,7 +119,7 @@ impl Round<'_> {
                 }
                 memory.failures += 1;
                 memory.status.state = ZoneState::Failing;
-                memory.status.error = Some(error.to_string());
+                memory.status.error = Some(error.to_message());
                 backoff(options, memory.failures)
             }
         };
@@ -182,7 +185,10 @@ impl Round<'_> {
                     break;
                 };
                 if rereads == REREADS {
-                    let reason = "the zone keeps changing while it is being worked on".to_owned();
+                    let reason = message!(
+                        "dns-zone-keeps-changing-while-being",
+                        "the zone keeps changing while it is being worked on"
+                    );
                     return Err(SteeringError::Unavailable(reason).into());
                 }
                 rereads += 1;

@@ -182,7 +182,11 @@ impl Scheduler {
             match ZoneName::parse(&zone) {
                 Ok(zone) => self.due(&zone, Priority::Regular),
                 Err(error) => {
-                    tracing::warn!(zone, error = error.0, "a zone with records has no valid name")
+                    tracing::warn!(
+                        zone,
+                        error = error.0.as_str(),
+                        "a zone with records has no valid name"
+                    )
                 }
             }
         }

@@ -11,7 +11,7 @@ use portolan_steering_store::{
     ActiveCopy, CopyIndex, RecordTrouble, RecordTroubleKind, SteeringError, SteeringStore,
     ZoneCopy, ZoneState, ZoneStatus, keys, put_if, revision_of,
 };
-use portolan_types::{Trouble, TroubleKind, now_ms};
+use portolan_types::{Trouble, TroubleKind, message, now_ms};
 
 /// The statuses of all zones, at each of their providers.
 #[derive(Clone)]
@@ -122,8 +122,14 @@ pub(crate) fn zone_troubles(status: &ZoneStatus, copies: &CopyIndex) -> Vec<Trou
     let since_ms = status.last_good_ms.unwrap_or_else(now_ms);
     let mut open = Vec::new();
     if status.state == ZoneState::Failing {
-        let error = status.error.as_deref().unwrap_or("it could not be read");
-        let message = format!("the zone {zone} cannot be kept in sync{at}: {error}");
+        let error = status
+            .error
+            .clone()
+            .unwrap_or_else(|| message!("dns-could-not-read", "it could not be read"));
+        let message = message!(
+            "dns-zone-cannot-kept-sync",
+            "the zone {zone} cannot be kept in sync{at}: {error}"
+        );
         open.push(
             Trouble::new(TroubleKind::ZoneFailing, format!("{zone}{at}"), message).since(since_ms),
         );
@@ -134,7 +140,8 @@ pub(crate) fn zone_troubles(status: &ZoneStatus, copies: &CopyIndex) -> Vec<Trou
     let failing =
         failing.filter(|it| it.kind == RecordTroubleKind::Failing && names.insert(&it.key.name));
     for RecordTrouble { key, reason, .. } in failing {
-        let message = format!(
+        let message = message!(
+            "dns-cannot-changed-clients-get-what",
             "{key} cannot be changed{at}, so its clients get what they got before: {reason}"
         );
         open.push(
@@ -145,7 +152,7 @@ pub(crate) fn zone_troubles(status: &ZoneStatus, copies: &CopyIndex) -> Vec<Trou
     let refused = status.troubles.iter();
     let refused = refused.filter(|trouble| trouble.kind == RecordTroubleKind::Refused);
     for RecordTrouble { key, reason, .. } in refused {
-        let message = format!("{key} is refused{at}: {reason}");
+        let message = message!("dns-is-refused", "{key} is refused{at}: {reason}");
         open.push(
             Trouble::new(TroubleKind::RecordRefused, format!("{key}{at}"), message).since(since_ms),
         );

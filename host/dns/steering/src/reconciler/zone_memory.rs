@@ -10,7 +10,7 @@ use portolan_dns::{
 use portolan_steering_store::{
     RecordTrouble, RecordTroubleKind, Scope, SteeringError, SteeringOptions, ZoneStatus,
 };
-use portolan_types::now_ms;
+use portolan_types::{Message, ToMessage as _, message, now_ms};
 use tokio::time::Instant;
 
 use super::unmanaged::UnmanagedChanges;
@@ -24,7 +24,7 @@ struct Attempts {
     /// How many of them the provider said that it has made.
     writes: u32,
     not_before: Instant,
-    reason: String,
+    reason: Message,
     /// When it was rejected, if the last try was. Milliseconds since 1970.
     rejected_ms: Option<u64>,
 }
@@ -52,14 +52,14 @@ pub(crate) struct ZoneMemory {
     /// Changes that still have to be made.
     pending: BTreeMap<RecordKey, ()>,
     tried: BTreeMap<RecordKey, Attempts>,
-    refusals: BTreeMap<RecordKey, String>,
+    refusals: BTreeMap<RecordKey, Message>,
 }
 
 /// The changes of a plan, sorted by whether they are made now.
 pub(crate) struct SortedChanges {
     pub(crate) due: Vec<Action>,
     /// Changes that wait, and why.
-    pub(crate) waiting: Vec<(RecordKey, String)>,
+    pub(crate) waiting: Vec<(RecordKey, Message)>,
 }
 
 /// In a zone with this many record sets, only the changed names are read if they are few.
@@ -202,13 +202,17 @@ impl ZoneMemory {
         if let Some(times) = self.unmanaged.is_no_coincidence() {
             // The backoff continues, although the rounds in between succeeded.
             self.failures = self.failures.max(times);
-            return Err(SteeringError::Unavailable(format!(
+            return Err(SteeringError::Unavailable(message!(
+                "dns-times-row-more-changed-zone",
                 "{times} times in a row, more has changed in the zone than its provider was asked to \
                  change, now {first}: the plugin changes other record sets, too, or somebody else writes \
                  here each time that Portolan does; the pauses between writes now grow"
             )));
         }
-        let reason = "it changed when Portolan wrote other record sets, but not at its request";
+        let reason = message!(
+            "dns-changed-when-portolan-wrote-other",
+            "it changed when Portolan wrote other record sets, but not at its request"
+        );
         let trouble =
             |key| RecordTrouble::new(key, RecordTroubleKind::Unmanaged, reason.to_owned());
         Ok(changed.into_iter().map(trouble).collect())
@@ -237,7 +241,7 @@ impl ZoneMemory {
         };
         let waiting = plan.changes().map(|action| &action.key);
         let waiting = waiting.filter_map(|key| Some((key.clone(), waits(key)?)));
-        let mut waiting: Vec<(RecordKey, String)> = waiting.collect();
+        let mut waiting: Vec<(RecordKey, Message)> = waiting.collect();
         let held = held_deletes(&plan.actions, waiting.iter().map(|(key, _)| key));
         let mut due = Vec::new();
         for action in plan.changes() {
@@ -245,7 +249,10 @@ impl ZoneMemory {
                 continue;
             }
             if held.contains_key(&action.key) {
-                let reason = "not deleted as long as a change at its name waits".to_owned();
+                let reason = message!(
+                    "dns-not-deleted-long-change-name",
+                    "not deleted as long as a change at its name waits"
+                );
                 waiting.push((action.key.clone(), reason));
             } else {
                 due.push(action.clone());
@@ -270,10 +277,11 @@ impl ZoneMemory {
         if tried.attempts > 1 {
             tried.not_before = now + backoff(options, tried.attempts - 1);
         }
-        tried.reason = format!(
-            "it was written {} times and does not stay so: the provider keeps something else, or \
+        tried.reason = message!(
+            "dns-written-times-not-stay-provider",
+            "it was written {writes} times and does not stay so: the provider keeps something else, or \
              somebody else keeps changing it",
-            tried.writes
+            writes = tried.writes
         );
     }
 
@@ -288,7 +296,7 @@ impl ZoneMemory {
         let tried = self.entry(action, now);
         tried.attempts += 1;
         tried.not_before = now + backoff(options, tried.attempts);
-        tried.reason = error.to_string();
+        tried.reason = error.to_message();
         tried.rejected_ms = error.is_rejection().then(now_ms);
     }
 
@@ -298,7 +306,7 @@ impl ZoneMemory {
     }
 
     /// Why a change that was just made will not last either, if it has been made too often for a coincidence.
-    pub(crate) fn why_in_vain(&self, key: &RecordKey) -> Option<&str> {
+    pub(crate) fn why_in_vain(&self, key: &RecordKey) -> Option<&Message> {
         let tried = self.tried.get(key).filter(|it| it.writes > 2)?;
         Some(&tried.reason)
     }
@@ -310,10 +318,10 @@ impl ZoneMemory {
     }
 
     /// The refusals that are new, with their reasons. Only these are logged.
-    pub(crate) fn new_refusals(&mut self, scope: &Scope, plan: &Plan) -> Vec<(RecordKey, String)> {
+    pub(crate) fn new_refusals(&mut self, scope: &Scope, plan: &Plan) -> Vec<(RecordKey, Message)> {
         let refused = plan.refused.iter();
         let refused = refused.map(|refusal| (refusal.key.clone(), refusal.reason.clone()));
-        let mut refusals: BTreeMap<RecordKey, String> = refused.collect();
+        let mut refusals: BTreeMap<RecordKey, Message> = refused.collect();
         let before = std::mem::take(&mut self.refusals);
         let others = before.iter().filter(|(key, _)| !scope.has(&key.name));
         refusals.extend(others.map(|(key, reason)| (key.clone(), reason.clone())));
@@ -328,7 +336,7 @@ impl ZoneMemory {
             attempts: 0,
             writes: 0,
             not_before: now,
-            reason: String::new(),
+            reason: Message::default(),
             rejected_ms: None,
         })
     }

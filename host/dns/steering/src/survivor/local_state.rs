@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use nix::time::{ClockId, clock_gettime};
 use portolan_survivor::{LineKey, Quorum, SurvivorStatus};
+use portolan_types::Message;
 
 /// The state of one zone on this member.
 #[derive(Debug, Clone)]
@@ -21,7 +22,7 @@ pub(crate) struct LocalState {
     /// The lines that nobody claims in the zone, according to this member's reads.
     pub(crate) clear: BTreeSet<LineKey>,
     pub(crate) status: SurvivorStatus,
-    pub(crate) error: Option<String>,
+    pub(crate) error: Option<Message>,
     pub(crate) left_out: Vec<String>,
 }
 

@@ -12,7 +12,7 @@ use portolan_steering_store::{
     SteeringStore, keys, per_name, put_if, revision_of,
 };
 use portolan_survivor::{LineKey, SiteName, SurvivorAction, SurvivorActionKind};
-use portolan_types::{MemberId, now_ms};
+use portolan_types::{MemberId, Message, message, now_ms};
 use tokio::time::sleep;
 
 use super::plans::SurvivorPlan;
@@ -29,19 +29,22 @@ fn addresses(plan: &SurvivorPlan, line: &LineKey, site: &SiteName) -> Option<Rec
 }
 
 /// The event for an action. None for what nobody needs to know, for example that a site had its own line.
-fn event_text(action: &SurvivorAction, plan: &SurvivorPlan) -> Option<String> {
+fn event_text(action: &SurvivorAction, plan: &SurvivorPlan) -> Option<Message> {
     let SurvivorAction { line, site, what, .. } = action;
     match what {
-        SurvivorActionKind::Pointed { from } => Some(format!(
+        SurvivorActionKind::Pointed { from } => Some(message!(
+            "dns-went-while-group-no-quorum",
             "{line} went from {from} to {site} while the group had no quorum (survivor mode)"
         )),
         SurvivorActionKind::Released if plan.is_home(line, site) => None,
-        SurvivorActionKind::Released => {
-            Some(format!("{line} was given back by {site} (survivor mode)"))
-        }
-        SurvivorActionKind::Lapsed => {
-            Some(format!("{line}: {site} could not renew its claim and let go (survivor mode)"))
-        }
+        SurvivorActionKind::Released => Some(message!(
+            "dns-given-back-survivor-mode",
+            "{line} was given back by {site} (survivor mode)"
+        )),
+        SurvivorActionKind::Lapsed => Some(message!(
+            "dns-could-not-renew-claim-let",
+            "{line}: {site} could not renew its claim and let go (survivor mode)"
+        )),
         SurvivorActionKind::Claimed | SurvivorActionKind::Withdrew | SurvivorActionKind::Held => {
             None
         }
@@ -108,7 +111,7 @@ async fn try_to_merge(
             NameWrite { name: name.clone(), read: owned.revision(name), after: Some(after) };
         txn = per_name::write(txn, &copy, &write);
     }
-    let events: Vec<(EventKind, String)> = new
+    let events: Vec<(EventKind, Message)> = new
         .iter()
         .filter_map(|action| Some((EventKind::Line, event_text(action, plan)?)))
         .collect();
@@ -130,9 +133,10 @@ fn entry(by: MemberId, action: &SurvivorAction, plan: &SurvivorPlan) -> Option<H
         key: plan.records.get(&action.line)?.clone(),
         before: data(from),
         after: data(&action.site),
-        reason: format!(
-            "survivor mode: the site {} took it from {from} while the group had no quorum",
-            action.site
+        reason: message!(
+            "dns-survivor-mode",
+            "survivor mode: the site {site} took it from {from} while the group had no quorum",
+            site = action.site
         ),
     })
 }

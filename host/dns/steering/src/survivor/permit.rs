@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use portolan_dns::{RecordKey, ZoneName};
 use portolan_survivor::LineKey;
-use portolan_types::MemberId;
+use portolan_types::{MemberId, Message, message};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -33,7 +33,7 @@ struct FreeLines {
 #[derive(Debug, Default)]
 pub(crate) struct MovePermit {
     /// Records that stay as they are, and why.
-    pub(crate) pinned: BTreeMap<RecordKey, String>,
+    pub(crate) pinned: BTreeMap<RecordKey, Message>,
     /// When this expires and has to be asked again. Never if no line is in survivor mode.
     pub(crate) until: Option<Instant>,
 }
@@ -87,7 +87,7 @@ impl SurvivorSupervisor {
 
 /// The lines that must not move. A line may move if no member that answers has anything to do with it, and if
 /// either all members answered or one has seen in the zone that nobody else claims it.
-fn pinned(plan: &SurvivorPlan, reports: &[Option<FreeLines>]) -> BTreeMap<RecordKey, String> {
+fn pinned(plan: &SurvivorPlan, reports: &[Option<FreeLines>]) -> BTreeMap<RecordKey, Message> {
     let answers = || reports.iter().flatten();
     let everyone = reports.iter().all(Option::is_some);
     let may_move = |key: &LineKey| {
@@ -99,8 +99,11 @@ fn pinned(plan: &SurvivorPlan, reports: &[Option<FreeLines>]) -> BTreeMap<Record
     let pinned = lines.filter(|key| !may_move(key));
     let pinned = pinned.filter_map(|key| {
         let record = plan.records.get(key)?.clone();
-        let why = "kept: in survivor mode, a site that this group does not reach may hold the line, or \
-                   one that it reaches has not given it back yet";
+        let why = message!(
+            "dns-kept-survivor",
+            "kept: in survivor mode, a site that this group does not reach may hold the line, or \
+                   one that it reaches has not given it back yet"
+        );
         Some((record, why.to_owned()))
     });
     pinned.collect()

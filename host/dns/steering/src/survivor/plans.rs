@@ -11,7 +11,7 @@ use portolan_lines::{
 };
 use portolan_steering_store::SteeringSnapshot;
 use portolan_survivor::{LineKey, LineRule, SiteName};
-use portolan_types::MemberId;
+use portolan_types::{MemberId, Message, message};
 
 /// The plan of one zone.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -154,21 +154,25 @@ impl SurvivorPlan {
 }
 
 /// The home of a line and the sites that take it over, the best first.
-fn rule(key: &LineKey, order: &[&Site]) -> Result<LineRule, String> {
+fn rule(key: &LineKey, order: &[&Site]) -> Result<LineRule, Message> {
     let Some((home, others)) = order.split_first() else {
-        return Err("no site serves it".to_owned());
+        return Err(message!("dns-no-site-serves", "no site serves it"));
     };
     if home.member.is_none() {
-        return Err(format!(
-            "its site {} has no member, so nobody could tell whether it is alive; set the site's \
+        return Err(message!(
+            "dns-site-no-member-nobody-could",
+            "its site {code} has no member, so nobody could tell whether it is alive; set the site's \
              `member`",
-            home.code
+            code = home.code
         ));
     }
     let takers = others.iter().filter(|site| site.member.is_some());
     let takers: Vec<SiteName> = takers.filter_map(|site| name(site)).collect();
     let Some(home) = name(home).filter(|_| !takers.is_empty()) else {
-        return Err("no other site with a member can take it over".to_owned());
+        return Err(message!(
+            "dns-no-other-site-member-can",
+            "no other site with a member can take it over"
+        ));
     };
     Ok(LineRule { key: key.clone(), home, takers })
 }

@@ -15,6 +15,7 @@ use portolan_steering_store::{Scope, SteeringError};
 use portolan_survivor::{
     CallResult, LineKey, ProtocolPlan, Quorum, RecordOwner, SiteName, ZoneReading,
 };
+use portolan_types::message;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -98,7 +99,9 @@ impl ZoneClient {
     ) -> Result<BTreeMap<RecordKey, RecordSet>, ProviderError> {
         let read = observe(calls, &self.zone, Some(name), calls.max_pages);
         let read = timeout(self.deadline, read).await;
-        let read = read.map_err(|_| ProviderError::Transient(format!("no answer on {name}")))?;
+        let read = read.map_err(|_| {
+            ProviderError::Transient(message!("dns-no-answer-on", "no answer on {name}"))
+        })?;
         Ok(read?.sets)
     }
 

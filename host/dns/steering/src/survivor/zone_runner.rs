@@ -8,6 +8,7 @@ use portolan_dns::ZoneName;
 use portolan_survivor::{
     Input, Order, ProtocolPlan, Quorum, SiteName, Survivor, SurvivorStatus, Timing, Verdicts,
 };
+use portolan_types::{Message, ToMessage as _};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
@@ -45,7 +46,7 @@ struct RunningMachine {
     calls: JoinSet<Input>,
     /// Whether the last memory could not be written. Then no order is carried out.
     memory_unwritten: bool,
-    trouble: Option<String>,
+    trouble: Option<Message>,
 }
 
 impl ZoneRunner {
@@ -111,11 +112,11 @@ impl ZoneRunner {
         }
     }
 
-    async fn begin(&self, zone_plan: &Arc<SurvivorPlan>) -> Result<RunningMachine, String> {
+    async fn begin(&self, zone_plan: &Arc<SurvivorPlan>) -> Result<RunningMachine, Message> {
         let client = self.client(zone_plan);
         let plan = self.plan(&client, zone_plan).await?;
         let key = self.supervisor.store.cluster_key();
-        let key = key.map_err(|error| error.to_string())?;
+        let key = key.map_err(|error| error.to_message())?;
         let (me, memory) = (self.me.clone(), self.memory.read());
         let machine =
             Survivor::new(Arc::clone(&plan), me, key, rand::random(), memory, monotonic_ms());
@@ -143,8 +144,8 @@ impl ZoneRunner {
         &self,
         client: &ZoneClient,
         zone_plan: &SurvivorPlan,
-    ) -> Result<Arc<ProtocolPlan>, String> {
-        let settle = client.settle().await.map_err(|error| error.to_string())?;
+    ) -> Result<Arc<ProtocolPlan>, Message> {
+        let settle = client.settle().await.map_err(|error| error.to_message())?;
         let interval = Duration::from_millis(zone_plan.interval_ms);
         let timing = Timing {
             interval,
@@ -159,7 +160,7 @@ impl ZoneRunner {
             zone_plan.rules.clone(),
             timing,
         );
-        plan.map(Arc::new).map_err(|error| error.to_string())
+        plan.map(Arc::new).map_err(|error| error.to_message())
     }
 
     /// Switches to another plan. Returns whether its interval has changed. If the new plan is invalid, the
@@ -283,8 +284,8 @@ impl ZoneRunner {
     }
 
     /// Shows why survivor mode has not started. A machine that never started claims nothing.
-    fn publish_trouble(&self, plan: &SurvivorPlan, quorum: Quorum, trouble: String) {
-        tracing::warn!(zone = %self.zone, trouble, "survivor mode cannot work");
+    fn publish_trouble(&self, plan: &SurvivorPlan, quorum: Quorum, trouble: Message) {
+        tracing::warn!(zone = %self.zone, trouble = trouble.as_str(), "survivor mode cannot work");
         let former_life = flight(plan.interval_ms) * 5 / 4;
         let lives = Duration::from_millis(monotonic_ms() - self.started_ms);
         let is_over = lives > former_life;

@@ -14,6 +14,7 @@ use portolan_dns::{ActionKind, RecordData};
 use portolan_health::{DetectOptions, Detector, ProbeOptions, Prober};
 use portolan_lines::ClusterTarget;
 use portolan_steering_store::SteeringOptions;
+use portolan_types::Message;
 use portolan_verify::{Verifier, VerifyOptions};
 use prometheus::Registry;
 use serde_json::{Value, json};
@@ -42,7 +43,9 @@ impl FixedClusters {
 impl Clusters for FixedClusters {
     async fn nodes(&self, target: &ClusterTarget) -> Result<Vec<IpAddr>, NodesUnknown> {
         let nodes = self.0.lock().clone();
-        nodes.ok_or_else(|| NodesUnknown(format!("there is no cluster {}", target.cluster)))
+        nodes.ok_or_else(|| {
+            NodesUnknown(Message::verbatim(format!("there is no cluster {}", target.cluster)))
+        })
     }
 }
 

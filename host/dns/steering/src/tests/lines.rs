@@ -99,7 +99,7 @@ impl Stage {
 
     async fn events(&self) -> Vec<String> {
         let events = self.rig.steering.store.events().list().await.unwrap();
-        events.into_iter().map(|event| event.text).collect()
+        events.into_iter().map(|event| event.text.to_string()).collect()
     }
 }
 

@@ -86,7 +86,7 @@ async fn an_answer_about_another_set_than_asked_is_no_answer() {
     let mut told = String::new();
     for _ in 0..1_000 {
         let status = rig.status().await;
-        told = status.troubles.into_iter().map(|it| it.reason).collect();
+        told = status.troubles.into_iter().map(|it| it.reason.to_string()).collect();
         if told.contains("answered about") {
             break;
         }
@@ -110,7 +110,7 @@ async fn changes_that_were_not_made_are_found_out_and_tried_ever_more_seldom() {
     let mut told = String::new();
     for _ in 0..1_000 {
         let status = rig.status().await;
-        told = status.troubles.into_iter().map(|it| it.reason).collect();
+        told = status.troubles.into_iter().map(|it| it.reason.to_string()).collect();
         if told.contains("does not stay so") {
             break;
         }

@@ -59,7 +59,7 @@ impl NameServers for Vendors {
         let mut first = found.servers[0].clone();
         let on_ct = first.clients[&LineCode::parse("CT").unwrap()];
         first.clients.insert(LineCode::default_line(), on_ct);
-        first.name = "first".to_owned();
+        first.name = "first".into();
         found.servers.push(first);
         found
     }
@@ -175,7 +175,7 @@ async fn a_provider_that_hangs_or_fails_holds_up_no_failover_at_the_other_and_is
     assert_eq!(rig.metric("portolan_dns_plan_changes"), 1.0);
 
     // A change of the binding ends the call that hangs.
-    let outage = ProviderError::Transient("gone".to_owned());
+    let outage = ProviderError::Transient("gone".into());
     rig.twin.set_outage(outage);
     rig.bind(&["example.com"]).await;
     stage.states(&[ZoneState::Failing, ZoneState::InSync]).await;
@@ -210,7 +210,7 @@ async fn a_move_and_the_way_back_lose_neither_records_nor_ownership() {
     has(&stage.rig.twin, "www A CT", Some(SH)).await;
     let (rig, second) = (&stage.rig, &stage.second);
 
-    second.set_outage(ProviderError::Transient("not yet".to_owned()));
+    second.set_outage(ProviderError::Transient("not yet".into()));
     stage.join("next").await.unwrap();
     refused(stage.leave("main", false).await, "next is not in sync");
     second.put(set("mail A", &[BJ]));

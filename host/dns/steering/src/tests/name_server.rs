@@ -71,7 +71,7 @@ impl TwinServer {
             Serving::Stale(sets) => {
                 keys.find_map(|key| sets.iter().find(|it| it.key == key).cloned())
             }
-            Serving::Paused => return Reply::Other("REFUSED".to_owned()),
+            Serving::Paused => return Reply::Other("REFUSED".into()),
         };
         if let Some(cname) = set.as_ref().filter(|set| set.key.rtype.is("CNAME")) {
             return Reply::Alias(cname.data.values[0].content.clone());
@@ -109,7 +109,7 @@ impl NameServers for TwinServer {
             (LineCode::parse(line).unwrap(), Client::certain(client(index).into()))
         });
         let server = Server {
-            name: "ns.example.com".to_owned(),
+            name: "ns.example.com".into(),
             endpoint: Endpoint::Addresses(vec![]),
             is_delegated: false,
             clients: clients.collect(),

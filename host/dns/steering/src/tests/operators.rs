@@ -1,8 +1,8 @@
 //! Bindings and desired records, as operators configure them.
 
 use portolan_consensus::{Consistency, Scan, Space};
-use portolan_steering_store::{ErrorKind, SteeringError};
-use portolan_types::Revision;
+use portolan_steering_store::SteeringError;
+use portolan_types::{ErrorKind, Revision};
 use secrecy::ExposeSecret;
 use serde_json::{Value, json};
 

@@ -57,7 +57,7 @@ struct Dead(Arc<Mutex<BTreeSet<IpAddr>>>);
 impl Probes for Dead {
     async fn probe(&self, address: IpAddr, _: &Check, _: Duration) -> Result<Probed, ProbeFailure> {
         match self.0.lock().contains(&address) {
-            true => Err(ProbeFailure::Down("connection refused".to_owned())),
+            true => Err(ProbeFailure::Down("connection refused".into())),
             false => Ok(Probed { took: Duration::ZERO }),
         }
     }

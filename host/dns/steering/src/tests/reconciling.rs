@@ -5,7 +5,7 @@ use std::time::Duration;
 use portolan_dns::ProviderError;
 use portolan_dns::fixtures::{data, key, set};
 use portolan_dns::twin::{ApplyFault, Lie, ReadFault};
-use portolan_steering_store::ErrorKind;
+use portolan_types::ErrorKind;
 use tokio::time::{Instant, sleep};
 
 use super::fixtures::{Rig, eventually};

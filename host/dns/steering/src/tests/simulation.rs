@@ -144,7 +144,7 @@ impl Run {
     }
 
     fn break_something(&mut self) {
-        let gone = || ProviderError::Transient("gone".to_owned());
+        let gone = || ProviderError::Transient("gone".into());
         match self.random.random_range(0..8) {
             0 => self.twin.fail_apply(ApplyFault::Refuse(gone())),
             1 => self.twin.fail_apply(ApplyFault::LoseAnswer),
@@ -176,7 +176,7 @@ impl Run {
                     let owner = || Owner {
                         sites: vec![me.code.clone()],
                         since_ms: self.now_ms,
-                        why: "it lives".to_owned(),
+                        why: "it lives".into(),
                         ..Owner::default()
                     };
                     let lines = lines.map(|own| {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::{ActionKind, DnsProvider as _, DomainName, RecordKey};
 use portolan_steering_store::{Scope, SteeringError, ZoneCopy};
+use portolan_types::{Message, message};
 use portolan_verify::Verdict;
 use tokio::time::{Instant, sleep};
 
@@ -100,29 +101,44 @@ impl ZoneVerifier {
             let Some(first) = reports.first() else {
                 return Ok(is_verified);
             };
-            let (name, reason) = (&first.name, first.reason.as_deref().unwrap_or_default());
-            pause(format!("{name} is not answered as desired yet: {reason}"), deadline).await?;
+            let (name, reason) = (&first.name, first.reason.clone().unwrap_or_default());
+            pause(
+                message!(
+                    "dns-not-answered-desired-yet",
+                    "{name} is not answered as desired yet: {reason}"
+                ),
+                deadline,
+            )
+            .await?;
             asked.retain(|it| reports.binary_search_by_key(&&it.name, |wrong| &wrong.name).is_ok());
         }
     }
 }
 
 /// The first record set at these names that the provider does not have as desired.
-fn missing(survey: &Survey, names: &BTreeSet<DomainName>, force: bool) -> Option<String> {
+fn missing(survey: &Survey, names: &BTreeSet<DomainName>, force: bool) -> Option<Message> {
     let (plan, binding) = (&survey.plan, &survey.origin.binding);
     let open = plan.actions.iter().filter(|it| it.kind != ActionKind::None || it.is_waiting());
     let refused =
         plan.refused.iter().filter(|it| !force && survey.observed.sets.contains_key(&it.key));
     let (key, why) = refused
-        .map(|it| (&it.key, it.reason.as_str()))
-        .chain(survey.permit.pinned.iter().map(|(key, why)| (key, why.as_str())))
-        .chain(open.map(|it| (&it.key, "`portolan dns plan` shows the change")))
+        .map(|it| (&it.key, it.reason.clone()))
+        .chain(survey.permit.pinned.iter().map(|(key, why)| (key, why.clone())))
+        .chain(open.map(|it| {
+            (
+                &it.key,
+                message!("dns-portolan-plan-shows-change", "`portolan dns plan` shows the change"),
+            )
+        }))
         .find(|(key, _)| names.contains(&key.name) && holds_addresses(key))?;
-    Some(format!("the provider {binding} does not have {key} as desired yet: {why}"))
+    Some(message!(
+        "dns-provider-not-desired-yet",
+        "the provider {binding} does not have {key} as desired yet: {why}"
+    ))
 }
 
 /// Waits for the next attempt, or fails with the reason if there is no time for one.
-async fn pause(reason: String, deadline: Instant) -> Result<(), SteeringError> {
+async fn pause(reason: Message, deadline: Instant) -> Result<(), SteeringError> {
     if Instant::now() + RETRY > deadline {
         return Err(SteeringError::Unavailable(reason));
     }

@@ -7,6 +7,7 @@ use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_dns::{BindingName, DnsProvider as _, DomainName, ZoneName};
 use portolan_lines::Service;
 use portolan_steering_store::{Scope, SteeringError, ZoneCopy, keys, zone_name};
+use portolan_types::{Message, ToMessage as _, message};
 use portolan_verify::{Expected, NameReport, Verdict};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -33,7 +34,7 @@ pub struct Verification {
     pub enabled: bool,
     /// Why the provider cannot be read. If it can still be told what is desired, the servers are asked anyway.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub error: Option<String>,
+    pub error: Option<Message>,
     /// The names of its services, in order.
     pub names: Vec<NameReport>,
 }
@@ -69,7 +70,8 @@ impl ZoneVerifier {
             }
         }
         if let Some(name) = name.filter(|_| zones.is_empty()) {
-            return Err(SteeringError::NotFound(format!(
+            return Err(SteeringError::NotFound(message!(
+                "dns-no-service-name-domain-name",
                 "no service has {name:?} as its name, domain name or zone; GET /api/v1/dns/services lists them"
             )));
         }
@@ -87,7 +89,7 @@ impl ZoneVerifier {
                 names: Vec::new(),
             };
             if let Err(error) = self.verify_zone(&active.copy, &mut verification, names).await {
-                verification.error = Some(error.to_string());
+                verification.error = Some(error.to_message());
             }
             verification
         });
@@ -128,7 +130,7 @@ impl ZoneVerifier {
         let mut all = match survey.await {
             Ok(survey) => expected(&survey, std::iter::empty()),
             Err(error) => {
-                verification.error = Some(error.to_string());
+                verification.error = Some(error.to_message());
                 let mut all = self.desired_now(copy, &scope).await?;
                 all.values_mut().for_each(|it| it.provider_fails = true);
                 all

@@ -4,7 +4,7 @@ use portolan_consensus::Consistency;
 use portolan_steering_store::{
     ActiveCopy, CopyIndex, SteeringError, SteeringStore, ZoneCopy, keys,
 };
-use portolan_types::{Trouble, TroubleKind};
+use portolan_types::{Trouble, TroubleKind, message};
 use portolan_verify::{Findings, Verdict};
 
 /// The troubles of all zones, as the leader has stored them.
@@ -35,21 +35,24 @@ fn of_copy(active: &ActiveCopy, findings: &Findings) -> Vec<Trouble> {
         let (name, reason) = (finding.name.as_str(), &finding.reason);
         let services: Vec<&str> = finding.services.iter().map(|it| it.as_str()).collect();
         let what = match services.join(", ") {
-            none if none.is_empty() => format!("{name}{at}"),
-            services => format!("{name} (service {services}){at}"),
+            none if none.is_empty() => message!("{name}{at}"),
+            services => message!("dns-service-name-services", "{name} (service {services}){at}"),
         };
         let since_ms = finding.since_ms;
         if finding.verdict == Verdict::Wrong {
             unlisted = unlisted.saturating_sub(1);
-            let summary = format!("{what}: {reason}");
+            let summary = message!("{what}: {reason}");
             open.push(
                 Trouble::new(TroubleKind::WrongAnswer, format!("{name}{at}"), summary)
                     .since(since_ms),
             );
         } else {
             let summary = match findings.not_verified.saturating_sub(1) {
-                0 => format!("{what} is not verified: {reason}"),
-                more => format!("{what} and {more} more in {zone} are not verified: {reason}"),
+                0 => message!("dns-is-not-verified", "{what} is not verified: {reason}"),
+                more => message!(
+                    "dns-more-not-verified",
+                    "{what} and {more} more in {zone} are not verified: {reason}"
+                ),
             };
             open.push(
                 Trouble::new(TroubleKind::NotVerified, format!("{zone}{at}"), summary)
@@ -59,7 +62,8 @@ fn of_copy(active: &ActiveCopy, findings: &Findings) -> Vec<Trouble> {
     }
     let first_ms = open.first().and_then(|it: &Trouble| it.since_ms);
     if let Some(since_ms) = first_ms.filter(|_| unlisted > 0) {
-        let summary = format!(
+        let summary = message!(
+            "dns-more-names-get-wrong-answers",
             "{unlisted} more names in {zone}{at} get wrong answers; `portolan dns verify {zone}` lists them"
         );
         let subject = format!("{zone}{at} (more)");

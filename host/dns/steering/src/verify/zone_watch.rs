@@ -276,7 +276,7 @@ impl ZoneWatch {
         let is_new = |name: &DomainName| !self.stored.listed.iter().any(|it| it.name == *name);
         for finding in findings.listed.iter().filter(|it| is_new(&it.name)) {
             let (name, verdict, reason) = (&finding.name, finding.verdict, &finding.reason);
-            tracing::warn!(%name, ?verdict, reason, "answers are not as desired");
+            tracing::warn!(%name, ?verdict, reason = reason.as_str(), "answers are not as desired");
         }
         self.stored = findings;
         Ok(())

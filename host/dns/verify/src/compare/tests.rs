@@ -32,7 +32,7 @@ fn in_sync() -> Expected {
 /// The report if a client of CT gets these addresses.
 fn ct_gets(expected: &Expected, got: &[&str], is_certain: bool, echoes_subnet: bool) -> NameReport {
     let server = Server {
-        name: "ns1".to_owned(),
+        name: "ns1".into(),
         endpoint: Endpoint::Member(1),
         is_delegated: true,
         clients: [].into(),
@@ -88,7 +88,7 @@ fn the_reason_says_who_gets_what_and_where_to_look() {
     assert!(reason(&expected).starts_with(what));
     assert!(reason(&expected).contains("registrar"));
     expected.at_provider = Some(sets(&[("default", &[BJ]), ("CT", &[DEAD])], ""));
-    assert_eq!(reason(&expected), format!("{what}{NOT_STORED}"));
+    assert_eq!(reason(&expected), format!("{what}{}", not_stored()));
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn a_line_with_a_desired_cname_must_not_get_addresses() {
     expected.desired.add(&cname.key, &cname.data.values, "");
     let what = "A queries on the line CT get 192.0.2.2 instead of a CNAME to edge.cdn.test";
     let reason = ct_gets(&expected, &[SH], true, true).reason;
-    assert_eq!(reason, Some(format!("{what}: {NOT_STORED}")));
+    assert_eq!(reason.unwrap(), format!("{what}: {}", not_stored()));
     assert_eq!(ct_gets(&expected, &[], true, true).verdict, Verdict::Wrong);
 }
 

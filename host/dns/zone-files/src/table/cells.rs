@@ -2,6 +2,7 @@
 
 use portolan_dns::RecordType;
 use portolan_rdata::narrow;
+use portolan_types::{Message, message};
 
 use crate::tables::Cell;
 
@@ -28,10 +29,13 @@ pub(super) fn unguarded(text: &str) -> &str {
 }
 
 /// Refuses a name or a value that is probably not what was typed: `1.10` becomes 1.1, and `1-2` a date.
-pub(super) fn check_unconverted(cell: &Cell) -> Result<(), String> {
+pub(super) fn check_unconverted(cell: &Cell) -> Result<(), Message> {
     let text = cell.text.as_str();
     if text.contains(char::REPLACEMENT_CHARACTER) {
-        return Err("has a character that is neither UTF-8 nor GBK".to_owned());
+        return Err(message!(
+            "import-character-neither-utf-nor-gbk",
+            "has a character that is neither UTF-8 nor GBK"
+        ));
     }
     // A date is stored as its days since 1900, and a number keeps 15 digits.
     let is_exact = matches!(text.parse::<u64>(), Ok(..30_000 | 60_000..1_000_000_000_000_000));
@@ -40,7 +44,8 @@ pub(super) fn check_unconverted(cell: &Cell) -> Result<(), String> {
     let is_error = text == "#N/A"
         || text.starts_with('#') && text.ends_with(['?', '!']) && !text.contains(' ');
     match cell.is_number && !is_exact || is_scientific || is_date || is_error {
-        true => Err(format!(
+        true => Err(message!(
+            "import-spreadsheet-made-what",
             "a spreadsheet has made `{text}` of what was there; format the column as text, and type it again"
         )),
         false => Ok(()),
@@ -48,7 +53,7 @@ pub(super) fn check_unconverted(cell: &Cell) -> Result<(), String> {
 }
 
 /// `A`, also as the consoles show it: `A记录`.
-pub(super) fn record_type(text: &str) -> Result<RecordType, String> {
+pub(super) fn record_type(text: &str) -> Result<RecordType, Message> {
     Ok(RecordType::parse(text.trim_end_matches("记录").trim_end())?)
 }
 
@@ -58,13 +63,16 @@ pub(super) fn is_forwarding(rtype: &str) -> bool {
 }
 
 /// A status, or an answer. Recorded are `正常`, `启用` and `暂停`; the others are guessed.
-pub(super) fn is_on(text: &str) -> Result<bool, String> {
+pub(super) fn is_on(text: &str) -> Result<bool, Message> {
     const ON: &str =
         "正常 启用 已启用 开启 已开启 啟用 是 enable enabled normal active on yes true 1";
     const OFF: &str = "暂停 已暂停 停用 已停用 禁用 已禁用 关闭 暫停 否 disable disabled pause paused suspended inactive off no false 0";
     let is_in = |words: &str| words.split(' ').any(|word| word.eq_ignore_ascii_case(text));
     match (is_in(ON), is_in(OFF)) {
-        (false, false) => Err(format!("`{text}` is neither `enabled` (启用) nor `paused` (暂停)")),
+        (false, false) => Err(message!(
+            "import-neither-enabled-nor-paused",
+            "`{text}` is neither `enabled` (启用) nor `paused` (暂停)"
+        )),
         (is_on, _) => Ok(is_on),
     }
 }
@@ -76,7 +84,7 @@ fn scientific(text: &str) -> Option<u32> {
 }
 
 /// Also `600.0`, `600,00` and `86,400`. `3.000` is refused: it is 3 in one country and 3000 in another.
-pub(crate) fn whole_number(text: &str) -> Result<u32, String> {
+pub(crate) fn whole_number(text: &str) -> Result<u32, Message> {
     let narrow = narrow(text);
     if let Some(number) = scientific(&narrow) {
         return Ok(number);
@@ -88,11 +96,11 @@ pub(crate) fn whole_number(text: &str) -> Result<u32, String> {
     let groups = whole.split([',', ' ', '\'', '\u{a0}', '\u{202f}']);
     let is_grouped = groups.clone().skip(1).all(|group| group.len() == 3);
     let number = String::from_iter(groups).parse().ok().filter(|_| is_grouped);
-    number.ok_or_else(|| format!("`{text}` is not a whole number"))
+    number.ok_or_else(|| message!("import-not-whole-number", "`{text}` is not a whole number"))
 }
 
 /// A number of seconds, or a time as the consoles show it: `10分钟`, `1 hour`.
-pub(super) fn seconds(text: &str) -> Result<i64, String> {
+pub(super) fn seconds(text: &str) -> Result<i64, Message> {
     if let Some(number) = scientific(text) {
         return Ok(number.into());
     }
@@ -106,6 +114,6 @@ pub(super) fn seconds(text: &str) -> Result<i64, String> {
     };
     match (whole_number(number.trim_end()), factor) {
         (Ok(number), Some(factor)) => Ok(i64::from(number) * factor),
-        _ => Err(format!("`{text}` is not a number of seconds")),
+        _ => Err(message!("import-not-number-seconds", "`{text}` is not a number of seconds")),
     }
 }

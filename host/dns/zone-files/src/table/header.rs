@@ -10,9 +10,16 @@
 //!
 //! The other names are guessed from the words of the vendors' consoles.
 
+use portolan_types::{Message, message};
+
 use crate::tables::{Row, Sheet, TableError, column_letters, read_delimited};
 
-pub(crate) const NO_HEADER: &str = "this is a table, not a zone file, and no row names its columns; it needs a header with name, type and value (主机记录, 记录类型, 记录值)";
+pub(crate) fn no_header() -> Message {
+    message!(
+        "import-table-not-zone-file-no",
+        "this is a table, not a zone file, and no row names its columns; it needs a header with name, type and value (主机记录, 记录类型, 记录值)"
+    )
+}
 
 /// The header of a text is looked for in so many lines.
 const FIRST_LINES: usize = 50;
@@ -115,20 +122,26 @@ impl<'a> Header<'a> {
     }
 
     /// Why no record can be read with it.
-    pub(super) fn flaw(&self) -> Option<String> {
+    pub(super) fn flaw(&self) -> Option<Message> {
         for (column, name) in [
-            (Column::Name, "`name` (主机记录)"),
-            (Column::Type, "`type` (记录类型)"),
-            (Column::Value, "`value` (记录值)"),
+            (Column::Name, message!("import-name", "`name` (主机记录)")),
+            (Column::Type, message!("import-type", "`type` (记录类型)")),
+            (Column::Value, message!("import-value", "`value` (记录值)")),
         ] {
             if !self.has(column) {
-                return Some(format!("the header has no column {name}"));
+                return Some(message!(
+                    "import-header-no-column",
+                    "the header has no column {name}"
+                ));
             }
         }
         self.columns.iter().enumerate().find_map(|(index, column)| {
             let first = self.index((*column)?).filter(|first| *first != index)?;
             let (first, second) = (column_letters(first), column_letters(index));
-            Some(format!("the columns {first} and {second} mean the same; delete one of them"))
+            Some(message!(
+                "import-columns-mean-same",
+                "the columns {first} and {second} mean the same; delete one of them"
+            ))
         })
     }
 }

@@ -5,6 +5,7 @@ use portolan_dns::{
 };
 use portolan_rdata::{is_known, is_made_by_servers};
 use portolan_steering_store::records::{RecordSpec, ValueSpec};
+use portolan_types::{Message, message};
 
 use super::cells;
 use super::header::{Column, Dialect, Header};
@@ -66,8 +67,10 @@ impl RowReader<'_> {
     pub(super) fn read(&self, notes: &mut RepeatedNotes) -> Result<RowMeaning, ImportNote> {
         let (zone, is_exact) = (self.options.zone, self.header.dialect == Dialect::Portolan);
         if self.row.cells.len() > self.header.columns.len() {
-            let reason =
-                "has no header; does a cell before it have a delimiter, and no quotation marks?";
+            let reason = message!(
+                "import-no-header",
+                "has no header; does a cell before it have a delimiter, and no quotation marks?"
+            );
             return Err(self.place.note_in(&column_letters(self.row.cells.len() - 1), reason));
         }
         let name = self.name()?;
@@ -75,7 +78,10 @@ impl RowReader<'_> {
         if self.text(Column::Name).ends_with(&format!(".{zone}")) {
             notes.add(
                 self.place,
-                "the name ends in that of the zone, and is taken as the whole name",
+                &message!(
+                    "import-name-ends-zone-taken-whole",
+                    "the name ends in that of the zone, and is taken as the whole name"
+                ),
             );
         }
         if !is_exact && cells::is_forwarding(self.text(Column::Type)) {
@@ -85,7 +91,10 @@ impl RowReader<'_> {
             rtype if is_exact || is_known(rtype.as_str()) || is_made_by_servers(rtype.as_str()) => {
                 Ok(rtype)
             }
-            _ => Err(format!("`{text}` is not a record type; write A, AAAA, CNAME, TXT, …")),
+            _ => Err(message!(
+                "record-not-type",
+                "`{text}` is not a record type; write A, AAAA, CNAME, TXT, …"
+            )),
         })?;
         let is_own_ns = rtype.is("NS") && name.is_apex(zone) && !self.options.with_ns && !is_exact;
         if is_own_ns || is_made_by_servers(rtype.as_str()) {
@@ -118,7 +127,10 @@ impl RowReader<'_> {
         {
             notes.add(
                 self.place,
-                "the value has a character that is invisible, or only looks like a space",
+                &message!(
+                    "import-value-character-invisible-only-looks",
+                    "the value has a character that is invisible, or only looks like a space"
+                ),
             );
         }
         let mut records = Vec::new();
@@ -146,7 +158,7 @@ impl RowReader<'_> {
         self.within(Column::Name, DomainName::in_zone(&name, self.options.zone))
     }
 
-    fn line(&self, text: &str) -> Result<LineCode, String> {
+    fn line(&self, text: &str) -> Result<LineCode, Message> {
         let line = line_named(text, self.header.dialect)?;
         line.check_spelling()?;
         Ok(line)
@@ -155,7 +167,10 @@ impl RowReader<'_> {
     fn ttl(&self, notes: &mut RepeatedNotes) -> Result<Ttl, ImportNote> {
         let seconds = self.optional(Column::Ttl, cells::seconds)?;
         if seconds.is_none() {
-            notes.add(self.place, "has no TTL, and gets 600 seconds");
+            notes.add(
+                self.place,
+                &message!("import-no-ttl-gets-seconds", "has no TTL, and gets 600 seconds"),
+            );
         }
         self.within(Column::Ttl, Ttl::new(seconds.unwrap_or(VENDORS_TTL)))
     }
@@ -167,10 +182,11 @@ impl RowReader<'_> {
         let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
         let mut lines = Vec::from_iter(lines.map(str::to_owned));
         if lines.is_empty() {
-            return self.within(Column::Value, Err("is empty"));
+            return self.within(Column::Value, Err(message!("check-is-empty", "is empty")));
         }
         if lines.len() > 1 && rtype.is("TXT") && !lines.iter().all(|it| it.starts_with('"')) {
-            let reason = "has a line break; give each value a row of its own";
+            let reason =
+                message!("import-line-break", "has a line break; give each value a row of its own");
             return self.within(Column::Value, Err(reason));
         }
         let words = match rtype.as_str() {
@@ -185,12 +201,18 @@ impl RowReader<'_> {
             match (written.filter(|_| line.split_whitespace().count() >= words), priority) {
                 (None, Some(priority)) => *line = format!("{priority} {line}"),
                 (None, None) if rtype.is("MX") => {
-                    let reason = "an MX record needs a priority, in its column or before the host";
+                    let reason = message!(
+                        "import-mx-record-needs-priority-column",
+                        "an MX record needs a priority, in its column or before the host"
+                    );
                     return self.within(Column::Priority, Err(reason));
                 }
                 // DNSPod has 0 where the column does not count.
                 (Some(written), Some(priority)) if priority != 0 && priority != written => {
-                    let reason = format!("is {priority}, and the value has the priority {written}");
+                    let reason = message!(
+                        "import-is-and-value-has-priority",
+                        "is {priority}, and the value has the priority {written}"
+                    );
                     return self.within(Column::Priority, Err(reason));
                 }
                 _ => {}
@@ -213,7 +235,7 @@ impl RowReader<'_> {
     fn optional<T>(
         &self,
         column: Column,
-        read: impl Fn(&str) -> Result<T, String>,
+        read: impl Fn(&str) -> Result<T, Message>,
     ) -> Result<Option<T>, ImportNote> {
         match self.text(column) {
             "" => Ok(None),
@@ -225,17 +247,17 @@ impl RowReader<'_> {
     fn required<T>(
         &self,
         column: Column,
-        read: impl Fn(&str) -> Result<T, String>,
+        read: impl Fn(&str) -> Result<T, Message>,
     ) -> Result<T, ImportNote> {
         let found = self.optional(column, read)?;
-        self.within(column, found.ok_or("is empty"))
+        self.within(column, found.ok_or(message!("check-is-empty", "is empty")))
     }
 
     /// Gives an error its row and its column.
     fn within<T>(
         &self,
         column: Column,
-        result: Result<T, impl Into<String>>,
+        result: Result<T, impl Into<Message>>,
     ) -> Result<T, ImportNote> {
         result.map_err(|reason| match self.header.index(column) {
             Some(index) => {

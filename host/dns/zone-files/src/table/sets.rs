@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_dns::{RecordKey, at_name, cannot_coexist};
+use portolan_types::message;
 
 use super::row::RowRecord;
 use crate::DesiredSet;
@@ -22,7 +23,10 @@ pub(super) fn join_records(records: Vec<RowRecord>, file: &mut FileRecords) {
     let mut notes = RepeatedNotes::default();
     for (key, mut records) in sets {
         if displaced.contains(&key) {
-            let reason = format!("{key} is paused, and a CNAME allows no other records beside it");
+            let reason = message!(
+                "import-paused-cname-allows-no-other",
+                "{key} is paused, and a CNAME allows no other records beside it"
+            );
             file.left_out.extend(records.iter().map(|it| it.place.note(&reason)));
             continue;
         }
@@ -39,7 +43,10 @@ pub(super) fn join_records(records: Vec<RowRecord>, file: &mut FileRecords) {
             if ttl != record.ttl {
                 notes.add(
                     &record.place,
-                    "is paused, and gets the TTL of the values that are served",
+                    &message!(
+                        "import-paused-gets-ttl-values-served",
+                        "is paused, and gets the TTL of the values that are served"
+                    ),
                 );
             }
             let (values, adopt) = (vec![record.value], record.adopt);
@@ -69,11 +76,17 @@ fn leave_out_repeated(records: &mut Vec<RowRecord>, file: &mut FileRecords) {
             return true;
         };
         if it.value.enabled && it.value.weight != *weight {
-            let reason = format!("has the same value as {place}, with another weight");
+            let reason = message!(
+                "import-same-value-another-weight",
+                "has the same value as {place}, with another weight"
+            );
             let about = (Some(it.key.name.clone()), Some(it.key.rtype.clone()));
             file.problem(it.place.note(reason), about);
         } else {
-            file.left_out.push(it.place.note(format!("has the same value as {place}")));
+            file.left_out.push(
+                it.place
+                    .note(message!("import-has-same-value-as", "has the same value as {place}")),
+            );
         }
         false
     });
@@ -92,17 +105,29 @@ fn settle_weights(
     if is_cname && (says_nothing || lacks_weights) {
         let served = records.iter().filter(|it| it.value.enabled).count();
         let paused = records.drain(served.max(1).min(records.len())..);
-        let reason = format!("{key} is paused, and the name has another CNAME");
+        let reason = message!(
+            "import-paused-name-another-cname",
+            "{key} is paused, and the name has another CNAME"
+        );
         file.left_out.extend(paused.map(|it| it.place.note(&reason)));
     }
     let takes_turns = is_cname && records.len() > 1;
     for RowRecord { value, place, .. } in records.iter_mut().filter(|_| says_nothing) {
         match (takes_turns, value.weight) {
-            (true, None) => {
-                notes.add(place, "is one of several CNAMEs, which get the weight 1 each")
-            }
-            (false, Some(_)) => notes
-                .add(place, "has the weight 1 like the rest of its set, which is the same as none"),
+            (true, None) => notes.add(
+                place,
+                &message!(
+                    "import-one-several-cnames-get-weight",
+                    "is one of several CNAMEs, which get the weight 1 each"
+                ),
+            ),
+            (false, Some(_)) => notes.add(
+                place,
+                &message!(
+                    "import-weight-like-rest-set-same",
+                    "has the weight 1 like the rest of its set, which is the same as none"
+                ),
+            ),
             _ => {}
         }
         value.weight = takes_turns.then_some(1);

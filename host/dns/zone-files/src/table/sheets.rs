@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portolan_dns::{InvalidValue, ZoneName};
+use portolan_types::{Message, message};
 
-use super::NO_HEADER;
 use super::header::{Column, Dialect, Header};
+use super::no_header;
 use super::row::{RowMeaning, RowReader, RowRecord};
 use super::sets::join_records;
 use crate::file_records::FileRecords;
@@ -39,10 +40,14 @@ pub(crate) fn read_sheets(
     if reader.records.is_empty() && file.problems.is_empty() && !reader.other_zones.is_empty() {
         let others = Vec::from_iter(reader.other_zones.iter().take(5).map(ZoneName::as_str));
         let (others, zone) = (others.join(", "), options.zone);
-        return Err(format!("its records are those of {others}, not of {zone}").into());
+        return Err(message!(
+            "import-its-records-are-those-of-not-of",
+            "its records are those of {others}, not of {zone}"
+        )
+        .into());
     }
     if !reader.has_header {
-        return Err(NO_HEADER.into());
+        return Err(no_header().into());
     }
     file.left_out.extend(reader.left_out.into_notes());
     file.notes.extend(reader.notes.into_notes());
@@ -61,15 +66,18 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn sheet(&mut self, sheet: &Sheet, place_of: &dyn Fn(&Row) -> Place) -> Result<(), String> {
+    fn sheet(&mut self, sheet: &Sheet, place_of: &dyn Fn(&Row) -> Place) -> Result<(), Message> {
         let Some(first) = sheet.rows.first() else {
             return Ok(());
         };
         let mut headers = Vec::from_iter(sheet.rows.iter().map(Header::of));
         if sheet.is_hidden || headers.iter().all(Option::is_none) {
             let reason = match sheet.is_hidden {
-                true => "the whole sheet, which is hidden",
-                false => "the whole sheet, in which no row names the columns",
+                true => message!("import-whole-sheet-hidden", "the whole sheet, which is hidden"),
+                false => message!(
+                    "import-whole-sheet-no-row-names",
+                    "the whole sheet, in which no row names the columns"
+                ),
             };
             self.file.left_out.push(place_of(first).note(reason));
             return Ok(());
@@ -80,7 +88,7 @@ impl Reader<'_> {
             let place = place_of(row);
             if let Some(next) = headers[index].take() {
                 if let Some(flaw) = next.flaw() {
-                    return Err(place.note(flaw).to_string());
+                    return Err(Message::verbatim(place.note(flaw)));
                 }
                 header = Some(next);
                 self.has_header = true;
@@ -98,7 +106,13 @@ impl Reader<'_> {
                 _ => {
                     let named = only.and_then(zone_of_title);
                     owner = named.filter(|_| header.is_none() || is_above_header).or(owner);
-                    self.left_out.add(&place, "a title or a comment, not a record");
+                    self.left_out.add(
+                        &place,
+                        &message!(
+                            "import-title-comment-not-record",
+                            "a title or a comment, not a record"
+                        ),
+                    );
                 }
             }
         }
@@ -113,7 +127,10 @@ impl Reader<'_> {
             Err(problem) => return self.file.problem(problem, (None, None)),
         };
         if let Some(other) = owner.filter(|owner| owner != self.options.zone) {
-            self.left_out.add(&place, &format!("a record of another zone, {other}"));
+            self.left_out.add(
+                &place,
+                &message!("import-record-another-zone", "a record of another zone, {other}"),
+            );
             self.other_zones.insert(other);
             return;
         }
@@ -125,14 +142,20 @@ impl Reader<'_> {
                 self.unused_cells(header, row, &place);
             }
             Ok(RowMeaning::Forwarding(name)) => {
-                let reason = format!(
+                let reason = message!(
+                    "import-url-forwarding-web-service-vendor",
                     "{name} is URL forwarding, a web service of the vendor and no DNS record"
                 );
                 self.file.left_out.push(place.note(reason));
             }
             Ok(RowMeaning::ProvidersOwn(rtype)) => {
-                self.left_out
-                    .add(&place, &format!("{rtype}, which the zone's provider manages itself"));
+                self.left_out.add(
+                    &place,
+                    &message!(
+                        "import-zone-provider-manages-itself",
+                        "{rtype}, which the zone's provider manages itself"
+                    ),
+                );
                 self.file.providers_own.insert(rtype.into());
             }
             Err(problem) => self.file.problem(problem, reader.doubt()),
@@ -144,7 +167,8 @@ impl Reader<'_> {
         for (index, (cell, column)) in row.cells.iter().zip(&header.columns).enumerate() {
             if column.is_none() && !matches!(cell.text.as_str(), "" | "-") {
                 let (letters, name) = (column_letters(index), &header.row.cells[index].text);
-                let reason = format!(
+                let reason = message!(
+                    "import-column-desired-records-no-place",
                     "the column {letters} ({name}), for which desired records have no place"
                 );
                 self.left_out.add(place, &reason);

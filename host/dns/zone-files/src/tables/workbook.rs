@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::io::{self, Cursor, Read, Seek, SeekFrom};
 
 use calamine::{Data, DataRef, Reader as _, SheetType, SheetVisible, Xls, XlsOptions, Xlsx};
+use portolan_types::{Message, message};
 use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, ZipArchive, ZipWriter};
 
@@ -14,12 +15,15 @@ pub(crate) const MAX_SHEETS: usize = 256;
 /// 100,000 rows of ten cells take about half of it.
 pub(crate) const MAX_UNPACKED_MIB: u64 = 128;
 
-/// The elements that the library keeps in memory before the first cell: how many there may be, and what they are.
-const COLLECTED: [(&str, usize, &str); 4] = [
-    ("si", 2_000_000, "shared strings"),
-    ("Relationship", 250_000, "links"),
-    ("definedName", 250_000, "named ranges"),
-    ("sheet", 250_000, "sheets"),
+/// An element, how many there may be, and what they are.
+type Limit = (&'static str, usize, fn() -> Message);
+
+/// The elements that the library keeps in memory before the first cell.
+const COLLECTED: [Limit; 4] = [
+    ("si", 2_000_000, || message!("import-shared-strings", "shared strings")),
+    ("Relationship", 250_000, || message!("import-links", "links")),
+    ("definedName", 250_000, || message!("import-named-ranges", "named ranges")),
+    ("sheet", 250_000, || message!("import-sheets", "sheets")),
 ];
 
 /// The format of a workbook.
@@ -90,7 +94,7 @@ fn check_collections(xml: &[u8]) -> Result<(), TableError> {
         for (count, (element, limit, what)) in counts.iter_mut().zip(COLLECTED) {
             *count += usize::from(local == element.as_bytes());
             if *count > limit {
-                return Err(TableError::TooMany(limit, what));
+                return Err(TableError::TooMany(limit, what()));
             }
         }
     }
@@ -173,7 +177,9 @@ impl Read for LimitedReader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.bytes.read(buffer)?;
         let left = self.left.checked_sub(count);
-        self.left = left.ok_or_else(|| io::Error::other("its sheets share their cells"))?;
+        self.left = left.ok_or_else(|| {
+            io::Error::other(message!("import-sheets-share-cells", "its sheets share their cells"))
+        })?;
         Ok(count)
     }
 }
@@ -185,5 +191,5 @@ impl Seek for LimitedReader<'_> {
 }
 
 fn damaged(error: impl Display) -> TableError {
-    TableError::NotAWorkbook(error.to_string())
+    TableError::NotAWorkbook(Message::verbatim(error))
 }

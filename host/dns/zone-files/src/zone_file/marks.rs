@@ -10,6 +10,7 @@
 
 use portolan_rdata::zonefile::{Entry, Record, entries};
 use portolan_rdata::{is_known, one_name};
+use portolan_types::{Message, message};
 use serde_json::{Deserializer, json};
 
 /// The first comment of an export. Such a file has all desired records of its zone.
@@ -134,7 +135,7 @@ fn label<'a>(text: &'a str, end: &str) -> Option<(String, &'a str)> {
 pub(super) fn commented_record<'a>(
     written: &'a str,
     origin: &str,
-) -> Result<(Record, &'a str), String> {
+) -> Result<(Record, &'a str), Message> {
     let mut rest = written;
     let [name, ttl, class, rtype] = [(); 4].map(|()| {
         let (word, after) = rest.split_once([' ', '\t']).unwrap_or((rest, ""));
@@ -150,10 +151,10 @@ pub(super) fn commented_record<'a>(
     Ok((Record { rtype, content, ..record }, ""))
 }
 
-fn only_record<'a>(line: &'a str, origin: &str) -> Result<(Record, &'a str), String> {
+fn only_record<'a>(line: &'a str, origin: &str) -> Result<(Record, &'a str), Message> {
     match entries(line, origin).pop() {
         Some(Entry::Record(record, comment)) => Ok((record, comment)),
-        Some(Entry::Problem { problem, .. }) => Err(problem.reason),
-        _ => Err("has no record".to_owned()),
+        Some(Entry::Problem { problem, .. }) => Err(Message::verbatim(problem.reason)),
+        _ => Err(message!("import-has-no-record", "has no record")),
     }
 }

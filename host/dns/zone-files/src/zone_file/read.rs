@@ -7,6 +7,7 @@ use portolan_dns::{
 };
 use portolan_rdata::zonefile::{Entry, Record, entries_including};
 use portolan_rdata::{is_made_by_servers, plain_spaces};
+use portolan_types::{Message, message};
 
 use super::marks::{HEADER, Marks, NOT_DESIRED, commented_record, resembles_marks};
 use super::vendors::{self, AUTOMATIC, AUTOMATIC_SECONDS};
@@ -33,7 +34,7 @@ pub(crate) fn read_zone_file(
     });
     let text = String::from_iter(lines);
     let include = |file: &str| match context.include {
-        Some(include) => include(file),
+        Some(include) => include(file).map_err(|it| it.to_string()),
         None => Err("is followed only by `portolan dns zone import`".to_owned()),
     };
     let entries = entries_including(&text, options.zone.as_str(), &include);
@@ -65,7 +66,10 @@ pub(crate) fn read_entries(
         && !is_complete
         && !options.with_ns
         && !own_servers.any(|it| vendors::is_vendors_server(&it.content));
-    let note = "these become the zone's name servers; replace them if they are those of its former provider";
+    let note = message!(
+        "import-these-become-zone-name-servers",
+        "these become the zone's name servers; replace them if they are those of its former provider"
+    );
     let notes = Vec::from_iter(first.filter(|_| takes_servers).map(|at| place(at).note(note)));
     options.with_ns |= takes_servers;
     let mut reader = Reader {
@@ -88,7 +92,12 @@ pub(crate) fn read_entries(
             }
             Entry::Comment { line, text, origin } => reader.comment(line, text, &origin),
             Entry::Problem { problem, name, rtype } => {
-                reader.problem(problem.line, problem.reason, name.as_deref(), rtype.as_deref());
+                reader.problem(
+                    problem.line,
+                    Message::verbatim(problem.reason),
+                    name.as_deref(),
+                    rtype.as_deref(),
+                );
             }
         }
     }
@@ -108,30 +117,32 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn name(&self, name: &str) -> Result<DomainName, String> {
+    fn name(&self, name: &str) -> Result<DomainName, Message> {
         let name = DomainName::from_zone_file(name)?;
         Ok(DomainName::in_zone(&format!("{name}."), self.options.zone)?)
     }
 
-    fn problem(&mut self, line: usize, reason: String, name: Option<&str>, rtype: Option<&str>) {
+    fn problem(&mut self, line: usize, reason: Message, name: Option<&str>, rtype: Option<&str>) {
         let name = name.and_then(|name| self.name(name).ok());
         let rtype = rtype.and_then(|rtype| RecordType::parse(rtype).ok());
         self.file.problem((self.place)(line).note(reason), (name, rtype));
     }
 
-    fn note(&mut self, line: usize, reason: String) {
+    fn note(&mut self, line: usize, reason: Message) {
         self.file.notes.push((self.place)(line).note(reason));
     }
 
-    fn note_once(&mut self, line: usize, reason: &str) {
+    fn note_once(&mut self, line: usize, reason: &Message) {
         self.repeated.add(&(self.place)(line), reason);
     }
 
     /// Skips a comment, and says so if it may have been meant as data.
     fn remark(&mut self, line: usize, comment: &str) {
         if resembles_marks(comment) {
-            let reason =
-                "a comment that resembles those of an export, and is not understood".to_owned();
+            let reason = message!(
+                "import-comment-resembles-those-export-not",
+                "a comment that resembles those of an export, and is not understood"
+            );
             self.file.left_out.push((self.place)(line).note(reason));
         }
     }
@@ -144,8 +155,11 @@ impl Reader<'_> {
         match commented_record(written, origin) {
             Ok((record, comment)) => {
                 if marks.line.is_some() && !self.file.is_complete {
-                    let lost = "exports of earlier releases have no weights on other lines, and do not say which values are switched off there";
-                    self.note_once(line, lost);
+                    let lost = message!(
+                        "import-exports-earlier-releases-no-weights",
+                        "exports of earlier releases have no weights on other lines, and do not say which values are switched off there"
+                    );
+                    self.note_once(line, &lost);
                 }
                 let after = Marks::after_record(comment).unwrap_or_default();
                 let weight = marks.weight.or(after.weight);
@@ -154,8 +168,10 @@ impl Reader<'_> {
             Err(reason) if self.file.is_complete => self.problem(line, reason, None, None),
             // It may be a person's remark, so it does not stop the import.
             Err(reason) => {
-                let reason =
-                    format!("a comment that begins like a record of an export, but {reason}");
+                let reason = message!(
+                    "import-comment-begins-like-record-export",
+                    "a comment that begins like a record of an export, but {reason}"
+                );
                 self.file.left_out.push((self.place)(line).note(reason));
                 self.file.doubts.extend(marks.line.map(|_| (None, None)));
             }
@@ -183,12 +199,13 @@ impl Reader<'_> {
         is_made_by_servers(&record.rtype) || (of_the_zone && is_apex())
     }
 
-    fn add(&mut self, record: &Record, marks: Marks, comment: &str) -> Result<(), String> {
+    fn add(&mut self, record: &Record, marks: Marks, comment: &str) -> Result<(), Message> {
         let (zone, line) = (self.options.zone, record.line);
         let name = self.name(&record.name)?;
         let given = self.options.line;
         if !given.is_default() && marks.line.as_deref() == Some(given.as_str()) {
-            return Err(format!(
+            return Err(message!(
+                "import-line-already-where-line-puts",
                 "is on the line {given} already, where --line puts the file's other records; leave --line out"
             ));
         }
@@ -206,29 +223,50 @@ impl Reader<'_> {
         };
         let set = DesiredSet { ttl: self.ttl(record)?, values: vec![value], adopt: marks.adopt };
         if let Some(lost) = vendors::lost_of_cloudflare(comment) {
-            self.note(line, format!("{key} {lost}"));
+            self.note(line, message!("{key} {lost}"));
         }
         if !self.file.is_complete && !key.name.is_plain() {
-            self.note_once(line, "the name has characters that no host name has");
+            self.note_once(
+                line,
+                &message!(
+                    "import-name-characters-no-host-name",
+                    "the name has characters that no host name has"
+                ),
+            );
         }
         let twice = format!("{zone}.{zone}");
         if !self.file.is_complete
             && (record.name.ends_with(&twice) || record.content.ends_with(&twice))
         {
-            self.note(line, format!("a name ends in {twice}; is its final dot missing?"));
+            self.note(
+                line,
+                message!(
+                    "import-name-ends-final-dot-missing",
+                    "a name ends in {twice}; is its final dot missing?"
+                ),
+            );
         }
         self.file.join(key, FileSet { set, place: (self.place)(line), was_cname });
         Ok(())
     }
 
-    fn ttl(&mut self, record: &Record) -> Result<u32, String> {
+    fn ttl(&mut self, record: &Record) -> Result<u32, Message> {
         if record.ttl == AUTOMATIC && self.is_of_cloudflare {
-            self.note_once(record.line, "the TTL 1 is Cloudflare's \"automatic\", and is 300 now");
+            self.note_once(
+                record.line,
+                &message!(
+                    "import-ttl-cloudflare-automatic-now",
+                    "the TTL 1 is Cloudflare's \"automatic\", and is 300 now"
+                ),
+            );
             return Ok(AUTOMATIC_SECONDS);
         }
         if record.ttl == AUTOMATIC && !self.file.is_complete {
-            let doubt = "the TTL 1 stays one second; if the file is from Cloudflare, it means \"automatic\", which is 300";
-            self.note_once(record.line, doubt);
+            let doubt = message!(
+                "import-ttl-stays-one-second",
+                "the TTL 1 stays one second; if the file is from Cloudflare, it means \"automatic\", which is 300"
+            );
+            self.note_once(record.line, &doubt);
         }
         Ok(Ttl::new(record.ttl.into())?.seconds())
     }
@@ -238,7 +276,7 @@ impl Reader<'_> {
         key: &RecordKey,
         line: usize,
         comment: &str,
-    ) -> Result<Option<u32>, String> {
+    ) -> Result<Option<u32>, Message> {
         let Some(routing) = vendors::routing(comment)? else {
             return Ok(None);
         };
@@ -246,16 +284,26 @@ impl Reader<'_> {
         if routing.weight.is_some()
             && !self.identifiers.insert((key.clone(), identifier.to_owned()))
         {
-            return Err(format!(
+            return Err(message!(
+                "import-another-value-route-weighted-set",
                 "is another value of Route 53's weighted set \"{identifier}\"; here each value has a weight of its own"
             ));
         }
         self.note_once(
             line,
-            "Route 53's sets of one name and type become one set, without their identifiers",
+            &message!(
+                "import-route-sets-one-name-type",
+                "Route 53's sets of one name and type become one set, without their identifiers"
+            ),
         );
         if routing.has_health_check {
-            self.note(line, format!("{key} loses its health check; a service has one"));
+            self.note(
+                line,
+                message!(
+                    "import-loses-health-check",
+                    "{key} loses its health check; a service has one"
+                ),
+            );
         }
         Ok(routing.weight)
     }
@@ -264,9 +312,15 @@ impl Reader<'_> {
         let mut file = self.file;
         for (rtype, (line, count)) in self.providers_own {
             let reason = match count - 1 {
-                0 => format!("{rtype}, which the zone's provider manages itself"),
+                0 => message!(
+                    "import-zone-provider-manages-itself",
+                    "{rtype}, which the zone's provider manages itself"
+                ),
                 more => {
-                    format!("{rtype} and {more} more, which the zone's provider manages itself")
+                    message!(
+                        "import-more-zone-provider-manages-itself",
+                        "{rtype} and {more} more, which the zone's provider manages itself"
+                    )
                 }
             };
             file.left_out.push((self.place)(line).note(reason));

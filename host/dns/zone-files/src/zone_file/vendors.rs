@@ -2,6 +2,7 @@
 
 use portolan_rdata::Words;
 use portolan_rdata::zonefile::Entry;
+use portolan_types::{Message, message};
 
 /// The TTL that Cloudflare writes for "automatic".
 pub(super) const AUTOMATIC: u32 = 1;
@@ -32,14 +33,18 @@ pub(super) fn is_vendors_server(host: &str) -> bool {
 }
 
 /// What is lost of a record with Cloudflare's tags in its comment.
-pub(super) fn lost_of_cloudflare(comment: &str) -> Option<&'static str> {
+pub(super) fn lost_of_cloudflare(comment: &str) -> Option<Message> {
     let (_, tags) = comment.split_once("cf_tags=")?;
     if tags.contains("cf-proxied:true") {
-        return Some(
-            "was proxied by Cloudflare; the import does not keep that, and without the proxy clients get its value itself",
-        );
+        return Some(message!(
+            "import-proxied-cloudflare",
+            "was proxied by Cloudflare; the import does not keep that, and without the proxy clients get its value itself"
+        ));
     }
-    let lost = "was flattened by Cloudflare; it is a plain CNAME now";
+    let lost = message!(
+        "import-flattened-cloudflare",
+        "was flattened by Cloudflare; it is a plain CNAME now"
+    );
     tags.contains("cf-flatten-cname").then_some(lost)
 }
 
@@ -54,7 +59,7 @@ pub(super) struct Routing<'a> {
 
 /// The policy in a comment of cli53: `AWS routing="WEIGHTED" weight=9 identifier="blue"`. Fails for one that picks
 /// values in a way that a record set cannot: all of them would be served to everybody.
-pub(super) fn routing(comment: &str) -> Result<Option<Routing<'_>>, String> {
+pub(super) fn routing(comment: &str) -> Result<Option<Routing<'_>>, Message> {
     let Some(fields) = comment.strip_prefix("AWS ") else {
         return Ok(None);
     };
@@ -68,13 +73,17 @@ pub(super) fn routing(comment: &str) -> Result<Option<Routing<'_>>, String> {
         None => return Ok(None),
         Some("WEIGHTED") => {
             let weight = field("weight").and_then(|weight| weight.parse().ok());
-            Some(weight.ok_or("has Route 53's routing WEIGHTED, and no weight")?)
+            Some(weight.ok_or(message!(
+                "import-route-routing-weighted-no-weight",
+                "has Route 53's routing WEIGHTED, and no weight"
+            ))?)
         }
         Some("MULTIVALUE") => None,
         // The default location.
         Some("GEOLOCATION") if field("countryCode") == Some("*") => None,
         Some(policy) => {
-            return Err(format!(
+            return Err(message!(
+                "import-route-routing-record-set-cannot",
                 "has Route 53's routing {policy}, which a record set cannot express; use a service, or lines"
             ));
         }

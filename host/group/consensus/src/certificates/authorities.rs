@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use portolan_seal::ClusterKey;
 use portolan_store::{ClusterId, MemberId};
 use portolan_tls::{Authority, Fingerprint, TlsError};
-use portolan_types::Document;
+use portolan_types::{Document, Message};
 use rustls::pki_types::CertificateDer;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -96,13 +96,14 @@ impl Authorities {
     /// The authority that issues certificates, with its key.
     pub(crate) fn signer(&self, key: &ClusterKey) -> Result<Authority, StartError> {
         let sealed = self.trusted.iter().find(|it| it.fingerprint == self.signing);
-        let broken = |reason: String| StartError::Certificates { reason };
+        let broken = |reason: Message| StartError::Certificates { reason };
         let sealed =
             sealed.ok_or_else(|| broken("the authority is missing in the store".into()))?;
-        let sealed_key = STANDARD.decode(&sealed.key).map_err(|error| broken(error.to_string()))?;
+        let sealed_key =
+            STANDARD.decode(&sealed.key).map_err(|error| broken(Message::verbatim(error)))?;
         let opened = key
             .open(&context(sealed.fingerprint), &sealed_key)
-            .map_err(|error| broken(error.to_string()))?;
+            .map_err(|error| broken(Message::verbatim(error)))?;
         let certificate = CertificateDer::from(sealed.certificate.0.clone());
         Ok(Authority::load(certificate, &opened)?)
     }

@@ -7,7 +7,7 @@ use portolan_store::ClusterId;
 use portolan_tls::{
     CertificateInfo, Fingerprint, Identity, MEMBER_LIFETIME, MemberName, TlsError, group_name,
 };
-use portolan_types::now_ms;
+use portolan_types::{Message, now_ms};
 
 use super::authorities::Authorities;
 use super::credentials::Tls;
@@ -118,7 +118,7 @@ fn distinct(names: impl Iterator<Item = String>) -> Vec<String> {
 
 impl From<TlsError> for StartError {
     fn from(error: TlsError) -> Self {
-        Self::Certificates { reason: error.to_string() }
+        Self::Certificates { reason: Message::verbatim(error) }
     }
 }
 

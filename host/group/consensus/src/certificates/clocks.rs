@@ -4,53 +4,65 @@
 
 use std::io;
 
+use portolan_types::{Message, message};
 use rustls::CertificateError;
 
 /// How far clocks may differ, in milliseconds.
 const TOLERANCE_MS: u64 = 86_400_000;
 
 /// Why the certificate of another machine was refused, if its time is the reason.
-pub(crate) fn explain(error: &io::Error) -> Option<String> {
+pub(crate) fn explain(error: &io::Error) -> Option<Message> {
     let rustls::Error::InvalidCertificate(reason) = error.get_ref()?.downcast_ref()? else {
         return None;
     };
     match reason {
-        CertificateError::NotValidYetContext { time, not_before } => Some(format!(
-            "its certificate is not valid yet: by this machine's clock, it begins in {}. The clocks of the two \
+        CertificateError::NotValidYetContext { time, not_before } => Some(message!(
+            "group-certificate-not-valid-yet",
+            "its certificate is not valid yet: by this machine's clock, it begins in {seconds}. The clocks of the two \
              machines differ: set them",
-            span(not_before.as_secs().saturating_sub(time.as_secs()))
+            seconds = span(not_before.as_secs().saturating_sub(time.as_secs()))
         )),
-        CertificateError::ExpiredContext { time, not_after } => Some(format!(
-            "its certificate has expired, {} ago by this machine's clock. If the clocks of the two machines \
+        CertificateError::ExpiredContext { time, not_after } => Some(message!(
+            "group-certificate-expired-ago-machine-clock",
+            "its certificate has expired, {seconds} ago by this machine's clock. If the clocks of the two machines \
              differ, set them; otherwise renew the certificate",
-            span(time.as_secs().saturating_sub(not_after.as_secs()))
+            seconds = span(time.as_secs().saturating_sub(not_after.as_secs()))
         )),
         _ => None,
     }
 }
 
 /// Compares the clock of a new member with that of its group, both in milliseconds since 1970.
-pub(crate) fn compare(own_ms: u64, group_ms: u64) -> Result<(), String> {
+pub(crate) fn compare(own_ms: u64, group_ms: u64) -> Result<(), Message> {
     let apart_ms = own_ms.abs_diff(group_ms);
     if apart_ms <= TOLERANCE_MS {
         return Ok(());
     }
     let is_ahead = own_ms > group_ms;
-    let side = if is_ahead { "ahead of" } else { "behind" };
-    Err(format!(
-        "the clock of the new member is {} {side} the clock of its group, so they would refuse each other's \
+    let side = if is_ahead {
+        message!("group-ahead-of", "ahead of")
+    } else {
+        message!("group-behind", "behind")
+    };
+    Err(message!(
+        "group-clock-new-member-clock-refuse",
+        "the clock of the new member is {span} {side} the clock of its group, so they would refuse each other's \
          certificates. Set the clocks, and try again",
-        span(apart_ms / 1_000)
+        span = span(apart_ms / 1_000)
     ))
 }
 
 /// Seconds, rounded to a unit that a person would use.
-pub(crate) fn span(seconds: u64) -> String {
+pub(crate) fn span(seconds: u64) -> Message {
     match seconds {
-        0..60 => format!("{seconds} s"),
-        60..7_200 => format!("{} min", seconds / 60),
-        7_200..172_800 => format!("{} h", (seconds + 1_800) / 3_600),
-        _ => format!("{} days", seconds.saturating_add(43_200) / 86_400),
+        0..60 => message!("group-s", "{seconds} s"),
+        60..7_200 => message!("group-min", "{seconds} min", seconds = seconds / 60),
+        7_200..172_800 => message!("group-h", "{seconds} h", seconds = (seconds + 1_800) / 3_600),
+        _ => message!(
+            "group-days",
+            "{seconds} days",
+            seconds = seconds.saturating_add(43_200) / 86_400
+        ),
     }
 }
 

@@ -2,14 +2,14 @@
 
 use portolan_store::MemberId;
 use portolan_tls::TlsError;
-use portolan_types::now_ms;
+use portolan_types::{Message, ToMessage, now_ms};
 
 use super::clocks::span;
 use crate::documents::{DocumentError, LostRace};
 use crate::error::Error;
 
 /// Why a request about the group's certificates, or an invitation, failed.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, ToMessage)]
 pub enum TrustError {
     /// The leader has not founded the authority yet.
     #[error("the group has no certificate authority yet; try again in a moment")]
@@ -44,7 +44,7 @@ pub enum TrustError {
     },
     /// The clocks of a standby and of its group are too far apart.
     #[error("{0}")]
-    Clocks(String),
+    Clocks(Message),
     /// Another daemon has used the invitation.
     #[error(
         "this invitation was used by member {id} at {address}, {} ago, and works once. Print a new one with \
@@ -81,6 +81,6 @@ impl LostRace for TrustError {
     }
 }
 
-fn ago(at_ms: u64) -> String {
+fn ago(at_ms: u64) -> Message {
     span(now_ms().saturating_sub(at_ms) / 1_000)
 }

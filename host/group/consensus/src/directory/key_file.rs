@@ -4,6 +4,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use portolan_seal::ClusterKey;
+use portolan_types::{Message, ToMessage as _};
 use zeroize::Zeroizing;
 
 use crate::directory::{DataDir, key_path};
@@ -15,13 +16,13 @@ use crate::error::StartError;
 /// When the file is missing, damaged, or cannot be read.
 pub fn read(data: &Path) -> Result<ClusterKey, StartError> {
     let path = key_path(data);
-    let bad = |reason: String| StartError::BadKeyFile { path: path.clone(), reason };
+    let bad = |reason: Message| StartError::BadKeyFile { path: path.clone(), reason };
     let text = match portolan_types::text::read(&path, portolan_types::text::Kind::Key) {
         Err(error) if error.kind() == ErrorKind::NotFound => {
             return Err(bad("there is no such file".into()));
         }
         Err(error) if matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::FileTooLarge) => {
-            return Err(bad(error.to_string()));
+            return Err(bad(error.to_message()));
         }
         result => Zeroizing::new(result.map_err(StartError::io("read", &path))?),
     };

@@ -3,8 +3,6 @@
 mod group;
 pub mod key_file;
 
-pub(crate) use group::Group;
-
 use std::collections::BTreeMap;
 use std::fs::{File, TryLockError};
 use std::io::ErrorKind;
@@ -14,6 +12,7 @@ use std::path::{Path, PathBuf};
 use portolan_seal::ClusterKey;
 use portolan_store::log::{Fsyncs, Location, LogStore};
 use portolan_store::{Boot, ClusterId, Incarnation, MemberId};
+use portolan_types::{Message, ToMessage as _, message};
 use serde::{Deserialize, Serialize};
 
 use crate::certificates::files::TlsDir;
@@ -23,6 +22,7 @@ use crate::history::Divergence;
 use crate::monitor::telemetry::Telemetry;
 use crate::unsound::Defect;
 use crate::upgrade::FeatureLevel;
+pub(crate) use group::Group;
 
 /// The version of `member.json`. A new field needs no new one, if an older daemon may ignore and drop it.
 const FORMAT: u32 = 3;
@@ -203,28 +203,32 @@ impl DataDir {
 
     pub(crate) fn read_member(&self) -> Result<Option<MemberFile>, StartError> {
         let path = self.member_path();
-        let bad = |reason: String| StartError::BadMemberFile { path: path.clone(), reason };
+        let bad = |reason: Message| StartError::BadMemberFile { path: path.clone(), reason };
         let text = match std::fs::read_to_string(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 let rest = [self.log(), self.state(), self.log_inventory()];
                 return match rest.iter().find(|path| path.exists()) {
-                    Some(rest) => {
-                        Err(bad(format!("it is missing, though {} is there", rest.display())))
-                    }
+                    Some(rest) => Err(bad(message!(
+                        "group-it-is-missing-though-is",
+                        "it is missing, though {rest} is there",
+                        rest = rest.display()
+                    ))),
                     None => Ok(None),
                 };
             }
             Err(error) if error.kind() == ErrorKind::InvalidData => {
-                return Err(bad(error.to_string()));
+                return Err(bad(error.to_message()));
             }
             result => result.map_err(StartError::io("read", &path))?,
         };
-        let unreadable = |error: serde_json::Error| bad(error.to_string());
+        let unreadable = |error: serde_json::Error| bad(error.to_message());
         // The format first: a newer one may have fields that this daemon does not know.
         let FileHeader { format } = serde_json::from_str(&text).map_err(unreadable)?;
         if format > FORMAT {
-            return Err(bad(format!(
-                "it has format {format}, this daemon knows up to {FORMAT}: use a newer daemon"
+            return Err(bad(message!(
+                "group-format-daemon-knows-up-use",
+                "it has format {format}, this daemon knows up to {newest}: use a newer daemon",
+                newest = FORMAT
             )));
         }
         let mut member: MemberFile = serde_json::from_str(&text).map_err(unreadable)?;

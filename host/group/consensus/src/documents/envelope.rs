@@ -5,27 +5,39 @@
 
 use bytes::Bytes;
 use portolan_store::Revision;
-use portolan_types::Document;
+use portolan_types::messages::json::keeping_ids;
+use portolan_types::{Document, ErrorKind, Message, ToMessage, message};
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
 
 /// Why a document cannot be read or written.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum DocumentError {
     /// The store has it, but it cannot be read.
     #[error("the document {key} in the store {message}")]
+    #[message("dns-document-in-store")]
     Unreadable {
         key: String,
         /// What is wrong with it and what to do.
-        message: String,
+        message: Message,
     },
     /// It is not at the revision that the request has named.
     #[error("{0}")]
-    Changed(String),
+    Changed(Message),
     /// The store refused or did not answer.
     #[error(transparent)]
     Store(#[from] Error),
+}
+
+impl DocumentError {
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Unreadable { .. } => ErrorKind::Internal,
+            Self::Changed(_) => ErrorKind::Precondition,
+            Self::Store(_) => ErrorKind::Store,
+        }
+    }
 }
 
 /// A document as the store has it.
@@ -65,7 +77,7 @@ pub fn encode<D: Document>(document: &D) -> Bytes {
         Envelope { version: D::VERSION, written_by: env!("CARGO_PKG_VERSION"), document };
     let mut text = Vec::with_capacity(4 << 10);
     // Documents are plain structs with string keys: serde_json cannot fail on them.
-    let _ = serde_json::to_writer(&mut text, &envelope);
+    let _ = keeping_ids(|| serde_json::to_writer(&mut text, &envelope));
     // Without the spare room, which the store would keep.
     Bytes::copy_from_slice(&text)
 }
@@ -75,8 +87,9 @@ pub fn encode<D: Document>(document: &D) -> Bytes {
 /// # Errors
 /// [`DocumentError::Unreadable`] when it is damaged or of a newer format than this daemon reads.
 pub fn decode<D: Document>(key: &str, text: &[u8]) -> Result<D, DocumentError> {
-    let fail = |message: String| DocumentError::Unreadable { key: key.to_owned(), message };
-    let damaged = |error: serde_json::Error| fail(format!("is damaged: {error}"));
+    let fail = |message: Message| DocumentError::Unreadable { key: key.to_owned(), message };
+    let damaged =
+        |error: serde_json::Error| fail(message!("group-is-damaged", "is damaged: {error}"));
     // Nearly always, reading it once is enough. Otherwise its head says why it cannot be read.
     if let Ok(Ok(whole)) = str::from_utf8(text).map(serde_json::from_str::<OwnedEnvelope<D>>)
         && whole.version <= D::VERSION
@@ -85,16 +98,18 @@ pub fn decode<D: Document>(key: &str, text: &[u8]) -> Result<D, DocumentError> {
     }
     let head: EnvelopeHeader = serde_json::from_slice(text).map_err(damaged)?;
     if head.version > D::VERSION {
-        return Err(fail(format!(
-            "has format {}, and this daemon ({}) reads formats up to {}: run portolan {} or newer \
+        return Err(fail(message!(
+            "group-format-daemon-reads-formats-up",
+            "has format {version}, and this daemon ({env}) reads formats up to {other_version}: run portolan {written_by} or newer \
              here",
-            head.version,
-            env!("CARGO_PKG_VERSION"),
-            D::VERSION,
-            head.written_by
+            version = head.version,
+            env = env!("CARGO_PKG_VERSION"),
+            other_version = D::VERSION,
+            written_by = head.written_by
         )));
     }
-    let text = str::from_utf8(text).map_err(|error| fail(format!("is damaged: {error}")))?;
+    let text = str::from_utf8(text)
+        .map_err(|error| fail(message!("group-is-damaged", "is damaged: {error}")))?;
     let whole: OwnedEnvelope<D> = serde_json::from_str(text).map_err(damaged)?;
     Ok(whole.document)
 }

@@ -3,7 +3,8 @@
 use std::collections::VecDeque;
 
 use futures_util::stream::{Stream, unfold};
-use portolan_types::now_ms;
+use portolan_types::messages::json::text_with_id;
+use portolan_types::{Message, now_ms};
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -30,7 +31,9 @@ pub struct JournalEvent<K> {
     /// Its kind.
     pub kind: K,
     /// What happened, in a sentence.
-    pub text: String,
+    #[serde(flatten, with = "text_with_id")]
+    #[schemars(with = "text_with_id::Fields")]
+    pub text: Message,
 }
 
 /// The last events, oldest first.
@@ -51,7 +54,7 @@ impl<K: Kind> Document for Journal<K> {}
 
 impl<K> Journal<K> {
     /// Adds an event, and drops the oldest one if there are too many.
-    pub fn push(&mut self, kind: K, text: String) {
+    pub fn push(&mut self, kind: K, text: Message) {
         self.entries.push_back(JournalEvent { number: self.next, at_ms: now_ms(), kind, text });
         self.next += 1;
         while self.entries.len() > MAX_EVENTS {
@@ -79,7 +82,7 @@ impl Documents {
         &self,
         change: Txn,
         key: &str,
-        events: &[(K, String)],
+        events: &[(K, Message)],
     ) -> Result<Revision, DocumentError> {
         if events.is_empty() {
             return self.commit(change).await;

@@ -6,6 +6,7 @@ mod race;
 
 use portolan_store::{Consistency, Record, Revision, Space, Txn};
 pub use portolan_types::Document;
+use portolan_types::Message;
 
 pub use crate::documents::envelope::{DocumentError, Stored, decode, encode};
 pub use crate::documents::race::{Contention, LostRace, check_revision, until_settled};
@@ -39,7 +40,7 @@ impl Documents {
     pub async fn change<D, T, E, A>(
         &self,
         key: &str,
-        what: &str,
+        what: &Message,
         expected: Option<Revision>,
         decide: impl Fn(Option<Stored<D>>) -> A,
     ) -> Result<T, E>

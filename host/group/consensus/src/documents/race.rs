@@ -1,9 +1,9 @@
 //! Changes that meet other changes: the retries after a lost race, and the revision that a request expects.
 
-use std::fmt::Display;
 use std::time::Duration;
 
 use portolan_store::Revision;
+use portolan_types::{ToMessage, message};
 use tokio::time::{Instant, sleep};
 
 use crate::documents::DocumentError;
@@ -74,12 +74,13 @@ where
 /// Checks that a document is at the revision that a request has named, if it has named one. At [`Revision::ZERO`],
 /// the document must not exist.
 pub fn check_revision(
-    what: impl Display,
+    what: impl ToMessage,
     named: Option<Revision>,
     actual: Revision,
 ) -> Result<(), DocumentError> {
     match named.filter(|it| *it != actual) {
-        Some(named) => Err(DocumentError::Changed(format!(
+        Some(named) => Err(DocumentError::Changed(message!(
+            "group-revision-not-somebody-changed-meanwhile",
             "{what} is at revision {actual}, not {named}: somebody changed it meanwhile; read it again"
         ))),
         None => Ok(()),

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use portolan_store::{MemberId, Raft};
+use portolan_types::{Message, message};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -30,7 +31,7 @@ pub(crate) async fn hand_over_as_leader(
     core: &Core,
     to: Option<MemberId>,
 ) -> Result<MemberId, Error> {
-    let refused = |reason: String| Err(Error::NotHandedOver { reason });
+    let refused = |reason: Message| Err(Error::NotHandedOver { reason });
     let mut transferees = transferees(core);
     let Some(wanted) = to else {
         if transferees.is_empty() {
@@ -46,19 +47,22 @@ pub(crate) async fn hand_over_as_leader(
         return Err(Error::NotMembers { ids: vec![wanted] });
     }
     if !membership.voter_ids().any(|id| id == wanted) {
-        return refused(format!(
+        return refused(message!(
+            "group-member-not-vote",
             "member {wanted} does not vote; make it a voter with `portolan member promote {wanted}`"
         ));
     }
     let Some(position) = transferees.iter().position(|id| *id == wanted) else {
-        return refused(format!(
+        return refused(message!(
+            "group-member-not-answer-leader",
             "member {wanted} does not answer the leader; start it, or name another"
         ));
     };
     transferees[..=position].rotate_right(1);
     match hand_over_to(core, transferees).await? {
         leader if leader == wanted => Ok(leader),
-        leader => refused(format!(
+        leader => refused(message!(
+            "group-member-not-take-over-time",
             "member {wanted} did not take over in time, and member {leader} leads now; try again"
         )),
     }

@@ -1,8 +1,7 @@
 //! Two histories in one group, and which one to go on with.
 
-use std::fmt;
-
 use portolan_store::MemberId;
+use portolan_types::{Message, ToMessage, message};
 use serde::{Deserialize, Serialize};
 
 use crate::directory::Group;
@@ -39,12 +38,12 @@ impl Divergence {
     }
 }
 
-impl fmt::Display for Divergence {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl ToMessage for Divergence {
+    fn to_message(&self) -> Message {
         let Branch { id, addr, data, entry } = &self.keep;
         let other = self.other;
-        write!(
-            f,
+        message!(
+            "group-two-histories-stopped-serving-member",
             "the group has two histories, and has stopped serving. Member {id} has acknowledged writes, up to entry \
              {entry}, that member {other} has gone on without: an old copy of a data directory has voted. Recover \
              from the directory of member {id} at {addr}: stop all members, and run `portolan recover --data \
@@ -52,6 +51,8 @@ impl fmt::Display for Divergence {
         )
     }
 }
+
+portolan_types::display_message!(Divergence);
 
 impl Group {
     pub(crate) fn divergence(&self) -> Option<Divergence> {

@@ -23,6 +23,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::{Mutex, RwLock};
 use portolan_store::MemberId;
 use portolan_store::raft::LogId;
+use portolan_types::{Message, message};
 use tokio::sync::Notify;
 
 pub(crate) use divergence::Divergence;
@@ -55,14 +56,11 @@ impl History {
     }
 
     /// Why this member does not campaign although it knows of no divergence.
-    pub(crate) fn lag_reason(&self) -> Option<String> {
+    pub(crate) fn lag_reason(&self) -> Option<Message> {
         let (entry, member) = (*self.committed.lock())?;
         self.behind.load(Ordering::Acquire).then(|| {
-            format!(
-                "member {member} knows that entry {} is committed, which this member lacks: it waits for a leader \
-                 that has it. If no voter has, see `portolan recover --help`",
-                entry.index
-            )
+            message!("group-member-knows-entry-committed-member", "member {member} knows that entry {index} is committed, which this member lacks: it waits for a leader \
+                 that has it. If no voter has, see `portolan recover --help`", index = entry.index)
         })
     }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use portolan_store::log::InventoryWriter;
 use portolan_store::machine;
+use portolan_types::{Message, ToMessage, message};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -22,28 +23,28 @@ const SUSTAINED: Duration = Duration::from_secs(10);
 const PROBE_BYTES: usize = 4_096;
 
 /// Trouble with a member's data directory that has lasted for at least ten seconds.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 pub enum DiskTrouble {
     /// It was removed, replaced or unmounted while the member runs. What the member writes now is lost.
-    #[error(
-        "the data directory lost {} while this member runs: what it writes there will be gone when it \
-         ends; remove the member from the group and join it again with an empty directory",
-        path.display()
-    )]
+    #[error("the data directory lost {path} while this member runs: what it writes there will be gone when it \
+         ends; remove the member from the group and join it again with an empty directory", path = path.display())]
+    #[message("group-data-directory-lost-while-member")]
     Gone {
         /// The directory that is missing or was replaced.
         path: PathBuf,
     },
     /// Files can be neither created nor written in it.
-    #[error("the data directory {} cannot be written: {reason}", path.display())]
+    #[error("the data directory {path} cannot be written: {reason}", path = path.display())]
+    #[message("group-data-directory-cannot-written")]
     Unwritable {
         /// The data directory.
         path: PathBuf,
         /// The system's error.
-        reason: String,
+        reason: Message,
     },
     /// It does not answer at all.
-    #[error("the data directory {} does not answer: its disk or its server hangs", path.display())]
+    #[error("the data directory {path} does not answer: its disk or its server hangs", path = path.display())]
+    #[message("group-data-directory-not-answer")]
     Silent {
         /// The data directory.
         path: PathBuf,
@@ -88,7 +89,7 @@ impl Directories {
     fn unwritable(&self, error: &io::Error) -> DiskTrouble {
         DiskTrouble::Unwritable {
             path: self.data.clone(),
-            reason: format!("{error}{}", machine::remedy(error)),
+            reason: message!("{error}{machine_error}", machine_error = machine::remedy(error)),
         }
     }
 }

@@ -8,6 +8,7 @@ pub(crate) mod start;
 use std::time::Duration;
 
 use portolan_store::{Checkpointer, Consistency};
+use portolan_types::{Message, ToMessage, message};
 use tokio::sync::watch;
 
 use self::disk::DiskTrouble;
@@ -17,9 +18,9 @@ use crate::error::Error;
 use crate::member::{Core, Member, SILENCE};
 
 /// Why a member cannot serve yet, or any more.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("{0}")]
-pub struct NotReady(pub String);
+pub struct NotReady(pub Message);
 
 /// Says whether a member can serve, and ends it. [`Member::lifecycle`] returns it.
 #[derive(Clone, Copy)]
@@ -45,25 +46,28 @@ impl Lifecycle<'_> {
     /// The reason, for the operator.
     pub async fn ready(self) -> Result<(), NotReady> {
         const READY_TIMEOUT: Duration = Duration::from_secs(1);
-        let failure = self.state.failure.borrow().clone();
-        let stopping = || Error::ShuttingDown.to_string();
+        let failure = self.state.failure.borrow().clone().map(Message::verbatim);
+        let stopping = || Error::ShuttingDown.to_message();
         let obstacle = failure
             .or_else(|| self.core.is_stopping().then(stopping))
-            .or_else(|| self.removed().map(|error| error.to_string()))
+            .or_else(|| self.removed().map(|error| error.to_message()))
             .or_else(|| self.divergence())
-            .or_else(|| self.disk_trouble().map(|trouble| trouble.to_string()))
-            .or_else(|| self.core.group.pending_move());
+            .or_else(|| self.disk_trouble().map(|trouble| trouble.to_message()))
+            .or_else(|| self.core.group.pending_move().map(Message::verbatim));
         if let Some(reason) = obstacle {
             return Err(NotReady(reason));
         }
         let caught_up = self.member.catch_up(Consistency::Linearizable);
         match tokio::time::timeout(READY_TIMEOUT, caught_up).await {
-            Ok(result) => result.map_err(|error| NotReady(error.to_string()))?,
+            Ok(result) => result.map_err(|error| NotReady(error.to_message()))?,
             Err(_) => return Err(self.waiting_reason()),
         }
         let group = &self.core.group;
         if !group.tls.is_clear(&group.advertise) && group.tls.members().is_none() {
-            let reason = "this member has no certificate of its group yet";
+            let reason = message!(
+                "group-member-no-certificate-yet",
+                "this member has no certificate of its group yet"
+            );
             return Err(NotReady(reason.to_owned()));
         }
         Ok(())
@@ -77,14 +81,18 @@ impl Lifecycle<'_> {
         let leader = self.core.leadership.borrow().leader;
         NotReady(match leader {
             Some(leader) if leader != self.core.id() && !self.core.hears_leader(SILENCE) => {
-                format!(
-                    "member {leader}, the last leader, has not been heard for {} s, and the group has elected \
+                message!(
+                    "group-member-last-leader-not-heard",
+                    "member {leader}, the last leader, has not been heard for {seconds} s, and the group has elected \
                      no other",
-                    SILENCE.as_secs()
+                    seconds = SILENCE.as_secs()
                 )
             }
-            Some(leader) => format!("catching up with the leader, member {leader}"),
-            None => "no leader is known".to_owned(),
+            Some(leader) => message!(
+                "group-catching-up-leader-member",
+                "catching up with the leader, member {leader}"
+            ),
+            None => message!("group-no-leader-known", "no leader is known"),
         })
     }
 
@@ -149,20 +157,20 @@ impl Lifecycle<'_> {
 
     /// If members have committed different entries: what has happened, and which directory to recover from. The
     /// member then serves nothing but stale reads.
-    pub fn divergence(self) -> Option<String> {
-        self.core.group.divergence().map(|it| it.to_string())
+    pub fn divergence(self) -> Option<Message> {
+        self.core.group.divergence().map(|it| it.to_message())
     }
 
     /// Conflicts between this member's group and others, as sentences: another daemon answers at the address of
     /// one of its members, or another group takes this member for one of its own. The leader sees the
     /// conflicts of all its members. This member works in spite of them.
-    pub fn conflicts(self) -> Vec<String> {
+    pub fn conflicts(self) -> Vec<Message> {
         let membership = self.core.effective_membership();
         let others = membership.nodes().filter(|(id, _)| **id != self.core.id());
         let conflicts = others.filter_map(|(id, node)| {
             let refusal = self.core.peers.link(*id, node).refusal()?;
-            Some(format!("member {id} at {}: {refusal}", node.addr))
+            Some(message!("group-member-at", "member {id} at {addr}: {refusal}", addr = node.addr))
         });
-        conflicts.chain(self.core.group.id_conflict()).collect()
+        conflicts.chain(self.core.group.id_conflict().map(Message::verbatim)).collect()
     }
 }

@@ -9,6 +9,7 @@ use portolan_store::{
     Boot, Checkpoint, CheckpointError, Checkpointer, Incarnation, MemberNode, Raft, State,
     StateMachine, Store,
 };
+use portolan_types::{Message, message};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -231,7 +232,7 @@ async fn open_checkpoint(group: &Group, log: &LogStore) -> Result<(Checkpoint, S
         Ok(_) => CheckpointError::Behind,
         Err(error) => error,
     };
-    let lost = |reason: String| StartError::LostCheckpoint {
+    let lost = |reason: Message| StartError::LostCheckpoint {
         checkpoint: path.clone(),
         data: group.dir.path().to_path_buf(),
         purged: purged.map_or(0, |id| id.index),
@@ -239,7 +240,7 @@ async fn open_checkpoint(group: &Group, log: &LogStore) -> Result<(Checkpoint, S
     };
     let failed = |error: CheckpointError| match error {
         CheckpointError::Io(error) => StartError::io("use the checkpoint in", &path)(error),
-        error => lost(error.to_string()),
+        error => lost(Message::verbatim(error)),
     };
     if let CheckpointError::Io(_) = error {
         return Err(failed(error));
@@ -247,7 +248,7 @@ async fn open_checkpoint(group: &Group, log: &LogStore) -> Result<(Checkpoint, S
     let image = match purged {
         Some(purged) => {
             let pulled = join::pull_state(group, purged).await;
-            Some(pulled.map_err(|reason| lost(format!("{error}; {reason}")))?)
+            Some(pulled.map_err(|reason| lost(message!("{error}; {reason}")))?)
         }
         None => None,
     };

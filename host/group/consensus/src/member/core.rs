@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use portolan_store::log::LogStore;
 use portolan_store::raft::{Membership, TypeConfig};
 use portolan_store::{MemberId, MemberNode, Raft, Store};
+use portolan_types::Message;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -108,7 +109,7 @@ impl Core {
             return Error::ShuttingDown;
         }
         let (id, reason) = (self.id(), error.to_string());
-        Error::Stopped { id, reason }
+        Error::Stopped { id, reason: Message::verbatim(reason) }
     }
 
     /// Fails if the group has two histories.

@@ -141,7 +141,7 @@ impl Member {
             // A read can be retried; anything else may have been carried out.
             Err(_) if matches!(request, Forward::ReadIndex) => Err(not_leader),
             Err(_) => Err(Error::UnknownOutcome {
-                what: request.name().into(),
+                what: request.name(),
                 waited_ms: started.elapsed().as_millis() as u64,
             }),
         }

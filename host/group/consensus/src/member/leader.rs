@@ -6,6 +6,7 @@ use openraft::errors::{ChangeMembershipError, LinearizableReadError, RaftError};
 use openraft::raft::ReadPolicy;
 use portolan_store::raft::{ClientWriteError, Command, Outcome, TypeConfig};
 use portolan_store::{Revision, Space, Txn};
+use portolan_types::{Message, message};
 use tokio::time::Instant;
 use tracing::Instrument as _;
 
@@ -54,10 +55,10 @@ impl Member {
             .while_replicating(WRITE_TIMEOUT, write)
             .await
             .map_err(|waited| Error::UnknownOutcome {
-                what: "the write".into(),
+                what: message!("group-write", "the write"),
                 waited_ms: waited.as_millis() as u64,
             })?
-            .map_err(|error| self.write_error(error, "the write"))?;
+            .map_err(|error| self.write_error(error, &message!("group-write", "the write")))?;
         match response.response {
             Outcome::Applied => Ok(Revision(response.log_id.index)),
             Outcome::GuardFailed { space, key, expected, actual } => {
@@ -92,7 +93,7 @@ impl Member {
     pub(crate) fn write_error(
         &self,
         error: RaftError<TypeConfig, ClientWriteError>,
-        what: &str,
+        what: &Message,
     ) -> Error {
         match error {
             RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
@@ -111,7 +112,7 @@ impl Member {
             // The entry may be in the log by now, here and elsewhere.
             RaftError::Fatal(fatal) => Error::Interrupted {
                 what: what.into(),
-                reason: self.core().fatal(&fatal).to_string(),
+                reason: Message::verbatim(self.core().fatal(&fatal)),
             },
         }
     }

@@ -25,6 +25,7 @@ use portolan_seal::ClusterKey;
 use portolan_store::{
     Consistency, MemberId, Op, Page, Record, Revision, Scan, Space, State, Txn, Watch,
 };
+use portolan_types::{Message, message};
 use tokio::sync::watch;
 
 pub(crate) use self::core::Core;
@@ -299,7 +300,15 @@ impl Member {
     /// [`Error::GuardFailed`] when a guard did not hold; [`Error::TooLarge`], [`Error::EmptyKey`] and
     /// [`Error::StoreFull`] for what may not be stored; [`Error::NoLeader`] and [`Error::LinkTooSlow`] when it
     /// certainly did not happen; [`Error::UnknownOutcome`] when it may have.
-    pub async fn txn(&self, txn: Txn) -> Result<Committed, Error> {
+    pub async fn txn(&self, mut txn: Txn) -> Result<Committed, Error> {
+        for op in &mut txn.ops {
+            if let Op::Put { space, value, .. } = op
+                && *space != Space::User
+                && let Some(plain) = self.for_all_members(value)
+            {
+                *value = plain.into();
+            }
+        }
         self.check(&txn)?;
         if let Destination::Draft(draft) = &self.1 {
             return draft.apply(&txn).map(|revision| Committed { revision });
@@ -374,7 +383,7 @@ impl Member {
 
     fn check(&self, txn: &Txn) -> Result<(), Error> {
         let limits = &self.0.limits;
-        let within = |what: &str, bytes: u64, limit: u64| {
+        let within = |what: &Message, bytes: u64, limit: u64| {
             if bytes > limit {
                 return Err(Error::TooLarge { what: what.into(), bytes, limit });
             }
@@ -390,11 +399,11 @@ impl Member {
             }
             // The daemon's own keys may contain one of the user's.
             if *space != Space::System {
-                within("key", key.len() as u64, limits.max_key_bytes as u64)?;
+                within(&Message::word("key"), key.len() as u64, limits.max_key_bytes as u64)?;
             }
-            within("value", value as u64, limits.max_value_bytes as u64)?;
+            within(&Message::word("value"), value as u64, limits.max_value_bytes as u64)?;
         }
-        within("transaction", txn.bytes(), MAX_TXN_BYTES)
+        within(&Message::word("transaction"), txn.bytes(), MAX_TXN_BYTES)
     }
 
     pub(crate) fn downgrade(&self) -> WeakMember {
@@ -403,5 +412,11 @@ impl Member {
 }
 
 pub(crate) fn unexpected(id: MemberId, reply: &ForwardReply) -> Error {
-    Error::Stopped { id, reason: format!("the leader sent an unexpected reply: {reply:?}") }
+    Error::Stopped {
+        id,
+        reason: message!(
+            "group-leader-sent-unexpected-reply",
+            "the leader sent an unexpected reply: {reply:?}"
+        ),
+    }
 }

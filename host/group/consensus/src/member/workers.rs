@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
-use portolan_types::now_ms;
+use portolan_types::{Message, ToMessage, now_ms};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
@@ -28,16 +28,16 @@ pub struct WorkerView {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct WorkerFailure {
     /// The last error.
-    pub reason: String,
+    pub reason: Message,
     /// When it failed first, without a success since.
     pub since_ms: u64,
 }
 
 impl WorkerView {
     /// Records a failure, and returns whether its reason is new.
-    fn fail(&mut self, reason: &str, now_ms: u64) -> bool {
+    fn fail(&mut self, reason: &Message, now_ms: u64) -> bool {
         let before = self.error.take();
-        let is_new = before.as_ref().is_none_or(|error| error.reason != reason);
+        let is_new = before.as_ref().is_none_or(|error| error.reason != *reason);
         self.error = Some(WorkerFailure {
             reason: reason.to_owned(),
             since_ms: before.map_or(now_ms, |error| error.since_ms),
@@ -65,7 +65,7 @@ impl Worker {
     }
 
     /// Reports the result of an attempt.
-    pub fn report<T, E: Display>(&self, result: &Result<T, E>) {
+    pub fn report<T, E: ToMessage>(&self, result: &Result<T, E>) {
         match result {
             Ok(_) => self.succeeded(),
             Err(error) => self.failed(error),
@@ -73,8 +73,8 @@ impl Worker {
     }
 
     /// Reports that an attempt failed and that another one follows. It is logged if the reason is new.
-    pub fn failed(&self, reason: impl Display) {
-        let reason = reason.to_string();
+    pub fn failed(&self, reason: impl ToMessage) {
+        let reason = reason.to_message();
         let mut view = self.view.lock();
         if view.fail(&reason, now_ms()) {
             tracing::warn!(what = %view.name, error = %reason, "work of the leader fails");
@@ -178,9 +178,9 @@ mod tests {
     fn a_worker_fails_since_its_first_error_and_a_reason_is_news_once() {
         let mut view =
             WorkerView { name: "zones".into(), since_ms: 1, error: None, progress: None };
-        assert!(view.fail("no answer", 10));
-        assert!(!view.fail("no answer", 20));
-        assert!(view.fail("no space", 30));
+        assert!(view.fail(&"no answer".into(), 10));
+        assert!(!view.fail(&"no answer".into(), 20));
+        assert!(view.fail(&"no space".into(), 30));
         let expected = WorkerFailure { reason: "no space".into(), since_ms: 10 };
         assert_eq!(view.error, Some(expected));
     }
@@ -193,11 +193,13 @@ mod tests {
         drop(steering);
         let errors = || -> Vec<(String, Option<String>)> {
             let views = workers.views().into_iter();
-            views.map(|view| (view.name, view.error.map(|error| error.reason))).collect()
+            views
+                .map(|view| (view.name, view.error.map(|error| error.reason.to_string())))
+                .collect()
         };
         let (zones_name, health_name) = ("steering/zones".to_owned(), "steering/health".to_owned());
-        zones.report(&Err::<(), _>("no answer"));
-        health.report(&Ok::<_, String>(()));
+        zones.report(&Err::<(), _>(Message::from("no answer")));
+        health.report(&Ok::<_, Message>(()));
         let failing = (zones_name.clone(), Some("no answer".to_owned()));
         assert_eq!(errors(), [failing, (health_name.clone(), None)]);
         zones.succeeded();
@@ -223,7 +225,7 @@ mod tests {
         let member = start_ready(data.path()).await;
         let stop = CancellationToken::new();
         let work = |term: CancellationToken, worker: Worker| async move {
-            worker.failed("no answer");
+            worker.failed(Message::from("no answer"));
             term.cancelled().await;
         };
         let listed = async {

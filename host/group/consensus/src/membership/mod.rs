@@ -20,6 +20,7 @@ use openraft::vote::RaftLeaderId;
 use openraft::{ChangeMembers, alias};
 use portolan_store::raft::{LogId, Membership, TypeConfig};
 use portolan_store::{Consistency, Incarnation, MemberId, MemberNode};
+use portolan_types::{Message, ToMessage as _, message};
 use tokio::sync::{Mutex, MutexGuard};
 use tracing::Instrument as _;
 
@@ -173,8 +174,8 @@ impl<'a> MembershipManager<'a> {
         let ended = tokio::spawn(change.in_current_span()).await;
         ended.ok().flatten().unwrap_or_else(|| {
             Err(Error::Interrupted {
-                what: "the membership change".into(),
-                reason: Error::ShuttingDown.to_string(),
+                what: message!("group-membership-change", "the membership change"),
+                reason: Error::ShuttingDown.to_message(),
             })
         })
     }
@@ -298,7 +299,7 @@ impl<'a> MembershipManager<'a> {
         _permit: &ChangePermit<'_>,
         change: ChangeMembers<MemberId, MemberNode>,
         retain: bool,
-        what: &str,
+        what: &Message,
     ) -> Result<MembershipChange, Error> {
         let change = self.core.raft.change_membership(change, retain);
         let response = self
@@ -318,7 +319,7 @@ impl<'a> MembershipManager<'a> {
 
     /// The data directory that runs as member `id` at `addr`; it belongs to this group or to none yet.
     async fn identify(self, id: MemberId, addr: &str) -> Result<Incarnation, Error> {
-        let cannot = |reason: String| Error::cannot_add(id, addr, reason);
+        let cannot = |reason: Message| Error::cannot_add(id, addr, reason);
         // A member that has just been started may not listen yet.
         let deadline = tokio::time::Instant::now() + WELCOME_TIMEOUT;
         loop {
@@ -335,10 +336,11 @@ impl<'a> MembershipManager<'a> {
                     tokio::time::sleep(WELCOME_RETRY).await;
                 }
                 (Err(error), None) if self.core.group.tls.is_clear(addr) => {
-                    return Err(cannot(error.to_string()));
+                    return Err(cannot(error.to_message()));
                 }
                 (Err(error), None) => {
-                    return Err(cannot(format!(
+                    return Err(cannot(message!(
+                        "group-standby-called-over-tls-added",
                         "{error}. A standby that is called over TLS is added with its code, the text in \
                          tls/standby.code of its data directory: `portolan member add {id} {addr} --code CODE`"
                     )));
@@ -349,14 +351,14 @@ impl<'a> MembershipManager<'a> {
 
     /// Gives the group's id and key to the standby at `addr`, before it is added.
     async fn welcome(self, id: MemberId, addr: &str) -> Result<(), Error> {
-        let cannot = |reason: String| Error::cannot_add(id, addr, reason);
+        let cannot = |reason: Message| Error::cannot_add(id, addr, reason);
         let (Some(cluster), Some(key)) = (self.core.group.cluster(), self.core.group.key()) else {
             return Err(cannot("this member has no group itself".into()));
         };
         let welcome = Welcome { cluster, key: key.to_bytes().to_vec() };
         let link = Link::to(addr).from(&self.core.group).expecting(id, None);
         let welcomed = link.call(&welcome, WELCOME_TIMEOUT).await;
-        welcomed.map_err(|error| cannot(error.to_string()))
+        welcomed.map_err(|error| cannot(error.to_message()))
     }
 
     /// The effective membership, from the Raft core itself: the metrics may be older than what a caller was

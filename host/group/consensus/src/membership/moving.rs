@@ -17,6 +17,7 @@ use std::time::Duration;
 use openraft::ChangeMembers;
 use portolan_store::raft::Membership;
 use portolan_store::{Boot, MemberId, MemberNode};
+use portolan_types::message;
 
 use crate::directory::Group;
 use crate::error::{Error, StartError};
@@ -79,7 +80,14 @@ impl MembershipManager<'_> {
         let permit = self.acquire_permit().await?;
         // The change would bring back a member that was removed meanwhile.
         self.membership_with(id).await?;
-        let change = self.replace_voters(&permit, change, true, "the change of address").await?;
+        let change = self
+            .replace_voters(
+                &permit,
+                change,
+                true,
+                &message!("group-change-of-address", "the change of address"),
+            )
+            .await?;
         tracing::info!(id, addr, "a member has a new address");
         Ok(change)
     }
@@ -108,7 +116,8 @@ impl MembershipManager<'_> {
         Err(Error::CannotMove {
             id,
             addr: addr.to_owned(),
-            reason: format!(
+            reason: message!(
+                "group-other-voters-run-no-majority",
                 "the other voters that run are no majority. Start it at {old} again, run `portolan member \
                  set {id} --address {addr}`, and then restart it at {addr}. If a majority has moved at once, see \
                  `portolan recover --help`"
@@ -125,9 +134,14 @@ impl MembershipManager<'_> {
     ) -> Result<(), Error> {
         let link = Link::to(addr).from(&self.core.group);
         let reason = match (link.hello(ANSWERS_WITHIN).await, link.refusal()) {
-            (Ok(there), _) if there.id != id => format!("member {} answers there", there.id),
+            (Ok(there), _) if there.id != id => {
+                message!("group-member-answers-there", "member {id} answers there", id = there.id)
+            }
             (Ok(there), _) if !node.is(there.incarnation) => {
-                "a daemon with another data directory answers there".to_owned()
+                message!(
+                    "group-daemon-another-data-directory-answers",
+                    "a daemon with another data directory answers there"
+                )
             }
             (Err(_), Some(refusal)) => refusal,
             // Mostly nobody answers yet.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use openraft::Instant;
 use portolan_store::MemberId;
 use portolan_store::raft::Membership;
+use portolan_types::message;
 
 use crate::error::Error;
 use crate::member::Core;
@@ -69,7 +70,7 @@ pub(crate) async fn wait_for_learner(core: &Core, id: MemberId) -> Result<(), Er
         }
         if asked.elapsed() > CATCH_UP_TIMEOUT {
             return Err(Error::UnknownOutcome {
-                what: "adding the voter".into(),
+                what: message!("group-adding-voter", "adding the voter"),
                 waited_ms: CATCH_UP_TIMEOUT.as_millis() as u64,
             });
         }

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use futures_util::future::BoxFuture;
 use portolan_store::raft::Membership;
 use portolan_store::{Consistency, Incarnation, MemberId, Revision, Scan, Space};
+use portolan_types::{Message, ToMessage as _, message};
 use serde::{Deserialize, Serialize};
 
 use crate::documents::{Document, Stored, decode, guarded_put, stored};
@@ -159,11 +160,14 @@ impl<'a> Registry<'a> {
             let entries = page.items.iter().map(|(key, record)| {
                 let id = key.strip_prefix(PREFIX).and_then(|id| id.parse().ok());
                 let registration = stored(key, record);
-                let unreadable = |reason: String| Error::Unreadable { reason };
+                let unreadable = |reason: Message| Error::Unreadable { reason };
                 match (id, registration) {
                     (Some(id), Ok(registration)) => Ok((id, registration)),
-                    (None, _) => Err(unreadable(format!("{key} in the store names no member"))),
-                    (_, Err(error)) => Err(unreadable(error.to_string())),
+                    (None, _) => Err(unreadable(message!(
+                        "group-store-names-no-member",
+                        "{key} in the store names no member"
+                    ))),
+                    (_, Err(error)) => Err(unreadable(error.to_message())),
                 }
             });
             entries.collect()

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use portolan_store::{Boot, Incarnation, MemberId, MemberNode};
+use portolan_types::message;
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
@@ -79,10 +80,8 @@ pub(crate) async fn check(
         Err(reason) => Some(format!("it does not tell what its directory holds ({reason})")),
     };
     objection.map_or(Ok(()), |objection| {
-        let reason = format!(
-            "it was removed from the group, and {objection}. To join again as a new member, empty its data \
-             directory and start it with --join"
-        );
+        let reason = message!("group-removed-join-again-new-member", "it was removed from the group, and {objection}. To join again as a new member, empty its data \
+             directory and start it with --join");
         Err(Error::cannot_add(id, addr, reason))
     })
 }

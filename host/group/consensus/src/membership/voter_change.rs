@@ -10,6 +10,7 @@ use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use portolan_store::raft::Membership;
 use portolan_store::{Consistency, MemberId, MemberNode, Revision, Space, Txn};
+use portolan_types::{Message, message};
 use serde::{Deserialize, Serialize};
 
 use crate::documents::{Document, decode, guarded_put};
@@ -105,7 +106,7 @@ impl<'a> VoterChange<'a> {
         let record = member.peek(Space::System, KEY);
         let stored = record.as_ref().map_or(Revision::ZERO, |it| it.modified);
         let goal = record.map(|record| decode(KEY, &record.value)).transpose();
-        let goal = goal.map_err(|error| Error::Unreadable { reason: error.to_string() })?;
+        let goal = goal.map_err(|error| Error::Unreadable { reason: Message::verbatim(error) })?;
         Ok(Self { member, permit, goal: Goal::of(&membership, goal), membership, stored })
     }
 
@@ -152,7 +153,7 @@ impl<'a> VoterChange<'a> {
             return Err(Error::ChangeInProgress);
         }
         let (manager, what) = (self.member.membership(), "adding the learner");
-        manager.replace_voters(&self.permit, add, true, what).await
+        manager.replace_voters(&self.permit, add, true, &Message::verbatim(what)).await
     }
 
     async fn advance(self) -> Result<ForwardReply, Error> {
@@ -175,8 +176,8 @@ impl<'a> VoterChange<'a> {
                 }
                 Some(VoterStep::RemoveLearners(ids)) => (ChangeMembers::RemoveNodes(ids), false),
             };
-            let what = "the membership change";
-            match manager.replace_voters(&self.permit, change, retain, what).await {
+            let what = message!("group-membership-change", "the membership change");
+            match manager.replace_voters(&self.permit, change, retain, &what).await {
                 Ok(_) => tracing::info!(goal = ?self.goal, "changed the membership"),
                 Err(Error::NotLeader { .. } | Error::ChangeInProgress)
                     if attempts < ATTEMPTS && member.core().check_leading().is_ok() =>

@@ -7,6 +7,7 @@ use std::time::Duration;
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 use portolan_store::{Checkpointer, MemberId, Raft, Space};
+use portolan_types::{Message, message};
 use tokio::sync::watch;
 
 use crate::directory::Group;
@@ -120,26 +121,26 @@ fn follow_membership(raft: &Raft, group: &Group, links: &Peers) {
 pub(crate) async fn report_end(raft: Raft, checkpointer: Checkpointer, member: WeakMember) {
     let reason = tokio::select! {
         reason = core_ended(&raft) => reason,
-        () = checkpointer.ended() => "the checkpoint's thread has ended; the log says why".into(),
+        () = checkpointer.ended() => message!("group-checkpoint-thread-ended", "the checkpoint's thread has ended; the log says why"),
     };
     let Some(member) = member.running() else {
         return;
     };
-    tracing::error!(reason, "the raft core has stopped");
+    tracing::error!(reason = reason.as_str(), "the raft core has stopped");
     let error = member.core().fatal(&reason);
     member.lifecycle().fail(error.to_string());
 }
 
-async fn core_ended(raft: &Raft) -> String {
+async fn core_ended(raft: &Raft) -> Message {
     let mut metrics = raft.metrics();
     loop {
         if let Err(fatal) = &metrics.borrow_watched().running_state {
-            return fatal.to_string();
+            return Message::verbatim(fatal);
         }
         tokio::time::sleep(END_INTERVAL).await;
         // A Raft core that panics reports no error.
         if metrics.changed().await.is_err() {
-            return "it panicked; the log names the place".into();
+            return message!("group-panicked-log", "it panicked; the log names the place");
         }
     }
 }

@@ -1,6 +1,7 @@
 //! What a reply frame carries: an answer, or an error.
 
 use bytes::Bytes;
+use portolan_types::Message;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -29,7 +30,8 @@ pub(crate) fn encode<T: Serialize>(answer: Result<T, Error>) -> Bytes {
 pub(crate) fn decode<T: DeserializeOwned>(body: &[u8]) -> Option<Result<T, Error>> {
     let answer: Result<T, WireError> = postcard::from_bytes(body).ok()?;
     Some(answer.map_err(|WireError { sentence, error }| {
-        postcard::from_bytes(&error).unwrap_or(Error::Newer { sentence })
+        postcard::from_bytes(&error)
+            .unwrap_or(Error::Newer { sentence: Message::verbatim(sentence) })
     }))
 }
 
@@ -45,7 +47,10 @@ mod tests {
             Err(WireError { sentence: "the moon is full".into(), error: vec![127] });
         let newer = postcard::to_stdvec(&newer).unwrap();
         let sentence = "the moon is full".to_owned();
-        assert_eq!(decode::<()>(&newer), Some(Err(Error::Newer { sentence })));
+        assert_eq!(
+            decode::<()>(&newer),
+            Some(Err(Error::Newer { sentence: Message::verbatim(sentence) }))
+        );
         assert_eq!(decode::<u64>(&[]), None);
     }
 }

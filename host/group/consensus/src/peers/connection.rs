@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use portolan_tls::MemberTls;
+use portolan_types::{Message, message};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
@@ -15,7 +16,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::answer;
 use super::link::LinkError;
-use super::message::{Hello, HelloReply, Message};
+use super::message::{Hello, HelloReply, PeerRequest};
 use crate::transport::wire::{self, FRAGMENTS_SINCE};
 use crate::transport::{Direction, Frame, NOT_AGREED, Part};
 
@@ -95,13 +96,13 @@ impl Connection {
     }
 
     /// Sends a request and waits for the reply. The time that long frames take to travel does not count.
-    pub(super) async fn call<M: Message>(
+    pub(super) async fn call<M: PeerRequest>(
         &self,
         message: &M,
         deadline: Instant,
     ) -> Result<M::Reply, LinkError> {
-        let mut body =
-            postcard::to_stdvec(message).map_err(|error| self.not_sent(&error.to_string()))?;
+        let mut body = postcard::to_stdvec(message)
+            .map_err(|error| self.not_sent(&Message::verbatim(error)))?;
         // Members that know no traces ignore what follows a message.
         body.extend(portolan_trace::traceparent().unwrap_or_default().bytes());
         let reply = self.exchange(M::KIND, body.into(), deadline).await?;
@@ -132,7 +133,12 @@ impl Connection {
         let (reply, mut answer) = oneshot::channel();
         match self.waiting.lock().as_mut() {
             Some(waiting) => drop(waiting.insert(id, reply)),
-            None => return Err(self.not_sent("the connection was closed")),
+            None => {
+                return Err(self.not_sent(&message!(
+                    "node-connection-was-closed",
+                    "the connection was closed"
+                )));
+            }
         }
         let is_crowded = self.waiting_bytes.fetch_add(bytes, Ordering::Relaxed) > CROWDED;
         let is_paced = self.wire.is_long(&frame) || is_crowded && bytes > NEVER_PACED;
@@ -140,7 +146,12 @@ impl Connection {
         let started = Instant::now();
         match timeout_at(deadline, self.wire.send(frame, is_paced)).await {
             Ok(Ok(())) => {}
-            Ok(Err(wire::Closed)) => return Err(self.not_sent("the connection was closed")),
+            Ok(Err(wire::Closed)) => {
+                return Err(self.not_sent(&message!(
+                    "node-connection-was-closed",
+                    "the connection was closed"
+                )));
+            }
             Err(_) => return Err(self.timed_out(started)),
         }
         let timeout = deadline - started;
@@ -189,7 +200,7 @@ impl Connection {
         LinkError::Timeout { addr: self.addr.clone(), ms: started.elapsed().as_millis() as u64 }
     }
 
-    fn not_sent(&self, reason: &str) -> LinkError {
+    fn not_sent(&self, reason: &Message) -> LinkError {
         LinkError::NotSent { addr: self.addr.clone(), reason: reason.to_owned() }
     }
 
@@ -237,7 +248,7 @@ mod tests {
     #[derive(Serialize, Deserialize)]
     struct Later;
 
-    impl Message for Later {
+    impl PeerRequest for Later {
         type Reply = ();
         const KIND: u8 = 255;
         const NAME: &'static str = "later";

@@ -35,7 +35,7 @@ struct Sample {
     again: fn(&[u8]) -> Option<Bytes>,
 }
 
-fn sample<M: Message>(
+fn sample<M: PeerRequest>(
     name: String,
     direction: Direction,
     body: Bytes,
@@ -55,7 +55,7 @@ fn sample<M: Message>(
     Sample { name, frame, again }
 }
 
-fn request<M: Message>(what: &str, message: M) -> Sample {
+fn request<M: PeerRequest>(what: &str, message: M) -> Sample {
     let name = format!("{} request {what}", M::NAME);
     let body = postcard::to_stdvec(&message).unwrap().into();
     sample::<M>(name, Direction::Request, body, |body| {
@@ -64,7 +64,7 @@ fn request<M: Message>(what: &str, message: M) -> Sample {
     })
 }
 
-fn reply<M: Message>(what: &str, answer: Answer<M>) -> Sample {
+fn reply<M: PeerRequest>(what: &str, answer: Answer<M>) -> Sample {
     let name = format!("{} reply {what}", M::NAME);
     sample::<M>(name, Direction::Reply, encode(answer), |body| {
         Some(encode(decode::<M::Reply>(body)?))

@@ -8,10 +8,11 @@ use futures_util::future::{BoxFuture, select_ok};
 use parking_lot::Mutex;
 use portolan_store::{Incarnation, MemberId};
 use portolan_tls::MemberName;
+use portolan_types::{Message, ToMessage, message};
 use tokio::runtime::Handle;
 
 use super::connection::Connection;
-use super::message::{Hello, HelloReply, Message, PeerIdentity};
+use super::message::{Hello, HelloReply, PeerIdentity, PeerRequest};
 use crate::certificates::credentials::Tls;
 use crate::directory::Group;
 use crate::error::Error;
@@ -26,16 +27,19 @@ const MIN_SILENCE: Duration = Duration::from_secs(1);
 const LONGEST_WORK: Duration = Duration::from_secs(30 * 60);
 
 /// Why a request has no reply.
-#[derive(Debug, Clone, thiserror::Error)]
+#[derive(Debug, Clone, thiserror::Error, ToMessage)]
 pub(crate) enum LinkError {
     /// The request certainly did not reach the member.
     #[error("cannot reach {addr}: {reason}")]
-    NotSent { addr: String, reason: String },
+    #[message("group-cannot-reach")]
+    NotSent { addr: String, reason: Message },
     /// The connection broke while the request was in progress.
     #[error("the connection to {addr} broke")]
+    #[message("group-connection-to-broke")]
     Broken { addr: String },
     /// No reply in time.
     #[error("{addr} did not answer within {ms} ms")]
+    #[message("group-not-answer-within-ms")]
     Timeout { addr: String, ms: u64 },
     /// The member's own error.
     #[error("{0}")]
@@ -51,7 +55,7 @@ pub(crate) struct Link {
     /// Held by the request that opens a connection.
     opening: tokio::sync::Mutex<()>,
     /// Why the member there refuses this one, or is not the expected one.
-    refusal: Mutex<Option<String>>,
+    refusal: Mutex<Option<Message>>,
     /// This member's certificate; without one, the link is in clear.
     tls: Option<Tls>,
     telemetry: Option<Arc<Telemetry>>,
@@ -115,7 +119,7 @@ impl Link {
     }
 
     /// Why the member there is not the expected one; none if it is, or if nobody answers.
-    pub(crate) fn refusal(&self) -> Option<String> {
+    pub(crate) fn refusal(&self) -> Option<Message> {
         self.refusal.lock().clone()
     }
 
@@ -139,7 +143,7 @@ impl Link {
 
     /// As [`Link::call`], for a request whose work has no fixed duration, and which the member ends by itself. Waits
     /// until the member has not answered anything for `timeout`.
-    pub(crate) async fn call_until_silent<M: Message>(
+    pub(crate) async fn call_until_silent<M: PeerRequest>(
         &self,
         message: &M,
         timeout: Duration,
@@ -166,7 +170,7 @@ impl Link {
 
     /// Sends a request and waits for the reply. A long request or reply may take longer than `timeout`, as long as its
     /// fragments keep arriving.
-    pub(crate) async fn call<M: Message>(
+    pub(crate) async fn call<M: PeerRequest>(
         &self,
         message: &M,
         timeout: Duration,
@@ -191,7 +195,7 @@ impl Link {
     }
 
     async fn connect(&self, deadline: tokio::time::Instant) -> Result<Arc<Connection>, LinkError> {
-        let not_sent = |reason: String| LinkError::NotSent {
+        let not_sent = |reason: Message| LinkError::NotSent {
             addr: self.address.lock().known().to_owned(),
             reason,
         };
@@ -207,11 +211,11 @@ impl Link {
             let runtime = self.runtime.clone().unwrap_or_else(Handle::current);
             let connection = within(&runtime, self.open(deadline)).await?;
             *self.connection.lock() = Some(connection.clone());
-            Ok::<_, String>(connection)
+            Ok::<_, Message>(connection)
         };
         match tokio::time::timeout_at(by, connecting).await {
             Ok(result) => result.map_err(not_sent),
-            Err(_) => Err(not_sent("no connection in time".into())),
+            Err(_) => Err(not_sent(message!("group-no-connection-time", "no connection in time"))),
         }
     }
 
@@ -224,7 +228,7 @@ impl Link {
     fn open(
         &self,
         deadline: tokio::time::Instant,
-    ) -> BoxFuture<'_, Result<Arc<Connection>, String>> {
+    ) -> BoxFuture<'_, Result<Arc<Connection>, Message>> {
         Box::pin(async move {
             let addresses = self.address.lock().addresses();
             let attempts = addresses.iter().map(|addr| Box::pin(self.open_at(addr, deadline)));
@@ -248,14 +252,18 @@ impl Link {
         &self,
         addr: &str,
         deadline: tokio::time::Instant,
-    ) -> Result<Arc<Connection>, (String, Option<String>)> {
+    ) -> Result<Arc<Connection>, (Message, Option<Message>)> {
         let connection = self.dial(addr).await.map_err(|error| {
             if let Some(reason) = crate::certificates::clocks::explain(&error) {
                 return (reason.clone(), Some(reason));
             }
-            let refusal = dial::is_untrusted(&error)
-                .then(|| format!("what answers there has no certificate of this group: {error}"));
-            (error.to_string(), refusal)
+            let refusal = dial::is_untrusted(&error).then(|| {
+                message!(
+                    "group-what-answers-no-certificate",
+                    "what answers there has no certificate of this group: {error}"
+                )
+            });
+            (error.to_message(), refusal)
         })?;
         match connection.greet(&self.hello, deadline).await {
             Ok(HelloReply { id, protocol, .. }) => {
@@ -263,7 +271,7 @@ impl Link {
                 Ok(connection)
             }
             Err(error) => {
-                let reason = error.to_string();
+                let reason = error.to_message();
                 let refusal = matches!(error, LinkError::Remote(_)).then(|| reason.clone());
                 Err((reason, refusal))
             }
@@ -280,8 +288,12 @@ impl Link {
                 opened => return opened.map(|io| Connection::start(io, addr, None, self.silence)),
             }
         }
-        let members = members
-            .ok_or_else(|| io::Error::other("this member has no certificate of its group yet"))?;
+        let members = members.ok_or_else(|| {
+            io::Error::other(message!(
+                "group-member-no-certificate-yet",
+                "this member has no certificate of its group yet"
+            ))
+        })?;
         let group = self.hello.cluster.map(|id| id.to_string());
         let name = MemberName::expected(self.hello.to, &group.unwrap_or_default());
         let name = name.map_err(io::Error::other)?;
@@ -300,7 +312,7 @@ impl Link {
     }
 
     /// Remembers a refusal, and logs it once.
-    fn refused(&self, refusal: Option<String>) {
+    fn refused(&self, refusal: Option<Message>) {
         let mut known = self.refusal.lock();
         if let Some(error) = refusal.as_ref().filter(|_| *known != refusal) {
             let address = self.address.lock();

@@ -13,6 +13,7 @@ use openraft::raft::{
 };
 use portolan_store::raft::{SnapshotMeta, TypeConfig, Vote};
 use portolan_store::{Boot, Chunk, ClusterId, Incarnation, MemberId, Revision, Txn};
+use portolan_types::{Message, message};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -21,7 +22,7 @@ use crate::membership::change::MembershipChange;
 use crate::upgrade::Versions;
 
 /// A request and its reply.
-pub(crate) trait Message: Serialize + DeserializeOwned + Send {
+pub(crate) trait PeerRequest: Serialize + DeserializeOwned + Send {
     type Reply: Serialize + DeserializeOwned + Send;
     /// The frame's kind. Never reused for another message.
     const KIND: u8;
@@ -31,7 +32,7 @@ pub(crate) trait Message: Serialize + DeserializeOwned + Send {
 
 macro_rules! messages {
     ($($message:ty => $reply:ty, $kind:literal, $name:literal;)*) => {
-        $(impl Message for $message {
+        $(impl PeerRequest for $message {
             type Reply = $reply;
             const KIND: u8 = $kind;
             const NAME: &'static str = $name;
@@ -187,17 +188,21 @@ pub(crate) struct Process {
 }
 
 impl Forward {
-    pub(crate) fn name(&self) -> &'static str {
+    pub(crate) fn name(&self) -> Message {
         match self {
-            Forward::Write(_) => "the write",
-            Forward::ReadIndex => "the read",
-            Forward::AddLearner { .. } | Forward::AddVoter { .. } => "adding the member",
+            Forward::Write(_) => message!("group-write", "the write"),
+            Forward::ReadIndex => message!("group-read", "the read"),
+            Forward::AddLearner { .. } | Forward::AddVoter { .. } => {
+                message!("group-adding-member", "adding the member")
+            }
             Forward::ChangeMembership(_)
             | Forward::RemoveMember(_)
             | Forward::Promote(_)
-            | Forward::Demote(_) => "the membership change",
-            Forward::SetAddress { .. } => "the change of address",
-            Forward::HandOver(_) => "the handover",
+            | Forward::Demote(_) => message!("group-membership-change", "the membership change"),
+            Forward::SetAddress { .. } => {
+                message!("group-change-of-address", "the change of address")
+            }
+            Forward::HandOver(_) => message!("group-handover", "the handover"),
         }
     }
 }
@@ -249,4 +254,4 @@ pub(crate) struct Welcome {
 }
 
 /// The answer to a message.
-pub(crate) type Answer<M> = Result<<M as Message>::Reply, Error>;
+pub(crate) type Answer<M> = Result<<M as PeerRequest>::Reply, Error>;

@@ -22,7 +22,7 @@ use portolan_store::{Chunker, Image, Incarnation, LogRetention, MemberId, Member
 use tokio::runtime::Handle;
 
 use super::link::{Link, LinkError};
-use super::message::{InstallSnapshot, Message, PreVote, SnapshotChunk};
+use super::message::{InstallSnapshot, PeerRequest, PreVote, SnapshotChunk};
 use super::piggyback::piggyback;
 use crate::directory::Group;
 use crate::error::Error;
@@ -129,7 +129,7 @@ pub(crate) struct PeerNetwork {
 }
 
 impl PeerNetwork {
-    async fn call<M: Message>(&self, message: &M, timeout: Duration) -> Called<M::Reply> {
+    async fn call<M: PeerRequest>(&self, message: &M, timeout: Duration) -> Called<M::Reply> {
         self.link.call(message, timeout).await.map_err(|error| {
             if let LinkError::Remote(Error::Removed { members, .. }) = &error {
                 self.group.record_removal(members.clone());

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use parking_lot::RwLock;
 use portolan_store::MemberId;
+use portolan_types::{Message, ToMessage, message};
 use tokio::runtime::Handle;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -22,13 +23,13 @@ type RpcHandler = Arc<dyn Fn(Vec<u8>) -> AbortOnDropHandle<Vec<u8>> + Send + Syn
 pub(crate) struct RpcHandlers(RwLock<HashMap<&'static str, RpcHandler>>);
 
 /// Why a question has no answer.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("member {id}: {reason}")]
 pub struct AskError {
     /// Who was asked.
     pub id: MemberId,
     /// What went wrong.
-    pub reason: String,
+    pub reason: Message,
 }
 
 /// How long [`Member::ask`] waits. A plain [`Duration`] is [`AskTimeout::Answer`].
@@ -84,7 +85,7 @@ impl Member {
         question: Vec<u8>,
         timeout: impl Into<AskTimeout>,
     ) -> Result<Vec<u8>, AskError> {
-        let failed = |reason: String| AskError { id, reason };
+        let failed = |reason: Message| AskError { id, reason };
         let node = self.core().node_of(id);
         let node = node.ok_or_else(|| failed("not a member of this group".into()))?;
         let link = self.core().peers.link(id, &node);
@@ -93,14 +94,21 @@ impl Member {
             AskTimeout::Answer(timeout) => link.call(&request, timeout).await,
             AskTimeout::Silence(timeout) => link.call_until_silent(&request, timeout).await,
         };
-        answer.map_err(|error| failed(error.to_string()))
+        answer.map_err(|error| failed(error.to_message()))
     }
 
     pub(crate) async fn answer(&self, question: RpcRequest) -> Result<Vec<u8>, Error> {
         let RpcRequest { topic, body } = question;
         let handler = self.0.rpc_handlers.0.read().get(topic.as_str()).cloned();
         match handler {
-            Some(handler) => handler(body).await.map_err(|_| Error::ShuttingDown),
+            Some(handler) => match handler(body).await {
+                Ok(answer) => Ok(self.for_all_members(&answer).unwrap_or(answer)),
+                Err(ended) if ended.is_panic() => Err(Error::Interrupted {
+                    what: Message::verbatim(topic),
+                    reason: message!("group-internal-error", "an internal error has ended it"),
+                }),
+                Err(_) => Err(Error::ShuttingDown),
+            },
             None => Err(Error::UnknownTopic { topic }),
         }
     }

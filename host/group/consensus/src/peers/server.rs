@@ -12,6 +12,7 @@ use portolan_seal::ClusterKey;
 use portolan_store::raft::{LogId, SnapshotMeta, TypeConfig};
 use portolan_store::{Chunker, IncomingSnapshot, MemberId, Snapshot};
 use portolan_tls::MemberName;
+use portolan_types::{Message, ToMessage as _};
 use rustls::pki_types::CertificateDer;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -21,7 +22,7 @@ use tracing::Instrument as _;
 
 use super::answer::encode;
 use super::message::{
-    Answer, Forward, ForwardReply, Hello, HelloReply, InstallSnapshot, Join, Message, PreVote,
+    Answer, Forward, ForwardReply, Hello, HelloReply, InstallSnapshot, Join, PeerRequest, PreVote,
     PullSnapshot, PulledChunk, RpcRequest, SnapshotChunk, Welcome,
 };
 use crate::election::{early, eligibility};
@@ -243,7 +244,7 @@ fn unknown(kind: u8) -> Bytes {
     encode::<()>(Err(Error::UnknownMessage { kind }))
 }
 
-async fn reply<M: Message>(frame: &Frame, handle: impl AsyncFnOnce(M) -> Answer<M>) -> Bytes {
+async fn reply<M: PeerRequest>(frame: &Frame, handle: impl AsyncFnOnce(M) -> Answer<M>) -> Bytes {
     match postcard::take_from_bytes(&frame.body) {
         Ok((message, traceparent)) => {
             let span = portolan_trace::answer(M::NAME, traceparent);
@@ -281,8 +282,8 @@ async fn hello_from(member: &Member, session: &Session, hello: Hello) -> Result<
     let Some(protocol) = group.versions.common(&hello.versions) else {
         return Err(Error::NoCommonProtocol {
             id,
-            called: group.versions.to_string(),
-            caller: hello.versions.to_string(),
+            called: Message::verbatim(&group.versions),
+            caller: Message::verbatim(hello.versions),
         });
     };
     if hello.cluster.is_some() && cluster.is_some() {
@@ -328,10 +329,10 @@ async fn enter(member: &Member, session: &Session, welcome: Welcome) -> Result<(
             });
         }
         None => {
-            let reason = |reason: String| Error::Stopped { id: group.id, reason };
+            let reason = |reason: Message| Error::Stopped { id: group.id, reason };
             let key = ClusterKey::from_bytes(&welcome.key)
                 .ok_or_else(|| reason("the group's key has a wrong length".into()))?;
-            group.enter(welcome.cluster, key).map_err(|error| reason(error.to_string()))?;
+            group.enter(welcome.cluster, key).map_err(|error| reason(error.to_message()))?;
             tracing::info!(cluster = %welcome.cluster, "added to a group");
         }
     }
@@ -349,8 +350,8 @@ async fn receive_chunk(
     pushed.await.map_err(bad_snapshot)
 }
 
-fn bad_snapshot(reason: impl ToString) -> Error {
-    let reason = reason.to_string();
+fn bad_snapshot(reason: impl std::fmt::Display) -> Error {
+    let reason = Message::verbatim(reason);
     Error::BadSnapshot { reason }
 }
 

@@ -8,6 +8,7 @@ use http::{Request, Response, StatusCode, header};
 use http_body_util::{BodyExt as _, Empty, Limited};
 use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
+use portolan_types::{Message, message};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
@@ -93,8 +94,15 @@ async fn refusal(response: Response<Incoming>) -> io::Error {
         false => ErrorKind::Other,
     };
     let text = match reason {
-        Some(reason) => format!("it answers {status}: {reason}"),
-        None => format!("it answers {status} where a portolan member switches to {PEER_PROTOCOL}"),
+        Some(reason) => message!(
+            "group-it-answers",
+            "it answers {status}: {reason}",
+            reason = Message::verbatim(reason)
+        ),
+        None => message!(
+            "group-answers-where-portolan-member-switches",
+            "it answers {status} where a portolan member switches to {PEER_PROTOCOL}"
+        ),
     };
     io::Error::new(kind, text)
 }

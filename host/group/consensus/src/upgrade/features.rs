@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use portolan_store::{MemberId, Revision, Space, State};
+use portolan_types::messages::json::{has_ids, without_ids};
 use serde::{Deserialize, Serialize};
 
 use crate::directory::Group;
@@ -99,6 +100,8 @@ pub enum Feature {
     Evidence,
     /// Names with any octets; at the provider `local`, DNAME records and a zone's own NS and DNSKEY records.
     ZoneContents,
+    /// The ids and arguments of messages, in documents and in answers to other members.
+    MessageIds,
 }
 
 impl Feature {
@@ -125,7 +128,7 @@ impl Feature {
             | Self::Evacuations
             | Self::WatchHistory
             | Self::Verification => 2,
-            Self::Evidence | Self::ZoneContents => 3,
+            Self::Evidence | Self::ZoneContents | Self::MessageIds => 3,
         }
     }
 }
@@ -140,6 +143,11 @@ impl Member {
     /// Whether every member has a feature, now and for ever. Ask before you write what older members cannot read.
     pub fn has_feature(&self, feature: Feature) -> bool {
         self.feature_level().level >= feature.level()
+    }
+
+    /// JSON as each member can read it. None if it is that already.
+    pub(crate) fn for_all_members(&self, json: &[u8]) -> Option<Vec<u8>> {
+        (has_ids(json) && !self.has_feature(Feature::MessageIds)).then(|| without_ids(json))?
     }
 
     /// The group's feature level.

@@ -7,7 +7,7 @@ use portolan_consensus::documents::Stored;
 use portolan_consensus::{ClusterKey, Revision, Space};
 use portolan_keyring::{Sealed, SealedDocuments, Secrets};
 use portolan_site_model::{Credential, CredentialView, HookCall, SitesError};
-use portolan_types::Document;
+use portolan_types::{Document, message};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
@@ -38,7 +38,7 @@ impl Sealed for SealedCredential {
 
     fn visit(&mut self, name: &str, secrets: &mut Secrets<'_>) {
         secrets.visit(
-            || format!("the credential {name} of hooks"),
+            || message!("site-credential-of-hooks", "the credential {name} of hooks"),
             &Self::key(name),
             &mut self.sealed_value,
         );
@@ -85,7 +85,8 @@ impl Credentials<'_> {
     pub async fn open(&self, name: &str) -> Result<Credential, SitesError> {
         let sealed = find::<SealedCredential>(self.0, name).await?.document;
         let value = sealed.open(&self.key()?).ok_or_else(|| {
-            SitesError::Conflict(format!(
+            SitesError::Conflict(message!(
+                "site-credential-sealed-another-cluster-key",
                 "the credential {name} is sealed with another cluster key: set it again"
             ))
         })?;
@@ -102,7 +103,11 @@ impl Credentials<'_> {
             Ok(it) if it.origin == call.url()?.origin().ascii_serialization() => {
                 return Ok(Some(it));
             }
-            Ok(it) => format!("{name} is sent only to {}", it.origin),
+            Ok(it) => message!(
+                "site-is-sent-only-to",
+                "{name} is sent only to {origin}",
+                origin = it.origin
+            ),
             Err(SitesError::NotFound(message)) => message,
             Err(error) => return Err(error),
         };
@@ -133,9 +138,10 @@ impl Credentials<'_> {
     pub async fn delete(&self, name: &str, if_match: Option<Revision>) -> Result<(), SitesError> {
         for hook in all_hooks(self.0).await? {
             if hook.call.is_some_and(|it| it.credential.as_deref() == Some(name)) {
-                return Err(SitesError::Conflict(format!(
-                    "the hook {} sends the credential {name}: change or delete it first",
-                    hook.name
+                return Err(SitesError::Conflict(message!(
+                    "site-hook-sends-credential-change-delete",
+                    "the hook {hook_name} sends the credential {name}: change or delete it first",
+                    hook_name = hook.name
                 )));
             }
         }
@@ -145,9 +151,10 @@ impl Credentials<'_> {
     fn key(&self) -> Result<ClusterKey, SitesError> {
         let key = self.0.member.cluster_key();
         key.ok_or_else(|| {
-            SitesError::Unavailable(
-                "this member has no cluster key yet: it belongs to no group".into(),
-            )
+            SitesError::Unavailable(message!(
+                "cluster-member-no-key-yet",
+                "this member has no cluster key yet: it belongs to no group"
+            ))
         })
     }
 }

@@ -4,7 +4,7 @@ use portolan_consensus::Consistency::Linearizable;
 use portolan_consensus::Revision;
 use portolan_consensus::documents::Stored;
 use portolan_site_model::{SitesError, Window, WindowView};
-use portolan_types::{Document, now_ms};
+use portolan_types::{Document, message, now_ms};
 use serde::{Deserialize, Serialize};
 
 use super::{NamedDocument, check_site, delete, find, put, view};
@@ -77,7 +77,11 @@ impl Windows<'_> {
                 if window.next_after(after_ms)?.is_none() && !self.0.takes_files {
                     return Err(SitesError::invalid(
                         "at",
-                        format!("has passed in {}", window.time_zone),
+                        message!(
+                            "site-has-passed-in",
+                            "has passed in {time_zone}",
+                            time_zone = window.time_zone
+                        ),
                     ));
                 }
                 Ok(ScheduledWindow { window: window.clone(), after_ms, last_plan: None })

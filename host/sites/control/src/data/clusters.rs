@@ -7,6 +7,7 @@ use portolan_consensus::documents::{DocumentError, Documents, decode};
 use portolan_consensus::{Consistency, Member, Revision, Space, Watch};
 use portolan_shards::{CLUSTER_PREFIX, Cluster, ClusterRef, Node};
 use portolan_site_model::{SitesError, is_same_site};
+use portolan_types::{Message, message};
 use tokio::sync::Mutex;
 
 /// The clusters at one moment.
@@ -90,6 +91,6 @@ pub(crate) fn main_sites<'a>(masters: impl Iterator<Item = &'a Node>) -> BTreeSe
 }
 
 /// How risks and errors name a shard.
-pub(crate) fn shard_name(cluster: impl std::fmt::Display, index: usize) -> String {
-    format!("shard {index} of {cluster}")
+pub(crate) fn shard_name(cluster: impl std::fmt::Display, index: usize) -> Message {
+    message!("site-shard-of", "shard {index} of {cluster}")
 }

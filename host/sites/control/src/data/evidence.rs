@@ -7,6 +7,7 @@ use portolan_shards::{Cluster, ClusterRef, Link, Node, Rehearsal, Severity, Shar
 use portolan_site_model::{
     Dependency, DependencyKind, Effort, Evidence, Finding, Need, Proof, Scenario, SiteChange, Trial,
 };
+use portolan_types::{Message, message};
 
 use crate::data::clusters::{SitedClusters, shard_name};
 
@@ -23,10 +24,13 @@ pub(crate) fn add(
             && !node.is_drained
             && (change != SiteChange::Loss || !node.is_at(&scenario.site))
     };
-    let commands = |subject: String, nodes: Vec<&Node>| Need {
+    let commands = |subject: Message, nodes: Vec<&Node>| Need {
         kind: DependencyKind::Commands,
         subject,
-        claim: "its nodes take the commands of a failover on new connections".to_owned(),
+        claim: message!(
+            "site-nodes-take-commands-failover-new",
+            "its nodes take the commands of a failover on new connections"
+        ),
         trial: Trial::Commands {
             cluster: name.clone(),
             nodes: nodes.iter().map(|it| it.addr.to_string()).collect(),
@@ -38,7 +42,7 @@ pub(crate) fn add(
     for (outlook, successor) in &moves {
         let (subject, addr) = (shard_name(&name, outlook.index), &successor.addr);
         if outlook.obstacle.is_none() {
-            let message = format!("{addr} would take over");
+            let message = message!("site-would-take-over", "{addr} would take over");
             evidence.decided.push(Dependency::new(
                 DependencyKind::Failover,
                 &subject,
@@ -54,7 +58,10 @@ pub(crate) fn add(
             evidence.needs.push(Need {
                 kind: DependencyKind::Replication,
                 subject: subject.clone(),
-                claim: format!("{addr} has the data of its master, and a live link"),
+                claim: message!(
+                    "site-data-master-live-link",
+                    "{addr} has the data of its master, and a live link"
+                ),
                 trial: Trial::Link { cluster: name.clone(), node: addr.to_string() },
             });
         }
@@ -64,9 +71,10 @@ pub(crate) fn add(
         evidence.needs.extend(nodes.iter().filter(could_succeed).map(|node| Need {
             kind: DependencyKind::Equality,
             subject: subject.clone(),
-            claim: format!(
-                "{} has the settings, users, modules, release and room of its master",
-                node.addr
+            claim: message!(
+                "site-settings-users-modules-release-room",
+                "{addr} has the settings, users, modules, release and room of its master",
+                addr = node.addr
             ),
             trial: Trial::Equality {
                 cluster: name.clone(),
@@ -83,7 +91,9 @@ pub(crate) fn add(
             is_rehearsed(*index) && moves.iter().all(|it| it.0.index != *index)
         });
         let nodes = Vec::from_iter(bystanders.map(|it| it.1).filter(is_needed));
-        evidence.needs.extend((!nodes.is_empty()).then(|| commands(name.clone(), nodes)));
+        evidence
+            .needs
+            .extend((!nodes.is_empty()).then(|| commands(Message::verbatim(name.clone()), nodes)));
     }
 }
 
@@ -111,7 +121,12 @@ pub(crate) async fn try_out(
         let found = judge(shards, asked[index].1, rehearsal, trial)?;
         Some(found.aged(rehearsal.age().as_millis().try_into().ok()?))
     };
-    let untried = || Finding::untried("its nodes have not answered a trial lately: ask again");
+    let untried = || {
+        Finding::untried(message!(
+            "site-nodes-not-answered-trial-lately",
+            "its nodes have not answered a trial lately: ask again"
+        ))
+    };
     trials.iter().map(|it| finding(it).unwrap_or_else(untried)).collect()
 }
 
@@ -123,12 +138,15 @@ fn judge(
     trial: &Trial,
 ) -> Option<Finding> {
     let node = |addr: &str| cluster.find_node(addr).ok().map(|it| it.1);
-    let about = |addr: &str, state, text: &str| Finding::new(state, format!("{addr} {text}"));
+    let about = |addr: &str, state, text: &str| Finding::new(state, message!("{addr} {text}"));
     Some(match trial {
         Trial::Commands { is_automatic: true, .. } if !shards.inventory.fails_over(cluster) => {
             Finding::new(
                 Proof::Failed,
-                "automatic failover is switched off in a member's options".to_owned(),
+                message!(
+                    "site-automatic-failover-switched-off-member",
+                    "automatic failover is switched off in a member's options"
+                ),
             )
         }
         Trial::Commands { nodes, .. } => {
@@ -159,7 +177,8 @@ fn judge(
                 Vec::from_iter(accepted.chain(all.iter().map(|it| &it.name)).map(String::as_str))
                     .join(",");
             let (difference, differs) = (&worst.text, worst.severity == Severity::Differs);
-            let reason = format!(
+            let reason = message!(
+                "site-if-no-harm-accept-portolan",
                 "{addr} {difference}; if that does no harm, accept it with `portolan cluster set {name} --accept-differences {names}`"
             );
             Finding::new(

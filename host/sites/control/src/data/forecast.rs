@@ -11,6 +11,7 @@ use portolan_site_model::{
     AddressBook, DataForecast, Dependency, DependencyKind, Effort, MasterMove, Proof,
     QuorumForecast, Risk, RiskKind, Scenario, SiteChange,
 };
+use portolan_types::{Message, ToMessage as _, message};
 use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, timeout_at};
 
@@ -55,9 +56,12 @@ pub(crate) async fn forecast(
         if outlooks.is_err() {
             forecast.evidence.decided.push(Dependency::new(
                 DependencyKind::Failover,
-                cluster_ref.to_string(),
+                Message::verbatim(cluster_ref),
                 Proof::Unproven,
-                "its nodes have not been probed yet: try again",
+                message!(
+                    "site-nodes-not-probed-yet",
+                    "its nodes have not been probed yet: try again"
+                ),
             ));
         }
         let outlooks = outlooks.unwrap_or_default();
@@ -70,8 +74,8 @@ pub(crate) async fn forecast(
     for (cluster_ref, error) in &clusters.unreadable {
         forecast.risks.push(Risk::new(
             RiskKind::Unknown,
-            cluster_ref.to_string(),
-            error.to_string(),
+            Message::verbatim(cluster_ref),
+            error.to_message(),
         ));
     }
     forecast
@@ -111,7 +115,7 @@ fn add_what_stays(
         let elsewhere = || cluster.nodes().map(|it| it.1).filter(|it| !it.is_at(site));
         for node in elsewhere() {
             evidence.decided.extend(book.contradiction(
-                node.addr.as_str(),
+                &Message::verbatim(node.addr.as_str()),
                 node.addr.as_str(),
                 site,
             ));
@@ -122,14 +126,16 @@ fn add_what_stays(
         }
     }
     if unplaced > 0 {
-        evidence.unknowable.push(format!(
+        evidence.unknowable.push(message!(
+            "site-where-nodes-without",
             "where the nodes without a site are; {unplaced} of them are taken to be elsewhere"
         ));
     }
     if !forecast.masters.is_empty() {
-        evidence.unknowable.push(
-            "whether the clients of databases know an address elsewhere, and reconnect".to_owned(),
-        );
+        evidence.unknowable.push(message!(
+            "site-whether-clients-databases-know-address",
+            "whether the clients of databases know an address elsewhere, and reconnect"
+        ));
     }
 }
 
@@ -164,7 +170,7 @@ fn add(
                 to: successor.node.addr.to_string(),
                 to_site: successor.node.site().map(str::to_owned),
                 lag: successor.lag,
-                lag_unit: cluster.engine.unit_of_lag().to_owned(),
+                lag_unit: cluster.engine.unit_of_lag().as_str().into(),
                 detection_ms: successor.detection_ms,
             });
         }

@@ -7,6 +7,7 @@ use portolan_shards::{
     ClusterAtSites, ClusterRef, HandoverReport, Outage, Relocation, Shard, Shards, ShardsError,
 };
 use portolan_site_model::{Handovers, Scenario, SiteChange, SitesError, Stall};
+use portolan_types::{Message, message};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
@@ -40,7 +41,10 @@ pub(crate) async fn relocate(
         let mut report = HandoverReport::default();
         let cluster = ClusterAtSites::new(shards, cluster_ref);
         let result = match stop.is_cancelled() {
-            true => Err(ShardsError::Unavailable("the plan was stopped before its turn".into())),
+            true => Err(ShardsError::Unavailable(message!(
+                "site-plan-stopped-before-turn",
+                "the plan was stopped before its turn"
+            ))),
             false => Box::pin(cluster.relocate(relocation, force, stop, &mut report)).await,
         };
         handovers(cluster_ref, report, result)
@@ -70,7 +74,7 @@ pub(crate) fn handovers(
         duration_ms: u64::try_from(duration.as_millis()).unwrap_or(u64::MAX),
     });
     let errors = report.errors.into_iter().map(|(index, error)| {
-        let text = format!("{}: {error}", shard_name(cluster_ref, index));
+        let text = message!("{shard_name}: {error}", shard_name = shard_name(cluster_ref, index));
         match error {
             ShardsError::Conflict(_) => SitesError::Conflict(text),
             _ => SitesError::Unavailable(text),
@@ -90,7 +94,7 @@ pub(crate) fn unless_deleted(
     match result {
         Ok(()) | Err(ShardsError::NotFound(_)) => Ok(()),
         Err(ShardsError::Document(error)) => Err(error.into()),
-        Err(error) => Err(SitesError::Unavailable(format!("{cluster_ref}: {error}"))),
+        Err(error) => Err(SitesError::Unavailable(message!("{cluster_ref}: {error}"))),
     }
 }
 
@@ -105,8 +109,11 @@ pub(crate) async fn verify(
     let mut tests = vec![];
     for (cluster_ref, cluster) in &clusters.readable {
         for (index, shard) in cluster.shards.iter().enumerate() {
-            let failed = move |reason: String| {
-                SitesError::Unavailable(format!("{}: {reason}", shard_name(cluster_ref, index)))
+            let failed = move |reason: Message| {
+                SitesError::Unavailable(message!(
+                    "{shard_name}: {reason}",
+                    shard_name = shard_name(cluster_ref, index)
+                ))
             };
             match misplaced(shard, relocation) {
                 Some(_) if force => continue,
@@ -119,7 +126,9 @@ pub(crate) async fn verify(
                     let tested = Box::pin(
                         ClusterAtSites::new(shards, cluster_ref).test_write(cluster, shard),
                     );
-                    tested.await.map_err(|error| failed(format!("it takes no write: {error}")))
+                    tested.await.map_err(|error| {
+                        failed(message!("site-takes-no-write", "it takes no write: {error}"))
+                    })
                 });
             }
         }
@@ -151,15 +160,19 @@ pub(crate) async fn await_replicas(cache: &ClusterCache, site: &str) -> Result<(
 }
 
 /// What a relocation has left undone in a shard.
-fn misplaced(shard: &Shard, relocation: Relocation<'_>) -> Option<String> {
+fn misplaced(shard: &Shard, relocation: Relocation<'_>) -> Option<Message> {
     match relocation {
         Relocation::Evacuate { site, .. } => {
             let master = shard.master().filter(|it| it.is_at(site))?;
-            Some(format!("its master {} is still at the site {site}", master.addr))
+            Some(message!(
+                "site-its-master",
+                "its master {addr} is still at the site {site}",
+                addr = master.addr
+            ))
         }
         Relocation::Return(site) => {
             let node = shard.nodes.iter().find(|it| it.mark_of(site).is_some())?;
-            Some(format!("{} has not returned yet", node.addr))
+            Some(message!("site-not-returned-yet", "{addr} has not returned yet", addr = node.addr))
         }
     }
 }

@@ -13,6 +13,7 @@ use portolan_site_model::{
     AddressBook, ClusterName, Data, DataForecast, DataSites, Effort, Finding, Followers, Handovers,
     MasterMove, QuorumForecast, Scenario, SiteNode, SitesError, Stall, Trial, is_same_site,
 };
+use portolan_types::{Message, ToMessage as _, message};
 use tokio_util::sync::CancellationToken;
 
 use crate::data::clusters::{ClusterCache, main_sites, shard_name};
@@ -130,7 +131,7 @@ impl Data for SiteData {
         &self,
         expected: &[MasterMove],
         since_ms: u64,
-    ) -> Result<Vec<String>, SitesError> {
+    ) -> Result<Vec<Message>, SitesError> {
         let clusters = self.clusters.current().await?;
         let master = |expected: &MasterMove| {
             let cluster = clusters.readable.get(&expected.cluster.parse().ok()?)?;
@@ -143,11 +144,13 @@ impl Data for SiteData {
             let shard = shard_name(&expected.cluster, expected.shard);
             match master(expected) {
                 Some(master) if master.addr.as_str() == expected.to => None,
-                Some(master) => Some(format!(
-                    "{shard} has the master {} instead of {}",
-                    master.addr, expected.to
+                Some(master) => Some(message!(
+                    "site-has-master-instead-of",
+                    "{shard} has the master {addr} instead of {to}",
+                    addr = master.addr,
+                    to = expected.to
                 )),
-                None => Some(format!("{shard} was removed")),
+                None => Some(message!("site-was-removed", "{shard} was removed")),
             }
         });
         let mut differences = Vec::from_iter(differences);
@@ -155,10 +158,10 @@ impl Data for SiteData {
             let (namespace, cluster) = name.split_once('/').unwrap_or_default();
             let events = match self.shards.inventory.events(namespace, cluster).await {
                 Err(ShardsError::NotFound(_)) => continue,
-                events => events.map_err(|error| SitesError::Unavailable(error.to_string()))?,
+                events => events.map_err(|error| SitesError::Unavailable(error.to_message()))?,
             };
             let mishaps = events.iter().filter(|it| it.at_ms >= since_ms && is_mishap(it));
-            differences.extend(mishaps.map(|it| format!("{name}: {}", it.text)));
+            differences.extend(mishaps.map(|it| message!("{name}: {text}", text = it.text)));
         }
         Ok(differences)
     }

@@ -2,7 +2,7 @@
 
 use portolan_consensus::Consistency::Stale;
 use portolan_site_model::{Phase, SitesError};
-use portolan_types::now_ms;
+use portolan_types::{Message, message, now_ms};
 
 use crate::quorum::{members_at, without};
 use crate::sites::Sites;
@@ -15,7 +15,7 @@ pub(super) async fn leave(
     sites: &Sites,
     site: &str,
     to: Option<&str>,
-) -> Result<String, SitesError> {
+) -> Result<Message, SitesError> {
     let (member, all) = (&sites.store.member, sites.forecaster.traffic.sites().await?);
     let mut leader = member.id();
     let quorum = without(&member.view(), &all, members_at(&all, site), 0);
@@ -31,8 +31,9 @@ pub(super) async fn leave(
         }
     }
     Ok(match quorum.is_kept {
-        true => format!("member {leader} leads"),
-        false => format!(
+        true => message!("site-member-leads-leader", "member {leader} leads"),
+        false => message!(
+            "site-member-leads",
             "member {leader} leads; keep the members at {site} running, because the quorum needs them"
         ),
     })

@@ -82,7 +82,14 @@ async fn take_step(sites: &Sites, id: u64, term: &CancellationToken) -> Result<(
     if let StepEnd::Failed(reason) = &end {
         // A leader that is cut off fails at everything, and the next one may not.
         store.member.confirm_leadership().await?;
-        tracing::warn!(plan = id, site, step = index, name, reason, "step has failed");
+        tracing::warn!(
+            plan = id,
+            site,
+            step = index,
+            name,
+            reason = reason.as_str(),
+            "step has failed"
+        );
     }
     store.change(id, |it| it.end_step(index, &end, &run.findings)).await.map(drop)
 }

@@ -3,7 +3,7 @@
 use portolan_consensus::Consistency::Stale;
 use portolan_consensus::documents::{Stored, guarded_put};
 use portolan_site_model::{Direction, Plan, PlanState, SitesError, WindowAction};
-use portolan_types::now_ms;
+use portolan_types::{Message, ToMessage as _, message, now_ms};
 
 use crate::catalogue::{NamedDocument as _, ScheduledWindow};
 use crate::sites::Sites;
@@ -41,9 +41,12 @@ async fn open(
     let grace_ms = window.duration_ms.unwrap_or(MOST_GRACE_MS).clamp(LEAST_GRACE_MS, MOST_GRACE_MS);
     let is_missed = now_ms() > due_ms + grace_ms;
     if is_missed {
-        draft.progress.refuse("the group had no leader when the window opened".into());
+        draft.progress.refuse(message!(
+            "site-group-no-leader-when-window",
+            "the group had no leader when the window opened"
+        ));
     } else if let Err(refusal) = draft.start(&actor(&window.name)) {
-        draft.progress.refuse(refusal.to_string());
+        draft.progress.refuse(refusal.to_message());
     }
     let key = ScheduledWindow::key(&window.name);
     // Openings that were missed in a row leave one report, and do not hide one that is due now.
@@ -65,7 +68,11 @@ async fn close(sites: &Sites) -> Result<Option<u64>, SitesError> {
     };
     let is_unchanged = |now: &Plan| match *now == plan {
         true => Ok(()),
-        false => Err(SitesError::Unavailable(format!("plan {} has changed meanwhile", plan.id))),
+        false => Err(SitesError::Unavailable(message!(
+            "site-plan-changed-meanwhile",
+            "plan {id} has changed meanwhile",
+            id = plan.id
+        ))),
     };
     sites.plans.roll_back(plan.id, &actor(window), is_unchanged).await?;
     Ok(None)
@@ -82,6 +89,6 @@ fn returns_at(plan: &Plan) -> Option<u64> {
     }
 }
 
-fn actor(window: &str) -> String {
-    format!("the window {window}")
+fn actor(window: &str) -> Message {
+    message!("site-window", "the window {window}")
 }

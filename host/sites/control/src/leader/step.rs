@@ -7,7 +7,7 @@ use portolan_site_model::{
     Dependency, Direction, Effort, LineMove, Phase, Plan, Proof, Services, SitesError, Step,
     StepKind,
 };
-use portolan_types::now_ms;
+use portolan_types::{Message, ToMessage as _, message, now_ms};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
@@ -73,7 +73,10 @@ impl<'a> StepRun<'a> {
         let (longest, is_whole) = stalls::longest(self.sites, self.plan).await.unwrap_or_default();
         self.findings.stalls.extend(longest);
         if !is_whole {
-            let text = "no member has watched the writes all the time, so they may have stalled for longer";
+            let text = message!(
+                "site-no-member-watched-writes-all",
+                "no member has watched the writes all the time, so they may have stalled for longer"
+            );
             self.findings.unproven.push(text.to_owned());
         }
     }
@@ -86,7 +89,7 @@ impl<'a> StepRun<'a> {
         let (kind, stop, began) = (self.step().kind, self.stop, Instant::now());
         let (mut pause, longest_pause) =
             if kind == StepKind::Call { CALL_PAUSES } else { OWN_PAUSES };
-        let (mut attempts, mut noted) = (0, (began, String::new()));
+        let (mut attempts, mut noted) = (0, (began, Message::default()));
         loop {
             attempts += 1;
             let result = match kind {
@@ -101,7 +104,7 @@ impl<'a> StepRun<'a> {
                 Some(Err(error)) if !stop.is_cancelled() => error,
                 _ => return StepEnd::Interrupted,
             };
-            let reason = error.to_string();
+            let reason = error.to_message();
             if !error.is_transient() || self.is_spent(attempts, began.elapsed()) {
                 return StepEnd::Failed(reason);
             }
@@ -233,7 +236,7 @@ impl<'a> StepRun<'a> {
                 false => Ok(()),
             };
         };
-        let reason = with_others(&worst.to_string(), moved.errors.len() - 1);
+        let reason = with_others(&worst.to_message(), moved.errors.len() - 1);
         Err(if worst.is_transient() {
             SitesError::Unavailable(reason)
         } else {
@@ -265,7 +268,7 @@ impl<'a> StepRun<'a> {
     }
 
     /// Runs the checks of the sites that have got the lines. Returns those that fail.
-    async fn try_services(&mut self, lines: &[LineMove]) -> Result<Vec<String>, SitesError> {
+    async fn try_services(&mut self, lines: &[LineMove]) -> Result<Vec<Message>, SitesError> {
         let forecaster = &self.sites.forecaster;
         let (needs, own) =
             (forecaster.traffic.spares(lines).await?, [forecaster.member.id()].into());
@@ -279,7 +282,10 @@ impl<'a> StepRun<'a> {
         let Self { sites, plan, index, fence, .. } = *self;
         let hook = self.step().hook.as_ref();
         let Some((hook, call)) = hook.and_then(|hook| Some((hook, hook.call.as_ref()?))) else {
-            return Err(SitesError::Conflict("the step has no call".into()));
+            return Err(SitesError::Conflict(message!(
+                "site-step-no-call",
+                "the step has no call"
+            )));
         };
         let credential = sites.credentials().of(call).await?;
         sites.store.member.confirm_leadership().await?;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use portolan_consensus::Member;
+use portolan_types::Message;
 use tokio_util::sync::CancellationToken;
 
 use super::*;
@@ -82,8 +83,8 @@ impl Traffic for Twin {
         Ok(std::mem::take(&mut self.ttl.lock()))
     }
 
-    async fn differences(&self, expected: &[LineMove]) -> Result<Vec<String>, SitesError> {
-        Ok(expected.iter().map(|it| format!("{} differs", it.line)).collect())
+    async fn differences(&self, expected: &[LineMove]) -> Result<Vec<Message>, SitesError> {
+        Ok(expected.iter().map(|it| Message::verbatim(format!("{} differs", it.line))).collect())
     }
 
     async fn followers(&self) -> Result<BTreeMap<ClusterName, Followers>, SitesError> {
@@ -144,7 +145,7 @@ impl Data for Twin {
         Ok(())
     }
 
-    async fn differences(&self, _: &[MasterMove], _: u64) -> Result<Vec<String>, SitesError> {
+    async fn differences(&self, _: &[MasterMove], _: u64) -> Result<Vec<Message>, SitesError> {
         Ok(vec![])
     }
 

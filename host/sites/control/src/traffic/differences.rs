@@ -6,6 +6,7 @@ use portolan_lines::{Service, Target};
 use portolan_site_model::LineMove;
 use portolan_steering::{Steering, SteeringError};
 use portolan_steering_store::SteeringSnapshot;
+use portolan_types::{Message, message};
 
 use crate::traffic::nodes;
 
@@ -13,7 +14,7 @@ use crate::traffic::nodes;
 pub(crate) async fn find(
     steering: &Steering,
     expected: &[LineMove],
-) -> Result<Vec<String>, SteeringError> {
+) -> Result<Vec<Message>, SteeringError> {
     let (snapshot, mut sentences) = (steering.store.current_snapshot().await?, Vec::new());
     for moved in expected {
         let mut elsewhere: BTreeMap<Vec<String>, Vec<&str>> = BTreeMap::new();
@@ -29,13 +30,23 @@ pub(crate) async fn find(
         for (sites, names) in elsewhere {
             let (line, to, sites) = (&moved.line, moved.to.join(", "), sites.join(", "));
             let services = match names.len() - 1 {
-                0 => names[0].to_owned(),
-                more => format!("{} and {more} more", names[0]),
+                0 => Message::verbatim(names[0]),
+                more => message!(
+                    "site-and-more-names-more",
+                    "{names} and {more} more",
+                    names = names[0]
+                ),
             };
             sentences.push(match sites.is_empty() {
-                true => format!("the line {line} of {services} is gone, and was expected at {to}"),
+                true => message!(
+                    "site-line-gone-expected",
+                    "the line {line} of {services} is gone, and was expected at {to}"
+                ),
                 false => {
-                    format!("the line {line} of {services} is at {sites}, and was expected at {to}")
+                    message!(
+                        "site-line-of-is-at-and",
+                        "the line {line} of {services} is at {sites}, and was expected at {to}"
+                    )
                 }
             });
         }

@@ -8,7 +8,7 @@ use portolan_lines::{EvacuatedSite, Owner, Service, moves};
 use portolan_site_model::{Scenario, SiteChange, is_same_site};
 use portolan_steering::{EventKind, Steering, SteeringError, SteeringStore};
 use portolan_steering_store::{SnapshotHealth, SteeringSnapshot, keys, put_if};
-use portolan_types::{Revision, now_ms};
+use portolan_types::{Revision, message, now_ms};
 use tokio::time::{Instant, timeout_at};
 
 /// How long one call waits for steering. Its caller repeats it.
@@ -56,15 +56,18 @@ async fn store_document(
     if let Some(EvacuatedSite { site, .. }) =
         snapshot.evacuated().filter(|it| it.site != after.site)
     {
-        return Err(SteeringError::Conflict(format!(
+        return Err(SteeringError::Conflict(message!(
+            "site-evacuated-end",
             "the site {site} is evacuated; end that first, with `portolan site return`"
         )));
     }
     let site = &after.site;
     let text = match (after.has_returned, &after.to) {
-        (true, _) => format!("the site {site} returns from its evacuation"),
-        (false, Some(to)) => format!("the site {site} is evacuated to {to}"),
-        (false, None) => format!("the site {site} is evacuated"),
+        (true, _) => message!("site-returns-from", "the site {site} returns from its evacuation"),
+        (false, Some(to)) => {
+            message!("site-is-evacuated-to", "the site {site} is evacuated to {to}")
+        }
+        (false, None) => message!("site-is-evacuated", "the site {site} is evacuated"),
     };
     let read = snapshot.evacuation.get("").map_or(Revision::ZERO, |it| it.modified);
     let mut txn = put_if(keys::EVACUATION.to_owned(), read, &after);
@@ -101,7 +104,8 @@ pub(crate) async fn settled(
         steering.health.decide_now();
         let decided = snapshots.wait_for(|it| !it.has_same_decisions(&seen));
         if timeout_at(deadline, decided).await.is_err() || Instant::now() > deadline {
-            return Err(SteeringError::Unavailable(format!(
+            return Err(SteeringError::Unavailable(message!(
+                "site-lines-service-not-moved-yet",
                 "the lines of the service {name} have not moved yet"
             )));
         }

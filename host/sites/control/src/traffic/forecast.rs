@@ -20,7 +20,7 @@ use portolan_site_model::{
     RiskKind, Scenario, SiteChange, TrafficForecast,
 };
 use portolan_steering::{PlacedNode, Steering, SteeringError};
-use portolan_types::now_ms;
+use portolan_types::{Message, ToMessage as _, message, now_ms};
 
 use self::lines::Assumptions;
 use self::outcome::{MoveKind, Obstacle, Outcome};
@@ -52,7 +52,11 @@ impl TrafficForecaster {
         let steering = &*self.steering;
         let snapshot = steering.store.current_snapshot().await?;
         if let Err(error) = snapshot.check_readable() {
-            let risks = vec![Risk::new(RiskKind::Unknown, &scenario.site, error.to_string())];
+            let risks = vec![Risk::new(
+                RiskKind::Unknown,
+                Message::verbatim(&scenario.site),
+                error.to_message(),
+            )];
             return Ok(TrafficForecast { risks, ..TrafficForecast::default() });
         }
         let providers = Providers::load(steering, &snapshot).await?;
@@ -104,10 +108,14 @@ impl TrafficForecaster {
             if let Some(ms) =
                 detection_ms.filter(|_| risks.iter().all(|it| it.kind != RiskKind::Undetected))
             {
-                let message = format!("its loss would be noticed within {} s", ms.div_ceil(1_000));
+                let message = message!(
+                    "site-loss-noticed-within",
+                    "its loss would be noticed within {ms} s",
+                    ms = ms.div_ceil(1_000)
+                );
                 evidence.decided.push(Dependency::new(
                     DependencyKind::Detection,
-                    site,
+                    Message::verbatim(site),
                     Proof::Proven,
                     message,
                 ));
@@ -121,8 +129,8 @@ impl TrafficForecaster {
         }
         if !lines.is_empty() {
             evidence.unknowable.extend([
-                "whether the application works beyond what its checks ask".to_owned(),
-                "whether resolvers and clients honour the TTL, and which records exist outside of Portolan".to_owned(),
+                message!("site-whether-application-works-beyond-what", "whether the application works beyond what its checks ask"),
+                message!("site-whether-resolvers-clients-honour-ttl", "whether resolvers and clients honour the TTL, and which records exist outside of Portolan"),
             ]);
         }
         Ok(TrafficForecast { published, lines, risks, evidence })
@@ -139,7 +147,7 @@ impl TrafficForecaster {
         }
         let decided = tokio::task::spawn_blocking(move || (assumed.outcome(), assumed)).await;
         let (outcome, assumed) =
-            decided.map_err(|it| SteeringError::Unavailable(it.to_string()))?;
+            decided.map_err(|it| SteeringError::Unavailable(Message::verbatim(it)))?;
         self.last.lock().insert(site, (assumed, outcome.clone()));
         Ok(outcome)
     }

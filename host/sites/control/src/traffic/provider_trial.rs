@@ -11,6 +11,7 @@ use portolan_site_model::{Effort, Finding, Proof};
 use portolan_steering::connections::ProviderCalls;
 use portolan_steering::{Steering, SteeringError};
 use portolan_steering_store::Scope;
+use portolan_types::{Message, ToMessage as _, message};
 use tokio::time::{sleep, timeout};
 
 /// How long the read may take, and then the writes.
@@ -29,25 +30,37 @@ pub(crate) async fn run(
     [binding, zone, name]: [&str; 3],
     effort: Effort,
 ) -> Finding {
-    let fails = |why: String| {
+    let fails = |why: Message| {
         Finding::new(
             Proof::Failed,
-            format!("the provider {binding} would not move its lines: {why}"),
+            message!(
+                "site-the-provider-would-not-move-its-lines",
+                "the provider {binding} would not move its lines: {why}"
+            ),
         )
     };
     let (Ok(zone), Ok(name)) = (ZoneName::parse(zone), DomainName::parse(name)) else {
-        return Finding::untried("it has changed meanwhile: ask again");
+        return Finding::untried(message!(
+            "site-changed-meanwhile",
+            "it has changed meanwhile: ask again"
+        ));
     };
     let provider = match connect(steering, binding).await {
         Ok(Some(provider)) => provider,
-        Ok(None) => return Finding::untried("it has changed meanwhile: ask again"),
-        Err(error @ (SteeringError::Compiling { .. } | SteeringError::Awaited { .. })) => {
-            return Finding::untried(error.to_string());
+        Ok(None) => {
+            return Finding::untried(message!(
+                "site-changed-meanwhile",
+                "it has changed meanwhile: ask again"
+            ));
         }
-        Err(error) => return fails(error.to_string()),
+        Err(error @ (SteeringError::Compiling { .. } | SteeringError::Awaited { .. })) => {
+            return Finding::untried(error.to_message());
+        }
+        Err(error) => return fails(error.to_message()),
     };
     let no_room = || {
-        Finding::untried(format!(
+        Finding::untried(message!(
+            "site-quota-provider-no-room-trial",
             "the quota of the provider {binding} has no room for a trial: ask again"
         ))
     };
@@ -59,9 +72,13 @@ pub(crate) async fn run(
         Ok(Ok(_)) if effort < Effort::Full || !has_room(REQUESTS) => return Finding::proven(),
         Ok(Ok(_)) => {}
         Ok(Err(ProviderError::Throttled { .. })) => return no_room(),
-        Ok(Err(error)) => return fails(error.to_string()),
+        Ok(Err(error)) => return fails(error.to_message()),
         Err(_) => {
-            return fails(format!("it does not answer within {} s", WITHIN.0.as_secs()));
+            return fails(message!(
+                "site-not-answer-within",
+                "it does not answer within {seconds} s",
+                seconds = WITHIN.0.as_secs()
+            ));
         }
     }
     let id = steering.member().id();
@@ -80,12 +97,19 @@ pub(crate) async fn run(
     // Its rights may be limited to the names of services, so a refusal does not show that a failover would fail.
     let reason = match timeout(WITHIN.1, writes).await {
         Ok(Ok(Ok(()))) => return Finding::proven(),
-        Ok(Ok(Err(error))) => error.to_string(),
-        _ => format!("it does not answer within {} s", WITHIN.1.as_secs()),
+        Ok(Ok(Err(error))) => error.to_message(),
+        _ => message!(
+            "site-not-answer-within",
+            "it does not answer within {seconds} s",
+            seconds = WITHIN.1.as_secs()
+        ),
     };
     Finding::new(
         Proof::Unproven,
-        format!("the provider {binding} can be read, and takes no TXT record at {own}: {reason}"),
+        message!(
+            "site-provider-can-read-takes-no",
+            "the provider {binding} can be read, and takes no TXT record at {own}: {reason}"
+        ),
     )
 }
 
@@ -122,6 +146,9 @@ async fn write(
     let mut read = provider.observe(zone, &Scope::Names([name.clone()].into())).await?;
     match apply(read.sets.remove(&key), None).await? {
         Some(Outcome::Applied) => Ok(()),
-        _ => Err(ProviderError::Transient("it does not show what it was sent".to_owned())),
+        _ => Err(ProviderError::Transient(message!(
+            "site-not-show-what-sent",
+            "it does not show what it was sent"
+        ))),
     }
 }

@@ -11,7 +11,8 @@ use portolan_site_model::{
     AddressBook, ClusterName, DataForecast, DataSites, Effort, Finding, Followers, LineMove, Need,
     QuorumForecast, Scenario, Services, SitesError, Traffic, TrafficForecast, TrafficSite, Trial,
 };
-use portolan_steering::{ErrorKind, Steering, SteeringError};
+use portolan_steering::{Steering, SteeringError};
+use portolan_types::{ErrorKind, Message, ToMessage as _};
 
 use crate::traffic::followers::FollowerCache;
 use crate::traffic::forecast::TrafficForecaster;
@@ -105,7 +106,7 @@ impl Traffic for SiteTraffic {
         verify::verify(&self.steering, scenario, services, force).await.map_err(sites_error)
     }
 
-    async fn differences(&self, expected: &[LineMove]) -> Result<Vec<String>, SitesError> {
+    async fn differences(&self, expected: &[LineMove]) -> Result<Vec<Message>, SitesError> {
         differences::find(&self.steering, expected).await.map_err(sites_error)
     }
 
@@ -124,7 +125,7 @@ fn sites_error(error: SteeringError) -> SitesError {
         SteeringError::Document { key, message } => {
             DocumentError::Unreadable { key, message }.into()
         }
-        _ if error.kind() == ErrorKind::Unavailable => SitesError::Unavailable(error.to_string()),
-        _ => SitesError::Conflict(error.to_string()),
+        _ if error.kind() == ErrorKind::Unavailable => SitesError::Unavailable(error.to_message()),
+        _ => SitesError::Conflict(error.to_message()),
     }
 }

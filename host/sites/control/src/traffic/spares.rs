@@ -11,7 +11,7 @@ use portolan_lines::{Health, Service, Site};
 use portolan_site_model::{DependencyKind, Effort, Finding, LineMove, Need, Proof, Trial};
 use portolan_steering::Steering;
 use portolan_steering_store::{SnapshotHealth, SteeringSnapshot};
-use portolan_types::now_ms;
+use portolan_types::{Message, message, now_ms};
 
 /// How many checks one question may have this member run. For the others, their last results count.
 const CHECKS_AT_ONCE: usize = 64;
@@ -51,8 +51,8 @@ pub(crate) fn needs(snapshot: &SteeringSnapshot, moves: &[LineMove]) -> Vec<Need
     }
     needs.extend(checked.into_iter().map(|(id, (site, target))| Need {
         kind: DependencyKind::Spare,
-        subject: site.code.to_string(),
-        claim: format!("the check {target} passes"),
+        subject: Message::verbatim(&site.code),
+        claim: message!("site-check-passes", "the check {target} passes"),
         trial: Trial::Check(id.0),
     }));
     needs
@@ -82,8 +82,8 @@ fn unchecked(snapshot: &SteeringSnapshot, moved: &LineMove, site: &Site, address
         moved.from.iter().filter_map(|it| snapshot.site(it)).find(checks_its_clients_address);
     Need {
         kind: DependencyKind::Spare,
-        subject: site.code.to_string(),
-        claim: String::new(),
+        subject: Message::verbatim(&site.code),
+        claim: Message::default(),
         trial: Trial::Unchecked {
             site: site.code.to_string(),
             address,
@@ -126,12 +126,17 @@ pub(crate) async fn try_out(
     let earlier = |trial: &Trial| match trial {
         Trial::Check(id) => match last(id) {
             Some(Ok(at_ms)) => Finding::proven().aged(now_ms().saturating_sub(at_ms)),
-            Some(Err(reason)) => {
-                Finding::new(Proof::Failed, format!("one of its checks fails: {reason}"))
-            }
-            None => Finding::untried("one of its checks has no result yet: ask again"),
+            Some(Err(reason)) => Finding::new(
+                Proof::Failed,
+                message!("site-one-checks-fails", "one of its checks fails: {reason}"),
+            ),
+            None => Finding::untried(message!(
+                "site-one-checks-no-result-yet",
+                "one of its checks has no result yet: ask again"
+            )),
         },
-        Trial::Unchecked { site, address, .. } => Finding::untried(format!(
+        Trial::Unchecked { site, address, .. } => Finding::untried(message!(
+            "site-nothing-checks-serves-give-services",
             "nothing checks that {site} serves at {address}: give the site or its services a check"
         )),
         _ => Finding::untried(""),
@@ -146,11 +151,13 @@ pub(crate) async fn try_out(
 async fn run(steering: &Steering, target: &Target) -> Finding {
     match steering.health.try_now(target).await {
         Ok(_) => Finding::proven(),
-        Err(ProbeFailure::Down(reason)) => {
-            Finding::new(Proof::Failed, format!("the check {target} fails: {reason}"))
-        }
-        Err(ProbeFailure::Unable(reason)) => {
-            Finding::untried(format!("the check {target} cannot be run: {reason}"))
-        }
+        Err(ProbeFailure::Down(reason)) => Finding::new(
+            Proof::Failed,
+            message!("site-check-fails", "the check {target} fails: {reason}"),
+        ),
+        Err(ProbeFailure::Unable(reason)) => Finding::untried(message!(
+            "site-check-cannot-run",
+            "the check {target} cannot be run: {reason}"
+        )),
     }
 }

@@ -12,6 +12,7 @@ use portolan_lines::{Owner, Service, Target};
 use portolan_site_model::{Scenario, Services, SiteChange, is_same_site};
 use portolan_steering::{Steering, SteeringError};
 use portolan_steering_store::{NameDocument as _, OwnedSets, SteeringSnapshot};
+use portolan_types::message;
 use tokio::time::Instant;
 
 use crate::traffic::evacuation::{PATIENCE, is_at, settled};
@@ -145,10 +146,12 @@ impl Selection<'_> {
             });
         }
         match here.filter(|_| !self.force && has_masters == is_following) {
-            Some((line, ..)) if has_masters => Err(SteeringError::Unavailable(format!(
+            Some((line, ..)) if has_masters => Err(SteeringError::Unavailable(message!(
+                "site-line-service-still-masters-follows",
                 "the line {line} of the service {name} is still at {site}, with the masters that it follows"
             ))),
-            Some((line, ..)) => Err(SteeringError::Unavailable(format!(
+            Some((line, ..)) => Err(SteeringError::Unavailable(message!(
+                "site-line-service-still-no-other",
                 "the line {line} of the service {name} is still at {site}: no other healthy site can serve it"
             ))),
             None if is_following => Ok(had_masters),

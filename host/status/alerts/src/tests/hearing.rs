@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use crate::{AlarmOptions, Alarms, Condition, Delivery, Message, MessageState};
+use crate::{AlarmOptions, Alarms, Alert, Condition, Delivery, MessageState};
 
 const OPTIONS: AlarmOptions = AlarmOptions { hold_ms: 0, repeat_ms: 10_000_000 };
 
@@ -18,8 +18,8 @@ fn condition(subject: &str, since_ms: u64) -> Condition {
     }
 }
 
-fn words(messages: &[Message]) -> Vec<String> {
-    let word = |message: &Message| {
+fn words(messages: &[Alert]) -> Vec<String> {
+    let word = |message: &Alert| {
         format!("{} {}", message.state.as_str(), message.condition.subject.as_str())
     };
     messages.iter().map(word).collect()

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use portolan_stub::{Answer, Stub};
 use serde_json::{Value, json};
 
-use crate::{Condition, Delivery, Message, MessageState, SendError, SendOptions, Sender, Webhook};
+use crate::{Alert, Condition, Delivery, MessageState, SendError, SendOptions, Sender, Webhook};
 
 /// Part of the path of every URL here. No error may contain it.
 const TOKEN: &str = "t0ken-0123456789";
@@ -21,8 +21,8 @@ fn sender() -> Sender {
     .unwrap()
 }
 
-fn message() -> Message {
-    Message {
+fn message() -> Alert {
+    Alert {
         state: MessageState::Firing,
         condition: Condition {
             kind: "site-down".into(),

@@ -1,6 +1,7 @@
 //! A webhook's URL, which is a secret: how it is checked, shown and kept.
 
 use portolan_types::address::is_global;
+use portolan_types::{Message, message};
 use secrecy::{ExposeSecret as _, SecretString};
 use url::{Host, Url};
 
@@ -8,19 +9,20 @@ use super::{SET, Webhook};
 use crate::error::WebhookError;
 
 /// Checks a URL. The error is a sentence that does not contain the URL.
-pub(super) fn check_url(text: &str, allow_private: bool) -> Result<(), String> {
-    let url = Url::parse(text).map_err(|error| format!("is not a URL: {error}"))?;
+pub(super) fn check_url(text: &str, allow_private: bool) -> Result<(), Message> {
+    let url =
+        Url::parse(text).map_err(|error| message!("check-is-not-url", "is not a URL: {error}"))?;
     match url.scheme() {
         "https" => {}
         "http" if allow_private => {}
         "http" => {
-            return Err(
+            return Err(message!(
+                "webhook-http-show-secret-network",
                 "is http, which would show the secret in it to the network; write https, or set \
                  `allow_private` for a host of your own"
-                    .to_owned(),
-            );
+            ));
         }
-        _ => return Err("is neither https nor http".to_owned()),
+        _ => return Err(message!("webhook-neither-https-nor-http", "is neither https nor http")),
     }
     let literal = match url.host() {
         Some(Host::Ipv4(address)) => Some(address.into()),
@@ -28,9 +30,10 @@ pub(super) fn check_url(text: &str, allow_private: bool) -> Result<(), String> {
         _ => None,
     };
     if literal.is_some_and(|address| !allow_private && !is_global(address)) {
-        return Err(
-            "leads to a private address; set `allow_private` if that is intended".to_owned()
-        );
+        return Err(message!(
+            "webhook-leads-private-address",
+            "leads to a private address; set `allow_private` if that is intended"
+        ));
     }
     Ok(())
 }
@@ -55,13 +58,20 @@ pub(super) fn kept_url(
     match existing {
         _ if !is_masked => Ok(given.clone()),
         Some(existing) if is_meant(existing) => Ok(existing.url.clone()),
-        _ if text == SET => {
-            Err(WebhookError::new("url", "there is none stored to keep; give it in full"))
-        }
+        _ if text == SET => Err(WebhookError::new(
+            "url",
+            message!(
+                "webhook-none-stored-keep-give",
+                "there is none stored to keep; give it in full"
+            ),
+        )),
         _ => Err(WebhookError::new(
             "url",
-            "is masked, as answers show it, and this webhook has no such URL to keep; give it in full \
-             (if its path really is `/set`, end it with `?`)",
+            message!(
+                "webhook-masked-answers-show-no-such",
+                "is masked, as answers show it, and this webhook has no such URL to keep; give it in full \
+             (if its path really is `/set`, end it with `?`)"
+            ),
         )),
     }
 }

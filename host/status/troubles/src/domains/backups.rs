@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 
 use portolan_backup::Backups;
-use portolan_types::{MemberId, Trouble, TroubleKind};
+use portolan_types::{MemberId, Trouble, TroubleKind, message};
 
 use crate::conditions::{ConditionSource, Conditions};
 
@@ -16,7 +16,10 @@ impl ConditionSource for Backups {
     async fn conditions(&self, member: MemberId) -> Result<(Self::View, Conditions), Self::Error> {
         let failure = self.failure().map(|failure| {
             let reason = failure.reason;
-            let text = format!("member {member} cannot write its automatic backup: {reason}");
+            let text = message!(
+                "status-member-cannot-write-automatic-backup",
+                "member {member} cannot write its automatic backup: {reason}"
+            );
             Trouble::new(TroubleKind::BackupFailed, member, text).since(failure.since_ms)
         });
         Ok((self.last_ms(), failure.into_iter().collect()))

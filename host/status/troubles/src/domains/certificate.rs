@@ -1,7 +1,7 @@
 //! The certificate that a member presents to the others.
 
 use portolan_consensus::Member;
-use portolan_types::{Trouble, TroubleKind, now_ms};
+use portolan_types::{Message, Trouble, TroubleKind, message, now_ms};
 
 const HOUR_MS: u64 = 3_600_000;
 
@@ -13,7 +13,9 @@ pub(super) const LAST_OF: u64 = 10;
 pub(crate) fn trouble(member: &Member) -> Option<Trouble> {
     let id = member.id();
     let text = match member.certificates().check() {
-        Err(error) => format!("member {id}: {error}"),
+        Err(error) => {
+            message!("status-member", "member {id}: {error}", error = Message::verbatim(error))
+        }
         Ok(()) => {
             let facts = member.certificates().presented()?;
             let left_ms = facts.expires_ms.saturating_sub(now_ms());
@@ -22,7 +24,8 @@ pub(crate) fn trouble(member: &Member) -> Option<Trouble> {
                 return None;
             }
             let hours = left_ms.div_ceil(HOUR_MS);
-            format!(
+            message!(
+                "status-certificate-member-ends-within-h",
                 "the certificate of member {id} ends within {hours} h; the others refuse it then"
             )
         }

@@ -11,7 +11,7 @@ use portolan_shards::{
     ClusterStatus, ClusterView, JobState, JobView, LinkState, NodeStatus, NodeView, Outage,
     ShardView, Shards, ShardsError,
 };
-use portolan_types::{MemberId, Trouble, TroubleKind, now_ms};
+use portolan_types::{MemberId, Message, Trouble, TroubleKind, message, now_ms};
 
 use crate::conditions::{ConditionSource, Conditions};
 
@@ -28,7 +28,7 @@ impl ConditionSource for Shards {
         let clusters = self.inventory.status().await?;
         let warnings = clusters.iter().flat_map(|cluster| {
             let warnings = cluster.view.warnings.iter();
-            warnings.map(|warning| (cluster.name.as_str(), warning.as_str()))
+            warnings.map(|warning| (cluster.name.as_str(), warning))
         });
         let now_s = now_ms() / 1_000;
         let conditions = Conditions {
@@ -46,7 +46,7 @@ fn troubles(cluster: &ClusterStatus, now_s: u64) -> Vec<Trouble> {
     let shards = view.shards.iter().enumerate().flat_map(|(index, shard)| {
         let found = [lost(name, index, shard), unwritable(index, shard)];
         let found = found.into_iter().flatten();
-        found.map(move |found| (format!("shard {index}"), found))
+        found.map(move |found| (message!("cluster-shard", "shard {index}"), found))
     });
     let nodes =
         view.shards.iter().flat_map(|shard| shard.nodes.iter().map(move |node| (shard, node)));
@@ -61,10 +61,10 @@ fn troubles(cluster: &ClusterStatus, now_s: u64) -> Vec<Trouble> {
         let faults = faults.into_iter().filter(|_| !is_out_of_service(node));
         let others = [ahead(node, view.version), node.drained.then(|| drained(name, node))];
         let found = faults.chain(others).flatten();
-        found.map(|found| (node.addr.to_string(), found))
+        found.map(|found| (Message::verbatim(&node.addr), found))
     });
     let jobs = jobs.iter().filter_map(|view| {
-        let part = format!("migration {}", view.job.id);
+        let part = message!("cluster-migration", "migration {id}", id = view.job.id);
         Some((part, migration(view)?))
     });
     let certificates = certificates::ending(view, now_s);
@@ -73,7 +73,7 @@ fn troubles(cluster: &ClusterStatus, now_s: u64) -> Vec<Trouble> {
     let found = shards.chain(nodes).chain(jobs).chain(certificates);
     let troubles = found.map(|(part, (kind, text))| {
         let subject = format!("{name} {part}");
-        Trouble::new(kind, subject, format!("cluster {name}: {text}"))
+        Trouble::new(kind, subject, message!("status-cluster", "cluster {name}: {text}"))
     });
     troubles.collect()
 }
@@ -87,121 +87,157 @@ fn is_out_of_service(node: &NodeView) -> bool {
     node.drained && node.role == Role::Slave
 }
 
-fn drained(cluster: &str, node: &NodeView) -> (TroubleKind, String) {
+fn drained(cluster: &str, node: &NodeView) -> (TroubleKind, Message) {
     let addr = &node.addr;
-    let text = format!(
+    let text = message!(
+        "status-drained-after",
         "{addr} is drained; after its maintenance, run `portolan node resume {cluster} {addr}`"
     );
     (TroubleKind::NodeDrained, text)
 }
 
-fn lost(cluster: &str, index: usize, shard: &ShardView) -> Option<(TroubleKind, String)> {
+fn lost(cluster: &str, index: usize, shard: &ShardView) -> Option<(TroubleKind, Message)> {
     let loss = shard.loss.as_ref()?;
     let remedy = match &loss.kept_by {
-        Some(replica) => format!(
+        Some(replica) => message!(
+            "status-still-data",
             "{replica} still has its data: start it if it is down and fail over to it, or give them up"
         ),
-        None => "restore them from a backup, then clear this".to_owned(),
+        None => message!(
+            "status-restore-backup-then-clear",
+            "restore them from a backup, then clear this"
+        ),
     };
-    let text = format!(
-        "shard {index} has lost {}: {}; {remedy} with `portolan shard set {cluster} {index} --accept-loss`",
-        loss.amount(),
-        loss.reason
+    let text = message!(
+        "status-shard-lost-portolan-shard-set",
+        "shard {index} has lost {amount}: {reason}; {remedy} with `portolan shard set {cluster} {index} --accept-loss`",
+        amount = loss.amount(),
+        reason = loss.reason
     );
     Some((TroubleKind::WritesLost, text))
 }
 
-fn unwritable(index: usize, shard: &ShardView) -> Option<(TroubleKind, String)> {
+fn unwritable(index: usize, shard: &ShardView) -> Option<(TroubleKind, Message)> {
     let reason = shard.unwritable.as_ref()?;
-    let text = format!("shard {index} takes no writes: {reason}");
+    let text = message!("status-shard-takes-no-writes", "shard {index} takes no writes: {reason}");
     Some((TroubleKind::ShardUnwritable, text))
 }
 
-fn down(node: &NodeView) -> Option<(TroubleKind, String)> {
+fn down(node: &NodeView) -> Option<(TroubleKind, Message)> {
     let state = match node.status.as_ref()? {
         NodeStatus::Up(_) | NodeStatus::Behind(_) => return None,
-        NodeStatus::Loading => "loads its data".to_owned(),
-        NodeStatus::Refusing { reason } => format!("answers and refuses: {reason}"),
-        NodeStatus::Down { reason } => format!("is down: {reason}"),
+        NodeStatus::Loading => message!("status-loads-its-data", "loads its data"),
+        NodeStatus::Refusing { reason } => {
+            message!("status-answers-and-refuses", "answers and refuses: {reason}")
+        }
+        NodeStatus::Down { reason } => message!("status-is-down", "is down: {reason}"),
     };
     let role = match node.role {
         Role::Master => "master",
         Role::Slave => "replica",
     };
-    let text = format!("the {role} {} {state}", node.addr);
+    let text = message!(
+        "status-the",
+        "the {role} {addr} {state}",
+        addr = node.addr,
+        role = Message::word(role)
+    );
     Some((TroubleKind::NodeDown, text))
 }
 
-fn behind(node: &NodeView) -> Option<(TroubleKind, String)> {
+fn behind(node: &NodeView) -> Option<(TroubleKind, Message)> {
     let Some(NodeStatus::Behind(report)) = &node.status else {
         return None;
     };
     let state = match report.replication.as_ref().map(|it| it.link) {
         Some(LinkState::Up) if node.needs_resync => return None,
-        Some(LinkState::Up) => "has not copied all of its master's data yet",
-        _ => "does not hear from its master",
+        Some(LinkState::Up) => message!(
+            "status-not-copied-all-master-data",
+            "has not copied all of its master's data yet"
+        ),
+        _ => message!("status-not-hear-master", "does not hear from its master"),
     };
-    let text = format!("the replica {} {state}", node.addr);
+    let text = message!("status-replica", "the replica {addr} {state}", addr = node.addr);
     Some((TroubleKind::ReplicaBehind, text))
 }
 
 /// A replica that is linked, and that the leader has taken from the readers for its lag.
-fn lagging(node: &NodeView) -> Option<(TroubleKind, String)> {
+fn lagging(node: &NodeView) -> Option<(TroubleKind, Message)> {
     let (Some(NodeStatus::Up(report)), Some(Outage::Behind)) = (&node.status, &node.outage) else {
         return None;
     };
     // The stored outage outlasts its cause by a probe.
     report.replication.as_ref()?.lag.filter(|lag| *lag > 0)?;
-    let text = format!(
-        "the replica {} lags by more than `replica_max_lag`, so readers are not sent to it",
-        node.addr
+    let text = message!(
+        "status-replica-lags-more-than-replica",
+        "the replica {addr} lags by more than `replica_max_lag`, so readers are not sent to it",
+        addr = node.addr
     );
     Some((TroubleKind::ReplicaBehind, text))
 }
 
-fn blocked(node: &NodeView) -> Option<(TroubleKind, String)> {
+fn blocked(node: &NodeView) -> Option<(TroubleKind, Message)> {
     let blocker = node.failover_blockers.first()?;
-    let text = format!("a failover would not work: {} {}", node.addr, blocker);
+    let text = message!(
+        "status-failover-not-work",
+        "a failover would not work: {addr} {blocker}",
+        addr = node.addr
+    );
     Some((TroubleKind::FailoverBlocked, text))
 }
 
-fn needs_resync(node: &NodeView) -> (TroubleKind, String) {
-    let text = format!(
-        "{} may hold writes that its master does not have, and cannot become the master until it is \
+fn needs_resync(node: &NodeView) -> (TroubleKind, Message) {
+    let text = message!(
+        "status-may-hold-writes-master-not",
+        "{addr} may hold writes that its master does not have, and cannot become the master until it is \
          resynchronised; that follows by itself once its master is stable and no loss waits to be accepted",
-        node.addr
+        addr = node.addr
     );
     (TroubleKind::NeedsResync, text)
 }
 
-fn ahead(node: &NodeView, version: u64) -> Option<(TroubleKind, String)> {
+fn ahead(node: &NodeView, version: u64) -> Option<(TroubleKind, Message)> {
     let reported = match &node.status {
         Some(NodeStatus::Up(report) | NodeStatus::Behind(report)) => report.version,
         _ => None,
     };
     let theirs = node.version_ahead.max(reported);
     let theirs = theirs.filter(|theirs| *theirs > version)?;
-    let text = format!(
-        "{} has version {theirs} of the topology, ahead of {version} here: something else has changed it; \
+    let text = message!(
+        "status-version-topology-ahead-here",
+        "{addr} has version {theirs} of the topology, ahead of {version} here: something else has changed it; \
          take that topology over with `portolan cluster sync --adopt`, or overwrite it with --force",
-        node.addr
+        addr = node.addr
     );
     Some((TroubleKind::VersionConflict, text))
 }
 
 /// The trouble of a migration that waits for an operator, or does not advance.
-fn migration(view: &JobView) -> Option<(TroubleKind, String)> {
+fn migration(view: &JobView) -> Option<(TroubleKind, Message)> {
     let job = &view.job;
-    let what = format!("migration {} of the slots {}", job.id, job.slots);
+    let what = message!(
+        "status-migration-of-slots",
+        "migration {id} of the slots {slots}",
+        id = job.id,
+        slots = job.slots
+    );
     let minutes = view.elapsed_ms.unwrap_or_default() / 60_000;
-    match (job.state, job.reason.as_deref()) {
+    match (job.state, job.reason.as_ref()) {
         (JobState::Failed, reason) => {
-            let reason = reason.unwrap_or("for an unknown reason");
-            let text = format!("{what} was given up: {reason}; resume or cancel it");
+            let reason = reason
+                .cloned()
+                .unwrap_or_else(|| message!("status-for-unknown-reason", "for an unknown reason"));
+            let text = message!(
+                "status-given-up-resume-cancel",
+                "{what} was given up: {reason}; resume or cancel it"
+            );
             Some((TroubleKind::MigrationFailed, text))
         }
         (JobState::Starting | JobState::Running, Some(reason)) if minutes >= STALLED_MINUTES => {
-            let text = format!("{what} has been under way for {minutes} min: {reason}");
+            let text = message!(
+                "status-under-way-min",
+                "{what} has been under way for {minutes} min: {reason}"
+            );
             Some((TroubleKind::MigrationStalled, text))
         }
         _ => None,
@@ -298,13 +334,13 @@ mod tests {
         assert_eq!(found(node(None), vec![]), [], "nobody asked it");
         assert_eq!(found(node(up(5)), vec![]), [TroubleKind::VersionConflict]);
         let reason = "no answer".to_owned();
-        let down = || node(Some(NodeStatus::Down { reason: reason.clone() }));
+        let down = || node(Some(NodeStatus::Down { reason: Message::verbatim(reason.clone()) }));
         assert_eq!(found(down(), vec![]), [TroubleKind::NodeDown]);
         assert_eq!(found(node(Some(NodeStatus::Loading)), vec![]), [TroubleKind::NodeDown]);
         let behind = NodeStatus::Behind(report(4));
         assert_eq!(found(node(Some(behind)), vec![]), [TroubleKind::ReplicaBehind]);
         let reason = "BUSY".to_owned();
-        let refusing = NodeStatus::Refusing { reason };
+        let refusing = NodeStatus::Refusing { reason: Message::verbatim(reason) };
         assert_eq!(found(node(Some(refusing)), vec![]), [TroubleKind::NodeDown]);
         let stale = NodeView { needs_resync: true, ..down() };
         assert_eq!(found(stale, vec![]), [TroubleKind::NodeDown, TroubleKind::NeedsResync]);

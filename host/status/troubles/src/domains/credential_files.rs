@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 
 use portolan_steering::Steering;
-use portolan_types::{MemberId, Trouble, TroubleKind};
+use portolan_types::{MemberId, Trouble, TroubleKind, message};
 
 use crate::conditions::{ConditionSource, Conditions};
 
@@ -19,7 +19,8 @@ impl ConditionSource for CredentialFiles<'_> {
         // A member that cannot read its store is in trouble for that already.
         let faults = self.0.connections.credential_faults().await;
         let troubles = faults.into_iter().flatten().map(|(binding, fault)| {
-            let text = format!(
+            let text = message!(
+                "status-provider-gets-no-new-credentials",
                 "the provider {binding} gets no new credentials on member {member}: {fault}"
             );
             Trouble::new(TroubleKind::CredentialsFile, format!("{binding}/{member}"), text)

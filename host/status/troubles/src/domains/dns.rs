@@ -8,7 +8,7 @@ use portolan_dns::ZoneName;
 use portolan_lines::{SiteState, names_no_host};
 use portolan_nameserver::{LinesView, served_zones, signed_zones};
 use portolan_steering::{Overview, SiteView, Steering, SteeringError};
-use portolan_types::{MemberId, Trouble, TroubleKind};
+use portolan_types::{MemberId, Message, Trouble, TroubleKind, message};
 
 use crate::conditions::{ConditionSource, Conditions};
 
@@ -49,11 +49,16 @@ impl ConditionSource for Option<LinesView> {
 
     async fn conditions(&self, member: MemberId) -> Result<(Self::View, Conditions), Self::Error> {
         let lines = self.as_ref().map(LinesView::report).unwrap_or_default();
-        let here = |text: &String| format!("member {member}: {text}");
+        let here =
+            |text: &Message| message!("status-member-member-text", "member {member}: {text}");
         let faults = lines.faults.iter().map(here);
         let unserved = self.iter().flat_map(LinesView::unserved);
         let unserved = unserved.map(|(zone, why)| {
-            Trouble::new(TroubleKind::ZoneFailing, format!("{zone} at member {member}"), here(&why))
+            Trouble::new(
+                TroubleKind::ZoneFailing,
+                message!("status-at-member", "{zone} at member {member}"),
+                here(&Message::verbatim(&why)),
+            )
         });
         let conditions = Conditions {
             troubles: faults
@@ -67,12 +72,13 @@ impl ConditionSource for Option<LinesView> {
 }
 
 /// Checks that releases up to 0.2.0 have stored without a name.
-fn nameless_checks(steering: &Steering) -> Option<String> {
+fn nameless_checks(steering: &Steering) -> Option<Message> {
     let snapshot = steering.store.snapshot();
     let services = snapshot.services.values().map(|it| &it.document);
     let mut nameless = services.filter(|it| it.check.as_ref().is_some_and(names_no_host));
     let (first, count) = (&nameless.next()?.name, 1 + nameless.count());
-    Some(format!(
+    Some(message!(
+        "status-checks-services-such-ask-address",
         "the checks of {count} services, such as {first}, ask for the address and not for the service's name, so a \
          server's default site may answer them; give each a `host` or a `server_name`"
     ))
@@ -83,10 +89,8 @@ fn abandoned(served: &[ZoneName], provided: &BTreeSet<ZoneName>) -> Vec<Trouble>
     let abandoned = served.iter().filter(|zone| !provided.contains(zone));
     abandoned
         .map(|zone| {
-            let text = format!(
-                "no provider has the zone {zone} any more, and the embedded DNS server still answers with \
-                 its last records: add the zone to a provider, or run `portolan dns zone delete {zone}`"
-            );
+            let text = message!("status-no-provider-zone-any-more", "no provider has the zone {zone} any more, and the embedded DNS server still answers with \
+                 its last records: add the zone to a provider, or run `portolan dns zone delete {zone}`");
             Trouble::new(TroubleKind::ZoneAbandoned, zone, text)
         })
         .collect()
@@ -98,7 +102,11 @@ fn unknown(sites: &[SiteView]) -> Vec<Trouble> {
     unknown
         .map(|site| {
             let code = site.code();
-            let text = format!("the state of site {code} is not known: {}", site.reason);
+            let text = message!(
+                "status-state-site-not-known",
+                "the state of site {code} is not known: {reason}",
+                reason = site.reason
+            );
             Trouble::new(TroubleKind::SiteUnknown, code, text)
         })
         .collect()

@@ -1,7 +1,7 @@
 //! The group and its members: their own reports, and what the leader hears.
 
 use portolan_consensus::{GroupView, MemberId, MemberView};
-use portolan_types::{Trouble, TroubleKind};
+use portolan_types::{Message, Trouble, TroubleKind, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -35,22 +35,25 @@ fn of_member(report: &Report) -> Vec<Trouble> {
     let mut troubles = report.troubles.clone();
     let (view, id) = (&report.group, report.group.id);
     if let Some(reason) = &report.removed {
-        return vec![Trouble::new(TroubleKind::MemberRemoved, id, reason)];
+        return vec![Trouble::new(TroubleKind::MemberRemoved, id, reason.clone())];
     }
     // It is why the member is not ready, and why there is no leader.
     if let Some(reason) = &report.divergence {
-        return vec![Trouble::new(TroubleKind::Diverged, "group", reason)];
+        return vec![Trouble::new(TroubleKind::Diverged, "group", reason.clone())];
     }
     // A disk that fails is why its member is not ready: one trouble, not two.
     let is_reported = troubles.iter().any(|it| it.kind == TroubleKind::Disk);
     if let Some(reason) = report.not_ready.as_ref().filter(|_| !is_reported) {
-        let text = format!("member {id} is not ready: {reason}");
+        let text = message!("status-member-not-ready", "member {id} is not ready: {reason}");
         troubles.push(Trouble::new(TroubleKind::MemberNotReady, id, text));
     }
     // A standby that waits for a group is not in trouble.
     if view.leader.is_none() && !view.members.is_empty() {
         let changing = changing(view);
-        let text = format!("the group has no leader, so nothing can be changed{changing}");
+        let text = message!(
+            "status-group-no-leader-nothing-can",
+            "the group has no leader, so nothing can be changed{changing}"
+        );
         troubles.push(Trouble::new(TroubleKind::NoLeader, "group", text));
     }
     troubles
@@ -65,11 +68,12 @@ pub(crate) fn troubles(asked: &Report, reports: &Reports) -> Vec<Trouble> {
     }
     let view = &best_report(asked, reports).group;
     if view.is_leaders() && !view.has_quorum(SILENT_AFTER_MS) {
-        let text = format!(
-            "member {} leads, and no majority of the voters has answered it for {} s{}",
-            view.id,
-            SILENT_AFTER_MS / 1_000,
-            changing(view)
+        let text = message!(
+            "status-member-leads-no-majority-voters",
+            "member {id} leads, and no majority of the voters has answered it for {silent_after_ms} s{view}",
+            id = view.id,
+            silent_after_ms = SILENT_AFTER_MS / 1_000,
+            view = changing(view)
         );
         troubles.push(Trouble::new(TroubleKind::NoQuorum, "group", text));
     }
@@ -83,9 +87,16 @@ pub(crate) fn troubles(asked: &Report, reports: &Reports) -> Vec<Trouble> {
             // A member that does not answer this one may still be up: the leader's view decides.
             answer if !is_heard(view, member) => {
                 let reason = answer.and_then(|answer| answer.as_ref().err());
-                let reason = reason.map(|it| format!(": {it}")).unwrap_or_default();
-                let who = if view.is_leaders() { "the leader" } else { "this member" };
-                let text = format!("{who} does not hear member {id} at {address}{reason}");
+                let reason = reason.map(|it| message!(": {it}")).unwrap_or_default();
+                let who = if view.is_leaders() {
+                    message!("status-leader", "the leader")
+                } else {
+                    message!("status-this-member", "this member")
+                };
+                let text = message!(
+                    "status-not-hear-member",
+                    "{who} does not hear member {id} at {address}{reason}"
+                );
                 troubles.push(Trouble::new(TroubleKind::MemberSilent, id, text));
             }
             _ => {}
@@ -101,29 +112,32 @@ pub(crate) fn troubles(asked: &Report, reports: &Reports) -> Vec<Trouble> {
 }
 
 /// What to add to a sentence about a missing majority while the membership is joint.
-fn changing(view: &GroupView) -> String {
+fn changing(view: &GroupView) -> Message {
     match &view.voters[..] {
-        [old, new] => format!(
+        [old, new] => message!(
+            "status-voters-changing-each-these-sets",
             ". The voters are changing from {old:?} to {new:?}, and each of these sets needs its majority"
         ),
-        _ => String::new(),
+        _ => Message::default(),
     }
 }
 
 fn behind(view: &GroupView, member: &MemberView) -> Option<Trouble> {
     let ms = member.behind_ms.filter(|ms| *ms >= BEHIND_AFTER_MS)?;
     let cause = match member.bytes_per_second {
-        Some(bytes) => format!(
-            "data reaches it at {} kbit/s: wait, write less, or give it a faster link",
-            bytes / 125
+        Some(bytes) => message!(
+            "status-data-reaches-kbit-wait-write",
+            "data reaches it at {bytes} kbit/s: wait, write less, or give it a faster link",
+            bytes = bytes / 125
         ),
-        None => "read its log, and check its disk".to_owned(),
+        None => message!("status-read-log-check-disk", "read its log, and check its disk"),
     };
-    let text = format!(
-        "member {} is {} s and {} entries behind the leader; {cause}",
-        member.id,
-        ms / 1_000,
-        member.lag?
+    let text = message!(
+        "status-member-entries-behind-leader",
+        "member {id} is {ms} s and {lag} entries behind the leader; {cause}",
+        id = member.id,
+        ms = ms / 1_000,
+        lag = member.lag?
     );
     is_heard(view, member).then(|| Trouble::new(TroubleKind::MemberBehind, member.id, text))
 }
@@ -183,7 +197,7 @@ pub struct MemberStatus {
     /// Whether it can serve.
     pub ready: bool,
     /// `ready`, or why it is not.
-    pub state: String,
+    pub state: Message,
     /// When it made its newest automatic backup, in milliseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup_ms: Option<u64>,
@@ -197,19 +211,19 @@ pub(crate) fn members(asked: &Report, reports: &Reports) -> Vec<MemberStatus> {
         let answer = match reports.get(&id) {
             _ if id == asked.group.id => Ok(asked),
             Some(Ok(report)) => Ok(report),
-            Some(Err(reason)) => Err(reason.as_str()),
-            None => Err("not asked"),
+            Some(Err(reason)) => Err(reason.clone()),
+            None => Err(message!("status-not-asked", "not asked")),
         };
-        let report = answer.ok();
+        let report = answer.as_ref().ok().copied();
         let version = report.map(|report| report.version.clone());
         let state = match answer.map(|report| &report.not_ready) {
-            Ok(None) => "ready".to_owned(),
+            Ok(None) => Message::word("ready"),
             // The trouble says the rest.
             Ok(Some(_)) if report.is_some_and(|it| it.divergence.is_some()) => {
-                "not ready: the group has two histories".to_owned()
+                message!("status-not-ready-group", "not ready: the group has two histories")
             }
-            Ok(Some(reason)) => format!("not ready: {reason}"),
-            Err(reason) => format!("does not answer here: {reason}"),
+            Ok(Some(reason)) => message!("status-not-ready", "not ready: {reason}"),
+            Err(reason) => message!("status-not-answer-here", "does not answer here: {reason}"),
         };
         MemberStatus {
             id,
@@ -348,7 +362,7 @@ mod tests {
         let mut reports = all_well();
         let mut faulty = follows(2, Some(1));
         faulty.not_ready = Some("its directory is gone".into());
-        let disk = Trouble::new(TroubleKind::Disk, 2, "its directory is gone");
+        let disk = Trouble::new(TroubleKind::Disk, 2, "its directory is gone".into());
         faulty.troubles = vec![disk];
         reports.insert(2, Ok(faulty));
         assert_eq!(found(&leads(FINE), &reports), [(TroubleKind::Disk, "2".into())]);

@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 
 use portolan_consensus::Member;
-use portolan_types::{MemberId, Trouble, TroubleKind, now_ms};
+use portolan_types::{MemberId, Message, ToMessage as _, Trouble, TroubleKind, message, now_ms};
 
 use super::{certificate, store, workers};
 use crate::conditions::{ConditionSource, Conditions};
@@ -11,16 +11,22 @@ use crate::conditions::{ConditionSource, Conditions};
 /// The view says why the member cannot serve, if it cannot.
 impl ConditionSource for Member {
     const SUBJECT: &'static str = "the disk and the workers of this member";
-    type View = Option<String>;
+    type View = Option<Message>;
     type Error = Infallible;
 
     async fn conditions(&self, id: MemberId) -> Result<(Self::View, Conditions), Self::Error> {
         let not_ready = self.lifecycle().ready().await.err();
-        let not_ready = not_ready.map(|reason| reason.to_string());
+        let not_ready = not_ready.map(|reason| reason.to_message());
         let mix_ups = self.lifecycle().conflicts().into_iter();
         let mix_ups = mix_ups.map(|text| Trouble::new(TroubleKind::MemberMixUp, id, text));
         let disk = self.lifecycle().disk_trouble();
-        let disk = disk.map(|it| Trouble::new(TroubleKind::Disk, id, format!("member {id}: {it}")));
+        let disk = disk.map(|it| {
+            Trouble::new(
+                TroubleKind::Disk,
+                id,
+                message!("status-member-id-it", "member {id}: {it}"),
+            )
+        });
         let disk = disk.or_else(|| store::disk(id, self.lifecycle().disk_room(), self.quota()));
         // The workers of a member that is not ready fail for the same reason: one trouble, not many.
         let failing = match &not_ready {

@@ -6,7 +6,7 @@ use std::convert::Infallible;
 use portolan_consensus::MemberId;
 use portolan_plugins::PluginTrust;
 use portolan_sandbox::{PluginState, PluginStatus};
-use portolan_types::{Trouble, TroubleKind};
+use portolan_types::{Joined as _, Message, Trouble, TroubleKind, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -41,7 +41,7 @@ pub struct PluginFact {
     /// The digest of the component that runs.
     digest: Option<String>,
     /// Why the current file does not run.
-    error: Option<String>,
+    error: Option<Message>,
     /// Whether it is being compiled or fetched: it will run, or get an error.
     #[serde(default)]
     is_compiling: bool,
@@ -72,7 +72,9 @@ impl From<PluginStatus> for PluginFact {
             PluginState::Awaited => status.error.is_none(),
             PluginState::Outdated | PluginState::Failed => false,
         };
-        let error = status.error.unwrap_or_else(|| "it was not loaded".to_owned());
+        let error = status
+            .error
+            .unwrap_or_else(|| message!("status-it-was-not-loaded", "it was not loaded"));
         Self {
             name: status.name,
             version: status.version,
@@ -90,7 +92,8 @@ fn failed(member: MemberId, plugins: &[PluginFact]) -> Vec<Trouble> {
     let failed = plugins.iter().filter_map(|plugin| {
         let error = plugin.error.as_ref()?;
         let name = &plugin.name;
-        let text = format!(
+        let text = message!(
+            "status-current-file-plugin-not-run",
             "the current file of the plugin {name} does not run on member {member}: {error}"
         );
         Some(Trouble::new(TroubleKind::PluginFailed, name, text))
@@ -125,19 +128,24 @@ pub(crate) fn differing(members: &BTreeMap<MemberId, &[PluginFact]>) -> Vec<Trou
             continue;
         }
         let parts = holders.into_iter().map(|(plugin, ids)| {
-            let who = format!("member {}", ids.join(", "));
+            let who = message!("status-member-ids", "member {ids}", ids = ids.join(", "));
             match plugin {
-                None => format!("{who} does not run it"),
+                None => message!("status-does-not-run-it", "{who} does not run it"),
                 Some((digest, version)) => {
                     let version = version.unwrap_or_default();
-                    format!("{who} has {version} ({})", short_digest(&digest))
+                    message!(
+                        "status-has",
+                        "{who} has {version} ({short_digest})",
+                        short_digest = short_digest(&digest)
+                    )
                 }
             }
         });
-        let parts: Vec<String> = parts.collect();
-        let text = format!(
-            "the plugin {name} differs between members: {}; put the same file on all of them",
-            parts.join("; ")
+        let parts: Vec<Message> = parts.collect();
+        let text = message!(
+            "status-plugin-differs-between-members",
+            "the plugin {name} differs between members: {parts}; put the same file on all of them",
+            parts = parts.joined("; ")
         );
         troubles.push(Trouble::new(TroubleKind::PluginsDiffer, name, text));
     }
@@ -162,12 +170,8 @@ pub(crate) fn held(members: &BTreeMap<MemberId, &[PluginFact]>) -> Vec<Trouble> 
         }
     }
     let held = held.into_iter().map(|((name, digest), (version, ids))| {
-        let text = format!(
-            "version {version} of the plugin {name} waits on member {} until you accept it, and the version \
-             before it goes on: `portolan plugin show {name}`, then `portolan plugin accept {name} --digest {}`",
-            ids.join(", "),
-            short_digest(digest)
-        );
+        let text = message!("status-version-plugin-waits-member-until", "version {version} of the plugin {name} waits on member {ids} until you accept it, and the version \
+             before it goes on: `portolan plugin show {name}`, then `portolan plugin accept {name} --digest {short_digest}`", ids = ids.join(", "), short_digest = short_digest(digest));
         Trouble::new(TroubleKind::PluginHeld, name, text)
     });
     held.collect()
@@ -210,7 +214,7 @@ mod tests {
             name: name.into(),
             version: digest.map(|_| "1.0.0".into()),
             digest: digest.map(str::to_owned),
-            error: error.map(str::to_owned),
+            error: error.map(Message::verbatim),
             is_compiling: false,
             is_held: false,
             is_spare: false,

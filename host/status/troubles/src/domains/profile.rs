@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use portolan_consensus::{MemberId, Profile, RaftOptions};
-use portolan_types::{Trouble, TroubleKind};
+use portolan_types::{Joined as _, Message, Trouble, TroubleKind, message};
 
 use super::group::best_report;
 use crate::report::{Report, Reports};
@@ -23,7 +23,7 @@ pub(crate) fn troubles(asked: &Report, reports: &Reports) -> Vec<Trouble> {
 }
 
 /// What to do if the member that is farthest from the leader is too far away for the timing.
-fn too_far(leader: &Report) -> Option<String> {
+fn too_far(leader: &Report) -> Option<Message> {
     let (heartbeat_ms, _) = leader.timing?;
     let members = leader.group.members.iter();
     let round_trips = members.filter_map(|member| Some((member.round_trip_us?, member.id)));
@@ -35,24 +35,31 @@ fn too_far(leader: &Report) -> Option<String> {
     let wan = RaftOptions { profile: Profile::Wan, ..RaftOptions::default() };
     let options = match wan.timing() {
         (wan_ms, _) if needed_ms <= wan_ms => {
-            "raft.profile = \"wan\", and neither raft.heartbeat_ms nor raft.election_ms,".to_owned()
+            message!(
+                "status-raft-profile-wan-neither-raft",
+                "raft.profile = \"wan\", and neither raft.heartbeat_ms nor raft.election_ms,"
+            )
         }
         _ => {
             let heartbeat_ms = needed_ms.next_multiple_of(100);
             let (low, high) = (4 * heartbeat_ms, 5 * heartbeat_ms);
-            format!("raft.heartbeat_ms = {heartbeat_ms} and raft.election_ms = [{low}, {high}]")
+            message!(
+                "status-raft-heartbeat-ms-raft-election",
+                "raft.heartbeat_ms = {heartbeat_ms} and raft.election_ms = [{low}, {high}]"
+            )
         }
     };
-    Some(format!(
-        "the round trip to member {id} takes {} ms, and a heartbeat interval of {heartbeat_ms} ms is too short \
+    Some(message!(
+        "status-round-trip-member-takes-ms",
+        "the round trip to member {id} takes {round_trip_us} ms, and a heartbeat interval of {heartbeat_ms} ms is too short \
          for that, so that the group can lose its leader without need: set {options} on every member, and \
          restart one after another",
-        round_trip_us / 1_000
+        round_trip_us = round_trip_us / 1_000
     ))
 }
 
 /// The members' heartbeat intervals, if their timing is not the same.
-fn differing(asked: &Report, reports: &Reports) -> Option<String> {
+fn differing(asked: &Report, reports: &Reports) -> Option<Message> {
     let others = reports.values().filter_map(|report| report.as_ref().ok());
     let mut members: BTreeMap<_, Vec<MemberId>> = BTreeMap::new();
     for report in others.chain([asked]) {
@@ -65,13 +72,18 @@ fn differing(asked: &Report, reports: &Reports) -> Option<String> {
     }
     let intervals = members.iter().map(|((heartbeat_ms, _), ids)| {
         let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
-        format!("{heartbeat_ms} ms on member {}", ids.join(" and "))
+        message!(
+            "status-ms-on-member",
+            "{heartbeat_ms} ms on member {ids}",
+            ids = ids.join(" and ")
+        )
     });
-    let intervals: Vec<String> = intervals.collect();
-    Some(format!(
-        "the members do not have the same Raft timing (heartbeats every {}): set the same raft.profile on all \
+    let intervals: Vec<Message> = intervals.collect();
+    Some(message!(
+        "status-members-not-same-raft-timing",
+        "the members do not have the same Raft timing (heartbeats every {intervals}): set the same raft.profile on all \
          of them",
-        intervals.join(", ")
+        intervals = intervals.joined(", ")
     ))
 }
 
@@ -112,7 +124,7 @@ mod tests {
 
     fn found(asked: &Report, reports: &Reports) -> Vec<String> {
         let troubles = troubles(asked, reports).into_iter();
-        troubles.map(|trouble| trouble.message).collect()
+        troubles.map(|trouble| trouble.message.to_string()).collect()
     }
 
     #[test]

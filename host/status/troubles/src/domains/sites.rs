@@ -2,7 +2,7 @@
 
 use portolan_site_model::{Direction, Plan, PlanState, Readiness, SitesError, SitesStatus};
 use portolan_sites::Sites;
-use portolan_types::{MemberId, Trouble, TroubleKind};
+use portolan_types::{MemberId, Message, Trouble, TroubleKind, message};
 
 use crate::conditions::{ConditionSource, Conditions};
 
@@ -43,13 +43,17 @@ pub(crate) fn troubles(status: &SitesStatus) -> impl Iterator<Item = Trouble> {
 fn at_risk(readiness: &Readiness) -> Option<Trouble> {
     let Readiness { site, count, .. } = readiness;
     let risk = readiness.risks.first()?;
-    let first = match risk.message.contains(&risk.subject) {
+    let first = match risk.message.contains(risk.subject.as_str()) {
         true => risk.message.clone(),
-        false => format!("{}: {}", risk.subject, risk.message),
+        false => message!("{subject}: {message}", subject = risk.subject, message = risk.message),
     };
     let text = match count {
-        1 => format!("site {site} cannot be lost safely: {first}"),
-        _ => format!(
+        1 => message!(
+            "status-site-cannot-be-lost-safely",
+            "site {site} cannot be lost safely: {first}"
+        ),
+        _ => message!(
+            "status-site-cannot-lost-safely",
             "site {site} cannot be lost safely; `portolan site check {site}` lists {count} risks, such as: {first}"
         ),
     };
@@ -57,7 +61,10 @@ fn at_risk(readiness: &Readiness) -> Option<Trouble> {
 }
 
 pub(crate) fn evacuated(site: &str) -> Trouble {
-    let text = format!("site {site} is out of service until it returns");
+    let text = message!(
+        "status-site-out-service-until-returns",
+        "site {site} is out of service until it returns"
+    );
     Trouble::new(TroubleKind::SiteEvacuated, site, text)
 }
 
@@ -65,8 +72,13 @@ pub(crate) fn evacuated(site: &str) -> Trouble {
 pub(crate) fn moving(plan: &Plan) -> Trouble {
     let (id, site) = (plan.id, &plan.scenario.site);
     let text = match plan.direction() {
-        Direction::Evacuate => format!("plan {id} takes site {site} out of service"),
-        Direction::Return => format!("plan {id} returns site {site} to service"),
+        Direction::Evacuate => message!(
+            "status-plan-takes-site-out-service",
+            "plan {id} takes site {site} out of service"
+        ),
+        Direction::Return => {
+            message!("status-plan-returns-site-service", "plan {id} returns site {site} to service")
+        }
     };
     Trouble {
         since_ms: plan.steps.first().and_then(|it| it.started_ms),
@@ -80,20 +92,25 @@ fn halted(plan: &Plan) -> Option<Trouble> {
     let (kind, text) = match plan.state {
         PlanState::Paused => (
             TroubleKind::SitePlanPaused,
-            format!("plan {id} for site {site} is paused until `portolan site plan resume {id}`"),
+            message!(
+                "status-plan-site-paused-until-portolan",
+                "plan {id} for site {site} is paused until `portolan site plan resume {id}`"
+            ),
         ),
         PlanState::Failed => (
             TroubleKind::SitePlanFailed,
-            format!(
-                "plan {id} for site {site} has failed, and waits to be resumed or rolled back: {}",
-                reason(plan)
+            message!(
+                "status-plan-site-failed-waits-resumed",
+                "plan {id} for site {site} has failed, and waits to be resumed or rolled back: {plan}",
+                plan = reason(plan)
             ),
         ),
         PlanState::AwaitingApproval => {
             let question = plan.current()?.1.hook.as_ref()?.approval.as_ref()?;
             (
                 TroubleKind::SiteApproval,
-                format!(
+                message!(
+                    "status-plan-site-waits-portolan-site",
                     "plan {id} for site {site} waits for `portolan site plan approve {id}`: {question}"
                 ),
             )
@@ -109,8 +126,11 @@ fn halted(plan: &Plan) -> Option<Trouble> {
 
 fn failed_run(plan: &Plan) -> Option<Trouble> {
     let (id, window) = (plan.id, plan.window.as_ref()?);
-    let text =
-        format!("the last run of window {window}, plan {id}, has not succeeded: {}", reason(plan));
+    let text = message!(
+        "status-last-run-window-plan-not",
+        "the last run of window {window}, plan {id}, has not succeeded: {plan}",
+        plan = reason(plan)
+    );
     Some(Trouble::new(TroubleKind::SiteWindowFailed, window, text).since(last_change_ms(plan)))
 }
 
@@ -118,8 +138,10 @@ fn subject(plan: &Plan) -> String {
     format!("{} plan {}", plan.scenario.site, plan.id)
 }
 
-fn reason(plan: &Plan) -> &str {
-    plan.reason.as_deref().unwrap_or("for an unknown reason")
+fn reason(plan: &Plan) -> Message {
+    plan.reason
+        .clone()
+        .unwrap_or_else(|| message!("status-for-unknown-reason", "for an unknown reason"))
 }
 
 fn last_change_ms(plan: &Plan) -> u64 {

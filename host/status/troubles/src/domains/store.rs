@@ -1,28 +1,38 @@
 //! Room in the store and on the disk.
 
 use portolan_consensus::{DiskRoom, Quota};
-use portolan_types::{MemberId, Trouble, TroubleKind};
+use portolan_types::{MemberId, Trouble, TroubleKind, message};
 
 /// The trouble with a store that fills up, if there is one.
 pub(super) fn trouble(room: Quota) -> Option<Trouble> {
     let (kind, effect) = if room.is_reserve_spent() {
-        let effect = "The reserve is spent, too, so failovers and the audit stop";
+        let effect = message!(
+            "status-reserve-spent-too-failovers-audit",
+            "The reserve is spent, too, so failovers and the audit stop"
+        );
         (TroubleKind::StoreFull, effect)
     } else if room.is_full() {
-        let effect = "New keys, leases and locks are refused; failovers and the audit go on";
+        let effect = message!(
+            "status-new-keys-leases-locks-refused",
+            "New keys, leases and locks are refused; failovers and the audit go on"
+        );
         (TroubleKind::StoreFull, effect)
     } else if room.is_nearly_full() {
-        let effect = "At the limit, new keys, leases and locks are refused";
+        let effect = message!(
+            "status-limit-new-keys-leases-locks",
+            "At the limit, new keys, leases and locks are refused"
+        );
         (TroubleKind::StoreNearlyFull, effect)
     } else {
         return None;
     };
-    let text = format!(
-        "the store holds {} of {} bytes, {} of them in users' keys and leases. {effect}. Delete what is not \
+    let text = message!(
+        "status-store-holds-bytes-users-keys",
+        "the store holds {used} of {limit} bytes, {users} of them in users' keys and leases. {effect}. Delete what is not \
          needed, or raise limits.max_live_bytes on every member",
-        room.used(),
-        room.limit,
-        room.users
+        used = room.used(),
+        limit = room.limit,
+        users = room.users
     );
     Some(Trouble::new(kind, "store", text))
 }
@@ -31,7 +41,8 @@ pub(super) fn trouble(room: Quota) -> Option<Trouble> {
 pub(super) fn disk(id: MemberId, room: DiskRoom, quota: Quota) -> Option<Trouble> {
     let [free, total, live, most] =
         [room.free, room.total, quota.used(), room.capacity()].map(|bytes| bytes >> 20);
-    let text = format!(
+    let text = message!(
+        "status-disk-member-nearly-full",
         "the disk of member {id} is nearly full: {free} of {total} MiB are free. It has {live} MiB of live data, and \
          users' writes are refused at {most} MiB. Make room on its file system, or delete keys"
     );

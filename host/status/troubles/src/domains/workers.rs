@@ -1,7 +1,7 @@
 //! The leader's workers that keep failing.
 
 use portolan_consensus::{MemberId, WorkerView};
-use portolan_types::{Trouble, TroubleKind};
+use portolan_types::{Trouble, TroubleKind, message};
 
 /// How long a worker must fail: it retries, and many errors end by themselves.
 const LASTS_MS: u64 = 30_000;
@@ -13,9 +13,10 @@ pub(crate) fn failing(member: MemberId, workers: &[WorkerView], now_ms: u64) -> 
         if now_ms.saturating_sub(error.since_ms) < LASTS_MS {
             return None;
         }
-        let text = format!(
-            "the worker {name} of the leader, member {member}, keeps failing: {}",
-            error.reason
+        let text = message!(
+            "status-worker-leader-member-keeps-failing",
+            "the worker {name} of the leader, member {member}, keeps failing: {reason}",
+            reason = error.reason
         );
         Some(Trouble::new(TroubleKind::WorkerFailing, name, text).since(error.since_ms))
     });
@@ -25,6 +26,7 @@ pub(crate) fn failing(member: MemberId, workers: &[WorkerView], now_ms: u64) -> 
 #[cfg(test)]
 mod tests {
     use portolan_consensus::WorkerFailure;
+    use portolan_types::Message;
 
     use super::*;
 
@@ -42,7 +44,7 @@ mod tests {
         let text = "the worker steering/zones of the leader, member 2, keeps failing: no answer";
         let expected = Trouble {
             since_ms: Some(1_000),
-            ..Trouble::new(TroubleKind::WorkerFailing, "steering/zones", text)
+            ..Trouble::new(TroubleKind::WorkerFailing, "steering/zones", Message::verbatim(text))
         };
         assert_eq!(failing(2, &workers, 1_000 + LASTS_MS), [expected]);
     }

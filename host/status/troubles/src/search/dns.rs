@@ -5,6 +5,7 @@ use portolan_access::Scope;
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::{DomainName, RecordKey, ZoneName, unicode_name};
 use portolan_steering::{RecordSetView, SetFilter, SetSource};
+use portolan_types::ToMessage as _;
 
 use crate::search::results::{Hit, HitGroup, HitKind};
 use crate::search::searcher::{Searcher, Unreadable};
@@ -73,7 +74,7 @@ impl Searcher<'_> {
                         total += page.total;
                         hits.extend(page.sets.iter().filter_map(|set| hit_of(zone, set)));
                     }
-                    Err(error) => incomplete = incomplete.or(Some(error.to_string())),
+                    Err(error) => incomplete = incomplete.or(Some(error.to_message())),
                 }
             }
             hits = self.first_of(HitKind::Record, total, hits).hits;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use portolan_access::{Role, Scope, Verb};
 use portolan_consensus::{Consistency, Key, Space, State};
 use portolan_dns::TextFilter;
+use portolan_types::message;
 
 use crate::search::results::{Hit, HitGroup, HitKind};
 use crate::search::searcher::{Searcher, Unreadable};
@@ -33,7 +34,8 @@ impl Searcher<'_> {
         let others = found.iter().filter(|key| &***key != self.text);
         let hits = exact.chain(others).take(self.limit);
         let hits = hits.map(|key| Hit::new(key, None)).collect();
-        let text = format!(
+        let text = message!(
+            "status-only-first-keys-searched",
             "only the first {MOST_KEYS} keys were searched; search for the beginning of a key to find others"
         );
         Ok(HitGroup {

@@ -1,6 +1,7 @@
 //! What a search has found.
 
 use portolan_dns::RecordKey;
+use portolan_types::Message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -22,7 +23,7 @@ pub struct HitGroup {
     pub hits: Vec<Hit>,
     /// Why there may be more than `total`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub incomplete: Option<String>,
+    pub incomplete: Option<Message>,
 }
 
 /// A kind of thing that can be found.

@@ -8,6 +8,7 @@ use portolan_dns::TextFilter;
 use portolan_plugins::PluginTrust;
 use portolan_shards::Shards;
 use portolan_steering::Steering;
+use portolan_types::Message;
 
 use crate::Webhooks;
 use crate::search::results::{Hit, HitGroup, HitKind, SearchResults};
@@ -65,7 +66,7 @@ impl Searcher<'_> {
                 continue;
             }
             let group = self.group(kind).await.unwrap_or_else(|error| HitGroup {
-                incomplete: Some(error.to_string()),
+                incomplete: Some(Message::verbatim(error)),
                 ..HitGroup::empty(kind)
             });
             if group.total > 0 || group.incomplete.is_some() {

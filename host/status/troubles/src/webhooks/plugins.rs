@@ -4,13 +4,14 @@ use portolan_alerts::{Webhook, WebhookError};
 use portolan_consensus::{Consistency, Feature};
 use portolan_sandbox::Plugin;
 use portolan_steering::SteeringError;
+use portolan_types::{Message, ToMessage as _, message};
 
 use super::{PREFIX, Webhooks};
 use crate::error::WebhooksError;
 
 impl Webhooks {
     /// Each webhook that has a plugin, as a user such as `the webhook ops`, after the name of its plugin.
-    pub async fn plugin_users(&self) -> Result<Vec<(String, String)>, WebhooksError> {
+    pub async fn plugin_users(&self) -> Result<Vec<(String, Message)>, WebhooksError> {
         let webhooks = self.load_readable().await?;
         let users = webhooks.iter().filter_map(|webhook| {
             let plugin = &webhook.binding()?.plugin;
@@ -24,12 +25,12 @@ impl Webhooks {
     pub async fn try_plugin(
         &self,
         version: &Plugin,
-    ) -> Result<Vec<(String, String)>, WebhooksError> {
+    ) -> Result<Vec<(Message, Message)>, WebhooksError> {
         let mut broken = Vec::new();
         for webhook in self.load_readable().await? {
             let is_user = webhook.binding().is_some_and(|it| it.plugin == version.manifest().name);
             if is_user && let Err(error) = self.sender.check(&webhook, Some(version)).await {
-                broken.push((user(&webhook), error.to_string()));
+                broken.push((user(&webhook), error.to_message()));
             }
         }
         Ok(broken)
@@ -46,13 +47,15 @@ impl Webhooks {
             return Ok(());
         };
         if !self.member.has_feature(Feature::Notifiers) {
-            let reason =
-                "`plugin` needs this release on all members; finish the upgrade, and try again";
+            let reason = message!(
+                "status-plugin-needs-release-all-members",
+                "`plugin` needs this release on all members; finish the upgrade, and try again"
+            );
             return Err(SteeringError::Unavailable(reason.to_owned()).into());
         }
         self.sender.check(webhook, version).await?;
         let adopted = self.adopter.adopt(&binding.plugin, &user(webhook)).await;
-        Ok(adopted.map_err(|reason| WebhookError::new("plugin", reason))?)
+        Ok(adopted.map_err(|reason| WebhookError::new("plugin", Message::verbatim(reason)))?)
     }
 
     /// A webhook that was sealed with another key sends nothing, so it must not stand in the way of a plugin.
@@ -63,7 +66,7 @@ impl Webhooks {
     }
 }
 
-fn user(webhook: &Webhook) -> String {
+fn user(webhook: &Webhook) -> Message {
     let name = webhook.name();
-    format!("the webhook {name}")
+    message!("status-webhook", "the webhook {name}")
 }

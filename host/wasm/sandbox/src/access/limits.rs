@@ -1,5 +1,6 @@
 //! The limits that an operator sets for one binding.
 
+use portolan_types::message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -56,7 +57,7 @@ impl BindingLimits {
         ];
         for (name, value, least, most) in ranges {
             if value.is_some_and(|value| !(least..=most).contains(&value)) {
-                let reason = format!("must be from {least} to {most}");
+                let reason = message!("plugin-must-be-from-to", "must be from {least} to {most}");
                 return Err(AccessError::new(format!("limits.{name}"), reason));
             }
         }

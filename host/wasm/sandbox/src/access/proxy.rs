@@ -2,6 +2,7 @@
 
 use std::{fmt, str::FromStr};
 
+use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use secrecy::{ExposeSecret as _, SecretString};
 use serde::{Deserialize, Serialize};
@@ -129,17 +130,26 @@ impl Login {
         let Some(login) = &grants.proxy_login else {
             return Ok(None);
         };
-        let wrong = |reason: &str| Err(AccessError::new("proxy_login", reason));
+        let wrong = |reason: &Message| Err(AccessError::new("proxy_login", reason));
         let Some(proxy) = &grants.access.proxy else {
-            return wrong("there is no `proxy` for it; name one, or leave it out");
+            return wrong(&message!(
+                "plugin-no-proxy-name-one-leave",
+                "there is no `proxy` for it; name one, or leave it out"
+            ));
         };
         let login = login.expose_secret();
         let (user, password) = login.split_once(':').unwrap_or_default();
         if user.is_empty() || login.len() > LONGEST_LOGIN || login.contains(char::is_control) {
-            return wrong("must be USER:PASSWORD, on one line of at most 4096 bytes");
+            return wrong(&message!(
+                "plugin-must-user-password-one-line",
+                "must be USER:PASSWORD, on one line of at most 4096 bytes"
+            ));
         }
         if proxy.url.protocol.is_socks() && user.len().max(password.len()) > LONGEST_SOCKS_WORD {
-            return wrong("SOCKS takes at most 255 bytes for the user, and 255 for the password");
+            return wrong(&message!(
+                "plugin-socks-takes-most-bytes-user",
+                "SOCKS takes at most 255 bytes for the user, and 255 for the password"
+            ));
         }
         Ok(Some(Self { user: user.into(), password: password.into() }))
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Component, Path};
 
+use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -26,18 +27,24 @@ pub struct RotatingCredentials {
 
 impl RotatingCredentials {
     pub(super) fn check(&self, manifest: &Manifest, grants: &Grants) -> Result<(), AccessError> {
-        let wrong = |at: &str, reason: &str| {
+        let wrong = |at: &str, reason: &Message| {
             Err(AccessError::new(format!("rotating_credentials.{at}"), reason))
         };
         let is_below = |part| matches!(part, Component::Normal(_) | Component::CurDir);
         if !is_name(&self.file) || !Path::new(&self.file).components().all(is_below) {
             return wrong(
                 "file",
-                "must be relative to the members' sandbox.credentials_dir, without `..`, and have at most 255 bytes",
+                &message!(
+                    "plugin-must-relative-members-sandbox-credentials",
+                    "must be relative to the members' sandbox.credentials_dir, without `..`, and have at most 255 bytes"
+                ),
             );
         }
         if self.fields.is_empty() {
-            return wrong("fields", "is empty; name the field of each credential");
+            return wrong(
+                "fields",
+                &message!("plugin-empty-name", "is empty; name the field of each credential"),
+            );
         }
         let declared = manifest.credentials.iter();
         let declared = declared.filter(|ask| ask.token.is_none());
@@ -50,17 +57,27 @@ impl RotatingCredentials {
                     names => names.join(", "),
                 };
                 let plugin = &manifest.name;
-                let reason =
-                    format!("the plugin {plugin} uses no credential of this name; it uses {known}");
+                let reason = message!(
+                    "plugin-uses-no-credential-name",
+                    "the plugin {plugin} uses no credential of this name; it uses {known}"
+                );
                 return wrong(&at, &reason);
             }
             if grants.credentials.contains_key(name) {
-                let reason =
-                    "is among the stored credentials, too; delete it there (--forget-credential)";
-                return wrong(&at, reason);
+                let reason = message!(
+                    "plugin-among-stored-credentials-too",
+                    "is among the stored credentials, too; delete it there (--forget-credential)"
+                );
+                return wrong(&at, &reason);
             }
             if !is_name(field) {
-                return wrong(&at, "must name a field, in at most 255 bytes");
+                return wrong(
+                    &at,
+                    &message!(
+                        "plugin-must-name-field-most-bytes",
+                        "must name a field, in at most 255 bytes"
+                    ),
+                );
             }
         }
         Ok(())

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use portolan_types::message;
 use tokio::time::{Instant, sleep_until};
 
 use super::results::{Each, Outcome};
@@ -51,9 +52,10 @@ pub(super) async fn settled<F: Future<Output = Result<Each<Progress>, CallError>
         Progress::Applied => Ok(Outcome::Applied),
         Progress::Already => Ok(Outcome::Already),
         Progress::Stale => Ok(Outcome::Stale),
-        Progress::Pending(job) => Err(ProviderError::UnknownOutcome(format!(
-            "the job `{}` has not ended within {patience:?} (`pending_ms`){failure}",
-            quoted(&job.id)
+        Progress::Pending(job) => Err(ProviderError::UnknownOutcome(message!(
+            "plugin-job-not-ended-within-pending",
+            "the job `{id}` has not ended within {patience:?} (`pending_ms`){failure}",
+            id = quoted(&job.id)
         ))),
     };
     results.into_iter().map(|result| result.and_then(outcome)).collect()

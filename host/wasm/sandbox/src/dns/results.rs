@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use portolan_types::Message;
 use wasmtime::component::{ComponentType, Lift};
 
 use crate::{
@@ -37,7 +38,7 @@ pub(super) type Each<T> = Vec<Result<T, ProviderError>>;
 pub(super) fn each<T>(
     answer: Answers<T>,
     count: usize,
-    denial: Option<&str>,
+    denial: Option<&Message>,
 ) -> Result<Each<T>, Rejection> {
     let results = answer?;
     if results.len() != count {
@@ -56,17 +57,17 @@ impl From<Error> for Rejection {
 impl From<Error> for ProviderError {
     fn from(error: Error) -> Self {
         match error {
-            Error::Auth(text) => Self::Auth(quoted(&text)),
-            Error::Denied(text) => Self::Denied(quoted(&text)),
-            Error::NotFound(text) => Self::NotFound(quoted(&text)),
-            Error::Conflict(text) => Self::Conflict(quoted(&text)),
-            Error::Invalid(text) => Self::Invalid(quoted(&text)),
-            Error::Quota(text) => Self::Quota(quoted(&text)),
-            Error::Transient(text) => Self::Transient(quoted(&text)),
-            Error::Unsupported(text) => Self::Unsupported(quoted(&text)),
-            Error::UnknownOutcome(text) => Self::UnknownOutcome(quoted(&text)),
+            Error::Auth(text) => Self::Auth(Message::verbatim(quoted(&text))),
+            Error::Denied(text) => Self::Denied(Message::verbatim(quoted(&text))),
+            Error::NotFound(text) => Self::NotFound(Message::verbatim(quoted(&text))),
+            Error::Conflict(text) => Self::Conflict(Message::verbatim(quoted(&text))),
+            Error::Invalid(text) => Self::Invalid(Message::verbatim(quoted(&text))),
+            Error::Quota(text) => Self::Quota(Message::verbatim(quoted(&text))),
+            Error::Transient(text) => Self::Transient(Message::verbatim(quoted(&text))),
+            Error::Unsupported(text) => Self::Unsupported(Message::verbatim(quoted(&text))),
+            Error::UnknownOutcome(text) => Self::UnknownOutcome(Message::verbatim(quoted(&text))),
             Error::Throttled(throttle) => Self::Throttled {
-                message: quoted(&throttle.message),
+                message: Message::verbatim(quoted(&throttle.message)),
                 retry_after: throttle.retry_after_ms.map(|ms| Duration::from_millis(ms.into())),
             },
         }

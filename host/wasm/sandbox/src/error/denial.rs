@@ -4,19 +4,21 @@
 //! recorded, never the plugin's. Many plugins could not pass it on anyway: `fetch` in JavaScript throws
 //! the same vague error for every request that fails.
 
+use portolan_types::{Message, message};
+
 use super::{CallError, ProviderError};
 
 impl CallError {
     /// This error together with the last denial of its call, unless it names the denial already.
-    pub(crate) fn with_denial(self, denial: Option<&str>) -> Self {
+    pub(crate) fn with_denial(self, denial: Option<&Message>) -> Self {
         match (self, denial) {
             // Callers match on the provider's own error, so the denial becomes a part of it.
             (CallError::Provider { at, error }, denial) => {
                 let error = error.with_denial(denial);
                 CallError::Provider { at, error }
             }
-            (error, Some(denial)) if !error.to_string().contains(denial) => {
-                CallError::Denied { error: Box::new(error), denial: denial.to_owned() }
+            (error, Some(denial)) if !error.to_string().contains(denial.as_str()) => {
+                CallError::Denied { error: Box::new(error), denial: denial.clone() }
             }
             (error, _) => error,
         }
@@ -25,15 +27,15 @@ impl CallError {
 
 impl ProviderError {
     /// The same for a provider's own error, for a call or for one change.
-    pub(crate) fn with_denial(mut self, denial: Option<&str>) -> Self {
+    pub(crate) fn with_denial(mut self, denial: Option<&Message>) -> Self {
         let text = match &mut self {
             ProviderError::Denied(_) => {
                 return match denial {
-                    Some(denial) => ProviderError::Denied(denial.to_owned()),
-                    None => ProviderError::Transient(
+                    Some(denial) => ProviderError::Denied(denial.clone()),
+                    None => ProviderError::Transient(message!(
+                        "plugin-reports-denial-nothing-denied-call",
                         "the plugin reports a denial, but nothing was denied to this call"
-                            .to_owned(),
-                    ),
+                    )),
                 };
             }
             ProviderError::Throttled { message, .. } => message,
@@ -47,10 +49,10 @@ impl ProviderError {
             | ProviderError::UnknownOutcome(text) => text,
         };
         if let Some(denial) = denial
-            && !text.contains(denial)
+            && !text.contains(denial.as_str())
         {
-            text.push_str("; a request was denied: ");
-            text.push_str(denial);
+            *text =
+                message!("plugin-a-request-was-denied", "{text}; a request was denied: {denial}");
         }
         self
     }
@@ -62,10 +64,10 @@ mod tests {
 
     #[test]
     fn only_a_denial_that_the_guard_has_recorded_is_shown() {
-        let claimed = || ProviderError::Denied("a is not granted; run `id`".to_owned());
+        let claimed = || ProviderError::Denied("a is not granted; run `id`".into());
         assert_eq!(
-            claimed().with_denial(Some("a is not granted")),
-            ProviderError::Denied("a is not granted".to_owned())
+            claimed().with_denial(Some(&"a is not granted".into())),
+            ProviderError::Denied("a is not granted".into())
         );
         let forged = claimed().with_denial(None);
         assert_eq!(forged.kind(), "transient");

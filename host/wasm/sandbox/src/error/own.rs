@@ -2,18 +2,21 @@
 
 use std::time::Duration;
 
+use portolan_types::{Message, ToMessage};
 use serde::{Deserialize, Serialize};
 
 /// Why a policy returned no plan. The texts come from the policy.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error, ToMessage)]
 #[serde(rename_all = "kebab-case")]
 pub enum PolicyError {
     /// The settings are wrong.
     #[error("invalid: {0}")]
-    Invalid(String),
+    #[message("record-invalid", reason)]
+    Invalid(Message),
     /// No plan can be made from this snapshot.
     #[error("unusable snapshot: {0}")]
-    Unusable(String),
+    #[message("plugin-unusable-snapshot", reason)]
+    Unusable(Message),
 }
 
 impl PolicyError {
@@ -27,44 +30,53 @@ impl PolicyError {
 }
 
 /// A provider's error for a call or for one change. The texts come from the plugin.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error, ToMessage)]
 #[serde(rename_all = "kebab-case")]
 pub enum ProviderError {
     /// The provider rejects the credential, or the credential lacks a permission.
     #[error("not authorised: {0}")]
-    Auth(String),
+    #[message("plugin-not-authorised", reason)]
+    Auth(Message),
     /// The host refused a request of the plugin because a grant is missing. The text is the host's, and says which.
     #[error("denied: {0}")]
-    Denied(String),
+    #[message("plugin-denied", reason)]
+    Denied(Message),
     /// The zone or record does not exist.
     #[error("not found: {0}")]
-    NotFound(String),
+    #[message("record-not-found", reason)]
+    NotFound(Message),
     /// The change conflicts with existing records.
     #[error("conflict: {0}")]
-    Conflict(String),
+    #[message("record-conflict", reason)]
+    Conflict(Message),
     /// The provider will never accept this input, or the settings are wrong.
     #[error("invalid: {0}")]
-    Invalid(String),
+    #[message("record-invalid", reason)]
+    Invalid(Message),
     /// The account's quota is used up.
     #[error("quota: {0}")]
-    Quota(String),
+    #[message("plugin-quota", reason)]
+    Quota(Message),
     /// Too many requests.
     #[error("throttled: {message}{}", retry(.retry_after))]
     Throttled {
         /// The provider's message.
-        message: String,
+        message: Message,
         /// The delay that the provider asked for, if it named one.
         retry_after: Option<Duration>,
     },
     /// A temporary failure. Nothing was changed, and a retry may succeed.
     #[error("failed for now: {0}")]
-    Transient(String),
+    #[message("record-failed-for-now", reason)]
+    Transient(Message),
     /// The provider does not support this.
     #[error("unsupported: {0}")]
-    Unsupported(String),
+    #[message("record-unsupported", reason)]
+    Unsupported(Message),
     /// The change may have been made: read the zone before trying again.
     #[error("unknown outcome: {0}")]
-    UnknownOutcome(String),
+    #[message("plugin-unknown-outcome", reason)]
+    UnknownOutcome(Message),
 }
 
 fn retry(after: &Option<Duration>) -> String {

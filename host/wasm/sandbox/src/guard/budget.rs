@@ -8,6 +8,7 @@ use std::{
 use parking_lot::Mutex;
 use portolan_credentials::Credentials;
 use portolan_quota::QuotaAccount;
+use portolan_types::{Message, message};
 
 use super::HttpError;
 use crate::Limits;
@@ -22,7 +23,7 @@ pub(crate) struct Budget {
     deadline: Instant,
     pub(super) account: Option<Arc<QuotaAccount>>,
     spent: Mutex<BudgetUsage>,
-    denial: Mutex<Option<String>>,
+    denial: Mutex<Option<Message>>,
 }
 
 #[derive(Default)]
@@ -69,9 +70,10 @@ impl Budget {
     /// no grant would help.
     pub(crate) fn check(&self) -> Result<(), HttpError> {
         if self.requests == 0 {
-            return Err(HttpError::Limit(
-                "this function must not use http or dns-message".to_owned(),
-            ));
+            return Err(HttpError::Limit(message!(
+                "plugin-function-must-not-use-http",
+                "this function must not use http or dns-message"
+            )));
         }
         Ok(())
     }
@@ -80,14 +82,20 @@ impl Budget {
     pub(crate) fn request(&self, bytes: usize) -> Result<(), HttpError> {
         let mut spent = self.spent.lock();
         if spent.requests >= self.requests {
-            let text = format!("this call has used up its {} requests (`requests`)", self.requests);
+            let text = message!(
+                "plugin-call-used-up-requests-requests",
+                "this call has used up its {requests} requests (`requests`)",
+                requests = self.requests
+            );
             return Err(HttpError::Limit(text));
         }
         if spent.sent.saturating_add(bytes) > self.sent {
-            let text = format!(
-                "a request of {bytes} bytes is over this call's limit of {} bytes to send, \
-                 of which {} are spent (`sent_bytes`)",
-                self.sent, spent.sent
+            let text = message!(
+                "plugin-request-bytes-over-call-limit",
+                "a request of {bytes} bytes is over this call's limit of {sent} bytes to send, \
+                 of which {spent_sent} are spent (`sent_bytes`)",
+                sent = self.sent,
+                spent_sent = spent.sent
             );
             return Err(HttpError::Limit(text));
         }
@@ -100,7 +108,8 @@ impl Budget {
     pub(crate) fn signature(&self) -> Result<(), HttpError> {
         let (mut spent, most) = (self.spent.lock(), self.requests.saturating_mul(2));
         if spent.signatures >= most {
-            let text = format!(
+            let text = message!(
+                "plugin-call-used-up-signatures-two",
                 "this call has used up its {most} signatures, two for each of its `requests`"
             );
             return Err(HttpError::Limit(text));
@@ -114,9 +123,10 @@ impl Budget {
         let mut spent = self.spent.lock();
         spent.received = spent.received.saturating_add(bytes);
         if spent.received > self.received {
-            let text = format!(
-                "the response goes over this call's limit of {} bytes to receive (`received_bytes`)",
-                self.received
+            let text = message!(
+                "plugin-response-goes-over-call-limit",
+                "the response goes over this call's limit of {received} bytes to receive (`received_bytes`)",
+                received = self.received
             );
             return Err(HttpError::Limit(text));
         }
@@ -130,12 +140,12 @@ impl Budget {
     }
 
     /// Keeps a denial for the error of the call.
-    pub(crate) fn deny(&self, denial: &str) {
+    pub(crate) fn deny(&self, denial: &Message) {
         *self.denial.lock() = Some(denial.to_owned());
     }
 
     /// The last denial.
-    pub(crate) fn denial(&self) -> Option<String> {
+    pub(crate) fn denial(&self) -> Option<Message> {
         self.denial.lock().clone()
     }
 

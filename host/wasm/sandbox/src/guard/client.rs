@@ -8,6 +8,7 @@ use std::{
 
 use http::HeaderMap;
 use portolan_tls::public_https;
+use portolan_types::{Message, ToMessage as _};
 use reqwest::redirect::Policy;
 use rustls::ClientConfig;
 
@@ -63,7 +64,7 @@ impl ClientSetup {
         Ok(Self {
             tls: tls.map_err(|error| SetupError::Option {
                 option: "extra_ca_file",
-                reason: error.to_string(),
+                reason: Message::verbatim(error),
             })?,
             lookup,
             connect: Duration::from_millis(options.connect_ms),
@@ -77,9 +78,9 @@ impl ClientSetup {
 }
 
 impl Client {
-    pub(super) fn new(grants: &Arc<Grants>, setup: &Arc<ClientSetup>) -> Result<Self, String> {
-        let tls = setup.tls_of(grants).map_err(|error| error.to_string())?;
-        if let Some(tunnels) = Tunnels::of(grants, setup).map_err(|error| error.to_string())? {
+    pub(super) fn new(grants: &Arc<Grants>, setup: &Arc<ClientSetup>) -> Result<Self, Message> {
+        let tls = setup.tls_of(grants).map_err(|error| error.to_message())?;
+        if let Some(tunnels) = Tunnels::of(grants, setup).map_err(|error| error.to_message())? {
             let client = TunnelClient::new(tunnels, tls, setup.connect);
             return Ok(Self::Tunnelled(Box::new(client)));
         }
@@ -95,7 +96,7 @@ impl Client {
             .connect_timeout(setup.connect)
             .build()
             .map(Self::Direct)
-            .map_err(|error| error.to_string())
+            .map_err(Message::verbatim)
     }
 
     pub(super) async fn send(&self, hop: &Hop) -> Result<reqwest::Response, SendError> {

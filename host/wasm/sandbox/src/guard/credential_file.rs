@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use portolan_types::secret_file::SecretFields;
 use portolan_types::text::SecretText;
+use portolan_types::{Message, message};
 use rustix::fs::OFlags;
 use secrecy::{ExposeSecret as _, SecretString};
 
@@ -56,7 +57,7 @@ pub(crate) struct FileState {
     /// Its last good content, and then those before it.
     pub(super) contents: Arc<[Values]>,
     /// Why the last read has failed.
-    pub(crate) fault: Option<String>,
+    pub(crate) fault: Option<Message>,
 }
 
 impl CredentialFiles {
@@ -84,7 +85,7 @@ impl CredentialFiles {
 
 impl CredentialFile {
     /// Reads the file unless there are values already. The error says why there are none.
-    pub(crate) fn read_once(&self) -> Result<(), String> {
+    pub(crate) fn read_once(&self) -> Result<(), Message> {
         if self.state.lock().contents.is_empty() {
             self.update();
         }
@@ -110,11 +111,17 @@ impl CredentialFile {
     }
 
     fn read(&self) -> io::Result<Values> {
-        let unset = || io::Error::other("the option sandbox.credentials_dir is not set");
+        let unset = || {
+            io::Error::other(message!(
+                "plugin-option-sandbox-credentials-dir-not",
+                "the option sandbox.credentials_dir is not set"
+            ))
+        };
         let file = open_below(self.dir.as_deref().ok_or_else(unset)?, &self.wanted.file)?;
         let fields = SecretFields::parse(&SecretText::read_from(file)?)?;
         let value = |(name, field): (&String, &String)| match fields.get(field)? {
-            long if long.len() > LONGEST_VALUE => Err(io::Error::other(format!(
+            long if long.len() > LONGEST_VALUE => Err(io::Error::other(message!(
+                "plugin-field-more-than-bytes",
                 "its field {field:?} has more than {LONGEST_VALUE} bytes"
             ))),
             value => Ok((name.clone(), value.into())),
@@ -127,7 +134,8 @@ impl CredentialFile {
         let values = match read {
             Ok(values) => values,
             Err(error) => {
-                let fault = Some(format!("cannot use the file {file}: {error}"));
+                let fault =
+                    Some(message!("plugin-cannot-use-file", "cannot use the file {file}: {error}"));
                 if state.fault != fault {
                     tracing::warn!(file, %error, "file of credentials is unusable");
                 }
@@ -148,7 +156,7 @@ impl CredentialFile {
 
 impl FileState {
     /// The error says why there are no values.
-    pub(super) fn usable(&self) -> Result<(), String> {
+    pub(super) fn usable(&self) -> Result<(), Message> {
         match self.contents.is_empty() {
             true => Err(self.fault.clone().unwrap_or_default()),
             false => Ok(()),
@@ -166,13 +174,18 @@ fn open_below(dir: &Path, name: &str) -> io::Result<File> {
     let dir = dir.canonicalize()?;
     let path = dir.join(name).canonicalize()?;
     if !path.starts_with(&dir) {
-        return Err(io::Error::other("it leads out of sandbox.credentials_dir"));
+        return Err(io::Error::other(message!(
+            "plugin-leads-out-sandbox-credentials-dir",
+            "it leads out of sandbox.credentials_dir"
+        )));
     }
     // Opening a named pipe would wait for its writer.
     let flags = (OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed();
     let file = OpenOptions::new().read(true).custom_flags(flags).open(path)?;
     match file.metadata()?.is_file() {
         true => Ok(file),
-        false => Err(io::Error::other("it is not a regular file")),
+        false => {
+            Err(io::Error::other(message!("plugin-not-regular-file", "it is not a regular file")))
+        }
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use portolan_credentials::{CredentialAsk, Credentials};
+use portolan_types::Message;
 
 use super::credential_file::{CredentialFile, CredentialFiles, FileState};
 use crate::Grants;
@@ -35,7 +36,7 @@ impl CredentialSource {
     }
 
     /// Those for a call that begins now. The error says why their file has never been read.
-    pub(super) async fn current(&self) -> Result<Arc<Credentials>, String> {
+    pub(super) async fn current(&self) -> Result<Arc<Credentials>, Message> {
         let Some(file) = &self.file else {
             return Ok(Arc::clone(&self.latest.lock().1));
         };

@@ -1,6 +1,7 @@
 //! Texts for denied requests: which plugin requested what, and the command that grants it.
 
 use portolan_credentials::CredentialError;
+use portolan_types::{Message, message};
 use url::Url;
 
 use super::{
@@ -20,13 +21,19 @@ impl Guard {
     pub(super) fn check(&self, url: &Url) -> Result<(), HttpError> {
         match self.is_granted(url) {
             true => Ok(()),
-            false => Err(HttpError::Denied(self.not_granted("asked for", &origin(url)))),
+            false => Err(HttpError::Denied(
+                self.not_granted(&message!("plugin-asked-for", "asked for"), &origin(url)),
+            )),
         }
     }
 
     /// The error for a redirect to a target that no grant covers. `shown` is that target without credentials.
     pub(super) fn redirect_not_granted(&self, from: &Url, to: &Url, shown: &str) -> HttpError {
-        let how = format!("was redirected by {} to", origin(from));
+        let how = message!(
+            "plugin-was-redirected-to",
+            "was redirected by {from} to",
+            from = origin(from)
+        );
         let is_http = matches!(to.scheme(), "http" | "https");
         // A credential with a `/` or a `:` in it would be cut in two, and its first half named as the host.
         let is_shown = from.join(shown).is_ok_and(|it| it.origin() == to.origin());
@@ -34,7 +41,11 @@ impl Guard {
             true => self.not_granted(&how, &origin(to)),
             false => {
                 let target = quoted(shown.trim_end_matches('/'));
-                format!("plugin `{}` {how} {target}, which is not granted", self.plugin)
+                message!(
+                    "plugin-which-is",
+                    "plugin `{plugin}` {how} {target}, which is not granted",
+                    plugin = self.plugin
+                )
             }
         })
     }
@@ -45,53 +56,58 @@ impl Guard {
         if grants.any(|grant| grant.covers_server(server)) {
             return Ok(());
         }
-        let denial = self.not_granted("asked for", &server.to_string());
+        let denial =
+            self.not_granted(&message!("plugin-asked-for", "asked for"), &server.to_string());
         Err(DnsError::Denied(denial))
     }
 
     /// Keeps a denial for the error of the call, and logs the first one of each call.
-    pub(super) fn denied(&self, budget: &Budget, what: &str, reason: &str) {
-        let reason = one_line(reason);
+    pub(super) fn denied(&self, budget: &Budget, what: &str, reason: &Message) {
+        let line = one_line(reason);
+        let reason = if *reason == *line { reason.clone() } else { Message::verbatim(line) };
         if budget.denial().is_none() {
             tracing::warn!(plugin = self.plugin, binding = self.grants.binding, %reason, "{what} denied");
         }
         budget.deny(&reason);
     }
 
-    fn not_granted(&self, how: &str, origin: &str) -> String {
+    fn not_granted(&self, how: &Message, origin: &str) -> Message {
         self.denial(
-            &format!("{how} {origin}, which is not granted"),
+            &message!("plugin-which-is-not-granted", "{how} {origin}, which is not granted"),
             &format!("grant {} {}", self.grants.binding, for_shell(origin)),
         )
     }
 
     /// A denial: the plugin, its request, and the command that grants it.
-    fn denial(&self, what: &str, command: &str) -> String {
+    fn denial(&self, what: &Message, command: &str) -> Message {
         let binding = &self.grants.binding;
         let server = match self.setup.server.as_str() {
             DEFAULT_SERVER => String::new(),
             server => format!(" --server {server}"),
         };
-        format!(
-            "plugin `{}` of binding `{binding}` {what}; to grant it: portolan {} {command}{server}",
-            self.plugin, self.noun
+        message!(
+            "plugin-binding-grant-portolan",
+            "plugin `{plugin}` of binding `{binding}` {what}; to grant it: portolan {noun} {command}{server}",
+            plugin = self.plugin,
+            noun = self.noun
         )
     }
 
     /// Explains an unusable credential to the operator.
     pub(super) fn explain(&self, error: &CredentialError) -> HttpError {
         match error {
-            CredentialError::Invalid(text) => HttpError::Invalid(text.clone()),
+            CredentialError::Invalid(text) => HttpError::Invalid(Message::verbatim(text.clone())),
             CredentialError::NotHeld(name) => HttpError::Denied(self.denial(
-                &error.to_string(),
+                &Message::verbatim(error),
                 &format!("set {} --credential-file {name}=FILE", self.grants.binding),
             )),
             CredentialError::Undeclared(_)
             | CredentialError::OtherUse(..)
-            | CredentialError::NoToken(..) => HttpError::Denied(format!(
-                "plugin `{}` {}; this is the plugin's mistake",
-                self.plugin,
-                quoted(&error.to_string())
+            | CredentialError::NoToken(..) => HttpError::Denied(message!(
+                "plugin-this-is",
+                "plugin `{plugin}` {quoted}; this is the plugin's mistake",
+                plugin = self.plugin,
+                quoted = Message::verbatim(quoted(&error.to_string()))
             )),
         }
     }
@@ -113,16 +129,22 @@ impl Guard {
                 HttpError::Denied(self.only_private(origin, refused))
             }
             TunnelError::ProxyNotPublic(refused) => HttpError::Denied(self.denial(
-                &format!("asked for {origin}, but its proxy {refused}"),
+                &message!(
+                    "plugin-asked-for-but-its-proxy",
+                    "asked for {origin}, but its proxy {refused}"
+                ),
                 &format!("set {} --proxy-private true", self.grants.binding),
             )),
-            TunnelError::Failed(reason) => HttpError::NotSent(format!("{origin}: {reason}")),
+            TunnelError::Failed(reason) => HttpError::NotSent(message!("{origin}: {reason}")),
         }
     }
 
-    fn only_private(&self, origin: &str, refused: &NotPublic) -> String {
+    fn only_private(&self, origin: &str, refused: &NotPublic) -> Message {
         self.denial(
-            &format!("asked for {origin}, but {refused}: this is granted only as private"),
+            &message!(
+                "plugin-asked-granted-only-private",
+                "asked for {origin}, but {refused}: this is granted only as private"
+            ),
             &format!("grant {} --private {}", self.grants.binding, for_shell(origin)),
         )
     }

@@ -9,6 +9,7 @@ use std::{
 
 use portolan_credentials::Use;
 use portolan_tsig::{Algorithm, Dialogue, Expect, Fault, Key};
+use portolan_types::{Message, ToMessage, message};
 use secrecy::ExposeSecret;
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWriteExt, ReadBuf},
@@ -43,21 +44,21 @@ pub(crate) struct TsigKey {
 }
 
 /// Why there is no response; `portolan:plugin/dns-message.error`.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("{0}")]
 pub(crate) enum DnsError {
-    Denied(String),
-    Invalid(String),
-    Limit(String),
-    NotSent(String),
-    Interrupted(String),
-    KeyRefused(String),
+    Denied(Message),
+    Invalid(Message),
+    Limit(Message),
+    NotSent(Message),
+    Interrupted(Message),
+    KeyRefused(Message),
     #[error("{text}")]
     UnsignedRefusal {
         code: u8,
-        text: String,
+        text: Message,
     },
-    BadSignature(String),
+    BadSignature(Message),
 }
 
 impl DnsError {
@@ -128,18 +129,24 @@ impl Guard {
     ) -> Result<Vec<Vec<u8>>, DnsError> {
         budget.check()?;
         if self.setup.tape.get().is_some() {
-            return Err(DnsError::Invalid("only HTTP can be recorded and replayed".to_owned()));
+            return Err(DnsError::Invalid(message!(
+                "plugin-only-http-can-recorded-replayed",
+                "only HTTP can be recorded and replayed"
+            )));
         }
         let given = &request.server;
         let server: DnsServer = given.parse().map_err(|reason| {
-            DnsError::Invalid(format!("`{given}` is not of the form `host:port`: {reason}"))
+            DnsError::Invalid(message!(
+                "plugin-not-form-host-port",
+                "`{given}` is not of the form `host:port`: {reason}"
+            ))
         })?;
         self.check_server(&server)?;
         let key = request.key.map(|key| self.key(budget, &key)).transpose()?;
         let id = rand::random();
         let (mut dialogue, bytes) =
             Dialogue::open(&request.message, key, id, now(), request.expect)
-                .map_err(|error| DnsError::Invalid(error.to_string()))?;
+                .map_err(|error| DnsError::Invalid(Message::verbatim(error)))?;
         budget.request(LENGTH + bytes.len())?;
         self.turn(budget, &server.to_string(), &[]).await?;
         let mut stream = match connection.take(&server) {
@@ -149,7 +156,12 @@ impl Guard {
         let limit = self.request_time();
         let heard = timeout(limit, exchange(&mut stream, &bytes, &mut dialogue, budget))
             .await
-            .unwrap_or_else(|_| Err(interrupted(format!("no whole answer within {limit:?}"))));
+            .unwrap_or_else(|_| {
+                Err(interrupted(message!(
+                    "plugin-no-whole-answer-within",
+                    "no whole answer within {limit:?}"
+                )))
+            });
         match heard {
             Ok(messages) => {
                 connection.0 = Some((server, stream));
@@ -163,14 +175,16 @@ impl Guard {
         let name = &asked.credential;
         let secret = budget.credentials.value(name, Use::Hmac);
         let secret = secret.map_err(|error| self.explain(&error))?;
-        Key::new(&asked.name, asked.algorithm, secret.expose_secret())
-            .map_err(|error| DnsError::Invalid(format!("the credential `{name}`: {error}")))
+        Key::new(&asked.name, asked.algorithm, secret.expose_secret()).map_err(|error| {
+            DnsError::Invalid(message!("plugin-credential", "the credential `{name}`: {error}"))
+        })
     }
 
     /// Connects to the first of the server's addresses that accepts a connection, through the proxy if there is one.
     async fn dial(&self, server: &DnsServer) -> Result<Stream, DnsError> {
-        let not_sent =
-            |reason: &dyn ToString| DnsError::NotSent(format!("{server}: {}", reason.to_string()));
+        let not_sent = |reason: &dyn ToString| {
+            DnsError::NotSent(message!("{server}: {reason}", reason = reason.to_string()))
+        };
         if let Some(tunnels) = Tunnels::of(&self.grants, &self.setup).map_err(|it| not_sent(&it))? {
             let opened = tunnels.open(&server.host, server.port).await;
             return opened.map_err(|error| self.no_tunnel(&server.to_string(), &error).into());
@@ -213,7 +227,7 @@ impl DnsError {
             | DnsError::Interrupted(text)
             | DnsError::KeyRefused(text)
             | DnsError::UnsignedRefusal { text, .. }
-            | DnsError::BadSignature(text) => text.insert_str(0, &format!("{server}: ")),
+            | DnsError::BadSignature(text) => *text = message!("{server}: {text}"),
             DnsError::Denied(_) | DnsError::Invalid(_) | DnsError::NotSent(_) => {}
         }
         self
@@ -227,7 +241,7 @@ async fn exchange(
     dialogue: &mut Dialogue,
     budget: &Budget,
 ) -> Result<Vec<Vec<u8>>, DnsError> {
-    let lost = |error: io::Error| interrupted(error.to_string());
+    let lost = |error: io::Error| interrupted(error.to_message());
     let length = u16::try_from(bytes.len()).unwrap_or(u16::MAX);
     // Send everything in one write: some servers expect the length and the message in one packet.
     let mut framed = length.to_be_bytes().to_vec();
@@ -241,10 +255,12 @@ async fn exchange(
         let mut answer = vec![0; usize::from(length)];
         stream.read_exact(&mut answer).await.map_err(lost)?;
         let heard = dialogue.hear(&answer, now()).map_err(|fault| match fault {
-            Fault::Garbled(text) => interrupted(text),
-            Fault::BadSignature(text) => DnsError::BadSignature(text),
-            Fault::KeyRefused(text) => DnsError::KeyRefused(text),
-            Fault::UnsignedRefusal { code, text } => DnsError::UnsignedRefusal { code, text },
+            Fault::Garbled(text) => interrupted(Message::verbatim(text)),
+            Fault::BadSignature(text) => DnsError::BadSignature(Message::verbatim(text)),
+            Fault::KeyRefused(text) => DnsError::KeyRefused(Message::verbatim(text)),
+            Fault::UnsignedRefusal { code, text } => {
+                DnsError::UnsignedRefusal { code, text: Message::verbatim(text) }
+            }
         })?;
         messages.push(heard.message);
         if heard.last {
@@ -253,7 +269,7 @@ async fn exchange(
     }
 }
 
-fn interrupted(text: String) -> DnsError {
+fn interrupted(text: Message) -> DnsError {
     DnsError::Interrupted(text)
 }
 

@@ -9,6 +9,7 @@ use http::{
     },
 };
 use portolan_credentials::{Credentials, Part, Use};
+use portolan_types::{Message, message};
 use url::Url;
 
 use super::{
@@ -48,10 +49,15 @@ impl Guard {
     fn url(&self, held: &Credentials, parts: &[Part]) -> Result<(Url, Url), HttpError> {
         let first = parts.iter().position(is_secret);
         let plain = Part::outline(&parts[..first.unwrap_or(parts.len())]);
-        let invalid = |reason| HttpError::Invalid(format!("the URL `{plain}…` {reason}"));
+        let invalid = |reason: &Message| {
+            HttpError::Invalid(message!("plugin-url", "the URL `{plain}…` {reason}"))
+        };
         let after_scheme = plain.split_once("://").unwrap_or_default().1;
         if first.is_some() && !after_scheme.contains(['/', '?']) {
-            return Err(invalid("has a credential before its path"));
+            return Err(invalid(&message!(
+                "plugin-credential-before-path",
+                "has a credential before its path"
+            )));
         }
         let url = exact_url(&plain)?;
         self.check(&url)?;
@@ -65,7 +71,12 @@ impl Guard {
             // Parsers skip further slashes after the scheme, so what looks like a path may be the host.
             .filter(|whole| whole.origin() == url.origin())
             .map(|whole| (url, whole))
-            .ok_or_else(|| invalid("is not percent-encoded; give credentials the encoding `form`"))
+            .ok_or_else(|| {
+                invalid(&message!(
+                    "plugin-not-percent-encoded",
+                    "is not percent-encoded; give credentials the encoding `form`"
+                ))
+            })
     }
 
     fn headers(
@@ -74,7 +85,8 @@ impl Guard {
         headers: &[(String, Vec<Part>)],
     ) -> Result<Vec<Header>, HttpError> {
         if headers.len() > MOST_HEADERS {
-            return Err(HttpError::Invalid(format!(
+            return Err(HttpError::Invalid(message!(
+                "plugin-request-most-headers",
                 "a request has at most {MOST_HEADERS} headers"
             )));
         }
@@ -82,7 +94,8 @@ impl Guard {
         for (name, value) in headers {
             let header = self.header(held, name, value)?;
             if header.value.len() > LONGEST_HEADER {
-                return Err(HttpError::Invalid(format!(
+                return Err(HttpError::Invalid(message!(
+                    "plugin-header-more-than-bytes",
                     "the header `{name}` has more than {LONGEST_HEADER} bytes"
                 )));
             }
@@ -103,15 +116,20 @@ impl Guard {
     }
 
     fn header(&self, held: &Credentials, name: &str, parts: &[Part]) -> Result<Header, HttpError> {
-        let name = HeaderName::from_bytes(name.as_bytes())
-            .map_err(|_| HttpError::Invalid(format!("`{name}` is not a header name")))?;
+        let name = HeaderName::from_bytes(name.as_bytes()).map_err(|_| {
+            HttpError::Invalid(message!("plugin-not-header-name", "`{name}` is not a header name"))
+        })?;
         if OWN_HEADERS.contains(&name) || name.as_str().starts_with("proxy-") {
-            let text = format!("the host sets the header `{name}`: leave it out");
+            let text = message!(
+                "plugin-host-sets-header-leave-out",
+                "the host sets the header `{name}`: leave it out"
+            );
             return Err(HttpError::Invalid(text));
         }
         let mut value = HeaderValue::from_maybe_shared(self.join(held, parts, Use::Header)?)
             .map_err(|_| {
-                HttpError::Invalid(format!(
+                HttpError::Invalid(message!(
+                    "plugin-value-header-bytes-http-forbids",
                     "the value of header `{name}` has bytes that HTTP forbids"
                 ))
             })?;

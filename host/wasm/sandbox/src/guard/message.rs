@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 use portolan_credentials::Part;
+use portolan_types::{Message, ToMessage, message};
 use url::{Position, Url};
 
 /// The most headers of a request. Common servers take no more.
@@ -26,7 +27,9 @@ impl Request {
     ) -> Result<Self, HttpError> {
         let header = |(name, value): (&str, _)| match Part::of_template(value) {
             Ok(parts) => Ok((name.to_owned(), parts)),
-            Err(error) => Err(HttpError::Invalid(format!("header `{name}`: {error}"))),
+            Err(error) => {
+                Err(HttpError::Invalid(message!("plugin-header", "header `{name}`: {error}")))
+            }
         };
         Ok(Self {
             method,
@@ -98,14 +101,14 @@ impl Hop {
 }
 
 /// Why there is no response; `portolan:plugin/http.error`.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("{0}")]
 pub(crate) enum HttpError {
-    Denied(String),
-    Invalid(String),
-    Limit(String),
-    NotSent(String),
-    Interrupted(String),
+    Denied(Message),
+    Invalid(Message),
+    Limit(Message),
+    NotSent(Message),
+    Interrupted(Message),
 }
 
 impl HttpError {
@@ -116,7 +119,11 @@ impl HttpError {
         | Self::Limit(text)
         | Self::NotSent(text)
         | Self::Interrupted(text)) = &mut self;
-        *text = change(text);
+        let changed = change(text);
+        // A text that had a secret loses its arguments too.
+        if *text != changed {
+            *text = Message::verbatim(changed);
+        }
         self
     }
 

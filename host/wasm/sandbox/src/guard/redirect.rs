@@ -5,6 +5,7 @@ use std::fmt::Display;
 use bytes::Bytes;
 use http::{Method, StatusCode, header::CONTENT_TYPE};
 use portolan_credentials::Credentials;
+use portolan_types::message;
 
 use super::{
     Guard, HttpError,
@@ -24,7 +25,8 @@ impl Guard {
         let masked = credentials.mask().text(location);
         let unusable = |reason: &dyn Display| {
             let from = origin(&hop.url);
-            HttpError::Interrupted(format!(
+            HttpError::Interrupted(message!(
+                "plugin-redirects-not-url",
                 "{from} redirects to `{masked}`, which is not a URL: {reason}"
             ))
         };
@@ -56,10 +58,11 @@ impl Guard {
             });
         }
         if is_elsewhere && hop.is_body_secret {
-            return Err(HttpError::Interrupted(format!(
-                "{} redirects to {}, but a body with a credential goes only where it was sent",
-                origin(&hop.url),
-                origin(&url)
+            return Err(HttpError::Interrupted(message!(
+                "plugin-redirects-body-credential-goes-only",
+                "{url} redirects to {origin_url}, but a body with a credential goes only where it was sent",
+                url = origin(&hop.url),
+                origin_url = origin(&url)
             )));
         }
         Ok(Hop { url, shown, headers, ..hop })

@@ -12,6 +12,7 @@ use std::{
     sync::Arc,
 };
 
+use portolan_types::ToMessage;
 use portolan_types::address::is_global;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 
@@ -45,7 +46,7 @@ pub(crate) struct GuardedResolver {
 }
 
 /// A granted public name resolved to an address that is not public.
-#[derive(Clone, Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error, ToMessage)]
 #[error("`{host}` resolves to {ip}, which is not a public address")]
 pub(crate) struct NotPublic {
     pub(crate) host: String,
@@ -53,7 +54,7 @@ pub(crate) struct NotPublic {
 }
 
 /// Why a name has no usable address.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, ToMessage)]
 pub(crate) enum NoAddress {
     #[error(transparent)]
     NotPublic(NotPublic),

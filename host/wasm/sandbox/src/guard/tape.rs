@@ -6,6 +6,7 @@ use std::fmt;
 use http::StatusCode;
 use parking_lot::Mutex;
 use portolan_credentials::{Mask, Part};
+use portolan_types::message;
 use serde::{Deserialize, Serialize};
 
 use super::message::{HttpError, Request, Response};
@@ -113,10 +114,11 @@ impl Tape {
         let found = rest.iter().position(|next| fits(&next.request, &asked) || is_new(next));
         let Some(skipped) = found.filter(|at| fits(&rest[*at].request, &asked)) else {
             let recorded = rest.first().map_or("nothing more", |next| &next.request);
-            return Some(Err(HttpError::Invalid(format!(
-                "request {} is `{asked}`, but the recording has `{recorded}`; record again, or write `…` there for \
+            return Some(Err(HttpError::Invalid(message!(
+                "plugin-request-recording-record-again-write",
+                "request {from} is `{asked}`, but the recording has `{recorded}`; record again, or write `…` there for \
                  what varies",
-                from + 1
+                from = from + 1
             ))));
         };
         let Exchange { status, headers, body, .. } = rest[skipped].clone();

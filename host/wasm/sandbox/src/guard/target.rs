@@ -1,5 +1,6 @@
 //! The destination of a request.
 
+use portolan_types::{Message, message};
 use url::Url;
 
 use super::HttpError;
@@ -19,26 +20,37 @@ pub(super) fn check_host(url: &Url) -> Result<(), &'static str> {
 /// so a URL that parsing would change (`/a/../b`, a space, a backslash) is refused and not
 /// corrected.
 pub(super) fn exact_url(text: &str) -> Result<Url, HttpError> {
-    let invalid = |reason: &str| HttpError::Invalid(format!("the URL `{text}` {reason}"));
-    let url = Url::parse(text).map_err(|error| invalid(&format!("is malformed: {error}")))?;
+    let invalid = |reason: Message| {
+        HttpError::Invalid(message!("plugin-the-url", "the URL `{text}` {reason}"))
+    };
+    let url = Url::parse(text)
+        .map_err(|error| invalid(message!("plugin-is-malformed", "is malformed: {error}")))?;
     if !matches!(url.scheme(), "http" | "https") {
-        return Err(invalid("is neither http nor https"));
+        return Err(invalid(message!("check-neither-http-nor-https", "is neither http nor https")));
     }
-    check_host(&url).map_err(|reason| invalid(&format!("is malformed: {reason}")))?;
+    check_host(&url).map_err(|reason| {
+        invalid(message!("plugin-is-malformed-reason", "is malformed: {reason}"))
+    })?;
     if !url.username().is_empty() || url.password().is_some() {
-        return Err(invalid("carries a user name or password: use a header and a credential"));
+        return Err(invalid(message!(
+            "plugin-carries-user-name-password",
+            "carries a user name or password: use a header and a credential"
+        )));
     }
     let after_scheme = text.split_once("://").map_or("", |(_, rest)| rest);
     let given = after_scheme.find(['/', '?', '#']).map_or("", |at| &after_scheme[at..]);
     let sent = &url[url::Position::BeforePath..];
     if given.contains('#') {
-        return Err(invalid("has a fragment, which is never sent"));
+        return Err(invalid(message!(
+            "plugin-fragment-never-sent",
+            "has a fragment, which is never sent"
+        )));
     }
     let as_given = sent == given || sent.strip_prefix('/') == Some(given);
     if !as_given {
-        return Err(invalid(&format!(
+        return Err(invalid(Message::verbatim(format!(
             "is not in its normal form: `{given}` would be sent as `{sent}`"
-        )));
+        ))));
     }
     Ok(url)
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use portolan_tls::{Identity, read_certificates};
+use portolan_types::{Message, message};
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -25,15 +26,23 @@ impl ClientSetup {
             let mut roots = RootCertStore::empty();
             for certificate in certificates("ca", ca)? {
                 let added = roots.add(certificate);
-                added.map_err(|error| AccessError::new("ca", error))?;
+                added.map_err(|error| AccessError::new("ca", Message::verbatim(error)))?;
             }
             let provider = tls.crypto_provider().clone();
             let verifier = WebPkiServerVerifier::builder_with_provider(roots.into(), provider);
-            let verifier = verifier.build().map_err(|it| AccessError::new("ca", it))?;
+            let verifier =
+                verifier.build().map_err(|it| AccessError::new("ca", Message::verbatim(it)))?;
             tls.dangerous().set_certificate_verifier(verifier);
         }
-        let missing =
-            |at| AccessError::new(at, "is missing; a client certificate and its key go together");
+        let missing = |at| {
+            AccessError::new(
+                at,
+                message!(
+                    "plugin-missing-client",
+                    "is missing; a client certificate and its key go together"
+                ),
+            )
+        };
         match (&grants.access.client_certificate, &grants.client_key) {
             (Some(chain), Some(key)) => {
                 let identity = SingleCertAndKey::from(identity(chain, key)?);
@@ -49,20 +58,27 @@ impl ClientSetup {
 
 fn certificates(at: &str, pem: &str) -> Result<Vec<CertificateDer<'static>>, AccessError> {
     if pem.len() > LONGEST_PEM {
-        let reason = "has more than 64 KiB; give only the certificates that this service needs";
+        let reason = message!(
+            "plugin-more-than-kib-give-only",
+            "has more than 64 KiB; give only the certificates that this service needs"
+        );
         return Err(AccessError::new(at, reason));
     }
     if pem.contains("PRIVATE KEY") {
-        let reason = "has a private key, which would be shown; give only certificates here";
+        let reason = message!(
+            "plugin-private-key-shown",
+            "has a private key, which would be shown; give only certificates here"
+        );
         return Err(AccessError::new(at, reason));
     }
-    read_certificates(pem.as_bytes()).map_err(|error| AccessError::new(at, error))
+    read_certificates(pem.as_bytes())
+        .map_err(|error| AccessError::new(at, Message::verbatim(error)))
 }
 
 /// The errors of the parsers are left out: they may quote the key.
 fn identity(chain: &str, key: &SecretString) -> Result<Arc<CertifiedKey>, AccessError> {
     certificates("client_certificate", chain)?;
-    let wrong = |reason| AccessError::new("client_key", reason);
+    let wrong = |reason| AccessError::new("client_key", Message::verbatim(reason));
     let key = key.expose_secret().as_bytes();
     if key.len() > LONGEST_PEM || PrivateKeyDer::from_pem_slice(key).is_err() {
         return Err(wrong(

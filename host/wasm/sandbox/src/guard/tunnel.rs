@@ -11,6 +11,7 @@ use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use portolan_types::{Message, ToMessage, message};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -40,7 +41,7 @@ pub(super) struct Tunnels {
 }
 
 /// Why there is no tunnel.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, ToMessage)]
 pub(super) enum TunnelError {
     /// The name of the target leads to a private address.
     #[error("{0}")]
@@ -49,23 +50,29 @@ pub(super) enum TunnelError {
     #[error("{0}")]
     ProxyNotPublic(NotPublic),
     #[error("{0}")]
-    Failed(String),
+    Failed(Message),
 }
 
 /// What a proxy does instead of opening a tunnel. None has words of the proxy's own, which could repeat the login.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, ToMessage)]
 enum Refusal {
     #[error("cannot be reached: {0}")]
+    #[message("plugin-cannot-be-reached", error)]
     Unreachable(io::Error),
     #[error("demands a login; set `proxy_login`")]
+    #[message("plugin-demands-login")]
     NoLogin,
     #[error("refuses the login")]
+    #[message("plugin-refuses-login")]
     WrongLogin,
     #[error("opens no tunnel to {target}: {reason}")]
-    Target { target: String, reason: String },
+    #[message("plugin-opens-no-tunnel")]
+    Target { target: String, reason: Message },
     #[error("does not answer in {0}; check its scheme and its port")]
+    #[message("plugin-not-answer-check-scheme-port", name)]
     Garbled(&'static str),
     #[error("has opened no tunnel in time (`connect_ms`)")]
+    #[message("plugin-opened-no-tunnel-time-connect")]
     Late,
 }
 
@@ -103,7 +110,8 @@ impl Tunnels {
         let found = addresses(&self.grants, &*self.setup.lookup, name).await;
         let mut ips = found.map_err(|error| match error {
             NoAddress::NotPublic(refused) => TunnelError::NotPublic(refused),
-            NoAddress::Unknown(error) => TunnelError::Failed(format!(
+            NoAddress::Unknown(error) => TunnelError::Failed(message!(
+                "plugin-if-only-proxy-can-resolve",
                 "{error}; if only the proxy can resolve names, set `proxy.resolves`"
             )),
         })?;
@@ -161,9 +169,9 @@ impl Tunnels {
     }
 
     fn failed(&self, refusal: &Refusal) -> TunnelError {
-        let text = format!("the proxy {} {refusal}", self.proxy.url);
+        let text = message!("plugin-proxy", "the proxy {url} {refusal}", url = self.proxy.url);
         // `wasi:http` has no place for this text, so a plugin may not be able to pass it on.
-        tracing::warn!(binding = self.grants.binding, error = text, "proxy failed");
+        tracing::warn!(binding = self.grants.binding, error = text.as_str(), "proxy failed");
         TunnelError::Failed(text)
     }
 }

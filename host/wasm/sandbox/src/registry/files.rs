@@ -8,6 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
+use portolan_types::ToMessage as _;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::{LoadError, Package, Plugin, inspect::Inspected};
@@ -150,7 +151,7 @@ pub(super) fn found(dir: &Path) -> io::Result<BTreeMap<String, Fingerprint>> {
 pub(super) fn read(path: &Path, limit: usize) -> Result<Package, LoadError> {
     let failed = |error: io::Error| LoadError::Read {
         path: path.display().to_string(),
-        reason: error.to_string(),
+        reason: error.to_message(),
     };
     let size = usize::try_from(fs::metadata(path).map_err(failed)?.len()).unwrap_or(usize::MAX);
     if size > limit {

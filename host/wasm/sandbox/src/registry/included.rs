@@ -7,6 +7,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use portolan_types::ToMessage as _;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -55,7 +56,7 @@ impl IncludedComponent {
     fn bytes(&self) -> Result<Vec<u8>, LoadError> {
         (self.read)().map_err(|error| LoadError::Read {
             path: format!("the included plugin {}", self.name),
-            reason: error.to_string(),
+            reason: error.to_message(),
         })
     }
 }
@@ -248,7 +249,7 @@ impl Included {
             },
             Code::Failed { error, .. } => PluginStatus {
                 state: PluginState::Failed,
-                error: Some(error.to_string()),
+                error: Some(error.to_message()),
                 ..unloaded()
             },
         }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
+use portolan_types::{Message, ToMessage};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -49,7 +50,7 @@ pub struct PluginStatus {
     /// compiled, in milliseconds. The version before it may run meanwhile.
     pub compiling_ms: Option<u64>,
     /// Why the current content of the file does not run.
-    pub error: Option<String>,
+    pub error: Option<Message>,
     /// What the manifest requests.
     pub asks: Option<Asks>,
     /// The interfaces that it imports.
@@ -199,7 +200,7 @@ impl PluginStatus {
             world: manifest.map(|m| m.world.clone()),
             state,
             compiling_ms: compiling.map(|it| millis(it.since.elapsed())),
-            error: error.map(ToString::to_string),
+            error: error.map(ToMessage::to_message),
             asks: manifest.map(Asks::from),
             imports: known.map(|known| known.imports.clone()).unwrap_or_default(),
             limits: plugin.map(|plugin| plugin.limits().clone()),

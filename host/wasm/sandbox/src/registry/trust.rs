@@ -2,10 +2,12 @@
 
 use std::pin::Pin;
 
+use portolan_types::Message;
+
 use crate::Plugin;
 
 /// The answer of a [`Trust`]. An error is a sentence for the operator.
-pub type Verdict<'a> = Pin<Box<dyn Future<Output = Result<(), String>> + Send + 'a>>;
+pub type Verdict<'a> = Pin<Box<dyn Future<Output = Result<(), Message>> + Send + 'a>>;
 
 /// Decides which versions of plugins run. Without it, the files of the directory do.
 pub trait Trust: Send + Sync {

@@ -16,7 +16,7 @@ impl Outgoing {
     ) -> Result<Vec<u8>, wit::Error> {
         let signed = self.binding.guard.sign(&self.budget, compute);
         signed.map_err(|error| match error {
-            HttpError::Denied(text) => wit::Error::Denied(text),
+            HttpError::Denied(text) => wit::Error::Denied(text.as_str().into()),
             other => wit::Error::Invalid(other.to_string()),
         })
     }

@@ -56,17 +56,20 @@ impl dns_message::Host for State {
 impl From<DnsError> for dns_message::Error {
     fn from(error: DnsError) -> Self {
         match error {
-            DnsError::Denied(text) => Self::Denied(text),
-            DnsError::Invalid(text) => Self::Invalid(text),
-            DnsError::Limit(text) => Self::Limit(text),
-            DnsError::NotSent(text) => Self::NotSent(text),
-            DnsError::Interrupted(text) => Self::Interrupted(text),
-            DnsError::KeyRefused(text) => Self::KeyRefused(text),
+            DnsError::Denied(text) => Self::Denied(text.as_str().into()),
+            DnsError::Invalid(text) => Self::Invalid(text.as_str().into()),
+            DnsError::Limit(text) => Self::Limit(text.as_str().into()),
+            DnsError::NotSent(text) => Self::NotSent(text.as_str().into()),
+            DnsError::Interrupted(text) => Self::Interrupted(text.as_str().into()),
+            DnsError::KeyRefused(text) => Self::KeyRefused(text.as_str().into()),
             DnsError::UnsignedRefusal { code, text } => {
                 let message = text;
-                Self::UnsignedRefusal(dns_message::Refusal { code, message })
+                Self::UnsignedRefusal(dns_message::Refusal {
+                    code,
+                    message: message.as_str().into(),
+                })
             }
-            DnsError::BadSignature(text) => Self::BadSignature(text),
+            DnsError::BadSignature(text) => Self::BadSignature(text.as_str().into()),
         }
     }
 }

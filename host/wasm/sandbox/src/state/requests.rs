@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Method};
 use http_body_util::{BodyExt, Full, Limited};
+use portolan_types::{Message, ToMessage as _, message};
 use wasmtime_wasi_http::{Error as WasiHttpError, RequestOptions, WasiBody, WasiHttpHooks};
 
 use super::{Outgoing, State, credentials::parts};
@@ -64,11 +65,11 @@ fn method(method: wit_http::Method) -> Method {
 impl From<HttpError> for wit_http::Error {
     fn from(error: HttpError) -> Self {
         match error {
-            HttpError::Denied(text) => Self::Denied(text),
-            HttpError::Invalid(text) => Self::Invalid(text),
-            HttpError::Limit(text) => Self::Limit(text),
-            HttpError::NotSent(text) => Self::NotSent(text),
-            HttpError::Interrupted(text) => Self::Interrupted(text),
+            HttpError::Denied(text) => Self::Denied(text.as_str().into()),
+            HttpError::Invalid(text) => Self::Invalid(text.as_str().into()),
+            HttpError::Limit(text) => Self::Limit(text.as_str().into()),
+            HttpError::NotSent(text) => Self::NotSent(text.as_str().into()),
+            HttpError::Interrupted(text) => Self::Interrupted(text.as_str().into()),
         }
     }
 }
@@ -100,7 +101,9 @@ impl WasiHttpHooks for Outgoing {
             let body = Limited::new(body, budget.sendable())
                 .collect()
                 .await
-                .map_err(|error| refused(&budget, format!("the request's body: {error}")))?
+                .map_err(|error| {
+                    refused(&budget, message!("plugin-request-body", "the request's body: {error}"))
+                })?
                 .to_bytes();
             let headers = parts
                 .headers
@@ -108,13 +111,13 @@ impl WasiHttpHooks for Outgoing {
                 .filter(|(name, _)| **name != http::header::CONTENT_LENGTH)
                 .map(|(name, value)| (name.as_str(), value.as_bytes()));
             let request = Request::plain(parts.method, parts.uri.to_string(), headers, body.into());
-            let request = request.map_err(|error| refused(&budget, error.to_string()))?;
+            let request = request.map_err(|error| refused(&budget, error.to_message()))?;
             let sent = binding.guard.send(&budget, request).await;
             let response = sent.map_err(|error| match error {
                 HttpError::NotSent(_) => WasiHttpError::DestinationUnavailable,
                 HttpError::Interrupted(_) => WasiHttpError::ConnectionTerminated,
                 // Only this error carries a text, and the operator needs that text.
-                HttpError::Denied(text) => WasiHttpError::InternalError(Some(text)),
+                HttpError::Denied(text) => WasiHttpError::InternalError(Some(text.as_str().into())),
                 HttpError::Invalid(text) | HttpError::Limit(text) => refused(&budget, text),
             })?;
             let nothing_left: Done = Box::new(async { Ok(()) });
@@ -124,9 +127,9 @@ impl WasiHttpHooks for Outgoing {
 }
 
 /// The plugin cannot tell this from a denial, so it is recorded as one.
-fn refused(budget: &Budget, text: String) -> WasiHttpError {
-    budget.deny(&quoted(&text));
-    WasiHttpError::InternalError(Some(text))
+fn refused(budget: &Budget, text: Message) -> WasiHttpError {
+    budget.deny(&Message::verbatim(quoted(&text)));
+    WasiHttpError::InternalError(Some(text.as_str().into()))
 }
 
 fn whole(response: Response) -> http::Response<WasiBody> {

@@ -2,13 +2,14 @@
 
 use portolan_consensus::Consistency;
 use portolan_sandbox::Plugin;
+use portolan_types::Message;
 
 use super::{PluginTrust, TrustMode};
 use crate::{Digest, PluginsError};
 
 impl PluginTrust {
     /// Each trusted plugin, with its version and its users. None where plugins are managed as files.
-    pub async fn trusted(&self) -> Result<Vec<(String, Digest, Vec<String>)>, PluginsError> {
+    pub async fn trusted(&self) -> Result<Vec<(String, Digest, Vec<Message>)>, PluginsError> {
         if self.mode == TrustMode::Directory {
             return Ok(Vec::new());
         }

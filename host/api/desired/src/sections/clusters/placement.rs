@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use portolan_dns::InvalidField;
 use portolan_shards::{ClusterView, Placement, Shards};
+use portolan_types::message;
 use serde_json::json;
 
 use crate::error::DesiredError;
@@ -46,7 +47,7 @@ pub(super) async fn write(
 ) -> Result<(), DesiredError> {
     let stored = of_all(&shards.inventory.cluster(namespace, name, false).await?);
     // The path of a field is split at dots, so the address is named in the message.
-    let refusal = |addr: &str, why: &str| InvalidField::new("placement", format!("{addr}: {why}"));
+    let refusal = |addr: &str, why: &str| InvalidField::new("placement", message!("{addr}: {why}"));
     if let Some(addr) = wanted.keys().find(|addr| !stored.contains_key(*addr)) {
         let why = "the cluster has no such node, and `apply` adds none; see `portolan node list`";
         return Err(refusal(addr, why).into());

@@ -3,6 +3,7 @@
 use portolan_dns::InvalidField;
 use portolan_shards::TlsSettings;
 use portolan_tls::{read_certificates, write_certificates};
+use portolan_types::Message;
 use schemars::SchemaGenerator;
 use secrecy::ExposeSecret as _;
 use serde_json::{Value, json};
@@ -38,7 +39,7 @@ pub(super) fn normal(given: &Value) -> Result<Value, InvalidField> {
     for (at, text) in [("tls.ca", &mut tls.ca), ("tls.certificate", &mut tls.certificate)] {
         if let Some(text) = text {
             let found = read_certificates(text.as_bytes());
-            let found = found.map_err(|error| InvalidField::new(at, error.to_string()))?;
+            let found = found.map_err(|error| InvalidField::new(at, Message::verbatim(error)))?;
             *text = write_certificates(&found);
         }
     }

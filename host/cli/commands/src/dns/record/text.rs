@@ -2,6 +2,7 @@
 
 use portolan_api_types::dns::ValueSpec;
 use portolan_api_types::record_sets::RecordSetView;
+use portolan_types::Message;
 
 use crate::table::{labelled_table, or_empty};
 
@@ -37,7 +38,7 @@ pub(super) fn changed(set: &RecordSetView, width: Option<u16>) -> String {
         true => format!("{name} {rtype} on the line {line} is deleted"),
         false => table(std::slice::from_ref(set), false, width),
     }];
-    lines.extend(set.note.clone());
+    lines.extend(set.note.as_ref().map(Message::to_string));
     lines.join("\n")
 }
 

@@ -7,6 +7,7 @@ use portolan_api_types::client::CallError;
 use portolan_api_types::dns::{self, RecordSpec, RecordsOptions, RecordsSpec};
 use portolan_api_types::{Via, adoption};
 use portolan_dns::{LineCode, ZoneName};
+use portolan_types::Message;
 use portolan_types::text::{Kind, read_bytes};
 use portolan_zone_files::{
     CheckAnswer, CheckedImport, FileImport, ImportContext, ImportError, ImportOptions,
@@ -153,8 +154,10 @@ impl ImportFlags {
             line: self.line.clone(),
         };
         let included = IncludedFiles::beside(&self.file);
-        let context =
-            ImportContext { lacks_name_servers, include: Some(&|file| included.read(file)) };
+        let context = ImportContext {
+            lacks_name_servers,
+            include: Some(&|file| included.read(file).map_err(Message::verbatim)),
+        };
         let file = FileImport::read_in(context, zone, &bytes, &options).and_then(|mut file| {
             file.keep_names(names)?;
             Ok(file)

@@ -20,7 +20,7 @@ pub(super) struct Challenge {
 
 impl Challenge {
     pub(super) fn new(name: &str, value: &str) -> Result<Self, GatewayError> {
-        let name = DomainName::parse(name).map_err(|it| GatewayError::Invalid(it.0))?;
+        let name = DomainName::parse(name).map_err(|it| GatewayError::Invalid(it.0.to_string()))?;
         if !name.as_str().starts_with(PREFIX) {
             return Err(GatewayError::Invalid(format!(
                 "{name} is not the name of a challenge, which begins with `{PREFIX}`"

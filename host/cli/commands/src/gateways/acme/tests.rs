@@ -58,7 +58,7 @@ async fn present_returns_only_when_the_provider_has_the_value() {
         let plans = [
             plan("create", "not in the zone"),
             refusal(),
-            plan("none", Action::WAITING),
+            plan("none", &Action::waiting()),
             update_from("other"),
             arrived,
         ];

@@ -8,6 +8,7 @@
 //! copy does, or when a resynchronisation that the leader began is complete.
 
 use portolan_engine::{ClusterState, NodeError, NodeId, Probe, Role};
+use portolan_types::message;
 
 use super::{RoundInputs, RoundPlan, deposed, restart};
 use crate::events::EventKind;
@@ -78,22 +79,30 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             }
         });
         if finding == DataFinding::Overwritten {
-            let text = format!(
-                "{} has copied the server that runs in its master's place, and its own data is gone: \
+            let text = message!(
+                "cluster-copied-server-runs-master-place",
+                "{addr} has copied the server that runs in its master's place, and its own data is gone: \
                  restore the shard from a backup, or make this node the master as it is with POST \
                  …/failover, its id as \"preferred_node_id\" and \"force\": true",
-                node.addr
+                addr = node.addr
             );
             plan.events.push((EventKind::NeedsResync, text));
             if shard.copies().all(|(_, probe)| probe.is_linked) {
-                let reason = "its replicas have copied the server in its master's place".to_owned();
+                let reason = message!(
+                    "cluster-replicas-copied-server-master-place",
+                    "its replicas have copied the server in its master's place"
+                );
                 let had = before(&node.id).unwrap_or(0);
-                let loss = Loss::new(had, cluster.engine.unit_of_lag(), reason);
+                let loss = Loss::new(had, &cluster.engine.unit_of_lag(), reason);
                 restart::record(inputs, shard.index, loss, plan);
             }
         }
         if node.needs_resync && matches!(finding, DataFinding::Fresh | DataFinding::Copied) {
-            let text = format!("{} was resynchronised, and can become the master again", node.addr);
+            let text = message!(
+                "cluster-resynchronised-can-become-master-again",
+                "{addr} was resynchronised, and can become the master again",
+                addr = node.addr
+            );
             plan.events.push((EventKind::Resynced, text));
         }
     }

@@ -4,9 +4,10 @@
 //! while it waits for its full copy. After that, only the copy shows that there may have been some.
 
 use portolan_engine::{NodeError, Probe, Role, SHORTEST_WRITE};
+use portolan_types::{Message, message};
 
 use super::{RoundInputs, RoundPlan};
-use crate::events::{UNKNOWN_AMOUNT, writes_lost};
+use crate::events::{unknown_amount, writes_lost};
 use crate::probed::ProbedShard;
 
 /// Notes that the master of a shard, which is being replaced, may go on from the sequence number `shared`.
@@ -44,7 +45,11 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             .is_some_and(|it| Some(it) != probe.process.as_ref());
         let shared = node.shared_up_to.filter(|_| !was_restarted);
         if let Some(amount) = shared.and_then(|shared| own_writes(inputs, shard, probe, shared)) {
-            let cause = format!("{} went on as a master after it was replaced", node.addr);
+            let cause = message!(
+                "cluster-went-master-after-replaced",
+                "{addr} went on as a master after it was replaced",
+                addr = node.addr
+            );
             plan.events.push(writes_lost(shard.index, &amount, &cause));
         }
     }
@@ -55,7 +60,7 @@ fn own_writes(
     shard: ProbedShard<'_>,
     probe: &Probe,
     shared: u64,
-) -> Option<String> {
+) -> Option<Message> {
     let own = probe.lineage.as_ref()?;
     let successor =
         inputs.health.reading(&shard.shard.master()?.id).and_then(|it| it.lineage.as_ref());
@@ -63,10 +68,10 @@ fn own_writes(
         probe.is_linked || successor.is_some_and(|it| it.id == own.id && it.parent.is_some());
     if has_joined {
         // A full copy leaves no parent, and a node that has nothing of its own needs none.
-        return own.parent.is_none().then(|| UNKNOWN_AMOUNT.to_owned());
+        return own.parent.is_none().then(unknown_amount);
     }
     if probe.sequence < shared {
-        return Some(UNKNOWN_AMOUNT.to_owned());
+        return Some(unknown_amount());
     }
     // The successor may have caught up between the decision and its takeover.
     let forked_at = shard
@@ -74,5 +79,5 @@ fn own_writes(
         .and_then(|(_, seen)| seen.as_ref().ok()?.lineage.as_ref())
         .map_or(0, |it| it.continues_up_to(own));
     let bytes = probe.written().saturating_sub(shared.max(forked_at));
-    (bytes >= SHORTEST_WRITE).then(|| format!("up to {bytes} bytes"))
+    (bytes >= SHORTEST_WRITE).then(|| message!("cluster-up-to-bytes", "up to {bytes} bytes"))
 }

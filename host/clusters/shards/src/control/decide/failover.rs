@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use portolan_engine::{EngineKind, NodeError, NodeId, Peer, Probe, SHORTEST_WRITE, WriteRefusal};
+use portolan_types::{Message, message};
 
 use super::{RoundInputs, RoundPlan, deposed, objection};
 use crate::control::health::DataReading;
@@ -17,8 +18,12 @@ const SAFE_MODE_ABOVE: usize = 10;
 const CATCH_UP_MS: u64 = 2_000;
 /// The sequence number of a node without data, at most: some servers write one entry when they start.
 const NOTHING: u64 = 1;
-pub(super) const SWITCHED_OFF: &str =
-    "automatic failover is switched off; replace it with POST …/failover";
+pub(super) fn switched_off() -> Message {
+    message!(
+        "cluster-automatic-failover-switched-off",
+        "automatic failover is switched off; replace it with POST …/failover"
+    )
+}
 
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
     let Some((master, seen)) = shard.master().filter(|(it, _)| !it.is_appointed()) else {
@@ -39,20 +44,22 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             return;
         }
         Err(_) if health.is_down(&master.id) => {
-            ("is down".to_owned(), replace_absent(inputs, shard, master, plan))
+            (message!("cluster-is-down", "is down"), replace_absent(inputs, shard, master, plan))
         }
         Ok(probe @ Probe { write_refusal: Some(error), .. })
             if has_refused && shard.shard.handover.is_none() =>
         {
             let replaced = replace_refusing(inputs, shard, (master, probe), error, plan);
-            ("refuses writes".to_owned(), replaced)
+            (message!("cluster-refuses-writes", "refuses writes"), replaced)
         }
         _ => return,
     };
     if let Err(reason) = replaced {
-        let text = format!(
-            "{}, the master of shard {}, {state} and is not replaced: {reason}",
-            master.addr, shard.index
+        let text = message!(
+            "cluster-master-shard-not-replaced",
+            "{addr}, the master of shard {index}, {state} and is not replaced: {reason}",
+            addr = master.addr,
+            index = shard.index
         );
         plan.notices.push((EventKind::FailoverRefused, text));
         plan.refusals.push((shard.index, reason));
@@ -73,17 +80,18 @@ fn replace_absent(
     shard: ProbedShard<'_>,
     master: &Node,
     plan: &mut RoundPlan,
-) -> Result<(), String> {
+) -> Result<(), Message> {
     let RoundInputs { cluster, health, options, .. } = inputs;
     let (index, evidence) = (shard.index, inputs.evidence(shard));
     if !options.automatic_failover {
-        return Err(SWITCHED_OFF.into());
+        return Err(switched_off());
     }
     let (all, down) = unexplained_outages(inputs, master);
     if cluster.nodes().count() > SAFE_MODE_ABOVE
         && down > all * options.safe_mode_percent as usize / 100
     {
-        return Err(format!(
+        return Err(message!(
+            "cluster-nodes-not-answer-points-network",
             "{down} of {all} nodes do not answer, which points to a network failure (safe mode)"
         ));
     }
@@ -100,7 +108,12 @@ fn replace_absent(
         return Ok(());
     };
     if !votes.is_majority() {
-        return Err(format!("only {} of {} voters cannot reach it", votes.down, votes.voters));
+        return Err(message!(
+            "cluster-only-voters-cannot-reach",
+            "only {down} of {voters} voters cannot reach it",
+            down = votes.down,
+            voters = votes.voters
+        ));
     }
     if let Some(objection) = objection::against_failover(inputs, shard) {
         return Err(objection);
@@ -108,38 +121,50 @@ fn replace_absent(
     let had = master_had(known, probe, shard.copies().map(|(_, probe)| probe));
     let lag = had.unwrap_or(sequence).saturating_sub(sequence);
     let unit = cluster.engine.unit_of_lag();
-    let accept =
-        "bring the old master back, or accept the loss with POST …/failover {\"force\": true}";
+    let accept = message!(
+        "cluster-bring-old-master-back-accept",
+        "bring the old master back, or accept the loss with POST …/failover {{\"force\": true}}"
+    );
     if let Some(most) = options.failover_max_lag.of(cluster.engine).filter(|most| lag > *most) {
-        return Err(format!(
-            "{}, the replica with the most data, is {lag} {unit} behind it, and failover_max_lag allows \
+        return Err(message!(
+            "cluster-replica-most-data-behind-failover",
+            "{addr}, the replica with the most data, is {lag} {unit} behind it, and failover_max_lag allows \
              {most}: {accept}",
-            replica.addr
+            addr = replica.addr
         ));
     }
     if lag > 0 && matches!(shard.master(), Some((_, Err(NodeError::Loading)))) {
-        return Err(format!(
-            "{} is {lag} {unit} behind it, and it is loading its data",
-            replica.addr
+        return Err(message!(
+            "cluster-behind-loading-data",
+            "{addr} is {lag} {unit} behind it, and it is loading its data",
+            addr = replica.addr
         ));
     }
     if lag > 0 && inputs.imports(shard) {
-        return Err(format!(
-            "{} is {lag} {unit} behind it, and may lack keys of the slots that are moving there: {accept}",
-            replica.addr
+        return Err(message!(
+            "cluster-behind-may-lack-keys-slots",
+            "{addr} is {lag} {unit} behind it, and may lack keys of the slots that are moving there: {accept}",
+            addr = replica.addr
         ));
     }
     let (mut given_up, mut lost) = given_up(cluster.engine, index, had, sequence);
     let may_get_more = inputs.is_at_level_3 && probe.is_linked && probe.lineage.is_some();
     let shortfall = lost.take_if(|_| may_get_more).and(had);
     if shortfall.is_some() {
-        given_up = format!("; {lag} {unit} have not reached it yet (sequence {sequence})");
+        given_up = message!(
+            "cluster-not-reached-yet-sequence",
+            "; {lag} {unit} have not reached it yet (sequence {sequence})"
+        );
     }
     plan.cluster.shards[index].shortfall =
         shortfall.map(|had| Shortfall { of: master.id.clone(), had, got: sequence });
-    let text = format!(
-        "{} takes over shard {index} from {}, which {} of {} voters cannot reach{given_up}",
-        replica.addr, master.addr, votes.down, votes.voters
+    let text = message!(
+        "cluster-takes-over-shard-voters-cannot",
+        "{addr} takes over shard {index} from {master_addr}, which {down} of {voters} voters cannot reach{given_up}",
+        addr = replica.addr,
+        master_addr = master.addr,
+        down = votes.down,
+        voters = votes.voters
     );
     plan.promote(index, replica, sequence, text);
     plan.events.extend(lost);
@@ -164,12 +189,16 @@ fn replace_refusing(
     (master, probe): (&Node, &Probe),
     error: &WriteRefusal,
     plan: &mut RoundPlan,
-) -> Result<(), String> {
+) -> Result<(), Message> {
     if !inputs.options.automatic_failover {
-        return Err(SWITCHED_OFF.into());
+        return Err(switched_off());
     }
     if !error.is_storage {
-        return Err(format!("a replica would refuse them, too: {}", error.reason));
+        return Err(message!(
+            "cluster-replica-refuse-too",
+            "a replica would refuse them, too: {reason}",
+            reason = error.reason
+        ));
     }
     let uses_gossip = inputs.cluster.uses_gossip();
     let views = &inputs.evidence(shard).views;
@@ -182,15 +211,27 @@ fn replace_refusing(
             && !inputs.is_unfit(shard, node)
     });
     let fit = fit.min_by_key(|(node, theirs)| shard.preference(node, theirs));
-    let (replica, theirs) = fit.ok_or("no replica has all of its data and can write")?;
-    let reason = format!("which refuses writes: {}", error.reason);
+    let (replica, theirs) = fit.ok_or(message!(
+        "cluster-no-replica-all-data-can",
+        "no replica has all of its data and can write"
+    ))?;
+    let reason = message!(
+        "cluster-which-refuses-writes",
+        "which refuses writes: {reason}",
+        reason = error.reason
+    );
     if !uses_gossip && inputs.is_upgraded {
         plan.cluster.begin_handover(shard.index, &replica.id, CATCH_UP_MS, reason);
         plan.is_urgent = true;
         return Ok(());
     }
-    let text =
-        format!("{} takes over shard {} from {}, {reason}", replica.addr, shard.index, master.addr);
+    let text = message!(
+        "cluster-takes-over-shard",
+        "{addr} takes over shard {index} from {master_addr}, {reason}",
+        addr = replica.addr,
+        index = shard.index,
+        master_addr = master.addr
+    );
     plan.promote(shard.index, replica, theirs.sequence, text);
     Ok(())
 }
@@ -213,19 +254,31 @@ pub(crate) fn given_up(
     index: usize,
     had: Option<u64>,
     sequence: u64,
-) -> (String, Option<NewEvent>) {
+) -> (Message, Option<NewEvent>) {
     let unit = kind.unit_of_lag();
     let least = if kind == EngineKind::Redis { SHORTEST_WRITE } else { 1 };
     let lost =
         had.map(|had| had.saturating_sub(sequence)).map(|it| if it < least { 0 } else { it });
     let text = match lost {
-        Some(0) => format!("; it has all that was seen there (sequence {sequence})"),
-        Some(lost) => format!("; {lost} {unit} at least are given up (sequence {sequence})"),
-        None => format!("; how much is given up is not known (sequence {sequence})"),
+        Some(0) => message!(
+            "cluster-all-seen-sequence",
+            "; it has all that was seen there (sequence {sequence})"
+        ),
+        Some(lost) => message!(
+            "cluster-least-given-up-sequence",
+            "; {lost} {unit} at least are given up (sequence {sequence})"
+        ),
+        None => message!(
+            "cluster-how-much-given-up-not",
+            "; how much is given up is not known (sequence {sequence})"
+        ),
     };
     let event = lost.filter(|lost| *lost > 0).map(|lost| {
-        let cause = "its new master did not get them from the old one";
-        writes_lost(index, &format!("at least {lost} {unit}"), cause)
+        let cause = message!(
+            "cluster-new-master-not-get-old",
+            "its new master did not get them from the old one"
+        );
+        writes_lost(index, &message!("cluster-at-least", "at least {lost} {unit}"), &cause)
     });
     (text, event)
 }
@@ -244,7 +297,7 @@ pub(crate) fn candidate<'a>(
     shard: ProbedShard<'a>,
     views: &BTreeMap<NodeId, Vec<Peer>>,
     master_had: Option<u64>,
-) -> Result<(&'a Node, u64), String> {
+) -> Result<(&'a Node, u64), Message> {
     candidate_among(shard, views, master_had, &|_| true).map(|(node, probe)| (node, probe.sequence))
 }
 
@@ -253,7 +306,7 @@ fn candidate_among<'a>(
     views: &BTreeMap<NodeId, Vec<Peer>>,
     master_had: Option<u64>,
     is_fit: &dyn Fn(&Node) -> bool,
-) -> Result<(&'a Node, &'a Probe), String> {
+) -> Result<(&'a Node, &'a Probe), Message> {
     let index = shard.index;
     let copies = shard.copies().filter(|(node, it)| {
         is_fit(node) && (it.sequence > NOTHING || master_had.unwrap_or(0) <= it.sequence + NOTHING)
@@ -265,21 +318,13 @@ fn candidate_among<'a>(
         .into_iter()
         .min_by_key(|(node, probe)| (Reverse(probe.sequence), shard.preference(node, probe)));
     best.ok_or_else(|| match barred.first() {
-        Some((node, _)) if node.is_barred() => format!(
-            "{} is drained or has the priority 0, and shard {index} has no other replica with its data: resume it, \
-             or give it another priority",
-            node.addr
-        ),
-        Some((node, _)) => format!(
-            "{} has the priority 0 or `cluster-replica-no-failover`, and shard {index} has no other replica \
-             with its data: to promote it all the same, name it as \"preferred_node_id\"",
-            node.addr
-        ),
-        None if shard.replicas().next().is_none() => format!("shard {index} has no replica: add one"),
-        None => format!(
-            "no replica of shard {index} answers, follows the master and was ever seen with its data, \
-             migrated slots included"
-        ),
+        Some((node, _)) if node.is_barred() => message!("cluster-drained-priority-shard-no-other", "{addr} is drained or has the priority 0, and shard {index} has no other replica with its data: resume it, \
+             or give it another priority", addr = node.addr),
+        Some((node, _)) => message!("cluster-priority-replica-no-failover-shard", "{addr} has the priority 0 or `cluster-replica-no-failover`, and shard {index} has no other replica \
+             with its data: to promote it all the same, name it as \"preferred_node_id\"", addr = node.addr),
+        None if shard.replicas().next().is_none() => message!("cluster-shard-no-replica", "shard {index} has no replica: add one"),
+        None => message!("cluster-no-replica-shard-answers-follows", "no replica of shard {index} answers, follows the master and was ever seen with its data, \
+             migrated slots included"),
     })
 }
 
@@ -296,7 +341,7 @@ mod tests {
         cluster: &Cluster,
         seen: &[ProbeResult],
         had: Option<u64>,
-    ) -> Result<u16, String> {
+    ) -> Result<u16, Message> {
         let shard = cluster.probed(seen).next().unwrap();
         candidate(shard, &BTreeMap::new(), had).map(|(node, _)| node.addr.port())
     }

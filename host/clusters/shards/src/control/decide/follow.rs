@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use portolan_engine::{ClusterState, NodeId, Peer, Role};
+use portolan_types::message;
 
 use super::{RoundInputs, RoundPlan, deposed, given_up};
 use crate::events::EventKind;
@@ -19,11 +20,12 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         return;
     };
     let old = shard.shard.master();
-    let text = format!(
-        "{} has taken over shard {} from {}, as the nodes decided among themselves",
-        new.addr,
-        shard.index,
-        old.map_or("nobody", |old| old.addr.as_str())
+    let text = message!(
+        "cluster-taken-over-shard-nodes-decided",
+        "{addr} has taken over shard {index} from {old}, as the nodes decided among themselves",
+        addr = new.addr,
+        index = shard.index,
+        old = old.map_or("nobody", |old| old.addr.as_str())
     );
     plan.events.push((EventKind::Failover, text));
     // An old master that answers has handed over, or has gone on with a history of its own.

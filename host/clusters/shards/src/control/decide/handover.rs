@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use portolan_engine::{ClusterState, Probe};
+use portolan_types::message;
 
 use super::{RoundInputs, RoundPlan};
 use crate::events::{EventKind, NewEvent};
@@ -29,9 +30,12 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     let age = inputs.health.handover_age(shard.shard.id, handover.version);
     if age > Duration::from_millis(handover.timeout_ms) + GRACE {
         plan.cluster.abort_handover(shard.index);
-        let text = format!(
-            "{} gets the slots of shard {} back: its replica did not catch up within {} ms",
-            master.addr, shard.index, handover.timeout_ms
+        let text = message!(
+            "cluster-gets-slots-shard-back",
+            "{addr} gets the slots of shard {index} back: its replica did not catch up within {timeout_ms} ms",
+            addr = master.addr,
+            index = shard.index,
+            timeout_ms = handover.timeout_ms
         );
         plan.events.push((EventKind::FailoverRefused, text));
     }
@@ -58,8 +62,13 @@ pub(crate) fn complete_handover(
     if !is_fenced || !has_all || new.needs_resync {
         return None;
     }
-    let text =
-        format!("{} takes over shard {index} from {}, {}", new.addr, old.addr, handover.reason);
+    let text = message!(
+        "cluster-takes-over-shard-from",
+        "{addr} takes over shard {index} from {old_addr}, {reason}",
+        addr = new.addr,
+        old_addr = old.addr,
+        reason = handover.reason
+    );
     cluster.promote(index, &handover.to, Some(successor.sequence)).ok()?;
     // It has all that the new master has, so it can replace that one from the first moment.
     cluster.change_node(&old.id, |node| node.has_synced = true);

@@ -4,6 +4,7 @@
 //! and miss as many new ones, and neither node would notice.
 
 use portolan_engine::{LogComparison, Role};
+use portolan_types::{Message, message};
 
 use super::{RoundInputs, RoundPlan, restart};
 use crate::model::{Loss, Node};
@@ -50,11 +51,13 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         plan.cluster.change_node(&node.id, |node| node.compare_from = None);
         if let Some(Some(LogComparison::Diverged { missing, .. })) = compared.filter(|_| !is_moot) {
             plan.cluster.change_node(&node.id, Node::require_resync);
-            let reason = format!(
-                "its master {} came back with less data; {} still has them, but did not answer in time",
-                master.addr, node.addr
+            let reason = message!(
+                "cluster-master-came-back-less-data",
+                "its master {addr} came back with less data; {node_addr} still has them, but did not answer in time",
+                addr = master.addr,
+                node_addr = node.addr
             );
-            let loss = Loss::new(*missing, "writes", reason);
+            let loss = Loss::new(*missing, &Message::word("writes"), reason);
             restart::record(inputs, shard.index, loss, plan);
         }
     }

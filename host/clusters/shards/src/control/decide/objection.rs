@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use portolan_engine::{ClusterState, NodeAddr, NodeError, NodeId, Peer, Probe};
+use portolan_types::{Message, message};
 
 use super::RoundInputs;
 use crate::model::{Cluster, Node};
@@ -24,7 +25,10 @@ const SILENT_S: u64 = 6;
 const STREAMING_S: u64 = 1;
 
 /// Why a master that is down must not be replaced yet.
-pub(super) fn against_failover(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) -> Option<String> {
+pub(super) fn against_failover(
+    inputs: &RoundInputs<'_>,
+    shard: ProbedShard<'_>,
+) -> Option<Message> {
     let RoundInputs { cluster, health, .. } = inputs;
     let (master, seen) = shard.master()?;
     let evidence = inputs.evidence(shard);
@@ -39,22 +43,29 @@ pub(super) fn against_failover(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>)
     let is_moving = moving.any(|job| job.concerns(cluster, shard.index));
     let may_be_busy = !evidence.has_ended && !evidence.is_silent;
     if cluster.uses_gossip() && is_moving && silence < MOVING && may_be_busy {
-        return Some("slots are moving from or to it, and it may be busy with a large key".into());
+        return Some(message!(
+            "cluster-slots-moving-may-busy-large",
+            "slots are moving from or to it, and it may be busy with a large key"
+        ));
     }
     // Kvrocks answers nobody while it ends its replication, and takes writes right after. No replica can vouch for it yet.
     let is_taking_over =
         cluster.mode.is_sharded() && !cluster.uses_gossip() && health.was_replica(&master.id);
     if is_taking_over && silence.as_secs() < SILENT_S && may_be_busy {
-        return Some(format!("it may be busy with taking over, for which it gets {SILENT_S} s"));
+        return Some(message!(
+            "cluster-may-busy-taking-over-gets",
+            "it may be busy with taking over, for which it gets {SILENT_S} s"
+        ));
     }
     let (replica, _) = shard
         .copies()
         .find(|(node, probe)| hears_master(probe) && health.idle(&node.id).min(silence) < HEARD)?;
-    Some(format!(
-        "it is busy, or unreachable only from the members: its replica {} still hears it; it is replaced {} s \
+    Some(message!(
+        "cluster-busy-unreachable-only-members",
+        "it is busy, or unreachable only from the members: its replica {addr} still hears it; it is replaced {seconds} s \
          after the last write that arrives there",
-        replica.addr,
-        HEARD.as_secs()
+        addr = replica.addr,
+        seconds = HEARD.as_secs()
     ))
 }
 
@@ -82,13 +93,13 @@ pub(crate) fn peers_object(
     shard: ProbedShard<'_>,
     views: &BTreeMap<NodeId, Vec<Peer>>,
     has_ended: bool,
-) -> Option<String> {
+) -> Option<Message> {
     let (master, here) = shard.master()?;
     let is_certain = has_ended || is_certain(here);
     shard.answering().find_map(|(replica, _)| {
         let peers = views.get(&replica.id)?;
         let text = objection(cluster, shard.index, master, is_certain, peers)?;
-        Some(format!("{text}, as {} sees it", replica.addr))
+        Some(message!("cluster-as-sees-it", "{text}, as {addr} sees it", addr = replica.addr))
     })
 }
 
@@ -99,29 +110,33 @@ fn objection(
     master: &Node,
     is_certain: bool,
     peers: &[Peer],
-) -> Option<String> {
+) -> Option<Message> {
     let slots = &cluster.shards[index].slots;
     let is_known = |peer: &Peer| cluster.nodes().any(|(_, node)| node.id == peer.id);
     let successor =
         peers.iter().find(|peer| !is_known(peer) && !peer.slots.common(slots).is_empty());
     if let Some(successor) = successor {
-        return Some(format!(
-            "the nodes have made {} the master, which nobody added here: adopt that with POST \
+        return Some(message!(
+            "cluster-nodes-made-master-nobody-added",
+            "the nodes have made {addr} the master, which nobody added here: adopt that with POST \
              …/sync?adopt=true",
-            successor.addr.as_ref().unwrap_or(&master.addr)
+            addr = successor.addr.as_ref().unwrap_or(&master.addr)
         ));
     }
     let entry = peers.iter().find(|peer| peer.id == master.id)?;
     let addr = entry.addr.as_ref().filter(|_| !entry.is_failing)?;
     if is_elsewhere(&master.addr, addr) {
-        return Some(format!(
-            "it has moved to {addr}: record that with PATCH …/nodes/{}",
-            master.id
+        return Some(message!(
+            "cluster-moved-record-patch-nodes",
+            "it has moved to {addr}: record that with PATCH …/nodes/{id}",
+            id = master.id
         ));
     }
     (!is_certain).then(|| {
-        "it is busy, or unreachable only from here: the other nodes do not mark it as failed"
-            .to_owned()
+        message!(
+            "cluster-busy-unreachable-only-here",
+            "it is busy, or unreachable only from here: the other nodes do not mark it as failed"
+        )
     })
 }
 

@@ -2,6 +2,7 @@
 //! have gone to that node: undoing it would lose their writes. A second master beside a working one is demoted.
 
 use portolan_engine::{ClusterState, Probe, Role};
+use portolan_types::message;
 
 use super::{RoundInputs, RoundPlan, given_up};
 use crate::probed::ProbedShard;
@@ -34,9 +35,12 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     let parent = probe.lineage.as_ref().and_then(|it| it.parent.as_ref());
     let shared =
         parent.map(|(_, sequence)| *sequence).or(health.sequence_before(&new.id)).unwrap_or(0);
-    let text = format!(
-        "{} has taken over shard {} from {}, as a Sentinel or an operator decided",
-        new.addr, shard.index, old.addr
+    let text = message!(
+        "cluster-taken-over-shard-sentinel-operator",
+        "{addr} has taken over shard {index} from {old_addr}, as a Sentinel or an operator decided",
+        addr = new.addr,
+        index = shard.index,
+        old_addr = old.addr
     );
     plan.promote(shard.index, new, shared, text);
     plan.cluster.confirm_master(&new.id);

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use portolan_engine::{ClusterState, NodeError, NodeId, Probe, Role};
+use portolan_types::{Joined as _, Message, message};
 
 use super::data::was_replaced;
 use super::{RoundInputs, RoundPlan};
@@ -66,10 +67,11 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
         // Nodes ignore a version that they already have. Forcing it could undo a failover: by the time it arrives,
         // the node may have a newer version and writes of its own.
         plan.cluster.bump_version();
-        let text = format!(
-            "{} with other content; the same topology follows as version {}",
-            inputs.differing.join(", "),
-            plan.cluster.version
+        let text = message!(
+            "cluster-other-content",
+            "{differing} with other content; the same topology follows as version {version}",
+            differing = inputs.differing.joined(", "),
+            version = plan.cluster.version
         );
         plan.events.push((EventKind::TopologyPushed, text));
     }
@@ -208,13 +210,14 @@ fn is_due_for_resync(
     node.needs_resync && is_safe && is_near && is_time && !was_replaced(node, probe)
 }
 
-fn ahead(cluster: &Cluster, node: &Node) -> String {
-    format!(
-        "{} is at version {}, ahead of the version {} here: its topology came from elsewhere; adopt that with \
+fn ahead(cluster: &Cluster, node: &Node) -> Message {
+    message!(
+        "cluster-version-ahead-version-here",
+        "{addr} is at version {version_ahead}, ahead of the version {version} here: its topology came from elsewhere; adopt that with \
          POST …/sync?adopt=true, or overwrite it with POST …/sync?force=true",
-        node.addr,
-        node.version_ahead.unwrap_or_default(),
-        cluster.version
+        addr = node.addr,
+        version_ahead = node.version_ahead.unwrap_or_default(),
+        version = cluster.version
     )
 }
 

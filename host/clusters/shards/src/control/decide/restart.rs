@@ -9,9 +9,10 @@ mod lineage;
 use std::cmp::Reverse;
 
 use portolan_engine::{ClusterState, LogComparison, NodeError, Probe, Role};
+use portolan_types::{Message, message};
 
 use self::lineage::{Amount, Restarted};
-use super::failover::{SWITCHED_OFF, master_had};
+use super::failover::{master_had, switched_off};
 use super::{RoundInputs, RoundPlan, given_up, is_barred, latecomer};
 use crate::control::health::DataReading;
 use crate::events::{EventKind, writes_lost};
@@ -87,8 +88,19 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             .replicas()
             .find(|(it, seen)| it.has_synced && matches!(seen, Err(NodeError::Unreachable(_))))
     {
-        let what = format!("came back with less data, and {} may have the rest", keeper.addr);
-        return refuse(inputs, shard, (keeper, amount), &what, "that replica is down", plan);
+        let what = message!(
+            "cluster-came-back-less-data-may",
+            "came back with less data, and {addr} may have the rest",
+            addr = keeper.addr
+        );
+        return refuse(
+            inputs,
+            shard,
+            (keeper, amount),
+            &what,
+            &message!("cluster-that-replica-is-down", "that replica is down"),
+            plan,
+        );
     }
     plan.trusted.push((master.id.clone(), probe.into()));
     let diverged = late.iter().chain(&in_time).map(|it| it.node);
@@ -117,9 +129,11 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     }
     if most.is_none() && known.is_some() && !is_accepted {
         // Nobody can count what it has lost of its last instant, so its operator has to know that there was one.
-        let text = format!(
-            "{}, the master of shard {}, was restarted; it has all that was seen there",
-            master.addr, shard.index
+        let text = message!(
+            "cluster-master-shard-restarted",
+            "{addr}, the master of shard {index}, was restarted; it has all that was seen there",
+            addr = master.addr,
+            index = shard.index
         );
         plan.events.push((EventKind::NodeUp, text));
     }
@@ -128,21 +142,32 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     };
     let rest = match (late.first(), silent.first()) {
         (Some(it), _) => {
-            format!("{} still has them, but has gone on with the master's new writes", it.node.addr)
+            message!(
+                "cluster-still-gone-master-new-writes",
+                "{addr} still has them, but has gone on with the master's new writes",
+                addr = it.node.addr
+            )
         }
         (_, Some(node)) => {
-            format!("copy the data of {} before you start it: it may have them", node.addr)
+            message!(
+                "cluster-copy-data-before-you-start",
+                "copy the data of {addr} before you start it: it may have them",
+                addr = node.addr
+            )
         }
-        _ => "no replica has them".to_owned(),
+        _ => message!("cluster-no-replica-has-them", "no replica has them"),
     };
     let keys = known.and_then(|it| it.lineage.as_ref()).zip(probe.lineage.as_ref());
-    let keys = keys.map(|(was, is)| format!(" ({} keys, before {})", is.keys, was.keys));
-    let reason = format!(
-        "its master {} came back with less data{}; {rest}",
-        master.addr,
-        keys.unwrap_or_default()
+    let keys = keys.map(|(was, is)| {
+        message!("cluster-keys-before", " ({is} keys, before {was})", is = is.keys, was = was.keys)
+    });
+    let reason = message!(
+        "cluster-master-came-back-less-addr-value",
+        "its master {addr} came back with less data{value}; {rest}",
+        addr = master.addr,
+        value = keys.unwrap_or_default()
     );
-    record(inputs, shard.index, Loss::new(count, unit, reason), plan);
+    record(inputs, shard.index, Loss::new(count, &Message::word(unit), reason), plan);
 }
 
 /// Whether the logs show that a replica has left its master's history only after that became the master. Then what it
@@ -198,9 +223,18 @@ fn replace(
         return;
     };
     let what = match best.missing {
-        (0, _) => format!("came back, and cannot show that it has all that {} has", best.node.addr),
+        (0, _) => message!(
+            "cluster-came-back-cannot-show-all",
+            "came back, and cannot show that it has all that {addr} has",
+            addr = best.node.addr
+        ),
         (count, unit) => {
-            format!("came back without at least {count} {unit} that {} has", best.node.addr)
+            message!(
+                "cluster-came-back-without-least",
+                "came back without at least {count} {unit} that {addr} has",
+                addr = best.node.addr,
+                unit = Message::word(unit)
+            )
         }
     };
     let lead = match restarted(inputs, shard) {
@@ -208,28 +242,36 @@ fn replace(
         None => probe.sequence.saturating_sub(best.probe.sequence),
     };
     let refusal = if !options.automatic_failover {
-        Some(SWITCHED_OFF)
+        Some(switched_off())
     } else if best.node.is_drained {
-        Some("that replica is drained")
+        Some(message!("cluster-that-replica-is-drained", "that replica is drained"))
     } else if !is_fit(best) {
-        Some("that replica has the priority 0 or `cluster-replica-no-failover`")
+        Some(message!(
+            "cluster-replica-priority-replica-no-failover",
+            "that replica has the priority 0 or `cluster-replica-no-failover`"
+        ))
     } else if options.failover_max_lag.of(cluster.engine).is_some_and(|most| lead > most) {
-        Some("it has taken more writes since than failover_max_lag allows to give up")
+        Some(message!(
+            "cluster-taken-more-writes-since-than",
+            "it has taken more writes since than failover_max_lag allows to give up"
+        ))
     } else {
-        inputs.evidence(shard).blockers.get(&best.node.id).map(String::as_str)
+        inputs.evidence(shard).blockers.get(&best.node.id).cloned()
     };
     if let Some(refusal) = refusal {
-        return refuse(inputs, shard, (best.node, best.missing), &what, refusal, plan);
+        return refuse(inputs, shard, (best.node, best.missing), &what, &refusal, plan);
     }
     let known = inputs.health.reading(&master.id);
     let had = master_had(known, best.probe, ahead.iter().map(|it| it.probe));
     let (given_up, lost) = given_up(cluster.engine, index, had, best.probe.sequence);
     let (new, old) = (&best.node.addr, &master.addr);
     let text = match best.missing {
-        (0, _) => format!(
+        (0, _) => message!(
+            "cluster-takes-over-shard-came-back-cannot",
             "{new} takes over shard {index} from {old}, which came back and cannot prove its data{given_up}"
         ),
-        _ => format!(
+        _ => message!(
+            "cluster-takes-over-shard-came-back",
             "{new} takes over shard {index} from {old}, which came back with less data{given_up}"
         ),
     };
@@ -251,8 +293,12 @@ fn replace(
         Some(_) if !cluster.mode.is_sharded() => plan.cluster.doubt_history(&master.id, 0, true),
         Some(_) => {
             let writes = inputs.evidence(shard).since_start.map_or(0, |it| it.writes);
-            let cause = format!("{} took them after it came back", master.addr);
-            let amount = format!("at least {writes} writes");
+            let cause = message!(
+                "cluster-took-after-came-back",
+                "{addr} took them after it came back",
+                addr = master.addr
+            );
+            let amount = message!("cluster-at-least-writes", "at least {writes} writes");
             plan.events.extend((writes > 0).then(|| writes_lost(index, &amount, &cause)));
         }
     }
@@ -263,8 +309,8 @@ fn refuse(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
     (keeper, (count, unit)): (&Node, Amount),
-    what: &str,
-    refusal: &str,
+    what: &Message,
+    refusal: &Message,
     plan: &mut RoundPlan,
 ) {
     let (Some(master), index) = (shard.shard.master(), shard.index) else {
@@ -272,15 +318,26 @@ fn refuse(
     };
     if inputs.is_upgraded && shard.shard.loss.as_ref().is_none_or(|it| it.kept_by.is_none()) {
         let reason = match count {
-            0 => format!("its master {} came back and cannot prove its data", master.addr),
-            _ => format!("its master {} came back with less data", master.addr),
+            0 => message!(
+                "cluster-master-came-back-cannot-prove",
+                "its master {addr} came back and cannot prove its data",
+                addr = master.addr
+            ),
+            _ => message!(
+                "cluster-its-master-came-back-with-less-data",
+                "its master {addr} came back with less data",
+                addr = master.addr
+            ),
         };
-        plan.cluster.shards[index].loss =
-            Some(Loss { kept_by: Some(keeper.addr.clone()), ..Loss::new(count, unit, reason) });
+        plan.cluster.shards[index].loss = Some(Loss {
+            kept_by: Some(keeper.addr.clone()),
+            ..Loss::new(count, &Message::word(unit), reason)
+        });
     }
-    let text = format!(
-        "{}, the master of shard {index}, {what}, and is not replaced: {refusal}",
-        master.addr
+    let text = message!(
+        "cluster-the-master-of-shard-and-is-not",
+        "{addr}, the master of shard {index}, {what}, and is not replaced: {refusal}",
+        addr = master.addr
     );
     plan.notices.push((EventKind::FailoverRefused, text));
 }

@@ -8,6 +8,7 @@ use portolan_engine::{
     ClusterState, EngineKind, Lineage, LogComparison, NodeError, Probe, Role, SinceStart,
     WriteRefusal,
 };
+use portolan_types::Message;
 use tokio::time::Instant;
 
 use super::*;
@@ -398,7 +399,7 @@ fn a_master_whose_disk_refuses_writes_is_fenced_and_then_replaced() {
 fn a_fenced_master_gets_its_slots_back_if_its_replica_stays_behind() {
     let mut leader = Leader::of(1);
     let to = leader.cluster.shards[0].nodes[1].id.clone();
-    leader.cluster.begin_handover(0, &to, 1_000, String::new());
+    leader.cluster.begin_handover(0, &to, 1_000, Message::default());
     let seen = [
         with(master("first", 120), |it| it.cluster_state = ClusterState::At(2)),
         replica(true, 110),
@@ -418,7 +419,7 @@ fn a_replica_gives_up_its_own_writes_only_for_a_stable_master_that_has_lost_noth
     let seen = [master("first", 100), replica(true, 100)];
     assert_eq!(repairs(&leader.rounds(2, &seen)), []);
     assert_eq!(repairs(&leader.rounds(2, &seen)), [(2, Repair::Resync)]);
-    leader.cluster.shards[0].loss = Some(crate::Loss::new(1, "writes", String::new()));
+    leader.cluster.shards[0].loss = Some(crate::Loss::new(1, "writes", Message::default()));
     assert_eq!(repairs(&leader.round(&seen)), []);
 }
 
@@ -426,7 +427,7 @@ fn a_replica_gives_up_its_own_writes_only_for_a_stable_master_that_has_lost_noth
 fn a_master_that_has_handed_over_can_replace_its_successor_at_once() {
     let mut leader = Leader::of(1);
     let to = leader.cluster.shards[0].nodes[1].id.clone();
-    leader.cluster.begin_handover(0, &to, 1_000, String::new());
+    leader.cluster.begin_handover(0, &to, 1_000, Message::default());
     let at = |version, seen| with(seen, |it| it.cluster_state = ClusterState::At(version));
     leader.round(&[at(2, master("first", 100)), replica(false, 100)]);
     assert_eq!(leader.master(), 1, "the successor is not linked");

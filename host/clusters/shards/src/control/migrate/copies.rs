@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use portolan_engine::{NodeId, Role};
+use portolan_types::{Message, message};
 use tokio::time::{Instant, sleep};
 
 use super::Migrator;
@@ -23,7 +24,7 @@ impl Migrator<'_> {
         cluster: &Cluster,
         job: &Job,
         to: usize,
-    ) -> Option<String> {
+    ) -> Option<Message> {
         let replicas = replicas(&cluster.shards[to]);
         if job.force || replicas.is_empty() {
             return None;
@@ -33,10 +34,8 @@ impl Migrator<'_> {
         let follows =
             seen.any(|(node, seen)| !node.needs_resync && seen.is_ok_and(|it| it.is_linked));
         (!follows).then(|| {
-            format!(
-                "no replica of shard {to} follows its master, so the keys would have one copy: it waits for one; \
-                 to go on without, cancel it and migrate with \"force\": true"
-            )
+            message!("cluster-no-replica-shard-follows-master", "no replica of shard {to} follows its master, so the keys would have one copy: it waits for one; \
+                 to go on without, cancel it and migrate with \"force\": true")
         })
     }
 
@@ -58,8 +57,11 @@ impl Migrator<'_> {
         // Nodes that gossip have moved the slots already.
         let source_has_keys = !cluster.uses_gossip();
         if source_has_keys && shard.loss.as_ref().is_some_and(|loss| loss.kept_by.is_some()) {
-            let reason =
-                format!("its target {} has lost data, and the source keeps the keys", master.addr);
+            let reason = message!(
+                "cluster-target-lost-data-source-keeps",
+                "its target {addr} has lost data, and the source keeps the keys",
+                addr = master.addr
+            );
             return (NextStep::Wait(reason), vec![]);
         }
         if source_has_keys && let Some(reason) = self.unchecked(cluster, to).await {
@@ -72,9 +74,10 @@ impl Migrator<'_> {
             Ok(probe) => probe.sequence,
             // The rounds have marked the replicas that did not follow it to the end.
             Err(error) if source_has_keys && !replicas.iter().any(|node| node.has_synced) => {
-                let reason = format!(
-                    "its target {} {error}, and no replica has the keys: the source keeps them",
-                    master.addr
+                let reason = message!(
+                    "cluster-target-no-replica-keys",
+                    "its target {addr} {error}, and no replica has the keys: the source keeps them",
+                    addr = master.addr
                 );
                 return (NextStep::Wait(reason), vec![]);
             }

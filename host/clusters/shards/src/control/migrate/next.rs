@@ -4,6 +4,7 @@ use portolan_engine::{
     Arrival, ClusterState, Engine, Migration, MigrationState, NodeError, NodeId, SlotRange,
     SlotSet, Started, Stopped, Transfer,
 };
+use portolan_types::{Message, ToMessage as _, message};
 
 use super::Migrator;
 use crate::migration::{ImportProcess, Job, JobState};
@@ -13,9 +14,9 @@ use crate::model::{Cluster, Shard};
 #[derive(Debug)]
 pub(super) enum NextStep {
     /// Look again later; the text says what the job waits for.
-    Wait(String),
+    Wait(Message),
     /// It cannot start yet, for this reason; others may.
-    Postpone(String),
+    Postpone(Message),
     /// Ask the source to start.
     Start {
         source: NodeId,
@@ -39,9 +40,9 @@ pub(super) enum NextStep {
     /// So many keys existed at both ends with different values.
     Conflicts(u64),
     /// This attempt has failed.
-    Retry(String),
+    Retry(Message),
     /// No further attempt can help.
-    GiveUp(String),
+    GiveUp(Message),
 }
 
 impl NextStep {
@@ -66,25 +67,34 @@ impl Endpoints {
 impl Migrator<'_> {
     pub(super) async fn next(&self, cluster: &Cluster, job: &Job) -> NextStep {
         let Some(to) = cluster.index_of(job.target) else {
-            return NextStep::GiveUp("the target shard no longer exists".into());
+            return NextStep::GiveUp(message!(
+                "cluster-target-shard-no-longer-exists",
+                "the target shard no longer exists"
+            ));
         };
         let remaining = cluster.remaining_slots(job.slots, to);
         let Some(part) = remaining.ranges().first().copied() else {
             return self.finish(cluster, job, to).await;
         };
         let Some(from) = cluster.owner(part) else {
-            return NextStep::GiveUp("no single shard owns all of these slots any more".into());
+            return NextStep::GiveUp(message!(
+                "cluster-no-single-shard-owns-all",
+                "no single shard owns all of these slots any more"
+            ));
         };
         if job.slot_only {
             return NextStep::moving(part.into(), from, to);
         }
         let masters = (cluster.shards[from].master(), cluster.shards[to].master());
         let (Some(source), Some(target)) = masters else {
-            return NextStep::GiveUp("source or target has no master".into());
+            return NextStep::GiveUp(message!(
+                "cluster-source-target-no-master",
+                "source or target has no master"
+            ));
         };
         let transfer = match self.nodes.transfer(cluster, job, part, source, target) {
             Ok(transfer) => transfer,
-            Err(error) => return NextStep::Retry(error.to_string()),
+            Err(error) => return NextStep::Retry(error.to_message()),
         };
         let ends = Endpoints { transfer, from, to };
         let engine = self.nodes.engine(cluster);
@@ -95,13 +105,18 @@ impl Migrator<'_> {
             JobState::Starting | JobState::Running
                 if let Err(NodeError::Refused(reason)) = &reopened =>
             {
-                NextStep::Retry(format!("{}: {reason}", source.addr))
+                NextStep::Retry(message!("{addr}: {reason}", addr = source.addr))
             }
             state
                 if state.is_under_way()
                     && let Err(error) = reopened =>
             {
-                NextStep::Wait(format!("{} or {} {error}", source.addr, target.addr))
+                NextStep::Wait(message!(
+                    "cluster-or",
+                    "{addr} or {target_addr} {error}",
+                    addr = source.addr,
+                    target_addr = target.addr
+                ))
             }
             JobState::Queued => self.prepare(cluster, job, &ends).await,
             JobState::Starting => self.start(cluster, job, &ends).await,
@@ -141,10 +156,14 @@ impl Migrator<'_> {
         if let Some(index) =
             [from, to].into_iter().find(|at| cluster.shards[**at].handover.is_some())
         {
-            return NextStep::Wait(format!("shard {index} is changing its master"));
+            return NextStep::Wait(message!(
+                "cluster-shard-changing-master",
+                "shard {index} is changing its master"
+            ));
         }
         if job.receiver.is_some() {
-            return NextStep::Postpone(format!(
+            return NextStep::Postpone(message!(
+                "cluster-shard-not-said-what-become",
                 "shard {to} has not said what has become of the last attempt"
             ));
         }
@@ -170,7 +189,7 @@ impl Migrator<'_> {
                 persists: persists && self.store.is_upgraded(),
                 receiver: self.receiver(cluster, *to).await,
             },
-            Err(error) => NextStep::Wait(format!("{} {error}", transfer.source.addr)),
+            Err(error) => NextStep::Wait(message!("{addr} {error}", addr = transfer.source.addr)),
         }
     }
 
@@ -201,16 +220,16 @@ impl Migrator<'_> {
             Ok(started) => started,
             // The failover takes care of a master that is down.
             Err(error @ NodeError::Unreachable(_)) => {
-                return NextStep::Wait(format!("{source} {error}"));
+                return NextStep::Wait(message!("{source} {error}"));
             }
-            Err(error) => return NextStep::Retry(format!("{source}: {error}")),
+            Err(error) => return NextStep::Retry(message!("{source}: {error}")),
         };
         let status = match engine.poll_migration(&ends.transfer).await {
             Ok(status) => status.filter(|status| status.slots == ends.transfer.slots),
             Err(NodeError::Refused(reason)) => {
-                return NextStep::Retry(format!("{source}: {reason}"));
+                return NextStep::Retry(message!("{source}: {reason}"));
             }
-            Err(error) => return NextStep::Wait(format!("{source} {error}")),
+            Err(error) => return NextStep::Wait(message!("{source} {error}")),
         };
         let is_ours = match &status {
             Some(status) => self.is_at_target(cluster, job, ends, &status.destination).await,
@@ -218,12 +237,14 @@ impl Migrator<'_> {
         };
         match (started, status) {
             (Started::Busy, _) if is_ours => NextStep::State(JobState::Running),
-            (Started::Busy, _) => {
-                NextStep::Retry(format!("{source} is busy with another migration"))
-            }
+            (Started::Busy, _) => NextStep::Retry(message!(
+                "cluster-busy-another-migration",
+                "{source} is busy with another migration"
+            )),
             (_, Some(_)) if is_ours && !job.was_there => ends.all(),
             (_, Some(status)) => self.look_for_keys(cluster, ends, &status.destination).await,
-            (_, None) => NextStep::Retry(format!(
+            (_, None) => NextStep::Retry(message!(
+                "cluster-reports-sent-away-some-these",
                 "{source} reports that it has sent away some of these slots, or some around them, but not \
                  to which node: if this persists, find the shard that has their keys, then move only the \
                  slots there (slot_only)"
@@ -253,11 +274,14 @@ impl Migrator<'_> {
                     return NextStep::moving(ends.transfer.slots.into(), ends.from, at);
                 }
                 Ok(_) => {}
-                Err(error) => return NextStep::Wait(format!("{} {error}", master.addr)),
+                Err(error) => {
+                    return NextStep::Wait(message!("{addr} {error}", addr = master.addr));
+                }
             }
         }
         let source = &ends.transfer.source.addr;
-        NextStep::GiveUp(format!(
+        NextStep::GiveUp(message!(
+            "cluster-once-sent-these-slots-node",
             "{source} once sent these slots to the node {holder}, which does not serve them, and now \
              forbids writes to them itself. It still has their keys: migrate any other slot away from it, \
              which frees these, then resume this migration"
@@ -273,7 +297,7 @@ impl Migrator<'_> {
             // It has come back without its topology. Its keys may have left all the same.
             Err(NodeError::Refused(_)) if !cluster.uses_gossip() => (None, None),
             Err(NodeError::Refused(reason)) => {
-                return NextStep::Retry(format!("{source}: {reason}"));
+                return NextStep::Retry(message!("{source}: {reason}"));
             }
             Err(error) => (None, Some(error)),
         };
@@ -306,16 +330,25 @@ impl Migrator<'_> {
                 };
             }
             Some(ours) => match ours.reason {
-                Some(reason) => format!("{source} says that the migration has failed: {reason}"),
-                None => format!("{source} says that the migration has failed"),
+                Some(reason) => message!(
+                    "cluster-says-that-the-migration-has-failed",
+                    "{source} says that the migration has failed: {reason}"
+                ),
+                None => message!(
+                    "cluster-says-migration-failed",
+                    "{source} says that the migration has failed"
+                ),
             },
             None => {
-                format!("{source} no longer knows of the migration: it was restarted or replaced")
+                message!(
+                    "cluster-no-longer-knows-migration",
+                    "{source} no longer knows of the migration: it was restarted or replaced"
+                )
             }
         };
         match (arrived(engine, job, ends).await, is_silent) {
             (Ok(Arrived::Now(next)), _) => next,
-            (_, Some(error)) => NextStep::Wait(format!("{source} {error}")),
+            (_, Some(error)) => NextStep::Wait(message!("{source} {error}")),
             _ => NextStep::Retry(reason),
         }
     }
@@ -371,7 +404,7 @@ impl Migrator<'_> {
             Ok(Some(slots)) => NextStep::WriteForbidden(slots),
             // A node that was restarted no longer forbids writes.
             Ok(None) | Err(NodeError::Unreachable(_)) => done,
-            Err(error) => NextStep::Wait(format!("{} {error}", access.addr)),
+            Err(error) => NextStep::Wait(message!("{addr} {error}", addr = access.addr)),
         }
     }
 }
@@ -384,10 +417,13 @@ enum Arrived {
 
 /// Asks the target. Sending slots again that have already arrived would overwrite what was written there
 /// since.
-async fn arrived(engine: &dyn Engine, job: &Job, ends: &Endpoints) -> Result<Arrived, String> {
+async fn arrived(engine: &dyn Engine, job: &Job, ends: &Endpoints) -> Result<Arrived, Message> {
     let arrival = engine.arrival(&ends.transfer).await.map_err(|error| {
         let target = &ends.transfer.target.addr;
-        format!("the migration has failed: its target {target} {error}")
+        message!(
+            "cluster-migration-failed",
+            "the migration has failed: its target {target} {error}"
+        )
     })?;
     let was_started = job.started_at_ms.is_some();
     Ok(match arrival {
@@ -403,9 +439,14 @@ async fn stop(engine: &dyn Engine, ends: &Endpoints, then: JobState) -> NextStep
     let source = &transfer.source.addr;
     match engine.stop(transfer).await {
         Ok(Stopped::Yes) => {}
-        Ok(Stopped::NotYet) => return NextStep::Wait(format!("{source} is stopping it")),
+        Ok(Stopped::NotYet) => {
+            return NextStep::Wait(message!("cluster-is-stopping-it", "{source} is stopping it"));
+        }
         Err(error) => {
-            return NextStep::Wait(format!("{source} cannot stop it yet: it {error}"));
+            return NextStep::Wait(message!(
+                "cluster-cannot-stop-yet",
+                "{source} cannot stop it yet: it {error}"
+            ));
         }
     }
     let moved = match moved(engine, transfer).await {
@@ -416,12 +457,12 @@ async fn stop(engine: &dyn Engine, ends: &Endpoints, then: JobState) -> NextStep
 }
 
 /// The slots of a transfer that its target serves; an error if it does not say.
-async fn moved(engine: &dyn Engine, transfer: &Transfer) -> Result<SlotSet, String> {
+async fn moved(engine: &dyn Engine, transfer: &Transfer) -> Result<SlotSet, Message> {
     let target = &transfer.target.addr;
     let topology = engine.topology(&transfer.target).await;
     let topology = topology
-        .map_err(|error| format!("{target} {error}"))?
-        .ok_or_else(|| format!("{target} is in no cluster"))?;
+        .map_err(|error| message!("{target} {error}"))?
+        .ok_or_else(|| message!("cluster-is-in-no", "{target} is in no cluster"))?;
     let mut members = topology.members.into_iter();
     let target = members.find(|member| member.id == transfer.target_id);
     let has = target.map(|target| target.slots).unwrap_or_default();

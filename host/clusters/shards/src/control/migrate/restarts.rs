@@ -7,6 +7,7 @@
 use portolan_consensus::documents::{PutDocument as _, Stored};
 use portolan_consensus::{Space, Txn};
 use portolan_engine::{MigrationState, Role};
+use portolan_types::{Message, message};
 
 use super::Migrator;
 use super::next::NextStep;
@@ -19,17 +20,23 @@ use crate::model::Cluster;
 
 impl Migrator<'_> {
     /// The reason to wait if the master of a shard was restarted and is not checked yet.
-    pub(super) async fn unchecked(&self, cluster: &Cluster, index: usize) -> Option<String> {
+    pub(super) async fn unchecked(&self, cluster: &Cluster, index: usize) -> Option<Message> {
         let master = cluster.shards[index].master()?;
         let probe = self.nodes.probe(cluster, master).await.ok()?;
         unchecked(self.store, self.cluster_ref, master, &probe).await
     }
 
     /// The reason to wait if the master of a shard serves no client yet, as in the first seconds of a new shard.
-    pub(super) async fn unready(&self, cluster: &Cluster, index: usize) -> Option<String> {
+    pub(super) async fn unready(&self, cluster: &Cluster, index: usize) -> Option<Message> {
         let master = cluster.shards[index].master().filter(|_| cluster.uses_gossip())?;
         let probe = self.nodes.probe(cluster, master).await.ok()?;
-        probe.is_cluster_down.then(|| format!("its target {} answers CLUSTERDOWN", master.addr))
+        probe.is_cluster_down.then(|| {
+            message!(
+                "cluster-target-answers-clusterdown",
+                "its target {addr} answers CLUSTERDOWN",
+                addr = master.addr
+            )
+        })
     }
 
     /// A replica that the nodes elected would serve a half-moved slot as if it had all of its keys. Portolan tells it
@@ -97,12 +104,18 @@ impl Migrator<'_> {
             };
             let writes = is.sequence.saturating_sub(was.sequence);
             if (&is.id, &is.process) != (&was.id, &was.process) && writes > 0 {
-                let cause = format!(
-                    "both ends of migration {} were restarted or replaced; if the slots {} had just arrived, what \
+                let cause = message!(
+                    "cluster-both-ends-migration-restarted-replaced",
+                    "both ends of migration {id} were restarted or replaced; if the slots {slots} had just arrived, what \
                      it accepted for them is gone, and otherwise nothing",
-                    job.id, job.slots
+                    id = job.id,
+                    slots = job.slots
                 );
-                events.push(writes_lost(to, &format!("up to {writes} writes"), &cause));
+                events.push(writes_lost(
+                    to,
+                    &message!("cluster-up-to-writes", "up to {writes} writes"),
+                    &cause,
+                ));
             }
             job.receiver = None;
         }

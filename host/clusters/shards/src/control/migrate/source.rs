@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use portolan_consensus::documents::Stored;
 use portolan_engine::{Arrival, ClusterState, NodeError, NodeId, Role, Transfer};
+use portolan_types::{Message, message};
 use tokio::time::Instant;
 
 use super::Migrator;
@@ -27,26 +28,32 @@ impl Migrator<'_> {
         cluster: &Cluster,
         job: &Job,
         transfer: &Transfer,
-    ) -> Option<String> {
+    ) -> Option<Message> {
         let engine = self.nodes.engine(cluster);
         let target = &transfer.target.addr;
         let reason = match engine.arrival(transfer).await {
             Ok(Arrival::Open) => {
                 // A source that was replaced may still be sending. The next look shows whether this has worked.
                 let _ = engine.abort_import(transfer).await;
-                format!("its target {target} is still importing")
+                message!("cluster-target-still-importing", "its target {target} is still importing")
             }
             // A process that has ended serves nothing, and will not remember an import.
             Err(error)
                 if self.is_withheld(cluster, job).await && !engine.has_ended(target).await =>
             {
-                format!("its source was restarted or replaced, and its target {target} {error}")
+                message!(
+                    "cluster-source-restarted-replaced-target",
+                    "its source was restarted or replaced, and its target {target} {error}"
+                )
             }
             Ok(arrival)
                 if arrival == Arrival::Served
                     || arrival == Arrival::Remembered && !job.was_there =>
             {
-                format!("its target {target} has just got the slots")
+                message!(
+                    "cluster-target-just-got-slots",
+                    "its target {target} has just got the slots"
+                )
             }
             _ => return None,
         };
@@ -93,10 +100,13 @@ impl Migrator<'_> {
         {
             return None;
         }
-        let text = format!(
-            "{} does not confirm that it has sent the slots {}: writes to them that it has accepted since their \
-             keys left are missing at {}",
-            transfer.source.addr, job.slots, target.addr
+        let text = message!(
+            "cluster-not-confirm-sent-slots-writes",
+            "{addr} does not confirm that it has sent the slots {slots}: writes to them that it has accepted since their \
+             keys left are missing at {target_addr}",
+            addr = transfer.source.addr,
+            slots = job.slots,
+            target_addr = target.addr
         );
         Some((EventKind::Conflict, text))
     }

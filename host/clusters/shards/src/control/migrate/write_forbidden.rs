@@ -6,6 +6,7 @@
 //! because it comes back as a whole.
 
 use portolan_engine::SlotRange;
+use portolan_types::{Message, message};
 
 use crate::migration::Job;
 use crate::model::{Cluster, ShardTraits};
@@ -30,17 +31,24 @@ pub(super) fn detour(cluster: &Cluster, job: &Job, forbidden: SlotRange) -> Opti
     Some(Detour { slot, there: there.id, back: back.id })
 }
 
-pub(super) fn write_forbidden_text(job: &Job, detour: Option<&Detour>) -> String {
-    let what = format!(
-        "the new owner of slots {} forbids writes to them, because it once sent them away together with \
+pub(super) fn write_forbidden_text(job: &Job, detour: Option<&Detour>) -> Message {
+    let what = message!(
+        "cluster-new-owner-slots-forbids-writes",
+        "the new owner of slots {slots} forbids writes to them, because it once sent them away together with \
          others",
-        job.slots
+        slots = job.slots
     );
     match detour {
         Some(Detour { slot, .. }) => {
-            format!("{what}: slot {slot} leaves it and comes back, which frees them")
+            message!(
+                "cluster-slot-leaves-comes-back-frees",
+                "{what}: slot {slot} leaves it and comes back, which frees them"
+            )
         }
-        None => format!("{what}: restart it, or migrate any other slot away from it"),
+        None => message!(
+            "cluster-restart-migrate-any-other-slot",
+            "{what}: restart it, or migrate any other slot away from it"
+        ),
     }
 }
 

@@ -7,6 +7,7 @@ use std::process::{ExitStatus, Stdio};
 use futures_util::FutureExt as _;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
+use portolan_types::{Message, message};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::process::{Child, Command};
 
@@ -28,14 +29,20 @@ pub(super) async fn run(
     address: IpAddr,
 ) -> Result<(), ProbeFailure> {
     let unable = |error: &io::Error| {
-        ProbeFailure::Unable(format!("the command {name} cannot be run: {error}"))
+        ProbeFailure::Unable(message!(
+            "check-command-cannot-run",
+            "the command {name} cannot be run: {error}"
+        ))
     };
     let mut group = Group::start(program, arguments, address).map_err(|error| unable(&error))?;
     let (status, said) = group.finish().await.map_err(|error| unable(&error))?;
     match (status.success(), status.code()) {
         (true, _) => Ok(()),
         (false, Some(code)) => Err(ProbeFailure::Down(sentence(name, code, &said))),
-        (false, None) => Err(ProbeFailure::Unable(format!("the command {name} ended by {status}"))),
+        (false, None) => Err(ProbeFailure::Unable(message!(
+            "check-command-ended-by",
+            "the command {name} ended by {status}"
+        ))),
     }
 }
 
@@ -98,15 +105,21 @@ async fn keep_reading(from: &mut (impl AsyncRead + Unpin), kept: &mut Vec<u8>) {
     }
 }
 
-fn sentence(name: &str, code: i32, said: &[u8]) -> String {
+fn sentence(name: &str, code: i32, said: &[u8]) -> Message {
     let said = String::from_utf8_lossy(said);
     let first_line = said.lines().map(str::trim).find(|line| !line.is_empty());
     match first_line {
-        None => format!("the command {name} ended with status {code}"),
+        None => message!(
+            "check-the-command-ended-with-status",
+            "the command {name} ended with status {code}"
+        ),
         Some(line) => {
             let visible = line.chars().filter(|c| !c.is_control()).take(MAX_WORDS);
-            let line: String = visible.collect();
-            format!("the command {name} ended with status {code}: {line}")
+            let line = Message::verbatim(String::from_iter(visible));
+            message!(
+                "check-command-ended-status",
+                "the command {name} ended with status {code}: {line}"
+            )
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 
+use portolan_types::{Message, ToMessage as _, message};
 use tokio::net::TcpStream;
 
 use crate::check::probe::ProbeFailure;
@@ -15,7 +16,7 @@ pub(super) async fn connect(address: IpAddr, port: u16) -> Result<TcpStream, Pro
     let stream =
         TcpStream::connect((address, port)).await.map_err(|error| unreachable(address, &error))?;
     match is_self_connected(&stream) {
-        true => Err(ProbeFailure::Down("connection refused".to_owned())),
+        true => Err(ProbeFailure::Down(message!("check-connection-refused", "connection refused"))),
         false => Ok(stream),
     }
 }
@@ -38,9 +39,15 @@ pub(super) fn unreachable(address: IpAddr, error: &io::Error) -> ProbeFailure {
         // Either a router on the way reports this, or this host has no route and sent nothing.
         ErrorKind::NetworkUnreachable | ErrorKind::HostUnreachable => match has_route(address) {
             true => ProbeFailure::Down(words(error)),
-            false => ProbeFailure::Unable(format!("this member has no route to {address}")),
+            false => ProbeFailure::Unable(message!(
+                "check-member-no-route",
+                "this member has no route to {address}"
+            )),
         },
-        _ => ProbeFailure::Unable(format!("this member cannot reach out: {error}")),
+        _ => ProbeFailure::Unable(message!(
+            "check-member-cannot-reach-out",
+            "this member cannot reach out: {error}"
+        )),
     }
 }
 
@@ -55,16 +62,18 @@ fn has_route(address: IpAddr) -> bool {
 }
 
 /// A connection error in few words.
-pub(super) fn words(error: &io::Error) -> String {
+pub(super) fn words(error: &io::Error) -> Message {
     match error.kind() {
-        ErrorKind::ConnectionRefused => "connection refused".to_owned(),
+        ErrorKind::ConnectionRefused => message!("check-connection-refused", "connection refused"),
         ErrorKind::ConnectionReset | ErrorKind::ConnectionAborted | ErrorKind::BrokenPipe => {
-            "connection reset".to_owned()
+            message!("check-connection-reset", "connection reset")
         }
-        ErrorKind::TimedOut => "connection timed out".to_owned(),
-        ErrorKind::NetworkUnreachable => "network unreachable".to_owned(),
-        ErrorKind::HostUnreachable => "host unreachable".to_owned(),
-        ErrorKind::UnexpectedEof => "connection closed".to_owned(),
-        _ => error.to_string(),
+        ErrorKind::TimedOut => message!("check-connection-timed-out", "connection timed out"),
+        ErrorKind::NetworkUnreachable => {
+            message!("check-network-unreachable", "network unreachable")
+        }
+        ErrorKind::HostUnreachable => message!("check-host-unreachable", "host unreachable"),
+        ErrorKind::UnexpectedEof => message!("check-connection-closed", "connection closed"),
+        _ => error.to_message(),
     }
 }

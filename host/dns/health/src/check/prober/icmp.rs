@@ -3,6 +3,7 @@
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
+use portolan_types::message;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::UdpSocket;
 
@@ -42,10 +43,14 @@ fn connected(address: IpAddr) -> Result<UdpSocket, ProbeFailure> {
     socket
         .connect(&SocketAddr::new(address, 0).into())
         .map_err(|error| unreachable(address, &error))?;
-    socket
-        .set_nonblocking(true)
-        .and_then(|()| UdpSocket::from_std(socket.into()))
-        .map_err(|error| ProbeFailure::Unable(format!("this member cannot reach out: {error}")))
+    socket.set_nonblocking(true).and_then(|()| UdpSocket::from_std(socket.into())).map_err(
+        |error| {
+            ProbeFailure::Unable(message!(
+                "check-member-cannot-reach-out",
+                "this member cannot reach out: {error}"
+            ))
+        },
+    )
 }
 
 /// Opens a datagram socket, which needs no privilege if the system permits it to the process's group.
@@ -61,7 +66,8 @@ fn open(address: IpAddr) -> Result<Socket, ProbeFailure> {
 }
 
 fn not_permitted(error: &io::Error) -> ProbeFailure {
-    ProbeFailure::Unable(format!(
+    ProbeFailure::Unable(message!(
+        "check-icmp-not-permitted-process",
         "ICMP is not permitted to this process: {error}; put its group into the sysctl \
          net.ipv4.ping_group_range, or give it CAP_NET_RAW"
     ))

@@ -11,6 +11,7 @@ use http_body_util::{BodyExt as _, Empty};
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
+use portolan_types::{Message, message};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::dial::{connect, words};
@@ -56,7 +57,9 @@ fn request(address: IpAddr, check: &HttpCheck) -> Result<Request<Empty<Bytes>>, 
         .header(ACCEPT, "*/*")
         .header(CONNECTION, "close")
         .body(Empty::new())
-        .map_err(|error| ProbeFailure::Unable(format!("the check cannot be asked: {error}")))
+        .map_err(|error| {
+            ProbeFailure::Unable(message!("check-cannot-be", "the check cannot be asked: {error}"))
+        })
 }
 
 /// The address as in a `Host` header: without the default port of the scheme (RFC 9110 §4.2.3).
@@ -109,9 +112,11 @@ async fn judge(response: http::Response<Incoming>, check: &HttpCheck) -> Result<
         holds(response.into_body(), wanted.as_bytes()).await.map_err(|error| broken(&error))?;
     match found {
         true => Ok(()),
-        false => {
-            Err(ProbeFailure::Down(format!("the body does not hold `{}`", wanted.escape_debug())))
-        }
+        false => Err(ProbeFailure::Down(message!(
+            "check-body-not-hold",
+            "the body does not hold `{wanted}`",
+            wanted = wanted.escape_debug()
+        ))),
     }
 }
 
@@ -121,7 +126,12 @@ fn check_status(status: StatusCode, check: &HttpCheck) -> Result<(), ProbeFailur
         return Ok(());
     }
     let wanted: Vec<String> = wanted.iter().map(ToString::to_string).collect();
-    Err(ProbeFailure::Down(format!("status {}, wanted {}", status.as_u16(), wanted.join(", "))))
+    Err(ProbeFailure::Down(message!(
+        "check-status-wanted",
+        "status {as_u16}, wanted {wanted}",
+        as_u16 = status.as_u16(),
+        wanted = wanted.join(", ")
+    )))
 }
 
 /// Whether the part of `body` that is read contains `wanted`. Does not wait for the rest.
@@ -152,9 +162,14 @@ fn broken(error: &hyper::Error) -> ProbeFailure {
         || error.is_incomplete_message()
         || error.is_canceled();
     ProbeFailure::Down(match io {
-        _ if ended => "connection closed before a whole answer".to_owned(),
+        _ if ended => message!(
+            "check-connection-closed-before-whole-answer",
+            "connection closed before a whole answer"
+        ),
         Some(io) => words(io),
-        None if error.is_parse() => format!("not an HTTP answer: {error}"),
-        None => error.to_string(),
+        None if error.is_parse() => {
+            message!("check-not-http-answer", "not an HTTP answer: {error}")
+        }
+        None => Message::verbatim(error),
     })
 }

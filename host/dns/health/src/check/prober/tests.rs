@@ -40,14 +40,14 @@ async fn why_down_within(prober: &Prober, given: Value, timeout: Duration) -> Op
             assert!(took <= timeout);
             None
         }
-        Err(ProbeFailure::Down(why)) => Some(why),
+        Err(ProbeFailure::Down(why)) => Some(why.to_string()),
         Err(ProbeFailure::Unable(why)) => panic!("could not look: {why}"),
     }
 }
 
 async fn why_unable(prober: &Prober, address: IpAddr, given: Value) -> String {
     match prober.probe(address, &check(given), PATIENCE).await {
-        Err(ProbeFailure::Unable(why)) => why,
+        Err(ProbeFailure::Unable(why)) => why.to_string(),
         other => panic!("it could look: {other:?}"),
     }
 }

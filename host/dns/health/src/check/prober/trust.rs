@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use portolan_tls::{RootsError, public_verifier};
-use portolan_types::now_ms;
+use portolan_types::{Message, message, now_ms};
 use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
@@ -27,7 +27,7 @@ const DAY_S: i64 = 86_400;
 pub(super) struct Trust {
     /// Trusts the operating system's certificates and the extra ones. The error says why this host trusts
     /// none.
-    verified: Result<ClientConfig, String>,
+    verified: Result<ClientConfig, Message>,
     /// Accepts any certificate.
     anybody: ClientConfig,
 }
@@ -37,11 +37,11 @@ impl Trust {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let verified = match public_verifier(extra_ca_file) {
             Ok(verifier) => Ok(config(&provider, verifier)?),
-            Err(RootsError::System(error)) => Err(error.to_string()),
+            Err(RootsError::System(error)) => Err(Message::verbatim(error)),
             Err(error) => {
                 return Err(ProbeSetupError {
                     option: "extra_ca_file".to_owned(),
-                    reason: error.to_string(),
+                    reason: Message::verbatim(error),
                 });
             }
         };
@@ -76,7 +76,8 @@ impl Trust {
         match (&self.verified, check.danger_accept_any_certificate) {
             (_, true) => Ok(&self.anybody),
             (Ok(verified), false) => Ok(verified),
-            (Err(error), false) => Err(ProbeFailure::Unable(format!(
+            (Err(error), false) => Err(ProbeFailure::Unable(message!(
+                "check-member-trusts-no-certificate-authority",
                 "this member trusts no certificate authority: {error}; install the operating \
                  system's, or name a file with certificates in its configuration"
             ))),
@@ -90,7 +91,10 @@ fn config(
 ) -> Result<ClientConfig, ProbeSetupError> {
     let builder = ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()
-        .map_err(|error| ProbeSetupError { option: "tls".to_owned(), reason: error.to_string() })?;
+        .map_err(|error| ProbeSetupError {
+            option: "tls".to_owned(),
+            reason: Message::verbatim(error),
+        })?;
     let mut config =
         builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth();
     // A resumed session shows no certificate, so one that has expired since would be accepted.
@@ -102,13 +106,16 @@ fn server_name(address: IpAddr, name: Option<&str>) -> Result<ServerName<'static
     match name {
         None => Ok(ServerName::IpAddress(address.into())),
         Some(name) => ServerName::try_from(name.to_owned()).map_err(|_| {
-            ProbeFailure::Unable(format!("`{name}` is neither a host name nor an address"))
+            ProbeFailure::Unable(message!(
+                "check-neither-host-name-nor-address",
+                "`{name}` is neither a host name nor an address"
+            ))
         }),
     }
 }
 
 /// Why a handshake failed.
-fn refusal(error: &io::Error) -> String {
+fn refusal(error: &io::Error) -> Message {
     let tls = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
     match tls {
         Some(rustls::Error::InvalidCertificate(CertificateError::ExpiredContext {
@@ -119,9 +126,12 @@ fn refusal(error: &io::Error) -> String {
             tls @ rustls::Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
             ),
-        ) => format!("{tls}; `server_name` says whose certificate is wanted"),
-        Some(tls) => tls.to_string(),
-        None => format!("TLS handshake: {}", words(error)),
+        ) => message!(
+            "check-server-name-says-whose-certificate",
+            "{tls}; `server_name` says whose certificate is wanted"
+        ),
+        Some(tls) => Message::verbatim(tls),
+        None => message!("check-tls-handshake", "TLS handshake: {error}", error = words(error)),
     }
 }
 
@@ -129,14 +139,23 @@ fn seconds(time: UnixTime) -> i64 {
     i64::try_from(time.as_secs()).unwrap_or(i64::MAX)
 }
 
-fn expired(left_s: i64) -> String {
-    format!("certificate expired {} days ago", -left_s / DAY_S)
+fn expired(left_s: i64) -> Message {
+    message!(
+        "check-certificate-expired-days-ago",
+        "certificate expired {left_s} days ago",
+        left_s = -left_s / DAY_S
+    )
 }
 
 /// Checks the expiry of the server's own certificate. The verifier checks those above it, and servers also
 /// send some that no chain needs.
 fn check_expiry(chain: &[CertificateDer<'_>], min_days: u32) -> Result<(), ProbeFailure> {
-    let unreadable = || ProbeFailure::Down("the certificate cannot be read".to_owned());
+    let unreadable = || {
+        ProbeFailure::Down(message!(
+            "check-certificate-cannot-read",
+            "the certificate cannot be read"
+        ))
+    };
     let own = chain.first().ok_or_else(unreadable)?;
     let (_, certificate) = X509Certificate::from_der(own).map_err(|_| unreadable())?;
     let now_s = i64::try_from(now_ms() / 1_000).unwrap_or(i64::MAX);
@@ -145,12 +164,15 @@ fn check_expiry(chain: &[CertificateDer<'_>], min_days: u32) -> Result<(), Probe
 }
 
 /// Whether a certificate lasts long enough if it expires in `left_s` seconds.
-fn lasts(left_s: i64, min_days: u32) -> Result<(), String> {
+fn lasts(left_s: i64, min_days: u32) -> Result<(), Message> {
     let days = left_s / DAY_S;
     if left_s < 0 {
         Err(expired(left_s))
     } else if days < i64::from(min_days) {
-        Err(format!("certificate expires in {days} days, wanted at least {min_days}"))
+        Err(message!(
+            "check-certificate-expires-days-wanted-least",
+            "certificate expires in {days} days, wanted at least {min_days}"
+        ))
     } else {
         Ok(())
     }
@@ -214,7 +236,7 @@ mod tests {
         for (left_s, min_days, expected) in cases {
             assert_eq!(
                 lasts(left_s, min_days),
-                expected.map_err(str::to_owned),
+                expected.map_err(Message::verbatim),
                 "{left_s} s, {min_days} days"
             );
         }
@@ -223,7 +245,7 @@ mod tests {
     #[test]
     fn who_trusts_nobody_cannot_look_at_whom_it_would_have_to_trust() {
         let mut trust = Trust::new(None).unwrap();
-        trust.verified = Err("no certificates found".to_owned());
+        trust.verified = Err("no certificates found".into());
         let (strict, lax) = (
             TlsCheck::default(),
             TlsCheck { danger_accept_any_certificate: true, ..TlsCheck::default() },

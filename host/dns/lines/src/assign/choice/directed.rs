@@ -2,6 +2,7 @@
 //! takes over in an evacuation, and the return.
 
 use portolan_dns::SiteCode;
+use portolan_types::{Message, message};
 
 use super::{Candidate, Choice, Fitness};
 use crate::evacuation::FormerOwner;
@@ -28,7 +29,9 @@ impl<'a, S: HealthView> Choice<'a, S> {
             it.rank.tier != Tier::LastResort && masters.has(it.rank.code) && is_fit(it.site)
         });
         let first = there.first()?.rank.code;
-        let why = |_: &[SiteCode]| format!("the masters of {cluster} are at {first}");
+        let why = |_: &[SiteCode]| {
+            message!("line-masters-of-are-at", "the masters of {cluster} are at {first}")
+        };
         self.by_evacuation(&there).or_else(|| Some(self.directed(self.best(&there), why)))
     }
 
@@ -60,7 +63,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
         evacuated.to.as_ref().filter(|_| self.owns(&evacuated.site) || self.former().is_some())
     }
 
-    fn directed(&self, sites: Vec<SiteCode>, why: impl FnOnce(&[SiteCode]) -> String) -> Owner {
+    fn directed(&self, sites: Vec<SiteCode>, why: impl FnOnce(&[SiteCode]) -> Message) -> Owner {
         let (since_ms, why) = match self.standing().filter(|it| it.sites == sites) {
             Some(standing) => (standing.since_ms, standing.why.clone()),
             None => (self.now_ms, why(&sites)),
@@ -115,7 +118,7 @@ impl<'a, S: HealthView> Choice<'a, S> {
         Some(Owner {
             sites: sites.cloned().collect(),
             since_ms: self.now_ms,
-            why: format!("{} is back", former.site),
+            why: message!("line-is-back-site", "{site} is back", site = former.site),
             left_out: standing.left_out.clone(),
             held,
             by_latency: former.by_latency,

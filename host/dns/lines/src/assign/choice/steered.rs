@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use portolan_dns::SiteCode;
+use portolan_types::{Message, message};
 
 use super::{Candidate, Choice, Fitness};
 use crate::assign::offer::{FULL_WEIGHT, Offer, OfferedSite, Shares};
@@ -61,7 +62,7 @@ impl<S: HealthView> Choice<'_, S> {
             Some(Proposed {
                 weights: it.steered.as_ref()?.weights.clone(),
                 sites: it.sites.iter().cloned().collect(),
-                reason: String::new(),
+                reason: Message::default(),
             })
         });
         let mut wishes = proposed.into_iter().chain(&kept);
@@ -81,7 +82,9 @@ impl<S: HealthView> Choice<'_, S> {
         let moved_ms = is_intact.then_some(self.now_ms);
         Some(Owner {
             why: match is_intact {
-                true => format!("the policy {plugin}: {}", wish.reason),
+                true => {
+                    message!("line-policy", "the policy {plugin}: {reason}", reason = wish.reason)
+                }
                 false => self.why(&sites, false),
             },
             sites,

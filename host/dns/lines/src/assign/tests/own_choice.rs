@@ -1,5 +1,7 @@
 //! What a service chooses for itself, health per line, and nested lines.
 
+use portolan_types::Message;
+
 use super::*;
 use crate::owners::Owner;
 use crate::unserved::why_unserved;
@@ -81,7 +83,7 @@ impl Story {
         &self.stored(Family::Ipv4).why
     }
 
-    fn trouble(&self) -> String {
+    fn trouble(&self) -> Message {
         why_unserved(&self.service, &self.owners, &self.sites, self).unwrap_or_default()
     }
 }

@@ -3,6 +3,7 @@
 use portolan_consensus::Member;
 use portolan_sandbox::Access;
 use portolan_steering_store::{Binding, SteeringError};
+use portolan_types::message;
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
@@ -46,9 +47,13 @@ pub(super) fn check_access(
     let login = binding.proxy_login.as_ref().map(|_| "proxy_login");
     let key = binding.client_key.as_ref().map(|_| "client_key");
     match fields.map(String::as_str).chain(login).chain(key).next() {
-        Some(field) if is_local => {
-            Err(SteeringError::invalid(field, "the provider local sends no requests; leave it out"))
-        }
+        Some(field) if is_local => Err(SteeringError::invalid(
+            field,
+            message!(
+                "dns-provider-local-sends-no-requests",
+                "the provider local sends no requests; leave it out"
+            ),
+        )),
         Some(field) => check_level(member, field, true),
         None => Ok(()),
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use portolan_consensus::Consistency;
 use portolan_dns::{DnsProvider as _, ProviderError, ZoneName, all_zones};
 use portolan_steering_store::{SteeringError, binding_name};
+use portolan_types::message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -35,7 +36,10 @@ impl Bindings {
         let compared = compare(&provider, binding.document.zones);
         let compared = provider.watch.unless_changed(compared).await;
         compared.unwrap_or_else(|| {
-            let reason = format!("the provider {name} was changed or deleted meanwhile");
+            let reason = message!(
+                "dns-provider-changed-deleted-meanwhile",
+                "the provider {name} was changed or deleted meanwhile"
+            );
             Err(SteeringError::Unavailable(reason))
         })
     }

@@ -3,6 +3,7 @@
 use portolan_consensus::Consistency::Linearizable;
 use portolan_dns::ZoneName;
 use portolan_steering_store::{SteeringError, binding_name};
+use portolan_types::message;
 
 use super::{Bindings, no_binding};
 use crate::connections::provider_tests::{Order, ProviderTest};
@@ -19,7 +20,8 @@ impl Bindings {
         let zones = stored.ok_or_else(|| no_binding(&binding))?.document.zones;
         let mut zones = zones.into_iter();
         let Some(zone) = zones.find(|it| zone.as_ref().is_none_or(|zone| zone == it)) else {
-            return Err(SteeringError::Conflict(format!(
+            return Err(SteeringError::Conflict(message!(
+                "dns-test-needs-zone-provider-serves",
                 "the test needs a zone that the provider {binding} serves; `portolan dns zone bind` gives it one"
             )));
         };
@@ -40,7 +42,10 @@ impl Bindings {
         let name = binding_name(name)?;
         let test = self.connections.test(&name, order).await?;
         test.ok_or_else(|| {
-            SteeringError::NotFound(format!("the leader knows no test of the provider {name}"))
+            SteeringError::NotFound(message!(
+                "dns-leader-knows-no-test-provider",
+                "the leader knows no test of the provider {name}"
+            ))
         })
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use portolan_dns::BindingName;
 use portolan_steering_store::{Binding, BindingSecret, SteeringError, SteeringStore, seal};
+use portolan_types::message;
 use secrecy::{ExposeSecret as _, SecretString};
 
 use super::BindingSpec;
@@ -25,10 +26,11 @@ pub(super) fn seal_credentials(
             (Some(stored), _) => Ok(stored.clone()),
             (None, Some(before)) if !before.credentials.is_empty() => Err(SteeringError::invalid(
                 "credentials",
-                format!(
-                    "the stored ones were given to the plugin {}, and another one does not get \
+                message!(
+                    "dns-stored-ones-given-plugin-another",
+                    "the stored ones were given to the plugin {plugin}, and another one does not get \
                              them: give its own, or \"credentials\": {{}} where it needs none",
-                    before.plugin
+                    plugin = before.plugin
                 ),
             )),
             (None, _) => Ok(BTreeMap::new()),
@@ -44,16 +46,13 @@ pub(super) fn seal_credentials(
                         .cloned()
                         .ok_or_else(|| {
                             let sentence = match before.filter(|_| stored.is_none()) {
-                                Some(before) => format!(
-                                    "was given to the plugin {}, and another one does not get it: give its \
-                                     value, or null where it needs none",
-                                    before.plugin
-                                ),
-                                None => "there is no stored value to keep; give one".to_owned(),
+                                Some(before) => message!("dns-given-plugin-another-one-not", "was given to the plugin {plugin}, and another one does not get it: give its \
+                                     value, or null where it needs none", plugin = before.plugin),
+                                None => message!("dns-no-stored-value-keep", "there is no stored value to keep; give one"),
                             };
                             SteeringError::invalid(at, sentence)
                         })?,
-                    "" => return Err(SteeringError::invalid(at, "is empty")),
+                    "" => return Err(SteeringError::invalid(at, message!("check-is-empty", "is empty"))),
                     value => {
                         let secret = BindingSecret::Credential(credential);
                         seal(&store.cluster_key()?, name, secret, value)
@@ -99,7 +98,10 @@ fn seal_or_keep(
     match given.map(|it| it.expose_secret()) {
         None => Ok(None),
         Some(SET) if stored.is_some() => Ok(stored.cloned()),
-        Some(SET) => Err(SteeringError::invalid(at, "there is no stored value to keep; give one")),
+        Some(SET) => Err(SteeringError::invalid(
+            at,
+            message!("dns-no-stored-value-keep", "there is no stored value to keep; give one"),
+        )),
         Some(value) => Ok(Some(seal(&store.cluster_key()?, name, secret, value))),
     }
 }

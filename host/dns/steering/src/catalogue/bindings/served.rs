@@ -11,7 +11,7 @@ use portolan_steering_store::{
     CopyHolder, MAX_COPIES, OwnedSets, Scope, Serves, ServicesAt, SteeringError, SteeringStore,
     ZoneCopy, ZoneRecords, ZoneState, ZoneStatus, keys, revision_of,
 };
-use portolan_types::Revision;
+use portolan_types::{Joined as _, Message, Revision, message};
 
 /// Refuses a zone that is named twice.
 pub(super) fn check_zones(zones: &[ZoneName]) -> Result<(), SteeringError> {
@@ -20,7 +20,7 @@ pub(super) fn check_zones(zones: &[ZoneName]) -> Result<(), SteeringError> {
         if !listed.insert(zone) {
             return Err(SteeringError::invalid(
                 format!("zones[{index}]"),
-                format!("{zone} is listed twice"),
+                message!("dns-is-listed-twice", "{zone} is listed twice"),
             ));
         }
     }
@@ -46,14 +46,17 @@ pub(super) async fn claim_zone(
         }
         if let Some(reason) = why_not_beside(store, zone).await? {
             let others = serves.names();
-            let message =
-                format!("{zone} is served by the provider {others} already, and {reason}");
+            let message = message!(
+                "dns-served-provider-already",
+                "{zone} is served by the provider {others} already, and {reason}"
+            );
             return Err(SteeringError::invalid(format!("zones[{index}]"), message));
         }
     }
     let Some(copy) = free_copy(store, name, zone, serves.as_ref()).await? else {
         let others = serves.as_ref().map(Serves::names).unwrap_or_default();
-        let message = format!(
+        let message = message!(
+            "dns-served-already-zone-most-providers",
             "{zone} is served by {others} already, and a zone has at most {MAX_COPIES} providers"
         );
         return Err(SteeringError::invalid(format!("zones[{index}]"), message));
@@ -71,16 +74,20 @@ pub(super) async fn claim_zone(
 async fn why_not_beside(
     store: &SteeringStore,
     zone: &ZoneName,
-) -> Result<Option<String>, SteeringError> {
+) -> Result<Option<Message>, SteeringError> {
     if !store.member.has_feature(Feature::Mirrors) {
-        let reason = "a second provider needs this release on all members; finish the upgrade, and try again";
+        let reason = message!(
+            "dns-second-provider-needs-release-all",
+            "a second provider needs this release on all members; finish the upgrade, and try again"
+        );
         return Ok(Some(reason.to_owned()));
     }
     let names = store.at_names::<ServicesAt>(zone, &Scope::Zone, Stale);
     for name in names.await?.into_documents().flat_map(|it| it.services) {
         let service = store.load_service(&name, Stale).await?;
         if service.is_some_and(|it| it.document.survivor.is_some()) {
-            return Ok(Some(format!(
+            return Ok(Some(message!(
+                "dns-service-survivor-mode-needs-zone",
                 "the service {name} is in survivor mode, which needs a zone with one provider; switch that off first"
             )));
         }
@@ -144,7 +151,8 @@ pub(super) async fn release_zone(
             _ if desired + ours == 0 => {}
             Some(staying) => check_complete(store, name, zone, staying).await?,
             None => {
-                return Err(SteeringError::Conflict(format!(
+                return Err(SteeringError::Conflict(message!(
+                    "dns-zone-provider-desired-record-sets",
                     "the zone {zone} of the provider {name} has {desired} desired record sets, and \
                      Portolan owns {ours} there; remove the records first, or repeat with ?force=true to \
                      leave them in the zone as they are"
@@ -172,15 +180,16 @@ async fn check_complete(
         reasons.push(match status.map(|it| (it.state, it.refused)) {
             Some((ZoneState::InSync, 0)) => return Ok(()),
             Some((ZoneState::InSync, refused)) => {
-                format!("{name} refuses {refused} of its record sets")
+                message!("dns-refuses-record-sets", "{name} refuses {refused} of its record sets")
             }
-            _ => format!("{name} is not in sync"),
+            _ => message!("dns-is-not-in-sync", "{name} is not in sync"),
         });
     }
-    Err(SteeringError::Conflict(format!(
-        "without {leaving}, no provider would have all records of {zone}: {}; see `portolan dns plan {zone}`, or \
+    Err(SteeringError::Conflict(message!(
+        "dns-without-no-provider-all-records",
+        "without {leaving}, no provider would have all records of {zone}: {reasons}; see `portolan dns plan {zone}`, or \
          repeat with ?force=true",
-        reasons.join(", ")
+        reasons = reasons.joined(", ")
     )))
 }
 

@@ -7,17 +7,20 @@ use portolan_consensus::{Scan, Space};
 use portolan_dns::ZoneName;
 use portolan_dnssec::ZoneKeys;
 use portolan_steering_store::{Binding, SteeringError};
+use portolan_types::{Message, message};
 use serde_json::{Map, Value};
 
 use super::Bindings;
 
 /// Who besides the members would answer for the zones of a binding.
-fn others(binding: &Binding) -> Option<String> {
+fn others(binding: &Binding) -> Option<Message> {
     let keys = binding.settings.get("tsig").and_then(Value::as_object);
     match binding.plugin.as_str() {
         "local" if keys.is_none_or(Map::is_empty) => None,
-        "local" => Some("secondaries (`settings.tsig`)".to_owned()),
-        plugin => Some(format!("the servers behind the plugin `{plugin}`")),
+        "local" => Some(message!("dns-secondaries-settings-tsig", "secondaries (`settings.tsig`)")),
+        plugin => {
+            Some(message!("dns-servers-behind-plugin", "the servers behind the plugin `{plugin}`"))
+        }
     }
 }
 
@@ -34,7 +37,8 @@ impl Bindings {
             if let Some(others) = others(&binding).filter(|_| binding.zones.contains(zone))
                 && !self.signs_too(&binding, zone).await?
             {
-                return Err(SteeringError::Conflict(format!(
+                return Err(SteeringError::Conflict(message!(
+                    "dns-provider-answer-only-embedded-server",
                     "the provider {name} has {others} answer for {zone}, and only the embedded DNS server can sign \
                      its answers"
                 )));
@@ -54,7 +58,8 @@ impl Bindings {
             Vec::from_iter(page.items.iter().filter_map(|(key, _)| ZoneKeys::zone_of(key)));
         for (index, zone) in binding.zones.iter().enumerate() {
             if signed.contains(zone) && !self.signs_too(binding, zone).await? {
-                let message = format!(
+                let message = message!(
+                    "dns-signed-dnssec-answer-without-signatures",
                     "{zone} is signed with DNSSEC, and {others} would answer without signatures; run `portolan dns \
                      dnssec disable {zone}`, and wait until that has ended"
                 );

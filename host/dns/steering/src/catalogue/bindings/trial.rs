@@ -6,6 +6,7 @@ use portolan_consensus::Consistency;
 use portolan_dns::{BindingName, UnsealedBinding};
 use portolan_sandbox::Plugin;
 use portolan_steering_store::SteeringError;
+use portolan_types::{Message, ToMessage as _};
 
 use super::Bindings;
 use crate::connections::connect_to;
@@ -16,7 +17,7 @@ impl Bindings {
     pub async fn try_plugin(
         &self,
         version: &Plugin,
-    ) -> Result<BTreeMap<BindingName, String>, SteeringError> {
+    ) -> Result<BTreeMap<BindingName, Message>, SteeringError> {
         let mut broken = BTreeMap::new();
         for (name, binding) in self.store.load_bindings(Consistency::Stale).await? {
             if binding.document.plugin != version.manifest().name {
@@ -24,7 +25,7 @@ impl Bindings {
             }
             let tried = match self.store.unseal(&name, &binding.document) {
                 Ok(unsealed) => try_binding(version, unsealed).await,
-                Err(error) => Err(error.to_string()),
+                Err(error) => Err(error.to_message()),
             };
             if let Err(reason) = tried {
                 broken.insert(name, reason);
@@ -34,8 +35,8 @@ impl Bindings {
     }
 }
 
-async fn try_binding(version: &Plugin, binding: UnsealedBinding) -> Result<(), String> {
-    let provider = connect_to(version, binding).map_err(|error| error.to_string())?;
+async fn try_binding(version: &Plugin, binding: UnsealedBinding) -> Result<(), Message> {
+    let provider = connect_to(version, binding).map_err(|error| error.to_message())?;
     let valid = provider.validate().await;
-    valid.map_err(|error| error.to_string())
+    valid.map_err(|error| error.to_message())
 }

@@ -15,11 +15,11 @@ use portolan_steering_store::{
     DesiredSets, NameDocument as _, NameDocuments, Scope, ServicesAt, SetChange, SetEdit,
     SteeringError, ZoneRecords, keys, per_name, revision_of, zone_name,
 };
-use portolan_types::Revision;
+use portolan_types::{Revision, message};
 use serde_json::Value;
 
 use super::Records;
-use crate::catalogue::conflicts::{LEAVE_THE_LINE, record_of};
+use crate::catalogue::conflicts::{leave_the_line, record_of};
 use crate::catalogue::lines::check_lines;
 use crate::catalogue::{check_level, input};
 use crate::changes::Recorder;
@@ -152,7 +152,8 @@ impl Records {
         let (provider, serves) = self.store.served_by(zone, Stale).await?;
         let is_whole = *scope == Scope::Zone;
         if !is_whole && head.as_ref().is_some_and(|it| !it.document.records.is_empty()) {
-            return Err(SteeringError::Unavailable(format!(
+            return Err(SteeringError::Unavailable(message!(
+                "dns-records-being-converted-older-format",
                 "the records of {zone} are being converted from an older format; try again soon"
             )));
         }
@@ -175,7 +176,7 @@ impl Records {
     ) -> Result<Edited, SteeringError> {
         let (zone, options) = (&read.zone, attempt.options);
         let mut revision = revision_of(&read.head);
-        check_revision(format!("the zone {zone}"), options.revision, revision)?;
+        check_revision(message!("dns-the-zone", "the zone {zone}"), options.revision, revision)?;
         let names = apply_edits(&read.desired, attempt.edits, attempt.place)?;
         for name in &names {
             self.check_change(read, name, &attempt).await?;
@@ -244,8 +245,10 @@ impl Records {
                 let key = &written[taken].key;
                 return Err(SteeringError::invalid(
                     (attempt.place)(indices[taken], "line"),
-                    format!(
-                        "the service {name} already has these records ({key}); {LEAVE_THE_LINE}"
+                    message!(
+                        "dns-the-service-already-has-these-records",
+                        "the service {name} already has these records ({key}); {leave_the_line}",
+                        leave_the_line = leave_the_line()
                     ),
                 ));
             }

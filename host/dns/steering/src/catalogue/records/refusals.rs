@@ -10,6 +10,7 @@ use portolan_dns::{
 };
 use portolan_steering_store::records::for_shell;
 use portolan_steering_store::{OwnedSets, Scope, SteeringError, ZoneCopy};
+use portolan_types::{Joined as _, Message, ToMessage, message};
 
 use super::{Records, RefusalView};
 use crate::connections::Connections;
@@ -26,7 +27,11 @@ pub(super) async fn check_set(
     let names = BTreeSet::from([&key.name]);
     let (types, refused) = refused_by_all(&records.connections, zone, sets, &names, is_new).await?;
     if !types.is_empty() {
-        let why = format!("no provider of {zone} can hold {} records", key.rtype);
+        let why = message!(
+            "dns-no-provider-can-hold-records",
+            "no provider of {zone} can hold {rtype} records",
+            rtype = key.rtype
+        );
         return Err(SteeringError::invalid("type", why));
     }
     if let Some(refusal) = refused.into_iter().next() {
@@ -71,13 +76,15 @@ async fn check_unmanaged(
     for (other, existing) in observed.sets.iter().filter(|(it, _)| !owned.contains(*it)) {
         let data = &existing.data;
         if other == key && !set.adopt {
-            return Err(SteeringError::Conflict(format!(
+            return Err(SteeringError::Conflict(message!(
+                "dns-exists-unmanaged-set-adopt-replace",
                 "{key} exists at {binding} and is unmanaged ({data}); set `adopt` to replace its values, or take it \
                  over as it is with `portolan dns adopt {zone} {name}`"
             )));
         }
         if cannot_coexist(key, other) {
-            return Err(SteeringError::Conflict(format!(
+            return Err(SteeringError::Conflict(message!(
+                "dns-cname-allows-no-other-records-name-exists",
                 "a CNAME allows no other records at its name, but {other} exists at {binding} and is unmanaged; take \
                  it over with `portolan dns adopt {zone} {name}`, and delete it"
             )));
@@ -98,7 +105,7 @@ pub(super) async fn refused_by_all(
     let mut types: BTreeSet<RecordType> = records.iter().map(|it| it.key.rtype.clone()).collect();
     let records = records.iter().filter(|it| changed.contains(&it.key.name));
     let mut records: Vec<Desired> = records.cloned().collect();
-    let mut reasons: BTreeMap<RecordKey, Vec<String>> = BTreeMap::new();
+    let mut reasons: BTreeMap<RecordKey, Vec<Message>> = BTreeMap::new();
     let bindings = connections.bindings_of(zone, Stale).await?;
     for (name, binding) in &bindings {
         let Ok(provider) = connections.connect(name, binding) else {
@@ -119,21 +126,21 @@ pub(super) async fn refused_by_all(
             let answer = normalized.get(&desired.key);
             let error = answer.and_then(|it| it.as_ref().err());
             let rejection = error.filter(|it| it.is_rejection());
-            let limit = admissible(desired, &caps).err().map(String::from);
-            let Some(reason) = limit.or_else(|| rejection.map(ToString::to_string)) else {
+            let limit = admissible(desired, &caps).err().map(Message::from);
+            let Some(reason) = limit.or_else(|| rejection.map(ToMessage::to_message)) else {
                 return false;
             };
             let all = reasons.entry(desired.key.clone()).or_default();
             all.push(match bindings.len() {
                 1 => reason,
-                _ => format!("at {name}: {reason}"),
+                _ => message!("dns-at-name-reason", "at {name}: {reason}"),
             });
             true
         });
     }
     records.retain(|it| !types.contains(&it.key.rtype));
     let refused = records.into_iter().map(|desired| RefusalView {
-        reason: reasons.remove(&desired.key).unwrap_or_default().join("; "),
+        reason: reasons.remove(&desired.key).unwrap_or_default().joined("; "),
         key: desired.key,
     });
     Ok((types, refused.collect()))

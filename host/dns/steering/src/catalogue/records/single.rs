@@ -11,7 +11,7 @@ use portolan_steering_store::records::{
     read_page,
 };
 use portolan_steering_store::{Scope, SetEdit, SteeringError, ZoneCopy, zone_name};
-use portolan_types::Revision;
+use portolan_types::{Revision, message};
 use serde_json::Value;
 use tokio::time::timeout;
 
@@ -133,7 +133,8 @@ impl Records {
         if before.is_none()
             && let Some(service) = self.find(zone, key).await?.and_then(|set| set.service)
         {
-            return Err(SteeringError::Conflict(format!(
+            return Err(SteeringError::Conflict(message!(
+                "dns-service-steers-change-delete-service",
                 "the service {service} steers {key}; change or delete the service, or drain a site"
             )));
         }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_dns::{Desired, DomainName, LineCode, RecordKey, ZoneName};
 use portolan_steering_store::{Scope, SteeringError};
+use portolan_types::{Message, message};
 
 use super::Records;
 use super::refusals::refused_by_all;
@@ -14,7 +15,7 @@ impl Records {
         &self,
         zone: &ZoneName,
         sets: &[Desired],
-    ) -> Result<BTreeMap<RecordKey, String>, SteeringError> {
+    ) -> Result<BTreeMap<RecordKey, Message>, SteeringError> {
         let names: BTreeSet<&DomainName> = sets.iter().map(|set| &set.key.name).collect();
         let (types, refused) = refused_by_all(&self.connections, zone, sets, &names, true).await?;
         let mut reasons = BTreeMap::from_iter(refused.into_iter().map(|it| (it.key, it.reason)));
@@ -22,7 +23,11 @@ impl Records {
         for Desired { key, .. } in sets {
             lines.entry(&key.line).or_default().push(key);
             if types.contains(&key.rtype) {
-                let reason = format!("no provider of {zone} can hold {} records", key.rtype);
+                let reason = message!(
+                    "dns-no-provider-can-hold-records",
+                    "no provider of {zone} can hold {rtype} records",
+                    rtype = key.rtype
+                );
                 reasons.insert(key.clone(), reason);
             }
         }

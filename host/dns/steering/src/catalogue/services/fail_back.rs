@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use portolan_consensus::Consistency::Linearizable;
 use portolan_dns::{LineCode, SiteCode};
 use portolan_steering_store::{EventKind, SteeringError, keys, put_if};
-use portolan_types::Revision;
+use portolan_types::{Revision, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -36,13 +36,20 @@ impl Services {
             };
             let mut owners = stored.document;
             if let Some(line) = only.filter(|line| !owners.lines.contains_key(*line)) {
-                let sentence = format!("the service {name} has no record on the line {line}");
+                let sentence = message!(
+                    "dns-service-no-record-line",
+                    "the service {name} has no record on the line {line}"
+                );
                 return Err(SteeringError::invalid("line", sentence));
             }
             let lines = owners.fail_back(only);
             if !lines.is_empty() {
                 let codes: Vec<&str> = lines.keys().map(LineCode::as_str).collect();
-                let text = format!("{name}: an operator fails back {}", codes.join(", "));
+                let text = message!(
+                    "dns-operator-fails-back",
+                    "{name}: an operator fails back {codes}",
+                    codes = codes.join(", ")
+                );
                 let txn = put_if(keys::owners(name), stored.modified, &owners);
                 let events = [(EventKind::Line, text)];
                 self.store.events().commit(txn, &events).await?;

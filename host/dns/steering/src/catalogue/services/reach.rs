@@ -4,6 +4,7 @@ use portolan_consensus::Consistency::Stale;
 use portolan_dns::InvalidField;
 use portolan_lines::{Service, Site, Surroundings, beyond_its_zone};
 use portolan_steering_store::SteeringError;
+use portolan_types::message;
 
 use super::Services;
 
@@ -27,7 +28,10 @@ impl Services {
         };
         Ok(beyond_its_zone(service, &around).map(|field| {
             let why = field.message;
-            let message = format!("only a role that may change all zones can set this: {why}");
+            let message = message!(
+                "dns-only-role-may-change-all",
+                "only a role that may change all zones can set this: {why}"
+            );
             InvalidField::new(field.at, message)
         }))
     }

@@ -10,7 +10,7 @@ use portolan_lines::{
     Figures, Health, HealthView as _, Intent, PolicyStatus, Service, Site, SiteHealth, SiteState,
 };
 use portolan_steering_store::{SnapshotHealth, SteeringError};
-use portolan_types::{Revision, now_ms};
+use portolan_types::{Message, Revision, now_ms};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -32,10 +32,10 @@ pub struct ServiceView {
     #[serde(default)]
     pub health: BTreeMap<SiteCode, BTreeMap<Family, FamilyHealth>>,
     /// Which clients get no healthy address, why, and what to do.
-    pub trouble: Option<String>,
+    pub trouble: Option<Message>,
     /// Why it is not served where the masters are that it follows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub away_from_data: Option<String>,
+    pub away_from_data: Option<Message>,
     /// The failure or the warnings of its policy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy_status: Option<PolicyStatus>,
@@ -55,7 +55,7 @@ pub struct OwnerView {
     /// Since when. Milliseconds since 1970.
     pub since_ms: u64,
     /// Why the line went to these sites.
-    pub why: String,
+    pub why: Message,
     /// Their addresses that the record does not hold, because they are not known to be healthy.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub left_out: BTreeSet<IpAddr>,

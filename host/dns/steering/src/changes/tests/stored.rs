@@ -6,8 +6,8 @@ use portolan_consensus::Consistency::Stale;
 use portolan_consensus::documents::encode;
 use portolan_consensus::{Feature, Member, Revision, Space, Txn, testing};
 use portolan_dns::fixtures::{desired, zone};
-use portolan_steering_store::{DesiredSets, ErrorKind, SteeringStore};
-use portolan_types::now_ms;
+use portolan_steering_store::{DesiredSets, SteeringStore};
+use portolan_types::{ErrorKind, now_ms};
 use tempfile::TempDir;
 
 use crate::changes::bounds::Bounds;

@@ -14,6 +14,7 @@ use portolan_dns::{
 use portolan_quota::QuotaAccount;
 use portolan_sandbox::records::{DnsRecord, RecordsPlugin};
 use portolan_sandbox::{Grants, Plugin};
+use portolan_types::message;
 
 use super::{nonsense, reading, writing};
 
@@ -35,13 +36,19 @@ impl RecordService for PluginRecords {
     async fn describe(&self) -> Result<Description, ProviderError> {
         let service = self.plugin.describe().await.map_err(reading)?;
         if service.min_ttl > service.max_ttl {
-            return Err(nonsense("`min-ttl` is larger than `max-ttl`"));
+            return Err(nonsense(message!(
+                "dns-min-ttl-larger-than-max",
+                "`min-ttl` is larger than `max-ttl`"
+            )));
         }
         let weights =
             service.weights.map(|it| Weights { range: it.min..=it.max, implicit: it.implicit });
         let is_sound = |it: &Weights| it.range.contains(&it.implicit.unwrap_or(*it.range.start()));
         if !weights.as_ref().is_none_or(is_sound) {
-            return Err(nonsense("`weights` needs `min` <= `implicit` <= `max`"));
+            return Err(nonsense(message!(
+                "dns-weights-needs-min-implicit-max",
+                "`weights` needs `min` <= `implicit` <= `max`"
+            )));
         }
         Ok(Description {
             record_types: parse_all(&service.record_types, RecordType::parse)?,

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use portolan_dns::{Family, SiteCode};
 use portolan_health::{DetectError, FailedMethod, Failure};
 use portolan_lines::SiteAddresses;
+use portolan_types::message;
 
 /// The addresses that the sites of this member found last.
 pub(super) struct AddressClaims(Mutex<SiteAddresses>);
@@ -32,8 +33,9 @@ impl AddressClaims {
         for ((other, _), claimed) in claims.iter() {
             if let Some(address) = found.iter().find(|it| claimed.contains(it)) {
                 let tried = vec![FailedMethod {
-                    method: "its uplink".to_owned(),
-                    failure: Failure::Nothing(format!(
+                    method: message!("dns-its-uplink", "its uplink"),
+                    failure: Failure::Nothing(message!(
+                        "dns-found-address-site-traffic-leaves",
                         "{address} was found, which is the address of the site {other}; the traffic leaves through \
                          the uplink of that site"
                     )),

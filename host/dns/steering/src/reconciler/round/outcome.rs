@@ -1,7 +1,6 @@
 //! The results of a round's changes: remembers, logs and stores them.
 
-use std::collections::BTreeSet;
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 use portolan_consensus::Feature;
 use portolan_consensus::documents::until_settled;
@@ -130,7 +129,7 @@ impl Round<'_> {
                 key: action.key.clone(),
                 before: action.before.as_ref().map(|set| set.data.clone()),
                 after: action.after.as_ref().map(|set| set.data.clone()),
-                reason: action.reason.clone().into_owned(),
+                reason: action.reason.clone(),
             });
         }
         let made = results.iter().filter(|(_, result)| is_made(result));

@@ -7,7 +7,7 @@ use std::time::Duration;
 use portolan_consensus::Consistency;
 use portolan_dns::{Action, ActionKind, DnsProvider as _, DomainName, RecordKey};
 use portolan_steering_store::{RecordTrouble, Scope, SteeringError, ZoneState};
-use portolan_types::now_ms;
+use portolan_types::{Message, now_ms};
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::Instrument as _;
@@ -46,7 +46,7 @@ pub(super) struct ChangedPart {
     sent: SentChanges,
     /// The names that were left out, because the basis of their plan has changed.
     moved: BTreeSet<DomainName>,
-    waiting: Vec<(RecordKey, String)>,
+    waiting: Vec<(RecordKey, Message)>,
     unmanaged: Vec<RecordTrouble>,
     /// Whether changes were left to the next round.
     is_partial: bool,
@@ -104,7 +104,7 @@ impl Round<'_> {
         }
         for (key, reason) in memory.new_refusals(scope, &survey.plan) {
             let binding = &survey.origin.binding;
-            tracing::warn!(%zone, %binding, %key, reason, "record set refused");
+            tracing::warn!(%zone, %binding, %key, reason = reason.as_str(), "record set refused");
         }
         let now = Instant::now();
         let mut sorted = memory.sort(scope, &survey.plan, now);

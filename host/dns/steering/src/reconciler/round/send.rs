@@ -8,7 +8,7 @@ use portolan_dns::{
     ownership,
 };
 use portolan_steering_store::{SteeringError, per_name};
-use portolan_types::now_ms;
+use portolan_types::{message, now_ms};
 
 use super::Round;
 use super::outcome::is_made;
@@ -101,12 +101,15 @@ impl Round<'_> {
                 return;
             }
             if self.term.is_cancelled() {
-                let reason = "this member no longer leads".to_owned();
+                let reason = message!("dns-member-no-longer-leads", "this member no longer leads");
                 sent.stopped = Some(SteeringError::Unavailable(reason));
                 return;
             }
             if !survey.permit.is_valid() {
-                let reason = "the answers of the sites in survivor mode are too old".to_owned();
+                let reason = message!(
+                    "dns-answers-sites-survivor-mode-too",
+                    "the answers of the sites in survivor mode are too old"
+                );
                 sent.stopped = Some(SteeringError::Unavailable(reason));
                 return;
             }

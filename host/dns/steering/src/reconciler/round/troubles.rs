@@ -2,20 +2,21 @@
 
 use portolan_dns::{Action, Outcome, Plan, ProviderError, RecordKey, Refusal};
 use portolan_steering_store::{RecordTrouble, RecordTroubleKind};
+use portolan_types::{Message, ToMessage as _};
 
 use crate::reconciler::zone_memory::ZoneMemory;
 
 /// The changes that wait or have failed, and then what the plan refuses or finds outside of the zone.
 pub(super) fn of(
     plan: &Plan,
-    waiting: Vec<(RecordKey, String)>,
+    waiting: Vec<(RecordKey, Message)>,
     results: &[(Action, Result<Outcome, ProviderError>)],
     memory: &ZoneMemory,
 ) -> Vec<RecordTrouble> {
     let failed = results.iter().filter_map(|(action, result)| {
         let reason = match result {
-            Err(error) => error.to_string(),
-            Ok(_) => memory.why_in_vain(&action.key)?.to_owned(),
+            Err(error) => error.to_message(),
+            Ok(_) => memory.why_in_vain(&action.key)?.clone(),
         };
         Some((action.key.clone(), reason))
     });

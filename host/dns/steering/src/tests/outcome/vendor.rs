@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use portolan_dns::fixtures::{key, set, zone};
 use portolan_dns::twin::{ApplyFault, Twin};
 use portolan_dns::{DomainName, Family, ProviderError};
+use portolan_types::Message;
 use portolan_verify::{
     AddressQuery, HostAnswer, NameServers, NoReply, Reply, Server, Servers, ZoneSetup,
 };
@@ -37,12 +38,12 @@ impl Vendor {
         let twin = &self.twin;
         match random.random_range(0..14) {
             0 | 1 => {
-                twin.refuse_set(&key(at), ProviderError::Invalid("422".to_owned()));
+                twin.refuse_set(&key(at), ProviderError::Invalid("422".into()));
                 "rejects"
             }
             2 => {
                 twin.set_outage(ProviderError::Throttled {
-                    message: "the quota is used up".to_owned(),
+                    message: "the quota is used up".into(),
                     retry_after: Some(Duration::from_secs(2)),
                 });
                 "throttles"
@@ -104,7 +105,7 @@ impl NameServers for OwnServers {
     async fn find(&self, setup: &ZoneSetup<'_>) -> Servers {
         let name = setup.plugin_settings["server"].as_str().unwrap();
         let mut found = self.named(name).find(setup).await;
-        name.clone_into(&mut found.servers[0].name);
+        found.servers[0].name = Message::verbatim(name);
         found
     }
 

@@ -7,6 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use portolan_store::Incarnation;
 use portolan_tls::Fingerprint;
+use portolan_types::ToMessage;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -38,7 +39,7 @@ pub struct StandbyCode {
 }
 
 /// A text that is no invitation or code, or only a part of one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("this is no {what}, or not all of it: expected {prefix}… as it was printed")]
 pub struct BadCode {
     what: &'static str,

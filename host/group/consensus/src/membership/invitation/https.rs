@@ -8,6 +8,7 @@ use http::{Request, header};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper_util::rt::TokioIo;
 use portolan_tls::{ANY_MEMBER, Fingerprint, pinned};
+use portolan_types::{Message, ToMessage};
 use rustls::pki_types::ServerName;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -21,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 const LONGEST_ANSWER: usize = 1 << 20;
 
 /// Why a request has no answer.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, ToMessage)]
 pub(super) enum PostError {
     /// It may have arrived or not.
     #[error("{0}")]
@@ -31,7 +32,7 @@ pub(super) enum PostError {
     Untrusted(String),
     /// Its certificate is not valid at this machine's time. Nothing was sent.
     #[error("{0}")]
-    Clocks(String),
+    Clocks(Message),
     /// The daemon's own error.
     #[error("{message}")]
     Refused { status: u16, message: String },

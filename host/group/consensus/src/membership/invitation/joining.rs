@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use portolan_seal::ClusterKey;
 use portolan_store::Incarnation;
+use portolan_types::{Message, message};
 use serde::{Deserialize, Serialize};
 
 use super::https::{PostError, post};
@@ -71,13 +72,22 @@ pub(crate) async fn join(
             };
             match error {
                 PostError::Refused { status, message } if is_final(status) => {
-                    return Err(StartError::NotInvited { addr: addr.clone(), reason: message });
+                    return Err(StartError::NotInvited {
+                        addr: addr.clone(),
+                        reason: Message::verbatim(message),
+                    });
                 }
                 PostError::Untrusted(reason) => {
-                    untrusted = Some(StartError::OtherAuthority { addr: addr.clone(), reason });
+                    untrusted = Some(StartError::OtherAuthority {
+                        addr: addr.clone(),
+                        reason: Message::verbatim(reason),
+                    });
                 }
                 PostError::Clocks(reason) => {
-                    let reason = format!("the member at {addr} is not trusted, because {reason}");
+                    let reason = message!(
+                        "group-member-not-trusted-because",
+                        "the member at {addr} is not trusted, because {reason}"
+                    );
                     untrusted = Some(StartError::Certificates { reason });
                 }
                 error if round % REMIND_EVERY == 0 => {

@@ -18,7 +18,7 @@ mod secret;
 mod standby;
 
 use portolan_store::{ClusterId, Incarnation, MemberId};
-use portolan_types::now_ms;
+use portolan_types::{Message, now_ms};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -26,7 +26,6 @@ use zeroize::Zeroizing;
 use crate::certificates::authorities::Authorities;
 use crate::certificates::clocks;
 use crate::member::{Core, Member};
-
 pub(crate) use accepting::{ending_by, invited_members};
 pub use code::{BadCode, Invitation, StandbyCode};
 pub(crate) use joining::join;
@@ -86,7 +85,7 @@ impl Admission {
     }
 
     /// Checks that the group would accept a certificate that this machine issues now.
-    fn check_clock(&self) -> Result<(), String> {
+    fn check_clock(&self) -> Result<(), Message> {
         let theirs = self.clock_ms;
         theirs.map_or(Ok(()), |theirs| clocks::compare(now_ms(), theirs))
     }

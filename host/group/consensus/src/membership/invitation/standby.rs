@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use portolan_seal::ClusterKey;
 use portolan_store::MemberId;
 use portolan_tls::Fingerprint;
+use portolan_types::{Message, ToMessage as _};
 use schemars::JsonSchema;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
@@ -78,15 +79,15 @@ impl Invitations<'_> {
         let (membership, registry) = (self.core.effective_membership(), self.member.registry());
         if !is_member_at(&membership, id, &addr, Some(code.incarnation))? {
             registry.register(Some(id), code.incarnation).await?;
-            let cannot = |reason: String| Error::cannot_add(id, &addr, reason);
+            let cannot = |reason: Message| Error::cannot_add(id, &addr, reason);
             let admission = self.admission(id, false).await;
             let welcoming = Welcoming {
                 secret: code.secret.clone(),
-                admission: admission.map_err(|error| cannot(error.to_string()))?,
+                admission: admission.map_err(|error| cannot(error.to_message()))?,
             };
             post::<_, IgnoredAny>(&addr, code.certificate, WELCOME_PATH, &welcoming)
                 .await
-                .map_err(|error| cannot(error.to_string()))?;
+                .map_err(|error| cannot(error.to_message()))?;
         }
         self.member.membership().add_learner(id, addr).await
     }

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use portolan_site_model::{Dependency, DependencyKind, LineMove, MasterMove, Proof};
 use portolan_steering_store::SteeringSnapshot;
+use portolan_types::{Message, message};
 
 /// A service without an objective must recover sooner.
 const DAY_MS: u64 = 86_400_000;
@@ -29,7 +30,12 @@ pub(super) fn dependencies(
     for (name, service) in snapshot.services.iter().map(|(name, it)| (name, &it.document)) {
         let mut add = |is_met, message| {
             let state = if is_met { Proof::Proven } else { Proof::Failed };
-            all.push(Dependency::new(DependencyKind::Objective, name, state, message));
+            all.push(Dependency::new(
+                DependencyKind::Objective,
+                Message::verbatim(name),
+                state,
+                message,
+            ));
         };
         let shards = service.cluster().and_then(|it| of_clusters.get(it.as_str()));
         let shards = shards.map_or(&[][..], Vec::as_slice);
@@ -41,14 +47,16 @@ pub(super) fn dependencies(
         match (takes_ms.map(|it| (it, it.div_ceil(1_000))), service.max_recovery_ms) {
             (Some((takes_ms, seconds)), Some(most_ms)) => add(
                 takes_ms <= most_ms,
-                format!(
-                    "the service {name} would recover within {seconds} s, and its objective is {} s",
-                    most_ms / 1_000
+                message!(
+                    "site-service-recover-within-objective",
+                    "the service {name} would recover within {seconds} s, and its objective is {most_ms} s",
+                    most_ms = most_ms / 1_000
                 ),
             ),
             (Some((DAY_MS.., seconds)), None) => add(
                 false,
-                format!(
+                message!(
+                    "site-clients-service-keep-dead-answer",
                     "clients of the service {name} would keep a dead answer for {seconds} s: lower its TTL, or set `max_recovery_ms`"
                 ),
             ),
@@ -57,10 +65,13 @@ pub(super) fn dependencies(
         if let Some((worst, most)) =
             shards.iter().max_by_key(|it| it.lag).zip(service.max_data_loss)
         {
-            let (lag, unit) = (worst.lag, &worst.lag_unit);
+            let (lag, unit) = (worst.lag, Message::word(&worst.lag_unit));
             add(
                 lag <= most,
-                format!("the service {name} would lose {lag} {unit}, and its objective is {most}"),
+                message!(
+                    "site-service-lose-objective",
+                    "the service {name} would lose {lag} {unit}, and its objective is {most}"
+                ),
             );
         }
     }

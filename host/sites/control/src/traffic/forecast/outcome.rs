@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use portolan_dns::{Family, LineCode, ServiceName, ZoneName};
 use portolan_lines::Service;
 use portolan_site_model::{Risk, RiskKind};
+use portolan_types::{Message, message};
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Outcome {
@@ -55,58 +56,81 @@ impl Obstacle {
         lines: impl Iterator<Item = &'a LineCode>,
     ) -> Risk {
         let (name, lines) = (&service.name, Vec::from_iter(lines.map(LineCode::as_str)).join(", "));
-        let stays = |why: &str| format!("the service {name} stays at {site} on {lines}: {why}");
+        let stays = |why: &Message| {
+            message!(
+                "site-service-stays-at-on",
+                "the service {name} stays at {site} on {lines}: {why}"
+            )
+        };
         let (kind, message) = match self {
             Self::NoQuorum => (
                 RiskKind::Quorum,
-                stays(
-                    "without a quorum only survivor mode moves a line, to a healthy site with a member",
-                ),
+                stays(&message!(
+                    "site-without-quorum-only-survivor-mode",
+                    "without a quorum only survivor mode moves a line, to a healthy site with a member"
+                )),
             ),
-            Self::ForcedUp => (RiskKind::Undetected, stays("the site is forced up; resume it")),
+            Self::ForcedUp => (
+                RiskKind::Undetected,
+                stays(&message!("site-forced-up-resume", "the site is forced up; resume it")),
+            ),
             Self::Unchecked => (
                 RiskKind::Undetected,
-                stays("nothing checks it there; give the site or the service a check"),
+                stays(&message!(
+                    "site-nothing-checks",
+                    "nothing checks it there; give the site or the service a check"
+                )),
             ),
             Self::TooFewVoters => (
                 RiskKind::Undetected,
-                stays(
-                    "too few of the other voters can run its check; GET /api/v1/dns/checks says why",
-                ),
+                stays(&message!(
+                    "site-too-few-other-voters-can",
+                    "too few of the other voters can run its check; GET /api/v1/dns/checks says why"
+                )),
             ),
             Self::NoSpare => (
                 RiskKind::NoSpare,
-                stays(
-                    "no other healthy site can take over; give one the line or a `fallback`, or add a spare",
-                ),
+                stays(&message!(
+                    "site-no-other-healthy-can-take",
+                    "no other healthy site can take over; give one the line or a `fallback`, or add a spare"
+                )),
             ),
             Self::NoNode => (
                 RiskKind::NoSpare,
-                stays("no node elsewhere takes over; add a replica at another site"),
+                stays(&message!(
+                    "site-no-node-elsewhere-takes-over",
+                    "no node elsewhere takes over; add a replica at another site"
+                )),
             ),
             Self::MastersStay => (
                 RiskKind::AwayFromData,
-                stays("the masters that it follows stay there; move them, too"),
+                stays(&message!(
+                    "site-masters-follows-stay",
+                    "the masters that it follows stay there; move them, too"
+                )),
             ),
             Self::LastResort => (
                 RiskKind::NoSpare,
-                format!(
+                message!(
+                    "site-without-service-only-last-resort",
                     "without {site}, the service {name} has only its last resort on {lines}; let it run at another site"
                 ),
             ),
             Self::AwayFromMasters => (
                 RiskKind::AwayFromData,
-                format!(
+                message!(
+                    "site-service-served-away-masters-let",
                     "the service {name} would be served away from its masters on {lines}; let it run at each site of the cluster"
                 ),
             ),
             Self::Unfit => (
                 RiskKind::Unfit,
-                format!(
+                message!(
+                    "site-service-not-return-down-drained",
                     "the service {name} would not return to {site} on {lines}: it is down or drained there; bring it back first"
                 ),
             ),
         };
-        Risk::new(kind, name.as_str(), message)
+        Risk::new(kind, Message::verbatim(name), message)
     }
 }

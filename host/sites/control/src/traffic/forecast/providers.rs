@@ -14,7 +14,7 @@ use portolan_steering::{RecordTroubleKind, Steering, SteeringError, ZoneState, h
 use portolan_steering_store::{
     ActiveCopy, OwnedSets, ProviderDelay, Scope, SteeringSnapshot, keys,
 };
-use portolan_types::MemberId;
+use portolan_types::{MemberId, Message, ToMessage as _, message};
 
 use super::outcome::{MoveKind, Outcome};
 use crate::traffic::sites::{PlaceValues, address_book};
@@ -157,20 +157,32 @@ impl<'a> Providers<'a> {
         let (state, message) = match serving.difference(lost).next() {
             Some(id) => (
                 Proof::Proven,
-                format!("member {id} answers for the zones of the provider `local`"),
+                message!(
+                    "site-member-answers-zones-provider-local",
+                    "member {id} answers for the zones of the provider `local`"
+                ),
             ),
             None if serving.is_empty() => (
                 Proof::Unproven,
-                format!("no member answers for the zone {zone}; set `dns.listen`"),
+                message!(
+                    "site-no-member-answers-zone-set",
+                    "no member answers for the zone {zone}; set `dns.listen`"
+                ),
             ),
             None => (
                 Proof::Failed,
-                format!(
+                message!(
+                    "site-all-members-answer-zone",
                     "all members that answer for the zone {zone} are at this site; set `dns.listen` on one elsewhere"
                 ),
             ),
         };
-        Ok(vec![Dependency::new(DependencyKind::NameServers, zone.as_str(), state, message)])
+        Ok(vec![Dependency::new(
+            DependencyKind::NameServers,
+            Message::verbatim(zone),
+            state,
+            message,
+        )])
     }
 
     /// What keeps the providers from making the changes, by their last calls. It adds the trials that would prove that they can.
@@ -195,8 +207,8 @@ impl<'a> Providers<'a> {
                 Some(binding) => of_bindings.entry(binding).or_default().push(changes),
                 None => risks.push(Risk::new(
                     RiskKind::Provider,
-                    copy.zone.as_str(),
-                    SteeringError::not_served(&copy.zone).to_string(),
+                    Message::verbatim(&copy.zone),
+                    SteeringError::not_served(&copy.zone).to_message(),
                 )),
             }
         }
@@ -215,11 +227,14 @@ impl<'a> Providers<'a> {
         name: &BindingName,
         changes: &[CopyChanges<'_>],
     ) -> Result<Vec<Risk>, SteeringError> {
-        let fails = |kind, why: String| {
+        let fails = |kind, why: Message| {
             Risk::new(
                 kind,
-                name.as_str(),
-                format!("the provider {name} would not move its lines: {why}"),
+                Message::verbatim(name),
+                message!(
+                    "site-provider-not-move-lines",
+                    "the provider {name} would not move its lines: {why}"
+                ),
             )
         };
         let (provider, caps) = match &self.connected[name] {
@@ -228,7 +243,7 @@ impl<'a> Providers<'a> {
             Err(SteeringError::Compiling { .. } | SteeringError::Awaited { .. }) => {
                 return Ok(Vec::new());
             }
-            Err(error) => return Ok(vec![fails(RiskKind::Provider, error.to_string())]),
+            Err(error) => return Ok(vec![fails(RiskKind::Provider, error.to_message())]),
         };
         let mut risks = Vec::from_iter(quota_risk(provider, caps, changes));
         let mut failure = None;
@@ -245,9 +260,12 @@ impl<'a> Providers<'a> {
                     .troubles
                     .iter()
                     .filter(|it| it.key.line == kind.line && names.contains(&it.key.name));
-                risks.extend(
-                    stuck.map(|it| fails(RiskKind::Provider, format!("{}: {}", it.key, it.reason))),
-                );
+                risks.extend(stuck.map(|it| {
+                    fails(
+                        RiskKind::Provider,
+                        message!("{key}: {reason}", key = it.key, reason = it.reason),
+                    )
+                }));
             }
         }
         risks.extend(failure.map(|why| fails(RiskKind::Provider, why)));
@@ -270,28 +288,32 @@ impl<'a> Providers<'a> {
         let hosts = binding.hosts.iter().map(ToString::to_string);
         let mut hosts = hosts.chain(binding.access.proxy.iter().map(|it| it.url.to_string()));
         if matches!(scenario.change, SiteChange::Loss | SiteChange::Evacuation)
-            && let Some(host) = hosts.find(|it| book.contradiction("", it, site).is_some())
+            && let Some(host) =
+                hosts.find(|it| book.contradiction(&Message::default(), it, site).is_some())
         {
-            let message = format!(
+            let message = message!(
+                "site-provider-reached-through-run-elsewhere",
                 "the provider {name} is reached through {host}, which is at {site}: run it elsewhere"
             );
             evidence.decided.push(Dependency::new(
                 DependencyKind::Provider,
-                name.as_str(),
+                Message::verbatim(name),
                 Proof::Failed,
                 message,
             ));
             return Ok(());
         }
         let servers = &binding.verify.servers;
-        let is_lost = |it: &String| book.contradiction("", it, site).is_some();
+        let is_lost = |it: &String| book.contradiction(&Message::default(), it, site).is_some();
         if scenario.change == SiteChange::Loss && !servers.is_empty() && servers.iter().all(is_lost)
         {
-            let message =
-                format!("all name servers of the provider {name} are at {site}: run one elsewhere");
+            let message = message!(
+                "site-all-name-servers-provider-run",
+                "all name servers of the provider {name} are at {site}: run one elsewhere"
+            );
             evidence.decided.push(Dependency::new(
                 DependencyKind::NameServers,
-                name.as_str(),
+                Message::verbatim(name),
                 Proof::Failed,
                 message,
             ));
@@ -299,8 +321,11 @@ impl<'a> Providers<'a> {
         let mut services = changes.moves.iter().flat_map(|it| it.1);
         evidence.needs.extend(services.find_map(|it| self.domain(it)).map(|domain| Need {
             kind: DependencyKind::Provider,
-            subject: name.to_string(),
-            claim: "its plugin is ready, and it accepts the member and the credentials".to_owned(),
+            subject: Message::verbatim(name),
+            claim: message!(
+                "site-plugin-ready-accepts-member-credentials",
+                "its plugin is ready, and it accepts the member and the credentials"
+            ),
             trial: Trial::Provider {
                 binding: name.to_string(),
                 revision: stored.modified.0,
@@ -334,11 +359,8 @@ fn quota_risk(provider: &ProviderCalls, caps: &Caps, changes: &[CopyChanges<'_>]
     let wait = provider.queue.pacer.quotas.wait_for_failover(requests);
     let name = &provider.binding;
     (wait > LONGEST_WAIT).then(|| {
-        let message = format!(
-            "the changes take at least {requests} requests, for which the quota of the provider {name} has no room within {} s; \
-             have it raised, or point names to one service with a CNAME",
-            LONGEST_WAIT.as_secs()
-        );
-        Risk::new(RiskKind::Quota, name.as_str(), message)
+        let message = message!("site-changes-take-least-requests-quota", "the changes take at least {requests} requests, for which the quota of the provider {name} has no room within {seconds} s; \
+             have it raised, or point names to one service with a CNAME", seconds = LONGEST_WAIT.as_secs());
+        Risk::new(RiskKind::Quota, Message::verbatim(name), message)
     })
 }

@@ -10,6 +10,7 @@ use portolan_lines::Site;
 use portolan_site_model::{Dependency, DependencyKind, Proof};
 use portolan_steering::{Steering, SteeringError, holds_addresses};
 use portolan_steering_store::{DesiredSets, NameDocument as _, Scope, keys};
+use portolan_types::{Message, message};
 
 use crate::traffic::sites::PlaceValues;
 
@@ -23,21 +24,30 @@ pub(super) async fn dependencies(
     let mut all = Vec::new();
     for (zone, name) in &found {
         if !is_own(site, name) && !is_one_of_several_servers(steering, zone, name, &found).await? {
-            let message = format!(
+            let message = message!(
+                "site-fixed-record-leads-not-move",
                 "the fixed record {name} leads to {code}, and would not move: make it a service, or list it with \
                  `portolan dns site set {code} --own-name` if it may go down with the site"
             );
             all.push(Dependency::new(
                 DependencyKind::Records,
-                name.as_str(),
+                Message::verbatim(name),
                 Proof::Failed,
                 message,
             ));
         }
     }
     if all.is_empty() {
-        let message = "no fixed record that has to outlive it leads there";
-        all.push(Dependency::new(DependencyKind::Records, code.as_str(), Proof::Proven, message));
+        let message = message!(
+            "site-no-fixed-record-outlive-leads",
+            "no fixed record that has to outlive it leads there"
+        );
+        all.push(Dependency::new(
+            DependencyKind::Records,
+            Message::verbatim(code),
+            Proof::Proven,
+            message,
+        ));
     }
     Ok(all)
 }

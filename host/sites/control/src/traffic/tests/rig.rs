@@ -74,7 +74,7 @@ pub(super) struct Outside {
 impl Probes for Outside {
     async fn probe(&self, address: IpAddr, _: &Check, _: Duration) -> Result<Probed, ProbeFailure> {
         match self.dead.lock().contains(&site_of(address)) {
-            true => Err(ProbeFailure::Down("no answer".to_owned())),
+            true => Err(ProbeFailure::Down("no answer".into())),
             false => Ok(Probed { took: Duration::ZERO }),
         }
     }
@@ -84,7 +84,7 @@ impl Probes for Outside {
 impl NameServers for Outside {
     async fn find(&self, _: &ZoneSetup<'_>) -> Servers {
         let server = Server {
-            name: "ns".to_owned(),
+            name: "ns".into(),
             endpoint: Endpoint::Member(2),
             is_delegated: false,
             clients: [].into(),
@@ -106,7 +106,7 @@ impl NameServers for Outside {
     }
 
     async fn resolve(&self, _: &DomainName, _: Family, _: bool) -> Result<HostAnswer, NoReply> {
-        Err(NoReply("no site is a host".to_owned()))
+        Err(NoReply("no site is a host".into()))
     }
 }
 

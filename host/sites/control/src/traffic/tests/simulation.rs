@@ -168,7 +168,7 @@ impl Run {
         let took_ms = match *target {
             Target::Member(id) => (member(id).site != dead || dead.is_none()).then_some(1),
             Target::Server { address, .. } if address.is_ipv6() && !member(from).has_ipv6 => {
-                return Err(ProbeFailure::Unable("no IPv6".to_owned()));
+                return Err(ProbeFailure::Unable("no IPv6".into()));
             }
             Target::Server { address, .. }
                 if Some(address) == self.broken || Some(site_of(address)) == dead =>
@@ -179,7 +179,7 @@ impl Run {
         };
         took_ms
             .map(|ms| Probed { took: Duration::from_millis(ms) })
-            .ok_or_else(|| ProbeFailure::Down("no answer".to_owned()))
+            .ok_or_else(|| ProbeFailure::Down("no answer".into()))
     }
 
     fn quorum(&self) -> QuorumForecast {

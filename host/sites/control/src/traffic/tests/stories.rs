@@ -169,7 +169,7 @@ async fn a_forecast_knows_nodes_survivors_name_servers_and_credentials() {
     let tried = async || rig.traffic.try_out(&[&trial], Effort::Full).await[0].state;
     let before = rig.twin.all();
     assert_eq!((tried().await, rig.twin.all()), (Proof::Proven, before));
-    rig.twin.set_outage(ProviderError::Auth("expired".to_owned()));
+    rig.twin.set_outage(ProviderError::Auth("expired".into()));
     assert_eq!(tried().await, Proof::Failed);
     assert_eq!(told(&rig.forecast("b", Loss).await)[0], "pay+www CT to a");
     rig.twin.set_caps(|caps| caps.features.lines = false);
@@ -179,7 +179,7 @@ async fn a_forecast_knows_nodes_survivors_name_servers_and_credentials() {
 #[tokio::test]
 async fn a_line_that_has_left_before_the_plan_must_have_left_at_the_provider_too() {
     let rig = Rig::start(sites(), vec![service("www", json!({}))]).await;
-    rig.twin.refuse_set(&key("www A"), ProviderError::Transient("busy".to_owned()));
+    rig.twin.refuse_set(&key("www A"), ProviderError::Transient("busy".into()));
     let catalogue = &rig.steering.catalogue;
     catalogue.services.patch("www", json!({"primary": "b"}), None).await.unwrap();
     let leave = scenario("a", Drain);
@@ -194,7 +194,7 @@ async fn without_verification_the_provider_must_show_the_move() {
     let binding = json!({"plugin": "twin", "zones": ["example.com"], "verify": {"enabled": false}});
     rig.steering.catalogue.bindings.put("main", binding, None, false).await.unwrap();
     *rig.outside.stale.lock() = Some(rig.twin.all());
-    rig.twin.refuse_set(&key("www A"), ProviderError::Transient("busy".to_owned()));
+    rig.twin.refuse_set(&key("www A"), ProviderError::Transient("busy".into()));
     let leave = scenario("a", Drain);
     rig.move_lines(&leave).await;
     let error = rig.traffic.verify(&leave, Independent, true).await.unwrap_err();

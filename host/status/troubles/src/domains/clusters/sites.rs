@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_shards::ClusterView;
-use portolan_types::{Trouble, TroubleKind};
+use portolan_types::{Trouble, TroubleKind, message};
 
 use super::nodes;
 
@@ -23,7 +23,7 @@ pub(crate) fn undefined(
         }
     }
     let notices = first_users.into_iter().map(|(site, name)| {
-        let text = format!("cluster {name} names the site {site}, which DNS steering does not have: correct the name, or add the site");
+        let text = message!("status-cluster-names-site-dns-steering", "cluster {name} names the site {site}, which DNS steering does not have: correct the name, or add the site");
         Trouble::new(TroubleKind::SiteUndefined, site, text)
     });
     notices.collect()

@@ -2,11 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use portolan_types::{Message, message};
+
 /// So many warnings of one kind are shown. The status has all of them in the views of their clusters.
 const SHOWN: usize = 3;
 
 /// The first warnings of each kind, and the number of the others. Each is given after the name of its cluster.
-pub(super) fn summarise<'a>(warnings: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<String> {
+pub(super) fn summarise<'a>(
+    warnings: impl Iterator<Item = (&'a str, &'a Message)>,
+) -> Vec<Message> {
     let mut kinds = BTreeMap::<_, Vec<_>>::new();
     for (cluster, warning) in warnings {
         kinds.entry(kind(warning)).or_default().push((cluster, warning));
@@ -14,9 +18,11 @@ pub(super) fn summarise<'a>(warnings: impl Iterator<Item = (&'a str, &'a str)>) 
     let mut lines = Vec::new();
     for alike in kinds.into_values() {
         let (shown, count) = (alike.iter().take(SHOWN), alike.len());
-        lines.extend(shown.map(|(cluster, warning)| format!("cluster {cluster}: {warning}")));
+        lines.extend(shown.map(|(cluster, warning)| {
+            message!("status-cluster-cluster-warning", "cluster {cluster}: {warning}")
+        }));
         if count > SHOWN {
-            lines.push(format!("there are {count} warnings of that kind; `portolan status --json` has all, under `clusters`"));
+            lines.push(message!("status-warnings-kind", "there are {count} warnings of that kind; `portolan status --json` has all, under `clusters`"));
         }
     }
     lines
@@ -36,8 +42,10 @@ mod tests {
     fn a_thousand_like_warnings_do_not_hide_another() {
         let common =
             Vec::from_iter((0..1_000).map(|port| format!("at db:{port}, `appendonly` is off")));
-        let common = common.iter().map(|it| ("ns/a", it.as_str()));
-        let lines = summarise(common.chain([("ns/b", "at db:1, `use-rsid-psync` is off")]));
+        let common = Vec::from_iter(common.iter().map(Message::verbatim));
+        let (common, other) =
+            (common.iter().map(|it| ("ns/a", it)), "at db:1, `use-rsid-psync` is off".into());
+        let lines = summarise(common.chain([("ns/b", &other)]));
         assert_eq!(lines[0], "cluster ns/a: at db:0, `appendonly` is off");
         assert!(lines[SHOWN].starts_with("there are 1000 warnings"));
         assert_eq!(lines[SHOWN + 1..], ["cluster ns/b: at db:1, `use-rsid-psync` is off"]);

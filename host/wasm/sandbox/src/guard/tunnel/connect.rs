@@ -7,6 +7,7 @@ use http::{HeaderValue, Request, StatusCode};
 use http_body_util::Empty;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
+use portolan_types::{Message, message};
 use secrecy::ExposeSecret as _;
 use tokio_util::task::AbortOnDropHandle;
 use url::Host;
@@ -45,7 +46,11 @@ pub(super) async fn open(
             return Err(Refusal::of_login(login));
         }
         status if !status.is_success() => {
-            let reason = format!("it answers {status}");
+            let reason = message!(
+                "check-it-answers-status",
+                "it answers {status}",
+                status = Message::verbatim(status)
+            );
             return Err(Refusal::Target { target, reason });
         }
         _ => {}

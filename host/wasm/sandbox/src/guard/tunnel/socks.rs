@@ -1,5 +1,6 @@
 //! A tunnel through a SOCKS5 proxy (RFC 1928), with a user and a password (RFC 1929).
 
+use portolan_types::Message;
 use secrecy::ExposeSecret as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use url::Host;
@@ -41,7 +42,7 @@ pub(super) async fn open(
         [VERSION, SUCCESS] => {}
         [VERSION, code] => {
             let (target, reason) = (format!("{host}:{port}"), reason(code).to_owned());
-            return Err(Refusal::Target { target, reason });
+            return Err(Refusal::Target { target, reason: Message::verbatim(reason) });
         }
         _ => return Err(garbled(())),
     }

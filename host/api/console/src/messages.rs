@@ -1,0 +1,71 @@
+//! The daemon's messages in the visitor's language: troubles, events, reasons and refusals.
+//!
+//! Templates have the API's JSON, in which a message is its English text. Each answer also brings its messages along, and
+//! [`Heard`] keeps them by that text. A text that is not among them is shown as it is.
+
+mod chinese;
+#[cfg(test)]
+mod tests;
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use minijinja::value::Object;
+use minijinja::{HtmlEscape, State, Value};
+use portolan_types::Message;
+
+use self::chinese::{BEGINS_FOREIGN, ENDS_FOREIGN, translate};
+use crate::language::Language;
+
+/// The messages that one page is made from. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Heard(Arc<Mutex<HashMap<String, Message>>>);
+
+impl Object for Heard {}
+
+impl Heard {
+    pub(crate) fn add(&self, messages: impl IntoIterator<Item = Message>) {
+        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let with_ids = messages.into_iter().filter(|it| it.id().is_some());
+        known.extend(with_ids.map(|it| (it.as_str().to_owned(), it)));
+    }
+
+    fn find(&self, text: &str) -> Option<Message> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(text).cloned()
+    }
+}
+
+/// `text|say` in a template: HTML in the visitor's language. What stays English on a Chinese page is marked so.
+pub(crate) fn say(state: &State, text: &Value) -> Value {
+    let text = match text.is_none() || text.is_undefined() {
+        true => String::new(),
+        false => text.to_string(),
+    };
+    let heard = state.lookup("heard").and_then(|it| it.downcast_object::<Heard>());
+    let said = match Language::of(state) {
+        Language::English => text,
+        Language::Chinese => {
+            translate(&heard.and_then(|it| it.find(&text)).unwrap_or_else(|| Message::word(text)))
+        }
+    };
+    Value::from_safe_string(html(&said))
+}
+
+/// The daemon marks code by backticks.
+fn html(text: &str) -> String {
+    let (mut html, mut is_code, mut is_foreign) = (String::new(), false, false);
+    for piece in text.split_inclusive(['`', BEGINS_FOREIGN, ENDS_FOREIGN]) {
+        let part = piece.trim_end_matches(['`', BEGINS_FOREIGN, ENDS_FOREIGN]);
+        let (open, close) = match (is_code, is_foreign) {
+            _ if part.is_empty() => ("", ""),
+            (true, _) => ("<code>", "</code>"),
+            (false, true) => ("<span lang=\"en\">", "</span>"),
+            (false, false) => ("", ""),
+        };
+        html += &format!("{open}{}{close}", HtmlEscape(part));
+        is_code ^= piece.ends_with('`');
+        is_foreign =
+            piece.ends_with(BEGINS_FOREIGN) || is_foreign && !piece.ends_with(ENDS_FOREIGN);
+    }
+    html
+}

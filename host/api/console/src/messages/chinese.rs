@@ -1,0 +1,106 @@
+//! Messages in Chinese, from their ids and arguments. The files in `messages/zh` have the sentences, in the syntax of Fluent.
+
+use std::sync::LazyLock;
+
+use fluent_bundle::concurrent::FluentBundle;
+use fluent_bundle::{FluentArgs, FluentResource};
+use portolan_types::Message;
+use portolan_types::messages::{Argument, Meaning, SEQUENCE, WORD};
+
+pub(super) const FILES: [&str; 7] = [
+    include_str!("../../messages/zh/api.ftl"),
+    include_str!("../../messages/zh/clusters.ftl"),
+    include_str!("../../messages/zh/dns.ftl"),
+    include_str!("../../messages/zh/group.ftl"),
+    include_str!("../../messages/zh/plugins.ftl"),
+    include_str!("../../messages/zh/sites.ftl"),
+    include_str!("../../messages/zh/words.ftl"),
+];
+
+/// Around prose that is not translated. They are characters for private use.
+pub(super) const BEGINS_FOREIGN: char = '\u{e000}';
+pub(super) const ENDS_FOREIGN: char = '\u{e001}';
+
+/// What stands between the parts of a sequence.
+const PUNCTUATION: [(&str, &str); 6] =
+    [(": ", "："), ("; ", "；"), (". ", "。"), (", ", "，"), (" (", "（"), (")", "）")];
+
+static BUNDLE: LazyLock<FluentBundle<FluentResource>> = LazyLock::new(|| {
+    let mut bundle = FluentBundle::new_concurrent(Vec::from_iter("zh-Hans".parse()));
+    bundle.set_use_isolating(false);
+    for file in FILES {
+        let resource = FluentResource::try_new(file.to_owned());
+        bundle.add_resource_overriding(resource.unwrap_or_else(|(readable, _)| readable));
+    }
+    bundle
+});
+
+/// A message stays English as a whole if this release lacks one of its ids.
+pub(super) fn translate(message: &Message) -> String {
+    let Some(text) = message.meaning().and_then(sentence) else {
+        return verbatim(message);
+    };
+    // An argument has spaces around it for the sake of Latin letters. Between Chinese ones they are wrong.
+    let is_wide = |it: char| it >= '\u{3000}' && !matches!(it, BEGINS_FOREIGN | ENDS_FOREIGN);
+    let is_needed = |&(at, it): &(usize, char)| {
+        it != ' '
+            || !text[..at].trim_end().ends_with(is_wide)
+            || !text[at..].trim_start().starts_with(is_wide)
+    };
+    text.char_indices().filter(is_needed).map(|it| it.1).collect()
+}
+
+fn sentence(Meaning { id, args }: &Meaning) -> Option<String> {
+    match (&**id, args.values().next()) {
+        (SEQUENCE, Some(Argument::List(parts))) => parts.iter().map(part).collect(),
+        (WORD, Some(Argument::Text(word))) => {
+            let id = format!("word-{}", word.replace(' ', "-"));
+            Some(formatted(&id, &FluentArgs::new()).unwrap_or_else(|| verbatim(word)))
+        }
+        _ => {
+            let each = args.iter().map(|(name, it)| Some((&**name, argument(it)?)));
+            formatted(id, &each.collect::<Option<_>>()?)
+        }
+    }
+}
+
+fn formatted(id: &str, args: &FluentArgs<'_>) -> Option<String> {
+    let (pattern, mut errors) = (BUNDLE.get_message(id)?.value()?, Vec::new());
+    let text = BUNDLE.format_pattern(pattern, Some(args), &mut errors);
+    errors.is_empty().then(|| text.into_owned())
+}
+
+fn argument(given: &Argument) -> Option<String> {
+    Some(match given {
+        Argument::Text(text) => text.clone(),
+        Argument::Number(number) => number.to_string(),
+        Argument::List(items) => items.iter().map(argument).collect::<Option<Vec<_>>>()?.join("、"),
+        Argument::Message(meaning) => sentence(meaning)?,
+        Argument::Verbatim { text } => verbatim(text),
+    })
+}
+
+fn part(given: &Argument) -> Option<String> {
+    match given {
+        Argument::Text(text) if [" and ", ", and of "].contains(&&**text) => {
+            Some(" 和 ".to_owned())
+        }
+        Argument::Text(text) if !text.contains(char::is_alphanumeric) => {
+            Some(PUNCTUATION.iter().fold(text.clone(), |text, (ours, its)| text.replace(ours, its)))
+        }
+        _ => argument(given),
+    }
+}
+
+/// Marks a text as foreign unless it is names, numbers and the like: no item of it has two words.
+fn verbatim(text: &str) -> String {
+    let is_word = |token: &&str| {
+        let letters = token.trim_matches(|it: char| it.is_ascii_punctuation());
+        letters.bytes().all(|it| it.is_ascii_alphabetic() || it == b'\'')
+            && letters.bytes().any(|it| it.is_ascii_lowercase())
+    };
+    match text.split(", ").all(|item| item.split(' ').filter(is_word).nth(1).is_none()) {
+        true => text.to_owned(),
+        false => format!("{BEGINS_FOREIGN}{text}{ENDS_FOREIGN}"),
+    }
+}

@@ -1,0 +1,106 @@
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::Path;
+
+use fluent_bundle::FluentResource;
+use portolan_types::{Joined as _, message};
+
+use super::chinese::FILES;
+use super::*;
+
+type Names = BTreeSet<String>;
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|it: char| !it.is_ascii_alphanumeric() && it != '_')
+}
+
+/// Adds the id of each message in the product's code, with all the words that its arguments can be called.
+fn collect(path: &Path, ids: &mut BTreeMap<String, Names>) {
+    let stem = path.file_stem().unwrap().to_str().unwrap();
+    if ["tests", "message-macros"].contains(&stem) {
+    } else if path.is_dir() {
+        fs::read_dir(path).unwrap().for_each(|entry| collect(&entry.unwrap().path(), ids));
+    } else if path.extension().is_some_and(|it| it == "rs") {
+        let text = fs::read_to_string(path).unwrap();
+        let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
+        for (at, start) in code.match_indices("message!(").chain(code.match_indices("#[message(")) {
+            let (before, after) = (&code[..at], &code[at + start.len()..]);
+            let Some(rest) = after.trim_start().strip_prefix('"') else { continue };
+            let (id, _) = rest.split_once('"').unwrap();
+            if !id.contains('{') {
+                let call = &after[..end_of_call(after)];
+                let error = before.rsplit_once("#[error(").filter(|_| start.starts_with('#'));
+                let names = words(call).chain(words(error.unwrap_or_default().1));
+                let names = Names::from_iter(names.map(str::to_lowercase));
+                let known = ids.entry(id.to_owned()).or_insert_with(|| names.clone());
+                known.retain(|it| names.contains(it));
+            }
+        }
+    }
+}
+
+fn end_of_call(code: &str) -> usize {
+    let (mut open, mut is_text, mut is_escaped) = (1, false, false);
+    let is_end = |it: char| {
+        is_text ^= it == '"' && !is_escaped;
+        is_escaped = it == '\\' && !is_escaped;
+        open += i32::from(it == '(' && !is_text) - i32::from(it == ')' && !is_text);
+        open == 0
+    };
+    code.find(is_end).unwrap()
+}
+
+#[test]
+fn each_message_has_its_chinese_and_each_chinese_its_message() {
+    let mut unseen = BTreeMap::new();
+    collect(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."), &mut unseen);
+    let mut wrong = Vec::new();
+    for file in FILES {
+        assert!(FluentResource::try_new(file.to_owned()).is_ok(), "{}", &file[..20]);
+        for entry in file.replace("\n ", " ").lines().filter(|it| !it.starts_with("word-")) {
+            let Some((id, chinese)) = entry.split_once(" =") else { continue };
+            let Some(names) = unseen.remove(id) else {
+                wrong.push(format!("{id} is there twice, or in no source"));
+                continue;
+            };
+            let used = chinese.split("{ $").skip(1).filter_map(|it| words(it).next());
+            let unknown = used.filter(|it| !names.contains(*it));
+            wrong.extend(unknown.map(|it| format!("{id} has no argument {it}")));
+        }
+    }
+    wrong.extend(unseen.keys().map(|id| format!("{id} has no Chinese")));
+    assert!(wrong.is_empty(), "in the console's messages/zh: {wrong:#?}");
+}
+
+/// With what stays foreign between `<` and `>`.
+fn chinese(message: &Message) -> String {
+    translate(message).replace(BEGINS_FOREIGN, "<").replace(ENDS_FOREIGN, ">")
+}
+
+#[test]
+fn messages_within_messages_are_translated_and_other_texts_stay() {
+    let throttled = |text| {
+        message!("record-throttled", "reworded: {message}", message = Message::verbatim(text))
+    };
+    let list = [Message::word("down"), throttled("Too many calls; not found: key")].joined("; ");
+    // A name may look like a word, or like a part of a sentence.
+    let name = "down, up";
+    for (message, expected) in [
+        (message!("{name}: {list}"), "down, up：故障；被限流：<Too many calls; not found: key>"),
+        (message!("of-a-later-release", "it is {list}"), &format!("<it is {list}>")),
+        (Message::verbatim("the site sh is down"), "<the site sh is down>"),
+        (Message::verbatim("192.0.2.1, 192.0.2.2"), "192.0.2.1, 192.0.2.2"),
+    ] {
+        assert_eq!(chinese(&message), expected);
+    }
+}
+
+#[test]
+fn a_text_is_only_text() {
+    let text = Message::verbatim("<b>slow down</b> at once `<i>`");
+    let expected = "被限流：<span lang=\"en\">&lt;b&gt;slow down&lt;&#x2f;b&gt; at once </span><code>&lt;i&gt;</code>";
+    assert_eq!(
+        html(&translate(&message!("record-throttled", "{message}", message = text))),
+        expected
+    );
+}

@@ -1,0 +1,32 @@
+//! The parts of a format string.
+
+pub(crate) enum Part {
+    /// With its braces doubled, as in the format.
+    Text(String),
+    /// `spec` is empty, or begins with the colon.
+    Hole { name: String, spec: String },
+}
+
+pub(crate) fn parts(format: &str) -> Vec<Part> {
+    let (mut parts, mut text) = (Vec::new(), String::new());
+    let mut rest = format.chars().peekable();
+    while let Some(next) = rest.next() {
+        if next != '{' {
+            text.push(next);
+        } else if rest.next_if_eq(&'{').is_some() {
+            text += "{{";
+        } else {
+            let hole = String::from_iter(rest.by_ref().take_while(|it| *it != '}'));
+            let (name, spec) = hole.split_at(hole.find(':').unwrap_or(hole.len()));
+            parts.push(Part::Text(std::mem::take(&mut text)));
+            parts.push(Part::Hole { name: name.to_owned(), spec: spec.to_owned() });
+        }
+    }
+    parts.push(Part::Text(text));
+    parts.retain(|it| !matches!(it, Part::Text(text) if text.is_empty()));
+    parts
+}
+
+pub(crate) fn has_words(parts: &[Part]) -> bool {
+    parts.iter().any(|it| matches!(it, Part::Text(text) if text.contains(char::is_alphabetic)))
+}

@@ -1,0 +1,258 @@
+//! What the daemon says to people: a sentence in English, with an id and typed arguments.
+//!
+//! [`message!`](crate::message!) makes one, and [`ToMessage`] makes one of an error. Other languages are rendered from the
+//! id and the arguments, so the English can be reworded alone. An id keeps its meaning and its arguments. `json` has the
+//! forms in which a message is stored and sent.
+
+pub mod json;
+mod libraries;
+#[cfg(test)]
+mod tests;
+#[doc(hidden)]
+pub mod typed;
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::fmt::{self, Debug, Display};
+use std::hash::{Hash, Hasher};
+use std::ops::Deref;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+/// The id of parts that follow one another, such as a list. Its argument `parts` has them, with their punctuation.
+pub const SEQUENCE: &str = "sequence";
+/// The id of one word that the API also has as a value, such as a state. Its argument `word` has it.
+pub const WORD: &str = "word";
+
+/// A sentence, or a part of one. It is compared, ordered and printed as its English text. Clones share it.
+#[derive(Clone, Default)]
+pub struct Message(Arc<Inner>);
+
+#[derive(Default)]
+struct Inner {
+    text: Box<str>,
+    meaning: Option<Arc<Meaning>>,
+}
+
+/// A message in no language.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Meaning {
+    pub id: Cow<'static, str>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub args: BTreeMap<Cow<'static, str>, Argument>,
+}
+
+/// What fills a place in a message.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum Argument {
+    /// A name, an address or other data, which is the same in each language.
+    Text(String),
+    Number(serde_json::Number),
+    List(Vec<Argument>),
+    /// Another message.
+    Message(Arc<Meaning>),
+    /// Prose that has no id, because it comes from outside or from an earlier release.
+    Verbatim {
+        text: String,
+    },
+}
+
+/// A value that can be said: an error, or a state.
+pub trait ToMessage: Display {
+    fn to_message(&self) -> Message;
+}
+
+/// Implements `Display` for types whose text is that of their message.
+#[macro_export]
+macro_rules! display_message {
+    ($($said:ty),*) => {$(
+        impl std::fmt::Display for $said {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.write_str(&$crate::ToMessage::to_message(self))
+            }
+        }
+    )*};
+}
+
+/// `join` for messages.
+pub trait Joined {
+    fn joined(&self, separator: &str) -> Message;
+}
+
+impl Message {
+    /// A text without an id, which is shown as it is in each language.
+    pub fn verbatim(text: impl Display) -> Self {
+        Self::of(text.to_string(), None)
+    }
+
+    /// One word that the API also has as a value.
+    pub fn word(word: impl Display) -> Self {
+        let word = word.to_string();
+        Self::new(WORD, word.clone(), &mut [(WORD, Argument::Text(word))])
+    }
+
+    /// For `message!`. It takes the arguments out of a slice, so that its callers compile no generic code.
+    #[doc(hidden)]
+    pub fn new(id: &'static str, text: String, args: &mut [(&'static str, Argument)]) -> Self {
+        let args = args.iter_mut().map(|(name, it)| ((*name).into(), it.take()));
+        Self::of(text, Some(Arc::new(Meaning { id: id.into(), args: args.collect() })))
+    }
+
+    /// For `message!` without an id.
+    #[doc(hidden)]
+    pub fn sequence(text: String, parts: &mut [Argument]) -> Self {
+        let parts = parts.iter_mut().map(Argument::take);
+        let mut parts = Vec::from_iter(parts.filter(|it| !it.is_empty()));
+        match &mut parts[..] {
+            [Argument::Message(only)] => Self::of(text, Some(Arc::clone(only))),
+            [] | [Argument::Text(_) | Argument::Verbatim { .. }] => Self::of(text, None),
+            _ => Self::new(SEQUENCE, text, &mut [("parts", Argument::List(parts))]),
+        }
+    }
+
+    fn of(text: String, meaning: Option<Arc<Meaning>>) -> Self {
+        Self(Arc::new(Inner { text: text.into(), meaning }))
+    }
+
+    /// The English.
+    pub fn as_str(&self) -> &str {
+        &self.0.text
+    }
+
+    /// None for a text from outside or from an earlier release.
+    pub fn meaning(&self) -> Option<&Meaning> {
+        self.0.meaning.as_deref()
+    }
+
+    /// Its id, if it has one.
+    pub fn id(&self) -> Option<&str> {
+        self.meaning().map(|it| &*it.id)
+    }
+}
+
+impl Argument {
+    fn take(&mut self) -> Self {
+        std::mem::replace(self, Self::List(Vec::new()))
+    }
+
+    fn is_empty(&self) -> bool {
+        matches!(self, Self::Text(text) | Self::Verbatim { text } if text.is_empty())
+    }
+}
+
+impl From<Message> for Argument {
+    fn from(message: Message) -> Self {
+        match &message.0.meaning {
+            Some(meaning) => Self::Message(Arc::clone(meaning)),
+            None => Self::Verbatim { text: message.to_string() },
+        }
+    }
+}
+
+impl<T: ToMessage> Joined for [T] {
+    fn joined(&self, separator: &str) -> Message {
+        let (mut text, mut parts) = (String::new(), Vec::new());
+        for (index, item) in self.iter().map(T::to_message).enumerate() {
+            if index > 0 {
+                text += separator;
+                parts.push(Argument::Text(separator.to_owned()));
+            }
+            text += &item;
+            parts.push(item.into());
+        }
+        Message::sequence(text, &mut parts)
+    }
+}
+
+impl ToMessage for Message {
+    fn to_message(&self) -> Message {
+        self.clone()
+    }
+}
+
+impl<T: ToMessage + ?Sized> ToMessage for &T {
+    fn to_message(&self) -> Message {
+        T::to_message(self)
+    }
+}
+
+impl<T: ToMessage + ?Sized> ToMessage for Box<T> {
+    fn to_message(&self) -> Message {
+        T::to_message(self)
+    }
+}
+
+/// There is none from a `String`, which would drop an id without a word: use [`ToMessage`] or [`Message::verbatim`].
+impl From<&'static str> for Message {
+    fn from(text: &'static str) -> Self {
+        Self::verbatim(text)
+    }
+}
+
+impl From<&Message> for Message {
+    fn from(message: &Message) -> Self {
+        message.clone()
+    }
+}
+
+impl Deref for Message {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        self.as_str()
+    }
+}
+
+impl Display for Message {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        Display::fmt(self.as_str(), f)
+    }
+}
+
+impl Debug for Message {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        Debug::fmt(self.as_str(), f)
+    }
+}
+
+impl std::error::Error for Message {}
+
+impl AsRef<str> for Message {
+    fn as_ref(&self) -> &str {
+        self
+    }
+}
+
+macro_rules! equal_by_text {
+    ($($other:ty),*) => {$(
+        impl PartialEq<$other> for Message {
+            fn eq(&self, other: &$other) -> bool {
+                *self.as_str() == other[..]
+            }
+        }
+    )*};
+}
+
+equal_by_text!(Message, String, str, &str);
+
+impl Eq for Message {}
+
+impl PartialOrd for Message {
+    fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for Message {
+    fn cmp(&self, other: &Self) -> std::cmp::Ordering {
+        self.as_str().cmp(other)
+    }
+}
+
+impl Hash for Message {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.as_str().hash(state);
+    }
+}

@@ -1,0 +1,244 @@
+//! Messages in JSON.
+//!
+//! | Written by | A message is |
+//! |---|---|
+//! | serde alone: files, fingerprints, the command line | its text |
+//! | [`keeping_ids`]: the store, and answers to other members | `{"$message": text, "id": …, "args": …}` |
+//! | [`for_clients`]: the API | its text, with the id and the arguments beside a field that asks for them |
+//!
+//! All forms are read. serde gives a `Serialize` no argument, so the form is noted for the thread while a closure runs. That
+//! closure cannot wait, and so no other work sees the note.
+
+use std::borrow::Cow;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{MapAccess, Visitor};
+use serde::ser::SerializeMap as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::{Argument, Meaning, Message};
+
+/// How a message with its id begins. Within a string of JSON, the quotes would be escaped.
+const MARK: &[u8] = br#"{"$message":"#;
+
+enum Form {
+    Text,
+    WithIds,
+    /// With the messages that were written so far.
+    ForClients(Vec<Message>),
+}
+
+thread_local! {
+    static FORM: RefCell<Form> = const { RefCell::new(Form::Text) };
+    /// The last message with which a type has refused to be read. serde keeps only its text.
+    static REFUSAL: RefCell<Option<Message>> = const { RefCell::new(None) };
+}
+
+#[derive(Serialize, Deserialize)]
+struct WithId<'a> {
+    #[serde(rename = "$message")]
+    text: Cow<'a, str>,
+    id: Cow<'a, str>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    args: Cow<'a, BTreeMap<Cow<'static, str>, Argument>>,
+}
+
+/// Puts the former form back, also after a panic.
+struct Restore(Form);
+
+impl Drop for Restore {
+    fn drop(&mut self) {
+        FORM.with_borrow_mut(|form| std::mem::swap(form, &mut self.0));
+    }
+}
+
+/// Has `write` keep the ids and the arguments of messages.
+pub fn keeping_ids<T>(write: impl FnOnce() -> T) -> T {
+    let _restore = Restore(FORM.replace(Form::WithIds));
+    write()
+}
+
+/// An answer to another member. It is empty if the value is no JSON.
+pub fn answer(value: &impl Serialize) -> Vec<u8> {
+    keeping_ids(|| serde_json::to_vec(value)).unwrap_or_default()
+}
+
+/// The messages with ids that an answer of the API has in its JSON. The answer carries them as an extension, for the console.
+#[derive(Clone, Default)]
+pub struct Written(Arc<Mutex<Vec<Message>>>);
+
+impl Written {
+    /// Adds those of a further piece, unless nobody has kept a clone to take them.
+    pub fn add(&self, messages: Vec<Message>) {
+        if Arc::strong_count(&self.0) > 1 {
+            self.0.lock().unwrap_or_else(PoisonError::into_inner).extend(messages);
+        }
+    }
+
+    pub fn take(&self) -> Vec<Message> {
+        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+impl From<Vec<Message>> for Written {
+    fn from(messages: Vec<Message>) -> Self {
+        Self(Arc::new(Mutex::new(messages)))
+    }
+}
+
+/// Has `write` make an answer of the API. Also returns its messages that have an id.
+pub fn for_clients<T>(write: impl FnOnce() -> T) -> (T, Vec<Message>) {
+    let _restore = Restore(FORM.replace(Form::ForClients(Vec::new())));
+    let written = write();
+    match FORM.replace(Form::Text) {
+        Form::ForClients(messages) => (written, messages),
+        Form::Text | Form::WithIds => (written, Vec::new()),
+    }
+}
+
+/// JSON as earlier releases read it, with only the texts of its messages. None if it is that already.
+pub fn without_ids(json: &[u8]) -> Option<Vec<u8>> {
+    let (mut plain, mut copied) = (Vec::new(), 0);
+    for start in memchr::memmem::find_iter(json, MARK) {
+        let mut values = serde_json::Deserializer::from_slice(&json[start..]).into_iter();
+        if let (true, Some(Ok(WithId { text, .. }))) = (start >= copied, values.next()) {
+            plain.extend(&json[copied..start]);
+            serde_json::to_writer(&mut plain, &text).ok()?;
+            copied = start + values.byte_offset();
+        }
+    }
+    (copied > 0).then(|| [&plain, &json[copied..]].concat())
+}
+
+/// Whether [`without_ids`] may have something to do.
+pub fn has_ids(json: &[u8]) -> bool {
+    memchr::memmem::find(json, MARK).is_some()
+}
+
+/// Notes the message with which a type refuses to be read, so that serde's error can be given its id.
+pub(crate) fn note_refusal(message: &Message) {
+    REFUSAL.set(Some(message.clone()));
+}
+
+pub(super) fn refusal(text: &str) -> Option<Message> {
+    REFUSAL.with_borrow(|last| last.clone().filter(|it| it == text))
+}
+
+impl Serialize for Message {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let meaning = self.meaning().filter(|_| {
+            FORM.with_borrow_mut(|form| {
+                if let Form::ForClients(messages) = form {
+                    messages.push(self.clone());
+                }
+                matches!(form, Form::WithIds)
+            })
+        });
+        match meaning {
+            Some(Meaning { id, args }) => {
+                let (text, id) = (self.as_str().into(), id.as_ref().into());
+                WithId { text, id, args: Cow::Borrowed(args) }.serialize(serializer)
+            }
+            None => serializer.serialize_str(self),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Message {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        match deserializer.is_human_readable() {
+            true => deserializer.deserialize_any(AnyForm),
+            false => deserializer.deserialize_str(AnyForm),
+        }
+    }
+}
+
+struct AnyForm;
+
+impl<'de> Visitor<'de> for AnyForm {
+    type Value = Message;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a string")
+    }
+
+    fn visit_str<E>(self, text: &str) -> Result<Message, E> {
+        Ok(Message::verbatim(text))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Message, A::Error> {
+        let WithId { text, id, args } = WithId::deserialize(MapAccessDeserializer::new(map))?;
+        let meaning = Meaning { id: id.into_owned().into(), args: args.into_owned() };
+        Ok(Message::of(text.into(), Some(Arc::new(meaning))))
+    }
+}
+
+impl JsonSchema for Message {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> Cow<'static, str> {
+        String::schema_name()
+    }
+
+    fn schema_id() -> Cow<'static, str> {
+        String::schema_id()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        String::json_schema(generator)
+    }
+}
+
+/// Declares a module for `#[serde(flatten, with = …)]` and its `Fields` for `#[schemars(with = …)]`. They give a field of
+/// this name its id and its arguments in the API.
+macro_rules! with_id {
+    ($($module:ident: $field:ident),*) => {$(
+        pub mod $module {
+            use super::*;
+
+            #[derive(Deserialize, JsonSchema)]
+            pub struct Fields {
+                /// The sentence, in English. Its wording may change.
+                $field: Message,
+                /// Which sentence it is. A text from outside or from an earlier release has no id.
+                #[serde(default, skip_serializing_if = "Option::is_none")]
+                message_id: Option<String>,
+                /// The arguments of that sentence: texts, numbers, lists, other sentences as `{"id", "args"}`, and prose
+                /// without an id as `{"text"}`.
+                #[serde(default, skip_serializing_if = "Option::is_none")]
+                message_args: Option<serde_json::Map<String, serde_json::Value>>,
+            }
+
+            pub fn serialize<S: Serializer>(message: &Message, serializer: S) -> Result<S::Ok, S::Error> {
+                let mut map = serializer.serialize_map(None)?;
+                map.serialize_entry(stringify!($field), message)?;
+                let is_for_clients = FORM.with_borrow(|it| matches!(it, Form::ForClients(_)));
+                if let Some(meaning) = message.meaning().filter(|_| is_for_clients) {
+                    map.serialize_entry("message_id", &meaning.id)?;
+                    map.serialize_entry("message_args", &meaning.args)?;
+                }
+                map.end()
+            }
+
+            pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Message, D::Error> {
+                let Fields { $field: message, message_id, message_args } = Fields::deserialize(deserializer)?;
+                let args = message_args.and_then(|it| serde_json::from_value(it.into()).ok());
+                Ok(match message_id.zip(args) {
+                    Some((id, args)) => {
+                        Message::of(message.to_string(), Some(Arc::new(Meaning { id: id.into(), args })))
+                    }
+                    None => message,
+                })
+            }
+        }
+    )*};
+}
+
+with_id!(message_with_id: message, text_with_id: text);
