@@ -26,9 +26,11 @@ pub enum DesiredError {
     #[error(
         "the group or the files have changed since that diff; nothing was changed: look at a new diff"
     )]
+    #[message("apply-outdated")]
     Outdated,
     /// A step has failed after others were taken.
     #[error("{cause}; {done} of {total} changes were made, and the same apply makes the rest")]
+    #[message("apply-interrupted")]
     Interrupted { done: usize, total: usize, cause: Box<DesiredError> },
     #[error(transparent)]
     Access(#[from] AccessError),

@@ -43,6 +43,7 @@ pub fn check_address(text: &str) -> Result<(), AddressError> {
 /// What is wrong with an address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("{address:?} is not an address of the form host:port: {reason}")]
+#[message("api-not-an-address")]
 pub struct AddressError {
     address: String,
     reason: &'static str,

@@ -94,6 +94,7 @@ enum Host {
 /// Text that is neither a name nor an address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("{0:?} is not a host: expected a name or an address, with an optional port")]
+#[message("api-not-a-host", host)]
 pub struct NoHost(String);
 
 impl HostName {

@@ -53,6 +53,7 @@ struct Running {
     "{client} has {limit} {what} at the same time, as many as access.limits.{option} allows: try again when \
      some have ended"
 )]
+#[message("access-too-many-running")]
 pub struct TooManyRunning {
     client: String,
     limit: usize,

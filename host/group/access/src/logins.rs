@@ -39,6 +39,7 @@ struct Failures {
 /// An address has too many wrong tokens on their way to be refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("too many wrong tokens came from this address; try again in a few seconds")]
+#[message("access-too-many-logins")]
 pub struct LoginThrottled;
 
 impl Logins {

@@ -15,9 +15,11 @@ pub enum KeyringError {
     #[error(
         "the key is being rotated already; GET /api/v1/key and `portolan key status` show what that waits for"
     )]
+    #[message("key-rotation-in-progress")]
     InProgress,
     /// A member to go on without that is not in the group.
     #[error("member {0} is not in the group; `portolan member list` shows its members")]
+    #[message("key-not-a-member", id)]
     NotAMember(MemberId),
     /// The store refused or did not answer.
     #[error(transparent)]

@@ -66,6 +66,7 @@ impl Default for SendOptions {
 pub enum SendError {
     /// A permanent error: an operator has to correct the webhook.
     #[error("the webhook {webhook} does not take the message: {reason}")]
+    #[message("webhook-refuses")]
     Refused {
         /// The name of the webhook.
         webhook: String,
@@ -73,6 +74,7 @@ pub enum SendError {
     },
     /// A temporary error: a later delivery may succeed.
     #[error("the webhook {webhook} did not take the message in {attempts} tries: {reason}")]
+    #[message("webhook-failed")]
     Failed {
         /// The name of the webhook.
         webhook: String,

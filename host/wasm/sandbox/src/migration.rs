@@ -37,6 +37,7 @@ pub enum NoPolicy {
         "there is no plugin `{name}` on this member (migration policies here: {known}); install it with \
          `portolan plugin install`, or put its .wasm file into the plugin directory"
     )]
+    #[message("plugin-policy-missing")]
     Missing {
         /// The requested name.
         name: String,
@@ -45,6 +46,7 @@ pub enum NoPolicy {
     },
     /// The plugin's file is broken.
     #[error("the plugin `{name}` cannot run: {reason}")]
+    #[message("plugin-policy-broken")]
     Broken {
         /// The requested name.
         name: String,
@@ -53,6 +55,7 @@ pub enum NoPolicy {
     },
     /// The plugin is being compiled, and can be used afterwards.
     #[error("the plugin `{name}` is being compiled ({seconds} s so far); try again soon")]
+    #[message("plugin-policy-compiling")]
     Compiling {
         /// The requested name.
         name: String,
@@ -61,6 +64,7 @@ pub enum NoPolicy {
     },
     /// This member is getting the version that must run. The plugin can be used afterwards.
     #[error("this member is getting the plugin `{name}` from the others; try again soon")]
+    #[message("plugin-policy-awaited")]
     Awaited {
         /// The requested name.
         name: String,
@@ -69,6 +73,7 @@ pub enum NoPolicy {
     #[error(
         "the plugin `{name}` is a {kind}, not a migration policy (migration policies here: {known})"
     )]
+    #[message("plugin-not-a-migration-policy")]
     OtherKind {
         /// The requested name.
         name: String,

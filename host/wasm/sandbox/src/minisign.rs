@@ -89,15 +89,19 @@ impl From<PublicKey> for String {
 pub enum SignatureError {
     /// There is no signature file.
     #[error("it has no signature")]
+    #[message("plugin-signature-missing")]
     Missing,
     /// The signature file cannot be read.
     #[error("its signature file is damaged")]
+    #[message("plugin-signature-damaged")]
     Damaged,
     /// None of the given keys has signed it.
     #[error("it is signed with the key {0}, which is not trusted")]
+    #[message("plugin-signature-untrusted", key)]
     Stranger(KeyId),
     /// The signature is that of another file, or a forgery.
     #[error("it is not what the key {0} has signed")]
+    #[message("plugin-signature-wrong", key)]
     Wrong(KeyId),
 }
 

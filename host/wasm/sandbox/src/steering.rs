@@ -45,9 +45,11 @@ pub enum NoSteeringPolicy {
         "there is no plugin `{0}` on this member; `portolan plugin list` shows those that are there, and \
          `portolan plugin install` adds one"
     )]
+    #[message("plugin-steering-policy-missing", name)]
     Missing(String),
     /// The plugin with this name is of this other kind.
     #[error("the plugin `{0}` is a {1}, not a steering policy")]
+    #[message("plugin-not-a-steering-policy", name, kind)]
     OtherKind(String, PluginKind),
     /// The plugin's file is broken.
     #[error(transparent)]

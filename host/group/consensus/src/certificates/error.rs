@@ -13,12 +13,14 @@ use crate::error::Error;
 pub enum TrustError {
     /// The leader has not founded the authority yet.
     #[error("the group has no certificate authority yet; try again in a moment")]
+    #[message("group-no-authority")]
     NoAuthority,
     /// A rotation is in progress.
     #[error(
         "the authority is being rotated already, and the rotation waits for members {waits_for:?}: start \
          them, or remove them with `portolan member delete`"
     )]
+    #[message("group-authority-rotating")]
     Rotating {
         /// The members that have not followed yet.
         waits_for: Vec<MemberId>,
@@ -28,6 +30,7 @@ pub enum TrustError {
         "this invitation is not valid: it has expired, or is another group's. Print a new one with `portolan \
          member invite`. If it is new already, compare the clocks of the members"
     )]
+    #[message("group-not-invited")]
     NotInvited,
     /// The invitation has ended, according to the member that was asked.
     #[error(
@@ -60,6 +63,7 @@ pub enum TrustError {
     },
     /// The daemon is no standby, or has another code.
     #[error("this daemon is no standby, or the code is not its own")]
+    #[message("group-not-standing-by")]
     NotStandingBy,
     /// A certificate cannot be made or read.
     #[error(transparent)]

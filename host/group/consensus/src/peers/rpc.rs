@@ -25,6 +25,7 @@ pub(crate) struct RpcHandlers(RwLock<HashMap<&'static str, RpcHandler>>);
 /// Why a question has no answer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, ToMessage)]
 #[error("member {id}: {reason}")]
+#[message("group-member-failed")]
 pub struct AskError {
     /// Who was asked.
     pub id: MemberId,

@@ -48,6 +48,7 @@ pub(crate) struct GuardedResolver {
 /// A granted public name resolved to an address that is not public.
 #[derive(Clone, Debug, thiserror::Error, ToMessage)]
 #[error("`{host}` resolves to {ip}, which is not a public address")]
+#[message("plugin-host-not-public")]
 pub(crate) struct NotPublic {
     pub(crate) host: String,
     pub(crate) ip: IpAddr,
