@@ -5,6 +5,7 @@ import os
 import re
 import shutil
 import sys
+import time
 from collections import defaultdict
 from contextlib import ExitStack
 from dataclasses import dataclass, field
@@ -12,6 +13,7 @@ from pathlib import Path
 
 LIMIT_VARIABLE = "BUILD_CACHE_GIB"
 LIMIT_GIB = 30
+DAY_S = 24 * 60 * 60
 
 
 @dataclass
@@ -21,6 +23,13 @@ class Unit:
     paths: list[Path] = field(default_factory=list)
     size: int = 0
     used: float = 0
+
+    def goes_last(self) -> bool:
+        """Whether it is a dependency in daily use. A build reads those first, so they look older than our own crates,
+        but without them everything is compiled again."""
+        first = self.paths[0]
+        is_dependency = first.parent.name == ".fingerprint" and not first.name.startswith("portolan")
+        return is_dependency and self.used > time.time() - DAY_S
 
 
 def folder() -> Path:
@@ -74,7 +83,7 @@ def trim(build: Path, limit: int) -> None:
         before = size = sum(unit.size for unit in found)
         if size <= limit:
             return
-        for unit in sorted(found, key=lambda it: it.used):
+        for unit in sorted(found, key=lambda it: (it.goes_last(), it.used)):
             if size <= limit * 3 // 4:
                 break
             # Its fingerprint comes first, so that cargo never takes a part for the whole.

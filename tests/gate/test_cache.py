@@ -77,6 +77,22 @@ def test_beyond_its_limit_the_cache_loses_whole_compilations_and_the_oldest_firs
     assert left() == list("00001111")
 
 
+def test_a_dependency_in_daily_use_outlasts_what_was_built_after_it(tmp_path):
+    hours = {
+        ".fingerprint/tokio-0000000000000001": 25,
+        ".fingerprint/tokio-0000000000000002": 3,
+        ".fingerprint/portolan-kv-0000000000000003": 2,
+        "incremental/blackbox-1abc": 1,
+    }
+    for name, age in hours.items():
+        file = tmp_path / "debug" / name / "lib"
+        file.parent.mkdir(parents=True)
+        file.write_bytes(bytes(100))
+        os.utime(file, (time.time() - age * 3600,) * 2)
+    trim(tmp_path, 200)
+    assert [path.name for path in tmp_path.glob("debug/*/*")] == ["tokio-0000000000000002"]
+
+
 def test_a_fingerprint_that_was_read_today_shows_the_next_read_too(tmp_path):
     fingerprint = tmp_path / "debug/.fingerprint/crate-0000000000000001/lib"
     fingerprint.parent.mkdir(parents=True)
