@@ -23,6 +23,8 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(9);
 const LONGEST_WRITE: Duration = Duration::from_secs(300);
 /// The timeout of one quorum check.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
+/// The pause after a quorum check that too few have answered.
+const CONFIRM_AGAIN: Duration = Duration::from_millis(50);
 
 impl Member {
     /// Carries a request out as the leader.
@@ -135,18 +137,23 @@ impl Member {
     /// Asks a quorum whether this member still leads.
     pub(crate) async fn confirm_as_leader(&self) -> Result<u64, Error> {
         self.core().check_history()?;
-        let check = self.core().raft.get_read_linearizer(ReadPolicy::ReadIndex);
+        let check = async {
+            loop {
+                match self.core().raft.get_read_linearizer(ReadPolicy::ReadIndex).await {
+                    Ok(linearizer) => return Ok(linearizer.read_log_id().index()),
+                    Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
+                        return Err(self.core().not_leader(forward.leader_id));
+                    }
+                    // Raft waits less than an election timeout for the answers, and a busy member can miss that.
+                    Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => {
+                        tokio::time::sleep(CONFIRM_AGAIN).await;
+                    }
+                    Err(RaftError::Fatal(fatal)) => return Err(self.core().fatal(&fatal)),
+                }
+            }
+        };
         let no_leader = Error::NoLeader { waited_ms: CONFIRM_TIMEOUT.as_millis() as u64 };
-        match tokio::time::timeout(CONFIRM_TIMEOUT, check).await {
-            Ok(Ok(linearizer)) => Ok(linearizer.read_log_id().index()),
-            Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => {
-                Err(self.core().not_leader(forward.leader_id))
-            }
-            Ok(Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_)))) | Err(_) => {
-                Err(no_leader)
-            }
-            Ok(Err(RaftError::Fatal(fatal))) => Err(self.core().fatal(&fatal)),
-        }
+        tokio::time::timeout(CONFIRM_TIMEOUT, check).await.unwrap_or(Err(no_leader))
     }
 }
 
