@@ -53,7 +53,7 @@ fn end_of_call(code: &str) -> usize {
 #[test]
 fn each_message_has_its_chinese_and_each_chinese_its_message() {
     let mut unseen = BTreeMap::new();
-    collect(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."), &mut unseen);
+    collect(Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap(), &mut unseen);
     let mut wrong = Vec::new();
     for file in FILES {
         assert!(FluentResource::try_new(file.to_owned()).is_ok(), "{}", &file[..20]);

@@ -181,46 +181,47 @@ impl From<AccessError> for ApiError {
 
 impl From<ShardsError> for ApiError {
     fn from(error: ShardsError) -> Self {
-        let usual = Self::of(error.kind(), &error);
-        let (status, code) = match error {
-            ShardsError::Document(DocumentError::Store(store)) => return store.into(),
+        let (status, code) = match &error {
+            ShardsError::Document(DocumentError::Store(store)) => return store.clone().into(),
             ShardsError::OtherCluster { other, plain, named } => {
-                let fuller = FullerError { cluster: other.to_string(), error: (*named).into() };
-                return Self { fuller: Some(Box::new(fuller)), ..(*plain).into() };
+                let fuller =
+                    FullerError { cluster: other.to_string(), error: (**named).clone().into() };
+                return Self { fuller: Some(Box::new(fuller)), ..(**plain).clone().into() };
             }
             ShardsError::Invalid { at, message } => {
-                return Self::new(StatusCode::BAD_REQUEST, usual.code, message).at(at);
+                return Self::new(StatusCode::BAD_REQUEST, "invalid", message).at(at);
             }
-            ShardsError::Exists(_) => (usual.status, "exists"),
+            ShardsError::Exists(_) => (StatusCode::CONFLICT, "exists"),
             ShardsError::NotEmpty(_) => (StatusCode::FORBIDDEN, "not_empty"),
-            ShardsError::Policy(_) => (usual.status, "policy_failed"),
+            ShardsError::Policy(_) => (StatusCode::BAD_GATEWAY, "policy_failed"),
             ShardsError::Node { error, .. } => match error {
                 NodeError::Password(_) => (StatusCode::BAD_REQUEST, "node_password"),
                 NodeError::Tls(_) => (StatusCode::BAD_REQUEST, "node_tls"),
                 NodeError::WrongServer(_) => (StatusCode::BAD_REQUEST, "wrong_server"),
-                NodeError::Unreachable(_) => (usual.status, "node_unreachable"),
+                NodeError::Unreachable(_) => (StatusCode::BAD_GATEWAY, "node_unreachable"),
                 NodeError::Unsupported(_) => (StatusCode::CONFLICT, "node_too_old"),
-                NodeError::Stranger(_) => (usual.status, "node_replaced"),
+                NodeError::Stranger(_) => (StatusCode::BAD_GATEWAY, "node_replaced"),
                 NodeError::Loading | NodeError::Refused(_) | NodeError::InvalidReply(_) => {
-                    (usual.status, "node_error")
+                    (StatusCode::BAD_GATEWAY, "node_error")
                 }
             },
-            _ => return usual,
+            other => return Self::of(other.kind(), other),
         };
-        Self { status, code, ..usual }
+        Self::new(status, code, error.to_message())
     }
 }
 
 impl From<SteeringError> for ApiError {
     fn from(error: SteeringError) -> Self {
-        let at = error.at().filter(|at| !at.is_empty()).map(str::to_owned);
-        let usual = Self { at, ..Self::of(error.kind(), &error.message()) };
-        match error {
-            SteeringError::Store(store) => store.into(),
+        match &error {
+            SteeringError::Store(store) => store.clone().into(),
             SteeringError::Provider { error: ProviderError::Denied(_), .. } => {
-                Self { code: "grant_missing", ..usual }
+                Self::new(StatusCode::BAD_GATEWAY, "grant_missing", error.message())
             }
-            _ => usual,
+            other => {
+                let at = other.at().filter(|at| !at.is_empty()).map(str::to_owned);
+                Self { at, ..Self::of(other.kind(), &other.message()) }
+            }
         }
     }
 }
@@ -268,17 +269,15 @@ impl From<WebhooksError> for ApiError {
 
 impl From<PluginsError> for ApiError {
     fn from(error: PluginsError) -> Self {
-        let usual = Self::of(error.kind(), &error);
-        match error {
-            PluginsError::Document(DocumentError::Store(store)) => store.into(),
-            PluginsError::Directory => Self { code: "plugins_are_files", ..usual },
-            PluginsError::InUse { .. } => Self { code: "in_use", ..usual },
-            PluginsError::Breaks { .. } => Self { code: "breaks_users", ..usual },
-            PluginsError::Disk { .. } => {
-                Self { status: StatusCode::INSUFFICIENT_STORAGE, code: "disk", ..usual }
-            }
-            _ => usual,
-        }
+        let (status, code) = match &error {
+            PluginsError::Document(DocumentError::Store(store)) => return store.clone().into(),
+            PluginsError::Directory => (StatusCode::CONFLICT, "plugins_are_files"),
+            PluginsError::InUse { .. } => (StatusCode::CONFLICT, "in_use"),
+            PluginsError::Breaks { .. } => (StatusCode::CONFLICT, "breaks_users"),
+            PluginsError::Disk { .. } => (StatusCode::INSUFFICIENT_STORAGE, "disk"),
+            other => return Self::of(other.kind(), other),
+        };
+        Self::new(status, code, error.to_message())
     }
 }
 
@@ -310,31 +309,33 @@ impl From<DesiredError> for ApiError {
 
 impl From<KeyringError> for ApiError {
     fn from(error: KeyringError) -> Self {
-        let usual = Self::of(error.kind(), &error);
-        match error {
-            KeyringError::Document(DocumentError::Store(store)) => store.into(),
-            KeyringError::NoKey => Self { code: "not_initialised", ..usual },
-            KeyringError::InProgress => Self { code: "in_progress", ..usual },
-            KeyringError::NotAMember(_) => Self { code: "not_members", ..usual },
-            KeyringError::Document(_) | KeyringError::File(_) => usual,
-        }
+        let (status, code) = match &error {
+            KeyringError::Document(DocumentError::Store(store)) => return store.clone().into(),
+            KeyringError::NoKey => (StatusCode::SERVICE_UNAVAILABLE, "not_initialised"),
+            KeyringError::InProgress => (StatusCode::CONFLICT, "in_progress"),
+            KeyringError::NotAMember(_) => (StatusCode::UNPROCESSABLE_ENTITY, "not_members"),
+            other => return Self::of(other.kind(), other),
+        };
+        Self::new(status, code, error.to_message())
     }
 }
 
 impl From<KvError> for ApiError {
     fn from(error: KvError) -> Self {
-        let usual = Self::of(error.kind(), &error);
-        let gone = |code, oldest| Self { status: StatusCode::GONE, code, oldest, ..usual.clone() };
-        match error {
-            KvError::Document(DocumentError::Store(store)) => store.into(),
-            KvError::Invalid { at, message } => Self::invalid(message).at(at),
-            KvError::NoLease(_) => Self { code: "no_lease", ..usual },
-            KvError::Contended(_) => Self { code: "changed_meanwhile", ..usual },
-            KvError::Future { .. } => Self { code: "future_revision", ..usual },
-            KvError::Compacted { oldest } => gone("compacted", Some(oldest.0)),
-            KvError::PageGone(_) => gone("compacted", None),
-            KvError::TooSlow => gone("too_slow", None),
-            KvError::Document(_) => usual,
-        }
+        let (status, code) = match &error {
+            KvError::Document(DocumentError::Store(store)) => return store.clone().into(),
+            KvError::Invalid { at, message } => return Self::invalid(message).at(*at),
+            KvError::NoLease(_) => (StatusCode::NOT_FOUND, "no_lease"),
+            KvError::Contended(_) => (StatusCode::CONFLICT, "changed_meanwhile"),
+            KvError::Future { .. } => (StatusCode::CONFLICT, "future_revision"),
+            KvError::Compacted { .. } | KvError::PageGone(_) => (StatusCode::GONE, "compacted"),
+            KvError::TooSlow => (StatusCode::GONE, "too_slow"),
+            KvError::Document(_) => return Self::of(error.kind(), &error),
+        };
+        let oldest = match error {
+            KvError::Compacted { oldest } => Some(oldest.0),
+            _ => None,
+        };
+        Self { oldest, ..Self::new(status, code, error.to_message()) }
     }
 }

@@ -175,7 +175,12 @@ async fn what_is_not_there_says_so_in_the_native_form() {
     assert_eq!(status, 404);
     assert_eq!(
         answer,
-        json!({"error": {"code": "not_found", "message": "there is nothing at GET /api/v2/things"}})
+        json!({"error": {
+            "code": "not_found",
+            "message": "there is nothing at GET /api/v2/things",
+            "message_id": "api-there-is-nothing-at",
+            "message_args": {"method": "GET", "path": "/api/v2/things"},
+        }})
     );
 
     let wrong = Request::delete("/write").body(Body::empty()).unwrap();

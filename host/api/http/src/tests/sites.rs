@@ -80,7 +80,7 @@ async fn errors_and_stored_events_have_their_ids_and_arguments() {
     assert_eq!(error["message_id"], "dns-no-service-called-get-api");
     assert_eq!(error["message_args"], json!({"name": "shop"}));
 
-    let site = r#"{"addresses": ["203.0.113.1"]}"#;
+    let site = r#"{"lines": ["CT"], "addresses": {"ipv4": ["203.0.113.1"]}}"#;
     assert!(daemon.status(&token, "PUT", "/api/v1/dns/sites/sh", site).await < 300);
     assert_eq!(daemon.status(&token, "POST", "/api/v1/dns/sites/sh/drain", "").await, 200);
     let events = get("/api/v1/dns/events").await;

@@ -82,10 +82,10 @@ impl Failovers {
             return Err(ShardsError::invalid(
                 "timeout_ms",
                 message!(
-                    "cluster-is-more-than-ms--wait-ms",
-                    "{ms} is more than {_WAIT_ms}",
+                    "cluster-timeout-too-long",
+                    "{ms} is more than {most}",
                     ms = timeout.as_millis(),
-                    _WAIT_ms = MAX_WAIT.as_millis()
+                    most = MAX_WAIT.as_millis()
                 ),
             ));
         }

@@ -1,6 +1,7 @@
 //! All that is known about one node.
 
 use portolan_engine::{EngineKind, NodeError, NodeFigures};
+use portolan_types::{Message, ToMessage};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -28,7 +29,7 @@ pub struct NodeDetails {
     pub figures: Option<NodeFigures>,
     /// Why the server has not sent its figures.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub figures_error: Option<String>,
+    pub figures_error: Option<Message>,
     /// The events of the cluster that name its address, oldest first.
     pub events: Vec<Event>,
 }
@@ -68,7 +69,7 @@ impl Inventory {
             node: shard.nodes[at].clone(),
             shard_index,
             shard,
-            figures_error: figures.as_ref().err().map(ToString::to_string),
+            figures_error: figures.as_ref().err().map(ToMessage::to_message),
             figures: figures.ok(),
             events,
         })

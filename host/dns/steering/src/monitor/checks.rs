@@ -3,7 +3,7 @@
 use portolan_dns::{LineCode, TextFilter};
 use portolan_health::TargetState;
 use portolan_lines::targets::TargetId;
-use portolan_types::{MemberId, Message};
+use portolan_types::{MemberId, Message, ToMessage as _};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -15,7 +15,7 @@ use crate::monitor::polling::MemberViews;
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct CheckView {
     /// What is checked, and how.
-    target: String,
+    target: Message,
     /// The sites and services that depend on it.
     purposes: Vec<Message>,
     /// All voters, and the learners that answer and are on a line, by id.
@@ -67,7 +67,7 @@ impl HealthMonitor {
         for (id, (target, purposes)) in self.store.snapshot().purposes() {
             let votes = members.checking().map(|(member, view)| vote(member, view, &id));
             views.push(CheckView {
-                target: target.to_string(),
+                target: target.to_message(),
                 purposes,
                 members: votes.collect(),
             });
