@@ -236,8 +236,12 @@ async fn a_node_that_stored_a_version_without_its_role_gets_it_later() {
     let commands = proxies[0].commands();
     let first = commands.iter().find_map(|it| it.strip_prefix("CLUSTERX SETNODES ")).unwrap();
     let mut before = Some(first[..first.rfind(" 1").unwrap()].to_owned());
-    let (successor, mut pausing) = (proxies[1].addr(), pausing());
-    proxies[0].treat(move |words| match before.take_if(|_| promotes(words, &successor)) {
+    // The fence before it names the successor as a master, too, but changes no role at this node.
+    let as_replica = format!(" {} slave ", proxies[0].addr().replace(':', " "));
+    let demotes =
+        move |words: &[String]| topology(words).is_some_and(|it| it.contains(&as_replica));
+    let mut pausing = pausing();
+    proxies[0].treat(move |words| match before.take_if(|_| demotes(words)) {
         Some(roles) => Replace(
             [&words[..2], &[roles], &words[3..]].concat(),
             "-ERR failed to set master-replica replication: failed to add master",

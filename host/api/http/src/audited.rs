@@ -7,6 +7,7 @@ use http::{StatusCode, Uri};
 use portolan_access::{Access, AuditEntry, Identity};
 use portolan_api_types::Via;
 use portolan_consensus::{Member, Op, Space, Txn};
+use portolan_types::messages::json::without_ids;
 use serde_json::Value;
 
 /// The documents whose changes the audit shows, those that say most first. It shows no others: not the users' keys,
@@ -111,8 +112,10 @@ pub(crate) fn summarise(entry: &mut AuditEntry, txn: &Txn, member: &Member) {
     }
 }
 
-/// A stored document, without the versions around it.
+/// A stored document, without the versions around it and the ids of its messages.
 fn document(text: &[u8]) -> Value {
+    let plain = without_ids(text);
+    let text = plain.as_deref().unwrap_or(text);
     let mut stored: Value = serde_json::from_slice(text).unwrap_or_default();
     stored.get_mut("document").map_or(Value::Null, Value::take)
 }
@@ -131,4 +134,15 @@ fn query(uri: &Uri) -> Option<String> {
     let others = (pairs.len() < all).then(|| "***".to_owned());
     let known = pairs.iter().map(|(name, value)| format!("{name}={}", value.escape_debug()));
     (all > 0).then(|| known.chain(others).collect::<Vec<_>>().join("&"))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    #[test]
+    fn a_message_is_audited_as_its_text() {
+        let stored = br#"{"document":{"reason":{"$message":"as requested","id":"requested"}}}"#;
+        assert_eq!(super::document(stored), json!({"reason": "as requested"}));
+    }
 }
