@@ -99,7 +99,7 @@ async fn a_follower_that_leaves_can_ask_for_all_voters_to_be_replaced() {
 
 #[on_virtual_time]
 async fn a_leader_that_reaches_one_of_three_followers_makes_way() {
-    let board = Switchboard::new(4).await;
+    let board = Switchboard::new(4);
     let mut cluster = Cluster::without_members(Setup::default());
     for place in 0..4 {
         let member = cluster.new_member(place as u64 + 1);

@@ -98,7 +98,7 @@ impl<'a> Group<'a> {
         let mut group = Self {
             program,
             places: Vec::new(),
-            board: Switchboard::new(PLACES).await,
+            board: Switchboard::new(PLACES),
             addresses: Addresses::default(),
             next_id: 1,
             rng: Rng::new(seed),

@@ -1,18 +1,20 @@
 //! Proxies between the members of a group. They can lose what one member sends to another, or slow it down.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fs, thread};
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
-use tokio::sync::watch;
+use tokio::runtime::Builder;
+use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::daemon::Daemon;
+use crate::process::ahead_of_other_tests;
 use crate::shaper::Shaper;
 use crate::virtual_time;
 
@@ -28,8 +30,9 @@ const CALLER_KNOWN_WITHIN: Duration = Duration::from_secs(2);
 pub struct Switchboard {
     addresses: Vec<String>,
     wires: Wires,
-    // Dropping it ends them.
+    // Dropping these ends the proxies on virtual time, and on real time.
     _proxies: JoinSet<()>,
+    _running: oneshot::Sender<()>,
 }
 
 #[derive(Debug, Clone)]
@@ -54,24 +57,27 @@ struct Member {
 
 impl Switchboard {
     /// Makes this many places, without members.
-    pub async fn new(places: usize) -> Self {
+    pub fn new(places: usize) -> Self {
         let wires = Wires(Arc::new(watch::Sender::new(State {
             members: vec![None; places],
             cut: BTreeSet::new(),
             uplinks: (0..places).map(|_| Shaper::default()).collect(),
         })));
-        let mut addresses = Vec::new();
+        let bind = |_| std::net::TcpListener::bind("127.0.0.1:0").expect("bind a proxy");
+        let listeners = Vec::from_iter((0..places).map(bind));
+        let addresses = listeners.iter().map(|it| it.local_addr().expect("the proxy's address"));
+        let addresses = addresses.map(|it| it.to_string()).collect();
+        let (_running, ended) = oneshot::channel();
         let mut proxies = JoinSet::new();
-        for place in 0..places {
-            let listener = TcpListener::bind("127.0.0.1:0").await.expect("bind a proxy");
-            let address = listener.local_addr().expect("the proxy's address");
-            addresses.push(address.to_string());
-            match virtual_time::is_on() {
-                true => proxies.spawn(wires.clone().serve_in_process(place, listener)),
-                false => proxies.spawn(wires.clone().serve(place, listener)),
-            };
+        if virtual_time::is_on() {
+            for (place, listener) in listeners.into_iter().enumerate() {
+                proxies.spawn(wires.clone().serve_in_process(place, listener));
+            }
+        } else {
+            let wires = wires.clone();
+            thread::spawn(move || wires.serve_all(listeners, ended));
         }
-        Self { addresses, wires, _proxies: proxies }
+        Self { addresses, wires, _proxies: proxies, _running }
     }
 
     /// The address that the member at `place` advertises.
@@ -109,7 +115,20 @@ impl Switchboard {
 }
 
 impl Wires {
-    async fn serve(self, place: usize, listener: TcpListener) {
+    /// The wires have a thread of their own, at the usual priority. Beside the test's clients they would stand still
+    /// whenever those are busy or get no processor, and the members would rightly take that for a partition.
+    fn serve_all(self, listeners: Vec<std::net::TcpListener>, ended: oneshot::Receiver<()>) {
+        ahead_of_other_tests();
+        let runtime = Builder::new_current_thread().enable_all().build().expect("build a runtime");
+        for (place, listener) in listeners.into_iter().enumerate() {
+            runtime.spawn(self.clone().serve(place, listener));
+        }
+        let _ = runtime.block_on(ended);
+    }
+
+    async fn serve(self, place: usize, listener: std::net::TcpListener) {
+        listener.set_nonblocking(true).expect("unblock a listener");
+        let listener = TcpListener::from_std(listener).expect("register a listener");
         let mut calls = JoinSet::new();
         while let Ok((caller, _)) = listener.accept().await {
             calls.spawn(self.clone().pass(None, place, caller));
@@ -118,8 +137,8 @@ impl Wires {
     }
 
     /// On virtual time all members share a process, so a caller is known by the address at which it listens.
-    async fn serve_in_process(self, place: usize, listener: TcpListener) {
-        let mut callers = virtual_time::calls_to(listener.into_std().expect("a listener"));
+    async fn serve_in_process(self, place: usize, listener: std::net::TcpListener) {
+        let mut callers = virtual_time::calls_to(listener);
         let mut calls = JoinSet::new();
         while let Some((address, caller)) = callers.recv().await {
             let is_caller = |member: &Option<Member>| {
