@@ -79,6 +79,9 @@ macro_rules! display_message {
 /// `join` for messages.
 pub trait Joined {
     fn joined(&self, separator: &str) -> Message;
+
+    /// At most `most` of them, and the number of the others: `a, b, and 2 more`.
+    fn first_few(&self, most: usize, separator: &str) -> Message;
 }
 
 impl Message {
@@ -163,6 +166,13 @@ impl<T: ToMessage> Joined for [T] {
             parts.push(item.into());
         }
         Message::sequence(text, &mut parts)
+    }
+
+    fn first_few(&self, most: usize, separator: &str) -> Message {
+        let mut named = Vec::from_iter(self.iter().take(most).map(T::to_message));
+        let count = self.len() - named.len();
+        named.extend((count > 0).then(|| crate::message!("and-more", "and {count} more")));
+        named.joined(separator)
     }
 }
 

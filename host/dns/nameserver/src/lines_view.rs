@@ -93,13 +93,9 @@ impl LinesReport {
     }
 
     fn of(files: &LinesFiles, own: &BTreeSet<LineCode>, consequence: &Message) -> Self {
-        let mut named: Vec<Message> = own.iter().take(NAMED).map(Message::verbatim).collect();
-        named.extend(
-            (own.len() > NAMED)
-                .then(|| message!("local-and-more", "and {len} more", len = own.len() - NAMED)),
-        );
+        let named = Vec::from_iter(own.iter().map(Message::verbatim));
         let unknown = (!own.is_empty()).then(|| {
-            message!("local-lines-files-line-sources-codes", "the lines files or line sources have codes other than CT, CU, CMCC, CNEdu and OverSea ({named}): {consequence}", named = named.joined(", "))
+            message!("local-lines-files-line-sources-codes", "the lines files or line sources have codes other than CT, CU, CMCC, CNEdu and OverSea ({named}): {consequence}", named = named.first_few(NAMED, ", "))
         });
         Self {
             faults: files.faults(),

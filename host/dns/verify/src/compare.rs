@@ -350,7 +350,7 @@ impl<'a> Comparison<'a> {
                 whats.push(&note.what);
             }
         }
-        message!("{first_few}: {why}", first_few = first_few(&whats, "; "), why = first.why)
+        message!("{first_few}: {why}", first_few = whats.first_few(NAMED, "; "), why = first.why)
     }
 }
 
@@ -386,16 +386,8 @@ fn clients(line: &LineCode, family: Family) -> Message {
 fn first_addresses(addresses: &[IpAddr]) -> Message {
     match addresses {
         [] => message!("line-no-address", "no address"),
-        addresses => first_few(&Vec::from_iter(addresses.iter().map(Message::verbatim)), ", "),
+        addresses => Vec::from_iter(addresses.iter().map(Message::verbatim)).first_few(NAMED, ", "),
     }
-}
-
-fn first_few(items: &[impl ToMessage], separator: &str) -> Message {
-    let mut texts: Vec<Message> = items.iter().take(NAMED).map(ToMessage::to_message).collect();
-    if items.len() > NAMED {
-        texts.push(message!("local-and-more", "and {len} more", len = items.len() - NAMED));
-    }
-    texts.joined(separator)
 }
 
 #[cfg(test)]

@@ -1,8 +1,10 @@
 //! The first use of a plugin, which makes the group trust its present version.
 
 use portolan_consensus::Member;
+use portolan_consensus::documents::DocumentError;
+use portolan_types::{Message, ToMessage as _};
 
-use crate::PluginTrust;
+use crate::{PluginTrust, PluginsError};
 
 /// Adopts plugins for their users. The default does nothing, as in a group that trusts whatever runs.
 #[derive(Clone, Default)]
@@ -19,16 +21,23 @@ impl Adopter {
     /// the plugin than the one that the user was checked with.
     ///
     /// # Errors
-    /// A sentence for the operator. The plugin must not be used then.
-    pub async fn adopt(&self, plugin: &str, user: &str) -> Result<(), String> {
+    /// That of the store, or else the `refusal` of a sentence for the operator. The plugin must not be used then.
+    pub async fn adopt<E: From<DocumentError>>(
+        &self,
+        plugin: &str,
+        user: &str,
+        refusal: impl FnOnce(Message) -> E,
+    ) -> Result<(), E> {
         let Some(trust) = &self.0 else {
             return Ok(());
         };
         // It also keeps the component in a file, and has the sandbox run it.
-        let version = trust.member.side_effect(|| trust.plugins.get(plugin)).flatten();
-        match version {
-            Some(version) => trust.settle(&version, user).await.map_err(|error| error.to_string()),
-            None => Ok(()),
-        }
+        let Some(version) = trust.member.side_effect(|| trust.plugins.get(plugin)).flatten() else {
+            return Ok(());
+        };
+        trust.settle(&version, user).await.map_err(|error| match error {
+            PluginsError::Document(error) => error.into(),
+            error => refusal(error.to_message()),
+        })
     }
 }

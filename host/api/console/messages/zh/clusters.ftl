@@ -74,7 +74,6 @@ cluster-is-below = { $interval_s } 小于 { $shortest }
 cluster-is-down = 故障
 cluster-is-drained = { $addr } 已摘流
 cluster-is-fenced = 已被禁止写入
-cluster-is-in-no = { $target } 不属于任何集群
 cluster-is-in-no-cluster = { $addr } 不属于任何集群
 cluster-is-in-service-again = { $addr } 已恢复服务
 cluster-is-master-already = { $addr } 已经是主节点

@@ -1,3 +1,4 @@
+and-more = 另有 { $count } 个
 word-a-duplicate = 重复
 word-added = 已添加
 word-auto = 自动

@@ -115,11 +115,6 @@ pub fn without_ids(json: &[u8]) -> Option<Vec<u8>> {
     (copied > 0).then(|| [&plain, &json[copied..]].concat())
 }
 
-/// Whether [`without_ids`] may have something to do.
-pub fn has_ids(json: &[u8]) -> bool {
-    memchr::memmem::find(json, MARK).is_some()
-}
-
 /// Notes the message with which a type refuses to be read, so that serde's error can be given its id.
 pub(crate) fn note_refusal(message: &Message) {
     REFUSAL.set(Some(message.clone()));

@@ -236,12 +236,9 @@ impl Balancer {
             let binding = format!("{namespace}/{name}");
             let valid = self.policies.validate(&automatic.policy, &binding, &automatic.settings);
             valid.await.map_err(policy_error)?;
-            let adopted = self
-                .adopter
-                .adopt(&automatic.policy, &message!("cluster-the-cluster", "the cluster {binding}"))
-                .await;
-            adopted
-                .map_err(|reason| policy_error(PolicyFailure::Failed(Message::verbatim(reason))))?;
+            let refusal = |reason| policy_error(PolicyFailure::Failed(reason));
+            let user = message!("cluster-the-cluster", "the cluster {binding}");
+            self.adopter.adopt(&automatic.policy, &user, refusal).await?;
         }
         self.configurator
             .note(namespace, name, |cluster| {

@@ -338,8 +338,8 @@ impl Bindings {
         }
         // After the claims, whose guards fail if another binding joins one of the zones meanwhile.
         self.check_beside(name, &binding, is_local).await?;
-        let adopted = self.adopter.adopt(&binding.plugin, &format!("the provider {name}")).await;
-        adopted.map_err(|reason| SteeringError::invalid("plugin", Message::verbatim(reason)))?;
+        let refusal = |reason| SteeringError::invalid("plugin", reason);
+        self.adopter.adopt(&binding.plugin, &format!("the provider {name}"), refusal).await?;
         let revision = self.store.commit(txn).await?;
         self.store.member.side_effect(
             || tracing::info!(binding = %name, plugin = %binding.plugin, "provider binding set"),

@@ -255,10 +255,8 @@ impl Services {
         }
         if let Some(policy) = &service.policy {
             let user = format!("the service {}", service.name);
-            let adopted = self.adopter.adopt(&policy.plugin, &user).await;
-            adopted.map_err(|reason| {
-                SteeringError::invalid("policy.plugin", Message::verbatim(reason))
-            })?;
+            let refusal = |reason| SteeringError::invalid("policy.plugin", reason);
+            self.adopter.adopt(&policy.plugin, &user, refusal).await?;
         }
         let modified = self.store.commit(record(&self.store, txn)).await?;
         self.store.member.side_effect(

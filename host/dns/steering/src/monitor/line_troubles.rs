@@ -1,15 +1,15 @@
 //! The troubles that only the observers of a line see.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 
 use portolan_dns::LineCode;
 use portolan_health::{LineBasis, LineVerdict};
 use portolan_lines::targets::TargetId;
 use portolan_lines::{HealthView as _, Site, checks_at};
 use portolan_steering_store::{SnapshotHealth, SteeringSnapshot};
-use portolan_types::{Message, Trouble, TroubleKind, message};
+use portolan_types::{Joined as _, Message, Trouble, TroubleKind, message};
 
-use crate::monitor::health_monitor::joined;
 use crate::monitor::matrix::{SiteChecks, services_by_site};
 
 /// How many checks or services a message names.
@@ -111,15 +111,6 @@ fn stranded(
     }
 }
 
-/// `a, b, c and 2 more`.
-fn some_of(items: &[impl ToString]) -> Message {
-    match items.split_at_checked(MAX_NAMED) {
-        Some((named, more @ [_, ..])) => message!(
-            "dns-and-more",
-            "{named} and {count} more",
-            named = joined(named),
-            count = more.len()
-        ),
-        _ => Message::verbatim(joined(items)),
-    }
+fn some_of(items: &[impl Display]) -> Message {
+    Vec::from_iter(items.iter().map(Message::verbatim)).first_few(MAX_NAMED, ", ")
 }

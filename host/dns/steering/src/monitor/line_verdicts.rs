@@ -232,7 +232,8 @@ impl Case<'_> {
         let seen = observers.iter().filter_map(|all| all.get(self.id));
         let mut failures = seen.filter(|it| it.state == TargetState::Down && !it.reason.is_empty());
         let reason = failures.next().map(|it| message!(": {reason}", reason = it.reason));
-        let (purposes, target) = (self.purposes.joined(", "), self.target);
+        let (purposes, target) =
+            (self.purposes.first_few(super::verdicts::NAMED_PURPOSES, ", "), self.target);
         let (reason, votes) = (reason.unwrap_or_default(), self.votes(observers));
         let text =
             message!("dns-on", "{purposes}: {what} on {line} ({target}{reason}; {votes}{decides})");

@@ -12,6 +12,9 @@ use crate::monitor::evaluator::Writes;
 use crate::monitor::observations::{MemberView, Observations, TargetObservation};
 use crate::monitor::reports::MemberReports;
 
+/// How many purposes of a target an event names. Thousands of services can share one, and the journal is one value.
+pub(super) const NAMED_PURPOSES: usize = 20;
+
 /// The writes for the verdicts that these votes change, and for those on targets that are no longer checked.
 pub(crate) fn changed_verdicts(
     snapshot: &SteeringSnapshot,
@@ -77,7 +80,7 @@ fn event(
     id: &TargetId,
     observations: &MemberReports,
 ) -> Option<(EventKind, Message)> {
-    let what = purposes.joined(", ");
+    let what = purposes.first_few(NAMED_PURPOSES, ", ");
     match (before, after.up) {
         (None, true) => None,
         (_, true) => Some((

@@ -9,7 +9,9 @@ use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::documents::{Contention, Document, DocumentError, Documents, Stored, encode};
+use crate::documents::{
+    Contention, Document, DocumentError, Documents, Stored, encode, revision_of,
+};
 use crate::{Consistency, Error, Revision, Txn, Watch, WatchError};
 
 /// How many events a journal keeps.
@@ -90,7 +92,7 @@ impl Documents {
         let mut contention = Contention::default();
         loop {
             let stored = self.journal(key, Consistency::Linearizable).await?;
-            let revision = stored.as_ref().map_or(Revision::ZERO, |it| it.modified);
+            let revision = revision_of(&stored);
             let mut journal = stored.map(|it| it.document).unwrap_or_default();
             for (kind, text) in events {
                 journal.push(*kind, text.clone());

@@ -6,7 +6,7 @@ use openraft::errors::{ChangeMembershipError, LinearizableReadError, RaftError};
 use openraft::raft::ReadPolicy;
 use portolan_store::raft::{ClientWriteError, Command, Outcome, TypeConfig};
 use portolan_store::{Revision, Space, Txn};
-use portolan_types::{Message, message};
+use portolan_types::{Message, ToMessage as _, message};
 use tokio::time::Instant;
 use tracing::Instrument as _;
 
@@ -114,7 +114,7 @@ impl Member {
             // The entry may be in the log by now, here and elsewhere.
             RaftError::Fatal(fatal) => Error::Interrupted {
                 what: what.into(),
-                reason: Message::verbatim(self.core().fatal(&fatal)),
+                reason: self.core().fatal(&fatal).to_message(),
             },
         }
     }

@@ -383,9 +383,9 @@ impl Member {
 
     fn check(&self, txn: &Txn) -> Result<(), Error> {
         let limits = &self.0.limits;
-        let within = |what: &Message, bytes: u64, limit: u64| {
+        let within = |what: &str, bytes: u64, limit: u64| {
             if bytes > limit {
-                return Err(Error::TooLarge { what: what.into(), bytes, limit });
+                return Err(Error::TooLarge { what: Message::word(what), bytes, limit });
             }
             Ok(())
         };
@@ -399,11 +399,11 @@ impl Member {
             }
             // The daemon's own keys may contain one of the user's.
             if *space != Space::System {
-                within(&Message::word("key"), key.len() as u64, limits.max_key_bytes as u64)?;
+                within("key", key.len() as u64, limits.max_key_bytes as u64)?;
             }
-            within(&Message::word("value"), value as u64, limits.max_value_bytes as u64)?;
+            within("value", value as u64, limits.max_value_bytes as u64)?;
         }
-        within(&Message::word("transaction"), txn.bytes(), MAX_TXN_BYTES)
+        within("transaction", txn.bytes(), MAX_TXN_BYTES)
     }
 
     pub(crate) fn downgrade(&self) -> WeakMember {

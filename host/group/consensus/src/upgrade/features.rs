@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use portolan_store::{MemberId, Revision, Space, State};
-use portolan_types::messages::json::{has_ids, without_ids};
+use portolan_types::messages::json::without_ids;
 use serde::{Deserialize, Serialize};
 
 use crate::directory::Group;
@@ -147,7 +147,7 @@ impl Member {
 
     /// JSON as each member can read it. None if it is that already.
     pub(crate) fn for_all_members(&self, json: &[u8]) -> Option<Vec<u8>> {
-        (has_ids(json) && !self.has_feature(Feature::MessageIds)).then(|| without_ids(json))?
+        (!self.has_feature(Feature::MessageIds)).then(|| without_ids(json))?
     }
 
     /// The group's feature level.

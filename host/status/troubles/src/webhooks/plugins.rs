@@ -54,8 +54,8 @@ impl Webhooks {
             return Err(SteeringError::Unavailable(reason.to_owned()).into());
         }
         self.sender.check(webhook, version).await?;
-        let adopted = self.adopter.adopt(&binding.plugin, &user(webhook)).await;
-        Ok(adopted.map_err(|reason| WebhookError::new("plugin", Message::verbatim(reason)))?)
+        let refusal = |reason| WebhookError::new("plugin", reason).into();
+        self.adopter.adopt(&binding.plugin, &user(webhook), refusal).await
     }
 
     /// A webhook that was sealed with another key sends nothing, so it must not stand in the way of a plugin.

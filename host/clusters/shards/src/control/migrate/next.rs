@@ -460,9 +460,9 @@ async fn stop(engine: &dyn Engine, ends: &Endpoints, then: JobState) -> NextStep
 async fn moved(engine: &dyn Engine, transfer: &Transfer) -> Result<SlotSet, Message> {
     let target = &transfer.target.addr;
     let topology = engine.topology(&transfer.target).await;
-    let topology = topology
-        .map_err(|error| message!("{target} {error}"))?
-        .ok_or_else(|| message!("cluster-is-in-no", "{target} is in no cluster"))?;
+    let topology = topology.map_err(|error| message!("{target} {error}"))?.ok_or_else(|| {
+        message!("cluster-is-in-no-cluster", "{addr} is in no cluster", addr = target)
+    })?;
     let mut members = topology.members.into_iter();
     let target = members.find(|member| member.id == transfer.target_id);
     let has = target.map(|target| target.slots).unwrap_or_default();
