@@ -134,6 +134,14 @@ groups:
           summary: "A member of {{ $labels.job }} cannot write its backup."
           runbook: docs/runbook.md#portolanbackupfailed
 
+      - alert: PortolanWebhookFailing
+        expr: max by (job, kind) (portolan_trouble{kind="webhook-failing"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "A webhook of {{ $labels.job }} does not get its messages."
+          runbook: docs/runbook.md#portolanwebhookfailing
+
       - alert: PortolanWorkerFailing
         expr: max by (job, kind) (portolan_trouble{kind="worker-failing"}) > 0
         for: 5m

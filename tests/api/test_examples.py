@@ -174,6 +174,9 @@ def the_rest(api):
     api.all("compare_desired_state apply_desired_state export_desired_state")
     api.all("identify_client list_tokens revoke_token list_roles get_role delete_role read_audit invite_member")
     assert api.send("search", query={"find": "admin"})["groups"]
+    assert eventually("an entry", lambda: api.send("read_timeline", query={"kind": "change"})["entries"])
+    api.all("list_incidents list_availability")
+    api.send("get_incident", number=999_999, status=404)
     api.all("get_front_page get_greeting get_greeting_with_slash check_liveness check_readiness get_metrics")
     api.all("download_backup rotate_certificate_authority list_certificates rotate_cluster_key get_state_of_cluster_key")
     assert api.send("describe_api") == api.schema.raw_schema

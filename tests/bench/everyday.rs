@@ -4,6 +4,7 @@
 //! A client on loopback takes the times, so they are a little longer than those at the server.
 
 mod crawl;
+pub(crate) mod history;
 mod installation;
 
 use std::fs;

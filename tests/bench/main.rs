@@ -105,7 +105,7 @@ struct Arguments {
         long, value_delimiter = ',',
         default_values = [
             "write", "read", "secure", "probe", "steer", "move", "vendor", "large", "query", "plugin", "watch",
-            "growth", "isp", "verify", "lines", "everyday", "idle", "sentinel", "sites",
+            "growth", "isp", "verify", "lines", "everyday", "history", "idle", "sentinel", "sites",
         ],
     )]
     operations: Vec<Operation>,
@@ -218,6 +218,7 @@ async fn measure(part: Operation, directory: &Path, arguments: &Arguments, repor
         Operation::Verify => others.push(verify::measure(directory).await),
         Operation::Lines => others.extend(line_data::measure(directory, quick).await),
         Operation::Everyday => others.extend(everyday::measure(directory, quick).await),
+        Operation::History => others.extend(everyday::history::measure(directory, quick).await),
         Operation::Idle => others.extend(idle::measure(directory).await),
         Operation::Sentinel => others.extend(sentinel::measure(directory, quick).await),
         Operation::Sites => others.extend(sites::measure(directory, quick).await),

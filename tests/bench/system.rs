@@ -58,6 +58,8 @@ pub(crate) enum Operation {
     Lines,
     /// The console's pages, one record's change and `portolan diff`, with 100,000 record sets and 2,000 services.
     Everyday,
+    /// The pages of the timeline, with 90 days of history for 10,000 services.
+    History,
     /// The size of the program, and a member that does nothing.
     Idle,
     /// Replica sets: failover beside Sentinel, a rolling restart, and many sets and subscribers.

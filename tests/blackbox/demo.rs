@@ -139,6 +139,11 @@ async fn use_the_console() {
     }
     ask(port, "POST /demo/kill/east", own, own).await;
     demo.expect("Recovered without east").await;
+    eventually("the console has the incident", async || {
+        let page = ask(port, "GET /ui/incidents", own, own).await;
+        page.contains("the site east is down").then_some(()).ok_or(page)
+    })
+    .await;
     let data = fs::read_dir(demo.temporary.path()).unwrap().next().unwrap().unwrap().path();
     assert_eq!(processes_in(&data.join("east")), 0);
     assert!(processes_in(&data.join("west")) >= 3);

@@ -93,6 +93,7 @@ mod shards_rebalance;
 mod sites;
 mod slow_links;
 mod storage_faults;
+mod timeline;
 mod tls;
 mod tours;
 mod upgrades;

@@ -6,6 +6,7 @@ mod evidence;
 mod follow;
 mod fooling;
 mod forecast;
+mod incident;
 mod leader_kills;
 mod visitors;
 

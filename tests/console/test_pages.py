@@ -2,13 +2,18 @@
 
 import re
 
-from browsing import follow, inspect, press
+from browsing import OUT_OF_REACH, card, follow, inspect, press
 from playwright.sync_api import expect
 from servers import CART_QUERY
 
 # The name of the screenshot, the address, and a text that the page has.
 PAGES = [
     ("overview", "/ui/", "Its lines have moved"),
+    ("timeline", "/ui/timeline?subject=gz&kind=incident&since=2h+ago", "begins: the site gz is down"),
+    ("incidents", "/ui/incidents", "the site gz is down"),
+    ("incident", "/ui/incident?number=1", "Services hit"),
+    ("availability", "/ui/availability", "not observed"),
+    ("outages", "/ui/availability?kind=site&name=gz", "still lasts"),
     ("search", "/ui/search?find=sh", "Shanghai"),
     ("sites", "/ui/sites", "in service"),
     ("whole-site", "/ui/sites/site?name=sh", "Old answers last"),
@@ -119,3 +124,31 @@ def test_troubles_events_reasons_and_times_are_chinese(world, visit):
         page.goto(path)
         assert page.locator("#content [lang=en]").all_inner_texts() == [], path
         assert all(text.strip()[-1] in "前后）" for text in page.locator("#content time").all_text_contents()), path
+
+
+def test_the_timeline_incidents_and_availability_are_chinese(world, visit):
+    page = visit(world, "/ui/timeline?kind=incident,site,line,member", locale="zh-CN")
+    expect(page.locator("#content")).to_contain_text("开始：站点 gz 故障")
+    assert page.locator("#content [lang=en]").all_inner_texts() == []
+    for path, text in [("incidents", "站点 gz 故障"), ("incident?number=1", "受影响的服务"), ("availability", "最近 90 天")]:
+        page.goto(f"/ui/{path}")
+        expect(page.locator("#content")).to_contain_text(text)
+        assert page.locator("#content [lang=en]").all_inner_texts() == [], path
+        inspect(page, f"{path.partition('?')[0]}-chinese")
+
+
+def test_the_overview_leads_with_services_and_its_sections_fold_away_on_a_phone(world, visit):
+    page = visit(world, "/ui/")
+    expect(page.locator("#content h2").first).to_have_text("Services")
+    expect(page.locator(".holdings [data-key=gz] h3")).to_contain_text("down")
+    page.set_viewport_size({"width": 360, "height": 740})
+    assert page.locator("header").bounding_box()["height"] < 90
+    page.get_by_role("button", name="Sections").click()
+    assert page.evaluate(OUT_OF_REACH) == []
+    follow(page, "Timeline")
+    expect(page.locator("h1")).to_have_text("Timeline")
+
+
+def test_the_outage_of_a_whole_site_is_listed_without_an_observer(world, visit):
+    page = visit(world, "/ui/dns/health")
+    expect(card(page, "Last outages").get_by_role("row").filter(has_text="gz").first).to_contain_text("still lasts")

@@ -135,11 +135,11 @@ OTHERS = [
         "sites",
         "demo sites",
         f"""host/sites host/cli/commands/src/demo* host/cli/commands/src/sites* host/clusters/shards host/dns/steering
-            host/dns/lines {DATABASES}""",
+            host/dns/lines host/status/timeline host/status/troubles/src/recorder* {DATABASES}""",
     ),
     stories(
         "commands",
-        "command_line dashboard desired_state search tours",
+        "command_line dashboard desired_state search timeline tours",
         "host/cli host/api host/status host/portolan Makefile README.md docs/*.md examples/*.* examples/two-sites",
     ),
     stories(

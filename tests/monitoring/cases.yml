@@ -81,6 +81,10 @@
   series:
     portolan_trouble{kind="backup-failed"}: {quiet: "0x60", firing: "1x60"}
 
+- alert: PortolanWebhookFailing
+  series:
+    portolan_trouble{kind="webhook-failing"}: {quiet: "0x60", firing: "1x60"}
+
 - alert: PortolanWorkerFailing
   series:
     portolan_trouble{kind="worker-failing"}: {quiet: "0x60", firing: "1x60"}

@@ -273,7 +273,7 @@ async fn start(
         clusters: Arc::new(ClusterNodes(Arc::clone(&shards))),
         prober: Box::new(Prober::new(config.checks)?),
         detector: Detector::new(config.addresses)?,
-        data: own_data,
+        data: own_data.clone(),
     };
     let alarms = AlarmOptions {
         hold_ms: config.steering.alarm_hold_ms,
@@ -299,6 +299,7 @@ async fn start(
         steering: Arc::clone(&steering),
         shards: Arc::clone(&shards),
         sites: Arc::clone(&sites),
+        data: own_data,
     };
     let state = ApiState {
         adoption: portolan_adoption::Adoption::new(&steering),

@@ -12,7 +12,7 @@ use tracing_subscriber::{EnvFilter, Layer, fmt};
 use crate::journal::Journal;
 
 /// Dependencies whose messages the daemon reports in its own words. Their errors still show.
-const QUIET: &str = "openraft=error,chunked_wal=error,raft_log=error,sled=error";
+const QUIET: &str = "openraft=error,chunked_wal=error,raft_log=error,rustls=error,sled=error";
 
 /// The crates that have logged in earlier releases, and the modules that they are now. Directives may name either.
 const FORMER_CRATES: [(&str, &str); 3] = [

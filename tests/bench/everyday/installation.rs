@@ -67,6 +67,12 @@ impl Installation {
         installation
     }
 
+    /// Starts the member again, and returns when it has nothing left to do.
+    pub(super) async fn restart(&mut self) {
+        self.daemon.start_ready().await;
+        self.settled(|address| address == SITES[2].1).await;
+    }
+
     /// Returns when the services have left it.
     pub(super) async fn lose_a_site(&mut self) {
         self.web_servers.pop();

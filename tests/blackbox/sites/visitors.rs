@@ -56,7 +56,7 @@ impl Visitor {
     }
 }
 
-async fn visit(
+pub(super) async fn visit(
     resolver: SocketAddr,
     name: &str,
     servers: [SocketAddr; 2],

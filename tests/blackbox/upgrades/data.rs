@@ -33,7 +33,8 @@ pub(super) const KINDS: &str = "
     system/leases/granted/ system/leases/keys/ system/leases/of/ system/leases/renewed/
     system/members/ system/sites/credentials/ system/sites/forecasts/ system/sites/hooks/
     system/sites/plans/ system/sites/readiness system/sites/runner system/sites/state system/sites/windows/
-    system/tls/authority system/tls/invitations/";
+    system/timeline/availability/ system/timeline/copied/ system/timeline/entry/ system/timeline/head
+    system/timeline/incident/ system/timeline/open/ system/tls/authority system/tls/invitations/";
 
 /// The checkpoint is only written when a member stops.
 const CONFIG: &str = r#"

@@ -140,6 +140,13 @@ impl Writers {
         join_all(self.0.iter().map(|(_, _, load)| load.goes_on_for(5))).await;
     }
 
+    /// Stops them, and returns the longest time for which one of them had no write acknowledged.
+    pub async fn longest_gap(self) -> Duration {
+        self.are_served().await;
+        let reports = join_all(self.0.into_iter().map(|(_, _, load)| load.stop())).await;
+        reports.iter().map(|it| it.longest_gap).max().unwrap_or_default()
+    }
+
     /// Stops them and reads all keys back. Panics if a write was refused for good, or was acknowledged and is lost.
     /// Returns the report of each shard, with its name.
     pub async fn have_lost_nothing(self) -> Vec<(String, LoadReport)> {

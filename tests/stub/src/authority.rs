@@ -31,8 +31,13 @@ impl Authority {
 
     /// A new certificate for a client, and its key, in PEM.
     pub fn client(&self) -> (String, String) {
+        self.issue("client")
+    }
+
+    /// The same for any name or address.
+    pub fn issue(&self, name: &str) -> (String, String) {
         let key = KeyPair::generate().unwrap();
-        let params = CertificateParams::new(["client".to_owned()]).unwrap();
+        let params = CertificateParams::new([name.to_owned()]).unwrap();
         let certificate = params.signed_by(&key, &self.0).unwrap();
         (certificate.pem(), key.serialize_pem())
     }

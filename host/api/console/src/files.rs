@@ -92,6 +92,11 @@ pub(crate) static TEMPLATES: &[(&str, &str)] = templates![
     "sites/plans.html",
     "sites/site.html",
     "sites/windows.html",
+    "parts/timeline.html",
+    "timeline/availability.html",
+    "timeline/entries.html",
+    "timeline/incident.html",
+    "timeline/incidents.html",
     "tokens.html",
     "webhooks.html",
 ];
@@ -107,6 +112,7 @@ pub(crate) static ASSETS: &[(&str, &str, &str)] = &[
             include_str!("../assets/forms.css"),
             include_str!("../assets/lists.css"),
             include_str!("../assets/matrix.css"),
+            include_str!("../assets/timeline.css"),
             include_str!("../assets/maps.css")
         ),
     ),

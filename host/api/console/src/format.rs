@@ -3,8 +3,8 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use minijinja::{Error, Value};
+use portolan_translations::Language;
 
-use crate::language::Language;
 use crate::render::typed;
 
 /// The end of the year 9999, the last time that RFC 3339 can write. Seconds since 1970.

@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 
 use minijinja::value::Kwargs;
 use minijinja::{Environment, Error, State, Value};
+use portolan_translations::Language;
 
 use crate::{files, format, messages};
 
@@ -13,61 +14,22 @@ static CHINESE: LazyLock<BTreeMap<&str, &str>> = LazyLock::new(|| {
     lines.filter_map(|line| line.split_once(" => ")).collect()
 });
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Language {
-    English,
-    Chinese,
-}
-
-impl Language {
-    /// The best one for an `Accept-Language` (RFC 9110, 12.5.4).
-    pub(crate) fn choose(accepted: &str) -> Self {
-        let mut best = (Self::English, 0.0);
-        for range in accepted.to_ascii_lowercase().replace(' ', "").split(',') {
-            let (tag, weight) = range.split_once(";q=").unwrap_or((range, "1"));
-            let language = match tag.split('-').next() {
-                Some("en") => Self::English,
-                Some("zh") => Self::Chinese,
-                _ => continue,
-            };
-            let weight = weight.parse().unwrap_or(0.0);
-            if weight > best.1 {
-                best = (language, weight);
-            }
-        }
-        best.0
-    }
-
-    /// That of the page which is being rendered.
-    pub(crate) fn of(state: &State) -> Self {
-        let tag = state.lookup("language").unwrap_or_default();
-        match tag.as_str() == Some(Self::Chinese.tag()) {
-            true => Self::Chinese,
-            false => Self::English,
-        }
-    }
-
-    pub(crate) fn tag(self) -> &'static str {
-        match self {
-            Self::English => "en",
-            Self::Chinese => "zh-Hans",
-        }
-    }
+/// That of the page which is being rendered.
+pub(crate) fn of(state: &State) -> Language {
+    Language::choose(state.lookup("language").unwrap_or_default().as_str().unwrap_or_default())
 }
 
 /// Adds all that depends on the visitor's language.
 pub(crate) fn register(templates: &mut Environment<'static>) {
     templates.add_function("t", translate);
     templates.add_filter("say", messages::say);
-    templates
-        .add_filter("duration", |state: &State, ms: f64| format::duration(ms, Language::of(state)));
-    templates
-        .add_filter("clock", |state: &State, at_ms: u64| format::clock(at_ms, Language::of(state)));
+    templates.add_filter("duration", |state: &State, ms: f64| format::duration(ms, of(state)));
+    templates.add_filter("clock", |state: &State, at_ms: u64| format::clock(at_ms, of(state)));
 }
 
 /// `t("Shard {number}", number=1)` in a template.
 fn translate(state: &State, english: &str, values: Kwargs) -> Result<String, Error> {
-    let is_chinese = Language::of(state) == Language::Chinese;
+    let is_chinese = of(state) == Language::Chinese;
     let translated = is_chinese.then(|| CHINESE.get(english).copied()).flatten();
     let mut text = translated.unwrap_or(english).to_owned();
     for name in values.args() {
@@ -82,16 +44,6 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-
-    #[test]
-    fn the_weights_decide_and_then_the_order() {
-        for accepted in ["zh", "zh-CN,en", "de, en;q=0.5, ZH-TW; q=0.8"] {
-            assert_eq!(Language::choose(accepted), Language::Chinese, "{accepted}");
-        }
-        for accepted in ["", "de", "en,zh", "zh;q=0"] {
-            assert_eq!(Language::choose(accepted), Language::English, "{accepted}");
-        }
-    }
 
     #[test]
     fn each_text_has_its_translation_and_each_translation_its_text() {

@@ -102,6 +102,15 @@ pub(crate) fn labelled(rows: &Value, heads: Vec<String>) -> Value {
     Value::from_safe_string(labelled)
 }
 
+/// Each run of equal letters: the letter, where the run begins, and its length.
+pub(crate) fn runs(letters: &str) -> Vec<Value> {
+    let runs = letters.as_bytes().chunk_by(|a, b| a == b).scan(0, |first, run| {
+        *first += run.len();
+        Some(Value::from_serialize((char::from(run[0]), *first - run.len(), run.len())))
+    });
+    runs.collect()
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;

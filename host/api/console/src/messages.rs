@@ -3,19 +3,15 @@
 //! Templates have the API's JSON, in which a message is its English text. Each answer also brings its messages along, and
 //! [`Heard`] keeps them by that text. A text that is not among them is shown as it is.
 
-mod chinese;
-#[cfg(test)]
-mod tests;
-
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use minijinja::value::Object;
 use minijinja::{HtmlEscape, State, Value};
+use portolan_translations::{BEGINS_FOREIGN, ENDS_FOREIGN, Language, translate};
 use portolan_types::Message;
 
-use self::chinese::{BEGINS_FOREIGN, ENDS_FOREIGN, translate};
-use crate::language::Language;
+use crate::language;
 
 /// The messages that one page is made from. Clones share them.
 #[derive(Debug, Clone, Default)]
@@ -42,7 +38,7 @@ pub(crate) fn say(state: &State, text: &Value) -> Value {
         false => text.to_string(),
     };
     let heard = state.lookup("heard").and_then(|it| it.downcast_object::<Heard>());
-    let said = match Language::of(state) {
+    let said = match language::of(state) {
         Language::English => text,
         Language::Chinese => {
             translate(&heard.and_then(|it| it.find(&text)).unwrap_or_else(|| Message::word(text)))
@@ -68,4 +64,21 @@ fn html(text: &str) -> String {
             piece.ends_with(BEGINS_FOREIGN) || is_foreign && !piece.ends_with(ENDS_FOREIGN);
     }
     html
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_types::message;
+
+    use super::*;
+
+    #[test]
+    fn a_text_is_only_text() {
+        let text = Message::verbatim("<b>slow down</b> at once `<i>`");
+        let expected = "被限流：<span lang=\"en\">&lt;b&gt;slow down&lt;&#x2f;b&gt; at once </span><code>&lt;i&gt;</code>";
+        assert_eq!(
+            html(&translate(&message!("record-throttled", "{message}", message = text))),
+            expected
+        );
+    }
 }

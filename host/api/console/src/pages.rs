@@ -11,6 +11,7 @@ mod group;
 mod history;
 mod overview;
 mod sites;
+mod timeline;
 mod zone;
 mod zone_files;
 
@@ -57,6 +58,7 @@ const PLUGINS: Source = ("plugins", "/api/v1/plugins");
 
 static AREAS: &[&[Page]] = &[
     overview::PAGES,
+    timeline::PAGES,
     sites::PAGES,
     dns::PAGES,
     zone::PAGES,

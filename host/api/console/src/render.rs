@@ -81,6 +81,7 @@ fn environment() -> Environment<'static> {
     templates.add_filter("matching", lists::matching);
     templates.add_filter("unfolded", lists::unfolded);
     templates.add_filter("own_script", |name: String| portolan_dns::unicode_name(&name));
+    templates.add_filter("runs", lists::runs);
     templates.add_filter("labelled", lists::labelled);
     crate::form::register(&mut templates);
     templates.add_function("may", rights::may);

@@ -8,10 +8,10 @@ use axum::extract::{FromRequestParts, Request};
 use http::request::Parts;
 use http::{HeaderValue, Method, header};
 use percent_encoding::percent_decode_str;
+use portolan_translations::Language;
 use portolan_types::Message;
 
 use crate::failure::Failure;
-use crate::language::Language;
 use crate::messages::Heard;
 use crate::url;
 

@@ -57,6 +57,7 @@ mod status;
 mod streamed;
 mod subject;
 mod supervisor;
+mod timeline;
 mod tls;
 mod upload;
 mod v1;

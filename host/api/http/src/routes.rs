@@ -25,7 +25,7 @@ use crate::route::{Route, route};
 
 /// All routes, under the tags of the description.
 #[inline]
-pub(crate) fn table() -> [(&'static str, Vec<Route>); 13] {
+pub(crate) fn table() -> [(&'static str, Vec<Route>); 14] {
     let described = route("/openapi.json", Scope::Public)
         .get(description, "Describe the API")
         .also(|it| it.answers::<Map<String, Value>>(200));
@@ -38,6 +38,7 @@ pub(crate) fn table() -> [(&'static str, Vec<Route>); 13] {
         ("Members", group::members()),
         ("Access", group::access()),
         ("Operations", group::operations()),
+        ("Timeline", crate::timeline::routes()),
         ("Webhooks", webhooks::all()),
         ("Desired state", crate::desired::routes()),
         ("KV contract", keys::contract()),

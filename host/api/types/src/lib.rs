@@ -23,6 +23,7 @@ pub mod record_sets;
 pub mod resource;
 pub mod search;
 pub mod sites;
+pub mod timeline;
 pub mod webhooks;
 
 pub use call::{Call, Precondition, SUBJECT_HEADER};

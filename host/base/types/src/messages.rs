@@ -129,6 +129,14 @@ impl Message {
         self.0.meaning.as_deref()
     }
 
+    /// The argument with this name, if it is a number.
+    pub fn number(&self, name: &str) -> Option<u64> {
+        match self.meaning()?.args.get(name)? {
+            Argument::Number(number) => number.as_u64(),
+            _ => None,
+        }
+    }
+
     /// Its id, if it has one.
     pub fn id(&self) -> Option<&str> {
         self.meaning().map(|it| &*it.id)

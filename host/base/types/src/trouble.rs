@@ -19,7 +19,7 @@ pub struct Trouble {
     #[serde(flatten, with = "message_with_id")]
     #[schemars(with = "message_with_id::Fields")]
     pub message: Message,
-    /// When it began, if that is known. Milliseconds since 1970.
+    /// When it began, or was first noticed. Milliseconds since 1970. Releases up to 0.2.0 leave it out for some kinds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since_ms: Option<u64>,
 }
@@ -103,6 +103,8 @@ kinds! {
     WorkerFailing = "worker-failing",
     /// The automatic backups of a member fail.
     BackupFailed = "backup-failed",
+    /// The last message to a webhook, or the last call of a heartbeat, has failed.
+    WebhookFailing = "webhook-failing",
     /// The current file of a plugin does not run.
     PluginFailed = "plugin-failed",
     /// Members do not have the same plugins.

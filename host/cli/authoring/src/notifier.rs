@@ -169,7 +169,7 @@ fn alarm(state: MessageState, number: usize, summary: &str) -> Alert {
         summary: summary.to_owned(),
         since_ms: SINCE_MS,
     };
-    Alert { state, condition }
+    Alert::new(state, condition)
 }
 
 fn test_message() -> Digest {

@@ -18,6 +18,7 @@ use crate::plugin::{
 use crate::search::Search;
 use crate::session::{Connection, block_on};
 use crate::status::{Status, TROUBLE_CODES};
+use crate::timeline::{Availability, IncidentCommand, Timeline};
 use crate::tls::TlsCommand;
 use crate::webhook::WebhookCommand;
 use crate::{ClientError, Run};
@@ -82,6 +83,13 @@ pub enum ClientCommand {
     /// Show the group, its sites, zones and clusters on one screen, with all troubles first
     #[command(after_help = TROUBLE_CODES)]
     Status(Status),
+    /// Show what has happened to sites, lines, records, databases and members, and who changed what
+    Timeline(Timeline),
+    /// Show failures by their causes, with what was done about them
+    #[command(subcommand)]
+    Incident(IncidentCommand),
+    /// Show for how long services, sites, lines and shards were up
+    Availability(Availability),
     /// Find zones, records, sites, clusters and all else by a part of a name or an address
     Search(Search),
     /// Manage webhooks, which report troubles
@@ -117,6 +125,9 @@ impl ClientCommand {
             Self::Whoami(command) => run(connection, command),
             Self::Tls(command) => run(connection, command),
             Self::Status(command) => run(connection, command),
+            Self::Timeline(command) => run(connection, command),
+            Self::Incident(command) => run(connection, command),
+            Self::Availability(command) => run(connection, command),
             Self::Search(command) => run(connection, command),
             Self::Webhook(command) => run(connection, command),
             Self::Supervise(supervisor) => block_on(supervisor.run()),

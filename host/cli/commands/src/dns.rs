@@ -1,7 +1,7 @@
 //! `portolan dns`: DNS steering, from sites and their lines to the records in zones.
 
 mod adopt;
-mod changes;
+pub(crate) mod changes;
 mod check;
 mod dnssec;
 mod events;

@@ -42,6 +42,7 @@ mod signals;
 pub mod sites;
 mod sse;
 mod status;
+mod timeline;
 mod tls;
 mod webhook;
 

@@ -43,10 +43,9 @@ impl Run for Status {
             session.note("the server is of a later release: only --json shows sites, zones, clusters and events");
         }
         session.confirm(&reply, &status_text(&report, session.width()))?;
-        match report.troubles.len() {
-            0 => Ok(()),
+        match report.troubles.iter().filter(|it| !it.kind.is_notice()).count() {
             _ if report.ok => Ok(()),
-            1 => Err(ClientError::Failed("1 thing is in trouble".to_owned())),
+            0 | 1 => Err(ClientError::Failed("1 thing is in trouble".to_owned())),
             more => Err(ClientError::Failed(format!("{more} things are in trouble"))),
         }
     }
@@ -70,7 +69,7 @@ fn read(reply: &Reply<StatusReport>) -> Result<(StatusReport, bool), CallError> 
 /// What is in trouble first, then all parts.
 fn status_text(report: &StatusReport, width: Option<u16>) -> String {
     let parts = [
-        troubles_text(&report.troubles, report.ok),
+        troubles_text(&report.troubles),
         warnings_text(&report.warnings),
         group::text(&report.group, width),
         workers::text(&report.workers, width),
@@ -90,16 +89,19 @@ fn warnings_text(warnings: &[Message]) -> String {
     }
 }
 
-fn troubles_text(troubles: &[Trouble], are_notices: bool) -> String {
-    let troubles = troubles.iter().map(|trouble| match trouble.since_ms {
-        Some(since) => format!("  {} (since {})", trouble.message, time(since)),
-        None => format!("  {}", trouble.message),
-    });
-    let troubles: Vec<String> = troubles.collect();
-    match troubles.join("\n") {
-        none if none.is_empty() => "Nothing is in trouble.".to_owned(),
-        notices if are_notices => format!("Nothing is in trouble. Notices:\n{notices}"),
-        troubles => format!("In trouble:\n{troubles}"),
+fn troubles_text(all: &[Trouble]) -> String {
+    let lines = |are_notices: bool| {
+        let troubles = all.iter().filter(|it| it.kind.is_notice() == are_notices);
+        String::from_iter(troubles.map(|trouble| match trouble.since_ms {
+            Some(since) => format!("\n  {} (since {})", trouble.message, time(since)),
+            None => format!("\n  {}", trouble.message),
+        }))
+    };
+    match (&*lines(false), &*lines(true)) {
+        ("", "") => "Nothing is in trouble.".to_owned(),
+        ("", notices) => format!("Nothing is in trouble. Notices:{notices}"),
+        (troubles, "") => format!("In trouble:{troubles}"),
+        (troubles, notices) => format!("In trouble:{troubles}\nNotices:{notices}"),
     }
 }
 
@@ -145,5 +147,9 @@ mod tests {
         let text = status_text(&from_value(notice).unwrap(), None);
         let expected = format!("Nothing is in trouble. Notices:\n  a plugin waits\n\n{headline}");
         assert_eq!(text, expected);
+
+        let both: Vec<Trouble> =
+            from_value(json!([held, {"kind": "disk", "subject": "", "message": "full"}])).unwrap();
+        assert_eq!(troubles_text(&both), "In trouble:\n  full\nNotices:\n  a plugin waits");
     }
 }

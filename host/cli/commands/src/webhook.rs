@@ -71,15 +71,38 @@ pub struct WebhookChanges {
     /// The file with its URL, which is a secret: anybody who has it can post to the chat
     #[arg(long, value_name = "FILE")]
     url_file: Option<PathBuf>,
-    /// The format of the messages
-    #[arg(long, value_name = "generic|slack|dingtalk|feishu", hide_possible_values = true)]
+    /// The format of the messages; a heartbeat is a call at intervals while the group has a leader
+    #[arg(
+        long,
+        value_name = "generic|slack|dingtalk|feishu|email|heartbeat",
+        hide_possible_values = true
+    )]
     format: Option<Format>,
-    /// The file with the secret that signs messages (DingTalk, Feishu)
+    /// The file with the secret that signs messages (DingTalk, Feishu), or with the password of the mail server
     #[arg(long, value_name = "FILE")]
     secret_file: Option<PathBuf>,
-    /// The text of the messages, with the placeholders {summary}, {state}, {kind}, {subject} and {since}
+    /// The text of the messages, with the placeholders {summary}, {state}, {kind}, {subject}, {since}, {details},
+    /// {group} and {link}
     #[arg(long)]
     template: Option<String>,
+    /// The language of the messages
+    #[arg(long, value_name = "en|zh", value_parser = ["en", "zh"], hide_possible_values = true)]
+    language: Option<String>,
+    /// The time zone of the times in them, such as Asia/Shanghai [default: UTC]
+    #[arg(long, value_name = "ZONE")]
+    time_zone: Option<String>,
+    /// The sender of e-mails
+    #[arg(long, value_name = "ADDRESS")]
+    mail_from: Option<String>,
+    /// A recipient of e-mails; the flags replace the whole list
+    #[arg(long, value_name = "ADDRESS")]
+    mail_to: Vec<String>,
+    /// The user at the mail server [default: the sender's address]
+    #[arg(long, value_name = "USER")]
+    mail_user: Option<String>,
+    /// How often a heartbeat is called [default: 1m]
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    interval: Option<std::time::Duration>,
     /// The kinds of trouble to report [default: all]
     #[arg(long, value_name = "KIND,...|all", value_delimiter = ',')]
     kinds: Vec<String>,
@@ -103,6 +126,8 @@ enum Format {
     Slack,
     Dingtalk,
     Feishu,
+    Email,
+    Heartbeat,
 }
 
 impl WebhookChanges {
@@ -131,6 +156,11 @@ impl WebhookChanges {
             let connection = ["proxy", "proxy_login", "ca", "client_certificate", "client_key"];
             changes.extend(connection.map(|field| (field.to_owned(), Value::Null)));
         }
+        let format = self.format.and_then(|it| it.to_possible_value());
+        if after != before || format.is_some_and(|it| stored["format"] != it.get_name()) {
+            let own = ["mail", "interval_ms"].into_iter().filter(|it| !stored[it].is_null());
+            changes.extend(own.map(|field| (field.to_owned(), Value::Null)));
+        }
         let schema = schema_of(session, after.unwrap_or_default(), &self.settings).await?;
         let settings = typed_settings(&schema, &self.settings);
         for (field, members) in [("settings", settings), ("credentials", credentials.read()?)] {
@@ -150,7 +180,19 @@ impl WebhookChanges {
             [all] if all == "all" => Some(json!([])),
             kinds => Some(json!(kinds)),
         };
+        let mail = resource::given([
+            ("from", self.mail_from.map(Value::from)),
+            ("to", (!self.mail_to.is_empty()).then(|| self.mail_to.into())),
+            ("user", self.mail_user.map(Value::from)),
+        ]);
         Ok(resource::given([
+            ("language", self.language.map(Value::from)),
+            ("time_zone", self.time_zone.map(Value::from)),
+            ("mail", (!mail.is_empty()).then(|| mail.into())),
+            (
+                "interval_ms",
+                self.interval.map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX).into()),
+            ),
             ("url", self.url_file.map(secret).transpose()?),
             ("secret", self.secret_file.map(secret).transpose()?),
             ("format", format.map(|format| format.get_name().into())),

@@ -33,9 +33,12 @@ pub(crate) fn cluster(cluster: &ClusterRef) -> String {
     format!("{CLUSTERS}{cluster}")
 }
 
+/// The key of a cluster's events is this and its [`ClusterRef`].
+pub const EVENTS: &str = "events/";
+
 /// The key of a cluster's events.
 pub(crate) fn events(cluster: &ClusterRef) -> String {
-    format!("events/{cluster}")
+    format!("{EVENTS}{cluster}")
 }
 
 /// The key of a cluster's migrations.

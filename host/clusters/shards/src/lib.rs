@@ -15,7 +15,7 @@
 //! * `model`: a cluster, its shards and nodes, and their changes. `placement`: where nodes stand.
 //! * `probed`: a shard together with the answers of its nodes.
 //! * `survey`, `outlook`, `evacuation`: which replicas take over when a site is left, and what its return restores.
-//! * `migration`, `events`: the queue and the journal of a cluster.
+//! * `migration`, `events`: the queue and the journal of a cluster. `sightings`: what fails, and since when.
 //! * `options`, `automatic`: what operators set.
 //! * `names`, `keys`, `sealed`: the names of clusters, their keys in the store, and the secrets in their documents.
 //!
@@ -49,6 +49,7 @@ mod sealed;
 mod secrets;
 mod service;
 mod shards;
+mod sightings;
 mod store;
 mod survey;
 mod surveys;
@@ -60,7 +61,7 @@ pub use error::{ShardsError, TopologyError};
 pub use evacuation::{EvacuationMark, Relocation};
 pub use events::{Event, EventKind, is_mishap};
 pub use group::{DownVotes, Group};
-pub use keys::CLUSTERS as CLUSTER_PREFIX;
+pub use keys::{CLUSTERS as CLUSTER_PREFIX, EVENTS as EVENTS_PREFIX};
 pub use migration::{Job, JobState, JobView};
 pub use model::{Cluster, Loss, Node, Outage, Shard, ShardTraits};
 pub use names::{ClusterRef, Name};
@@ -82,6 +83,7 @@ pub use service::{
     NewNodes, SentinelSource,
 };
 pub use shards::Shards;
+pub use sightings::{ClusterSighting, NodeFailure, ShardSighting, Sightings};
 pub use views::{
     CertificateUsage, CertificateView, ClusterView, LinkState, MovingSlots, NodeReport, NodeStatus,
     NodeView, Replication, ShardView, TlsView,

@@ -33,6 +33,7 @@ use crate::options::ShardsOptions;
 use crate::placement;
 use crate::probed::ProbeResult;
 use crate::secrets::NodeSecrets;
+use crate::sightings::Sightings;
 use crate::store::ClusterStore;
 use crate::surveys::LastAnswers;
 
@@ -48,6 +49,7 @@ pub(crate) struct Nodes {
     /// The daemon's options, without the settings of a cluster.
     pub(crate) options: Arc<ShardsOptions>,
     pub(crate) last_answers: LastAnswers,
+    pub(crate) sightings: Sightings,
     pub(crate) reserved: ReservedNodes,
     pub(crate) blockers: Blockers,
     pub(crate) rehearsals: Rehearsals,
@@ -63,6 +65,7 @@ impl Nodes {
             engines,
             options: Arc::new(options),
             last_answers: LastAnswers::default(),
+            sightings: Sightings::default(),
             reserved: ReservedNodes::default(),
             blockers: Blockers::default(),
             rehearsals: Rehearsals::default(),

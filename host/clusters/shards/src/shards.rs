@@ -17,6 +17,7 @@ use crate::policy::Policies;
 use crate::service::{
     Balancer, Configurator, Failovers, Inspector, Inventory, Migrator, Namespaces, Provisioner,
 };
+use crate::sightings::Sightings;
 use crate::store::ClusterStore;
 
 /// Answers requests about sharded clusters, on any member. All state is in the store.
@@ -123,6 +124,11 @@ impl Shards {
             store,
             nodes,
         }
+    }
+
+    /// What the rounds see fail, while this member leads.
+    pub fn sightings(&self) -> &Sightings {
+        &self.nodes.sightings
     }
 
     /// Probes all nodes of a cluster once, and returns how many answered. For benchmarks.

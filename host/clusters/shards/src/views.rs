@@ -320,38 +320,37 @@ impl ShardView {
             });
         }
         let serving = master.filter(|_| !shard.shard.slots.is_empty());
-        self.unwritable = serving.and_then(|(node, probe)| {
-            let state = match &probe.write_refusal {
-                _ if probe.cluster_state == ClusterState::Outside
-                    && shard.cluster.mode.is_sharded() =>
-                {
-                    message!("cluster-has-no-topology", "has no topology")
-                }
-                _ if probe.is_fenced && !shard.shard.is_handing_over() => {
-                    message!("cluster-is-fenced", "is fenced")
-                }
-                _ if probe.role == Role::Slave => {
-                    message!("cluster-is-still-replica", "is still a replica")
-                }
-                _ if probe.is_cluster_down => {
-                    message!(
-                        "cluster-answers-clusterdown-not-reach-masters",
-                        "answers CLUSTERDOWN: it does not reach the masters of all slots"
-                    )
-                }
-                Some(error) => message!(
-                    "cluster-refuses-them",
-                    "refuses them: {reason}",
-                    reason = error.reason
-                ),
-                None => return None,
-            };
-            Some(message!(
-                "cluster-its-master-addr-state",
-                "its master {addr} {state}",
-                addr = node.addr
-            ))
+        self.unwritable = serving.zip(shard.write_obstacle()).map(|((node, _), state)| {
+            message!("cluster-its-master-addr-state", "its master {addr} {state}", addr = node.addr)
         });
+    }
+}
+
+impl ProbedShard<'_> {
+    /// Why its master takes no writes although it answers.
+    pub(crate) fn write_obstacle(self) -> Option<Message> {
+        let probe = self.master()?.1.as_ref().ok()?;
+        Some(match &probe.write_refusal {
+            _ if probe.cluster_state == ClusterState::Outside && self.cluster.mode.is_sharded() => {
+                message!("cluster-has-no-topology", "has no topology")
+            }
+            _ if probe.is_fenced && !self.shard.is_handing_over() => {
+                message!("cluster-is-fenced", "is fenced")
+            }
+            _ if probe.role == Role::Slave => {
+                message!("cluster-is-still-replica", "is still a replica")
+            }
+            _ if probe.is_cluster_down => {
+                message!(
+                    "cluster-answers-clusterdown-not-reach-masters",
+                    "answers CLUSTERDOWN: it does not reach the masters of all slots"
+                )
+            }
+            Some(error) => {
+                message!("cluster-refuses-them", "refuses them: {reason}", reason = error.reason)
+            }
+            None => return None,
+        })
     }
 }
 

@@ -5,7 +5,9 @@
 //! * `troubles`: the findings as troubles.
 //! * `now`: the same questions on an operator's request, on any member.
 //! * `confirm`: the same questions until a planned move is answered. `delays`: how long providers take for a change.
+//! * `answered`: when the name servers give the new answers of a failover.
 
+mod answered;
 mod confirm;
 mod delays;
 mod inbox;
@@ -26,6 +28,7 @@ use portolan_types::MemberId;
 use portolan_verify::{Endpoint, Servers, Verifier, VerifySettings, ZoneSetup, is_reserved};
 use serde_json::Value;
 
+pub use self::answered::Answered;
 pub use self::confirm::holds_addresses;
 pub(crate) use self::delays::measure_delays;
 pub(crate) use self::inbox::Inboxes;

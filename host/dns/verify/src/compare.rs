@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use portolan_dns::{Family, LineCode};
-use portolan_types::{Joined as _, Message, ToMessage, message};
+use portolan_types::{Joined as _, Message, message};
 
 use crate::addresses::{AddressSet, Alias, Expected};
 use crate::clients::Client;

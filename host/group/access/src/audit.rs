@@ -16,7 +16,7 @@ use crate::error::AccessError;
 use crate::summary::AuditChange;
 
 /// Each entry is a key of its own below this one.
-pub(crate) const PREFIX: &str = "audit/";
+pub const PREFIX: &str = "audit/";
 /// How the ids of refused requests end. Like the next three kinds they have a share of their own in the audit: otherwise
 /// somebody who may change nothing could push out what others have changed.
 pub(crate) const REFUSED: &str = "-refused";
@@ -74,6 +74,13 @@ fn is_zero(count: &u64) -> bool {
 }
 
 impl AuditEntry {
+    /// Whether it tells of an operator's change that was made.
+    pub fn is_change(&self) -> bool {
+        let has_own_share =
+            [REFUSED, EXPORT, DOWNLOAD, PUSH].iter().any(|it| self.id.ends_with(it));
+        self.status < 400 && !has_own_share
+    }
+
     /// Whether the request was refused, and so has changed nothing. The contract `/v1` refuses with status 200.
     pub(crate) fn is_refusal(&self) -> bool {
         let has_failed = self.status >= 400 || self.code.is_some();

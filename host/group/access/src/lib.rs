@@ -43,7 +43,7 @@ mod token;
 mod uses;
 
 pub use access::{Access, Credentials};
-pub use audit::{AuditEntry, AuditPage};
+pub use audit::{AuditEntry, AuditPage, PREFIX as AUDIT_PREFIX};
 pub use changes::{NewToken, RoleView, TokenView};
 pub use clearance::{Clearance, ClearanceError};
 pub use decide::{MissingRight, Target, decide};

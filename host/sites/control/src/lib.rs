@@ -36,3 +36,4 @@ pub use caller::HookCaller;
 pub use catalogue::{Credentials, Hooks, SEALED, Windows};
 pub use plans::Plans;
 pub use sites::{Ports, Sites};
+pub use store::PLANS as PLANS_PREFIX;

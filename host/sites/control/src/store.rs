@@ -13,7 +13,7 @@ pub(crate) const SPACE: Space = Space::System;
 const PREFIX: &str = "sites/";
 /// It is written with every change of any plan, so its revision guards them all.
 const STATE: &str = "sites/state";
-pub(crate) const PLANS: &str = "sites/plans/";
+pub const PLANS: &str = "sites/plans/";
 pub(crate) const READINESS: &str = "sites/readiness";
 pub(crate) const RUNNER: &str = "sites/runner";
 

@@ -85,8 +85,7 @@ impl Alarms {
         self.take_in(open);
         let due = self.alarms.values().filter_map(|alarm| {
             let state = alarm.due(options, now_ms)?;
-            (alarm.not_before_ms <= now_ms)
-                .then(|| Alert { state, condition: alarm.condition.clone() })
+            (alarm.not_before_ms <= now_ms).then(|| Alert::new(state, alarm.condition.clone()))
         });
         due.collect()
     }
@@ -123,6 +122,22 @@ impl Alarms {
     pub fn open(&self) -> impl Iterator<Item = &Condition> {
         let open = self.alarms.values().filter(|alarm| alarm.open);
         open.map(|alarm| &alarm.condition)
+    }
+
+    /// Whether the webhook was told of this condition, and not of its end.
+    pub fn has_told(&self, kind: &str, subject: &str) -> bool {
+        let alarm = self.alarms.get(&(kind.to_owned(), subject.to_owned()));
+        alarm.is_some_and(|it| it.told != Reported::No)
+    }
+
+    /// Makes a condition due once more, because there is news of it.
+    pub fn tell_again(&mut self, condition: &Condition) {
+        if let Some(alarm) = self.alarms.get_mut(&identity(condition)) {
+            alarm.condition.since_ms = condition.since_ms;
+            if alarm.told == Reported::Yes {
+                alarm.told = Reported::Perhaps;
+            }
+        }
     }
 
     /// Drops the alarms of unwanted kinds without a resolved event: a webhook that no longer gets a kind must

@@ -32,7 +32,7 @@ pub(crate) fn judge(
     body: &str,
 ) -> Result<(), Rejection> {
     let by_body = match format {
-        WebhookFormat::Generic => Ok(()),
+        WebhookFormat::Generic | WebhookFormat::Email | WebhookFormat::Heartbeat => Ok(()),
         WebhookFormat::Slack => judge_slack(body),
         WebhookFormat::Dingtalk => judge_code(body, &["errcode"], "errmsg", &DINGTALK_TRANSIENT),
         // Bots returned `StatusCode` before 2022, and some still do.

@@ -19,9 +19,7 @@ pub(crate) struct Prepared {
 pub(crate) fn prepare(webhook: &Webhook, message: &Alert, now_ms: u64) -> Result<Prepared, String> {
     let mut url = Url::parse(webhook.url().expose_secret())
         .map_err(|error| format!("its url is malformed: {error}"))?;
-    let default = Template::default();
-    let template = webhook.template.as_ref().unwrap_or(&default);
-    let mut body = body(webhook.format, template, message);
+    let mut body = body(webhook.format, webhook.template.as_ref(), message);
     if let Some(secret) = webhook.secret().map(|secret| secret.expose_secret()) {
         match webhook.format {
             WebhookFormat::Dingtalk => {
@@ -34,28 +32,28 @@ pub(crate) fn prepare(webhook: &Webhook, message: &Alert, now_ms: u64) -> Result
                 body.insert("timestamp".to_owned(), now_s.to_string().into());
                 body.insert("sign".to_owned(), sign::feishu(now_s, secret).into());
             }
-            WebhookFormat::Generic | WebhookFormat::Slack => {}
+            _ => {}
         }
     }
     Ok(Prepared { url, body })
 }
 
-fn body(format: WebhookFormat, template: &Template, message: &Alert) -> Map<String, Value> {
+fn body(format: WebhookFormat, template: Option<&Template>, message: &Alert) -> Map<String, Value> {
     let escape = match format {
         WebhookFormat::Slack => slack_escaped,
         WebhookFormat::Feishu => feishu_escaped,
         _ => str::to_owned,
     };
     let filler = Renderer { message, escape };
-    let text = match template {
-        Template::Body(body) => return filler.object(body),
-        Template::Text(text) => filler.text(text),
-    };
+    if let Some(Template::Body(body)) = template {
+        return filler.object(body);
+    }
+    let text = filler.text_or_default(template);
     let body = match format {
-        WebhookFormat::Generic => generic(message, &text),
         WebhookFormat::Slack => json!({ "text": text }),
         WebhookFormat::Dingtalk => json!({ "msgtype": "text", "text": { "content": text } }),
         WebhookFormat::Feishu => json!({ "msg_type": "text", "content": { "text": text } }),
+        _ => generic(message, &text),
     };
     match body {
         Value::Object(body) => body,
@@ -64,7 +62,7 @@ fn body(format: WebhookFormat, template: &Template, message: &Alert) -> Map<Stri
 }
 
 fn generic(message: &Alert, text: &str) -> Value {
-    let Alert { state, condition } = message;
+    let Alert { state, condition, context } = message;
     json!({
         "state": state.as_str(),
         "kind": condition.kind,
@@ -73,6 +71,10 @@ fn generic(message: &Alert, text: &str) -> Value {
         "since": condition.since(),
         "since_ms": condition.since_ms,
         "text": text,
+        "group": context.group,
+        "incident": context.incident,
+        "details": context.details,
+        "link": context.link(),
     })
 }
 
@@ -103,6 +105,7 @@ mod tests {
 
     fn message() -> Alert {
         Alert {
+            context: Default::default(),
             state: MessageState::Resolved,
             condition: Condition {
                 kind: "site-down".into(),
@@ -130,6 +133,7 @@ mod tests {
                     "state": "resolved", "kind": "site-down", "subject": "sh",
                     "summary": "2 < 3 & \"quoted\"", "since": "2026-02-03T04:05:06Z",
                     "since_ms": 1_770_091_506_789_u64, "text": text,
+                    "group": "", "incident": null, "details": [], "link": "",
                 }),
             ),
             (
@@ -171,7 +175,7 @@ mod tests {
         message.condition.summary = r#"2 < 3 <at user_id="all">all</at>"#.into();
         let template = Template::Text(r#"<at user_id="ou_1"></at> {summary}"#.into());
         assert_eq!(
-            body(WebhookFormat::Feishu, &template, &message)["content"]["text"],
+            body(WebhookFormat::Feishu, Some(&template), &message)["content"]["text"],
             r#"<at user_id="ou_1"></at> 2 < 3 ＜at user_id="all">all＜/at>"#
         );
     }

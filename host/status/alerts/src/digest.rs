@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::message::{Alert, Condition};
+use portolan_types::message;
+
+use crate::message::{Alert, Condition, Context};
 
 /// Up to this many alarms of a kind get a message each, if there is room.
 const TOLD_ALONE: usize = 3;
@@ -85,18 +87,22 @@ impl Digest {
             summary.extend([separator, &it.subject]);
             separator = ", ";
         }
-        if rest.len() > 0 {
-            summary +=
-                &format!("\n- and {} more; `portolan status` lists what is in trouble", rest.len());
+        let context = Context { incident: None, details: Vec::new(), ..covers[0].context.clone() };
+        let (more, count) = (rest.len(), covers.len());
+        if more > 0 {
+            let rest = message!(
+                "alert-and-more",
+                "and {more} more; `portolan status` lists what is in trouble"
+            );
+            summary += &format!(
+                "
+- {}",
+                context.language.say(&rest)
+            );
         }
-        let message = Alert {
-            state: covers[0].state,
-            condition: Condition {
-                subject: format!("({} alarms)", covers.len()),
-                summary,
-                ..covers[0].condition.clone()
-            },
-        };
+        let subject = context.language.say(&message!("alert-several", "({count} alarms)"));
+        let condition = Condition { subject, summary, ..covers[0].condition.clone() };
+        let message = Alert { state: covers[0].state, condition, context };
         Self { message, covers }
     }
 }

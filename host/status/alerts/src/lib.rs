@@ -17,7 +17,7 @@
 //! * `message`, `alarms`: what is wrong, and which messages each webhook got (pure).
 //! * `digest`, `pace`: few messages of many, and how many a service takes.
 //! * `body`, `sign` → `sender` → `answer`: builds a message in the format of its service, sends it, and reads
-//!   the answer. `mask` removes secrets from the answer.
+//!   the answer. `mask` removes secrets from the answer. `mail` does it for e-mail.
 //! * `binding` → `notifiers` → `notifier`: the same for a webhook with a plugin, which does these three things itself.
 
 #![forbid(unsafe_code)]
@@ -28,6 +28,7 @@ mod binding;
 mod body;
 mod digest;
 mod error;
+mod mail;
 mod mask;
 mod message;
 mod notifier;
@@ -42,7 +43,8 @@ pub use alarms::{AlarmOptions, Alarms, Delivery};
 pub use binding::NotifierBinding;
 pub use digest::Digest;
 pub use error::WebhookError;
-pub use message::{Alert, Condition, MessageState};
+pub use mail::Mail;
+pub use message::{Alert, Condition, Context, MessageState};
 pub use notifier::BoundNotifier;
 pub use sender::{SendError, SendOptions, Sender};
 pub use template::Template;

@@ -2,6 +2,9 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use chrono::{DateTime, SecondsFormat};
+use chrono_tz::Tz;
+use portolan_translations::Language;
 use serde::{Deserialize, Serialize};
 
 /// Something that is wrong. Its kind and subject together identify it.
@@ -34,6 +37,51 @@ pub struct Alert {
     pub state: MessageState,
     /// The condition; a resolved one as it was last seen.
     pub condition: Condition,
+    pub context: Context,
+}
+
+/// What a message says beside its condition, and how.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Context {
+    /// The name of the group.
+    pub group: String,
+    /// Where its console is: `https://portolan.example.com`.
+    pub console: String,
+    /// The number of the incident that it tells of.
+    pub incident: Option<u64>,
+    /// Lines that say what is still wrong, and what was done.
+    pub details: Vec<String>,
+    pub language: Language,
+    pub time_zone: Option<Tz>,
+}
+
+impl Context {
+    /// The page of the incident, or else the overview.
+    pub(crate) fn link(&self) -> String {
+        match (self.console.trim_end_matches('/'), self.incident) {
+            ("", _) => String::new(),
+            (console, Some(number)) => format!("{console}/ui/incident?number={number}"),
+            (console, None) => format!("{console}/ui/"),
+        }
+    }
+}
+
+impl Alert {
+    /// An event without a context.
+    pub fn new(state: MessageState, condition: Condition) -> Self {
+        Self { state, condition, context: Context::default() }
+    }
+
+    /// When the condition began, in the webhook's time zone: `2026-02-03T12:05:06+08:00`.
+    pub(crate) fn local_since(&self) -> String {
+        let utc = self.condition.since();
+        match (self.context.time_zone, DateTime::parse_from_rfc3339(&utc)) {
+            (Some(zone), Ok(time)) => {
+                time.with_timezone(&zone).to_rfc3339_opts(SecondsFormat::Secs, true)
+            }
+            _ => utc,
+        }
+    }
 }
 
 impl MessageState {

@@ -11,9 +11,9 @@ use serde_json::json;
 use crate::binding::NotifierBinding;
 use crate::digest::{Digest, Grouping};
 use crate::error::WebhookError;
-use crate::message::{Alert, MessageState};
+use crate::message::{Alert, Context, MessageState};
 use crate::pace::Pace;
-use crate::template::{Renderer, Template};
+use crate::template::Renderer;
 use crate::webhook::Webhook;
 
 /// The most alarms that a notification lists. They have to fit into the memory of a plugin.
@@ -122,10 +122,17 @@ fn unfit(error: BindingError) -> WebhookError {
     }
 }
 
+fn labels(context: &Context) -> Vec<(String, String)> {
+    let incident = context.incident.map(|it| it.to_string()).unwrap_or_default();
+    let all = [("group", context.group.clone()), ("incident", incident), ("link", context.link())];
+    let given = all.into_iter().filter(|(_, value)| !value.is_empty());
+    given.map(|(name, value)| (name.to_owned(), value)).collect()
+}
+
 fn notification(webhook: &Webhook, digest: &Digest, max_text_bytes: usize) -> Notification {
     let Digest { message, covers } = digest;
     let renderer = Renderer { message, escape: str::to_owned };
-    let mut text = renderer.text(Template::text_of(webhook.template.as_ref()));
+    let mut text = renderer.text_or_default(webhook.template.as_ref());
     if text.len() > max_text_bytes {
         text.truncate(text.floor_char_boundary(max_text_bytes - '…'.len_utf8()));
         text.push('…');
@@ -134,7 +141,7 @@ fn notification(webhook: &Webhook, digest: &Digest, max_text_bytes: usize) -> No
         subject: it.condition.subject.clone(),
         summary: it.condition.summary.clone(),
         since_ms: it.condition.since_ms,
-        labels: Vec::new(),
+        labels: labels(&it.context),
     });
     Notification {
         webhook: webhook.name().to_owned(),
@@ -156,6 +163,7 @@ mod tests {
 
     fn sent(count: usize, summary: &str, max_text_bytes: usize) -> Notification {
         let alarm = |number| Alert {
+            context: Default::default(),
             state: MessageState::Firing,
             condition: Condition {
                 kind: "site-down".into(),

@@ -27,7 +27,9 @@ impl Pace {
     /// leader.
     pub(crate) fn of(webhook: &Webhook) -> Self {
         let limit = match webhook.format {
-            WebhookFormat::Generic => None,
+            WebhookFormat::Generic | WebhookFormat::Heartbeat => None,
+            // Mail services refuse senders that flood.
+            WebhookFormat::Email => Some((5, Duration::from_secs(12))),
             // One a second.
             WebhookFormat::Slack => Some((1, Duration::from_secs(1))),
             // 20 a minute.

@@ -14,18 +14,20 @@ use reqwest::header::{HeaderMap, RETRY_AFTER};
 use reqwest::{Client, Response};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
+use url::Url;
 
 use crate::alarms::Delivery;
 use crate::answer::{Rejection, judge};
 use crate::body::{Prepared, prepare};
 use crate::digest::Digest;
 use crate::error::WebhookError;
+use crate::mail;
 use crate::mask::masked;
 use crate::message::Alert;
 use crate::notifier::BoundNotifier;
 use crate::notifiers::Notifiers;
 use crate::pace::{Pace, RateLimiter};
-use crate::webhook::Webhook;
+use crate::webhook::{Webhook, WebhookFormat};
 
 /// How many bytes of an answer are read.
 const MAX_ANSWER: usize = 16 * 1024;
@@ -46,6 +48,10 @@ pub struct SendOptions {
     pub extra_ca_file: Option<PathBuf>,
     /// The private networks that webhooks with `allow_private` may be in; all if there is no list.
     pub private_networks: Option<Vec<IpNet>>,
+    /// What messages call the group; by default `portolan-` and the beginning of its id.
+    pub group_name: Option<String>,
+    /// Where people open the console, for the links in messages; by default the address of the leader.
+    pub console_url: Option<String>,
 }
 
 impl Default for SendOptions {
@@ -57,6 +63,8 @@ impl Default for SendOptions {
             backoff_max_ms: 15_000,
             extra_ca_file: None,
             private_networks: None,
+            group_name: None,
+            console_url: None,
         }
     }
 }
@@ -129,6 +137,17 @@ impl Sender {
                 return Err(SetupError::option(option, "is 0; it must be 1 or more"));
             }
         }
+        let is_name = |it: &String| (1..=100).contains(&it.len()) && !it.contains(char::is_control);
+        if !options.group_name.as_ref().is_none_or(is_name) {
+            return Err(SetupError::option("group_name", "must be one line of 1 to 100 bytes"));
+        }
+        let is_page = |it: Url| matches!(it.scheme(), "http" | "https") && it.query().is_none();
+        if !options.console_url.as_ref().is_none_or(|it| Url::parse(it).is_ok_and(is_page)) {
+            return Err(SetupError::option(
+                "console_url",
+                "must be such as https://portolan.example.com",
+            ));
+        }
         let outbound = Outbound::new(options.extra_ca_file.as_deref())?;
         let timeout = Duration::from_millis(options.timeout_ms);
         let networks: Option<Arc<[IpNet]>> = options.private_networks.clone().map(Into::into);
@@ -151,6 +170,10 @@ impl Sender {
     pub fn with_plugins(self, plugins: Plugins) -> Self {
         let notifiers = Arc::new(Notifiers::new(plugins));
         Self { notifiers, ..self }
+    }
+
+    pub fn options(&self) -> &SendOptions {
+        &self.inner.options
     }
 
     /// The plugins that webhooks may have.
@@ -283,14 +306,27 @@ impl Inner {
     }
 
     async fn try_once(&self, webhook: &Webhook, message: &Alert) -> Result<(), AttemptError> {
+        let (reach, client) = if webhook.allow_private { &self.private } else { &self.public };
+        let timeout = Duration::from_millis(self.options.timeout_ms);
+        if let Some(mail) = &webhook.mail {
+            let trusted = self.options.extra_ca_file.as_deref();
+            let sent = mail::send((webhook, mail), message, (reach, trusted), timeout).await;
+            return sent.map_err(|(rejection, may_have_arrived)| AttemptError {
+                rejection,
+                retry_after: None,
+                may_have_arrived,
+            });
+        }
         // Each attempt gets a new signature, because a signature is valid only for a short time.
         let prepared = prepare(webhook, message, now_ms());
         let Prepared { url, body } =
             prepared.map_err(|why| AttemptError::never(Message::verbatim(why)))?;
-        let (reach, client) = if webhook.allow_private { &self.private } else { &self.public };
         reach.admit_url(&url).map_err(|error| AttemptError::never(error.to_message()))?;
-        let timeout = Duration::from_millis(self.options.timeout_ms);
-        let sent = client.post(url).json(&body).send().await;
+        let request = match webhook.format {
+            WebhookFormat::Heartbeat => client.get(url),
+            _ => client.post(url).json(&body),
+        };
+        let sent = request.send().await;
         let response = sent.map_err(|error| AttemptError::broken(error, timeout))?;
         let status = response.status();
         let retry_after = retry_after(response.headers(), portolan_types::time_of_day());

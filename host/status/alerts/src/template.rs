@@ -1,18 +1,23 @@
 //! Templates: an operator's own text or body for messages.
 
+use portolan_translations::Language;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::message::Alert;
+use crate::message::{Alert, MessageState};
 
-/// The text without a template.
+/// The first line of a text without a template.
 const DEFAULT: &str = "[{state}] {kind} {subject}: {summary} (since {since})";
+const CHINESE_FIRING: &str = "[告警] {kind} {subject}：{summary}（始于 {since}）";
+const CHINESE_RESOLVED: &str = "[恢复] {kind} {subject}：{summary}（始于 {since}）";
+const PLACEHOLDERS: [&str; 8] =
+    ["summary", "kind", "subject", "since", "state", "details", "group", "link"];
 
 /// A text with placeholders, or a whole body whose texts have placeholders.
 ///
-/// The placeholders are `{summary}`, `{kind}`, `{subject}`, `{since}` and `{state}`; `{{` and `}}` are
-/// braces. A text becomes the text of the message. An object is sent as the whole body, in any format that
+/// The placeholders are `{summary}`, `{kind}`, `{subject}`, `{since}`, `{state}`, `{details}`, `{group}` and
+/// `{link}`; `{{` and `}}` are braces. A text becomes the text of the message. An object is sent as the whole body, in any format that
 /// the service accepts: Slack's blocks, DingTalk's markdown, Feishu's cards, or another service's own.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged, expecting = "a template is a text, or a JSON object that is sent as the body")]
@@ -23,19 +28,11 @@ pub enum Template {
     Body(Map<String, Value>),
 }
 
-impl Default for Template {
-    fn default() -> Self {
-        Self::Text(DEFAULT.to_owned())
-    }
-}
-
 impl Template {
-    /// The text of a template that is one, or else the default text.
-    pub(crate) fn text_of(template: Option<&Self>) -> &str {
-        match template {
-            Some(Self::Text(text)) => text,
-            _ => DEFAULT,
-        }
+    /// Whether it has a placeholder of the [`Context`](crate::Context).
+    pub(crate) fn has_context(&self) -> bool {
+        let text = serde_json::to_string(self).unwrap_or_default().replace("{{", "");
+        ["{details}", "{group}", "{link}"].iter().any(|it| text.contains(it))
     }
 
     /// Checks the placeholders. The error is the path within the template, and a sentence.
@@ -54,6 +51,20 @@ pub(crate) struct Renderer<'a> {
 }
 
 impl Renderer<'_> {
+    /// The text of a template that is one. Otherwise the condition, its details, and the group with the link.
+    pub(crate) fn text_or_default(&self, template: Option<&Template>) -> String {
+        if let Some(Template::Text(text)) = template {
+            return self.text(text);
+        }
+        let first = match (self.message.context.language, self.message.state) {
+            (Language::English, _) => DEFAULT,
+            (Language::Chinese, MessageState::Firing) => CHINESE_FIRING,
+            (Language::Chinese, MessageState::Resolved) => CHINESE_RESOLVED,
+        };
+        let lines = [first, "{details}", "{group} {link}"].map(|it| self.text(it));
+        Vec::from_iter(lines.iter().map(|it| it.trim()).filter(|it| !it.is_empty())).join("\n")
+    }
+
     pub(crate) fn text(&self, template: &str) -> String {
         let value = |name: &str| self.value(name);
         // The template was checked when the webhook was read. If it is wrong nevertheless, it is sent as it
@@ -76,12 +87,15 @@ impl Renderer<'_> {
     }
 
     fn value(&self, name: &str) -> Option<String> {
-        let Alert { state, condition } = self.message;
+        let Alert { state, condition, context } = self.message;
         Some(match name {
             "summary" => (self.escape)(&condition.summary),
             "kind" => (self.escape)(&condition.kind),
             "subject" => (self.escape)(&condition.subject),
-            "since" => condition.since(),
+            "since" => self.message.local_since(),
+            "details" => (self.escape)(&context.details.join("\n")),
+            "group" => (self.escape)(&context.group),
+            "link" => (self.escape)(&context.link()),
             "state" => state.as_str().to_owned(),
             _ => return None,
         })
@@ -105,8 +119,7 @@ fn check_json(value: &Value, at: &str) -> Result<(), (String, String)> {
 }
 
 fn check_text(text: &str) -> Result<(), String> {
-    const KNOWN: [&str; 5] = ["summary", "kind", "subject", "since", "state"];
-    fill(text, |name| KNOWN.contains(&name).then(String::new)).map(drop)
+    fill(text, |name| PLACEHOLDERS.contains(&name).then(String::new)).map(drop)
 }
 
 /// Replaces placeholders by their values; the error is a sentence.
@@ -131,7 +144,7 @@ fn fill(text: &str, value: impl Fn(&str) -> Option<String>) -> Result<String, St
             let value = value(name).ok_or_else(|| {
                 format!(
                     "has the placeholder {{{name}}}, which is not known; known are {{summary}}, \
-                     {{kind}}, {{subject}}, {{since}} and {{state}}, and {{{{ is a brace"
+                     {{kind}}, {{subject}}, {{since}}, {{state}}, {{details}}, {{group}} and {{link}}, and {{{{ is a brace"
                 )
             })?;
             filled.push_str(&value);
@@ -151,6 +164,7 @@ mod tests {
 
     fn message() -> Alert {
         Alert {
+            context: Default::default(),
             state: MessageState::Firing,
             condition: Condition {
                 kind: "site-down".into(),
@@ -168,9 +182,8 @@ mod tests {
     #[test]
     fn placeholders_are_filled_in_once() {
         let message = message();
-        let Template::Text(default) = Template::default() else { unreachable!() };
         assert_eq!(
-            filler(&message).text(&default),
+            filler(&message).text_or_default(None),
             "[firing] site-down sh: no \"answer\" of {kind} (since 2026-02-03T04:05:06Z)"
         );
         assert_eq!(filler(&message).text("{{{state}}}"), "{firing}");
@@ -200,6 +213,8 @@ mod tests {
             assert_eq!(path, at, "{template}");
             assert!(why.contains(sentence), "{template}: {why}");
         }
-        assert_eq!(Template::default().check(), Ok(()));
+        for text in [DEFAULT, CHINESE_FIRING, CHINESE_RESOLVED] {
+            assert_eq!(Template::Text(text.to_owned()).check(), Ok(()));
+        }
     }
 }

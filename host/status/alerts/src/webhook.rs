@@ -1,41 +1,30 @@
 //! A webhook as operators configure and see it.
 
+mod format;
 mod url;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use portolan_sandbox::{Access, BindingLimits, HostGrant, Proxy};
+use portolan_translations::Language;
 use portolan_types::{Message, TroubleKind, from_json, message};
 use schemars::JsonSchema;
 use secrecy::{ExposeSecret as _, SecretString};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use self::url::{check_url, kept_url, masked};
+pub use self::format::WebhookFormat;
+use self::url::{kept_url, masked};
 use crate::binding::{self, NotifierBinding};
 use crate::error::WebhookError;
+use crate::mail::{Mail, Server};
+use crate::message::Context;
 use crate::template::Template;
 
 /// Stands for a secret in answers. In a request it means "keep the stored secret".
 pub(crate) const SET: &str = "set";
 const MAX_NAME: usize = 63;
-
-/// The kind of service that a webhook belongs to.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum WebhookFormat {
-    /// Any service that accepts JSON with `state` (`firing` or `resolved`), `kind`, `subject`, `summary`,
-    /// `since`, `since_ms` and `text`. A status of 2xx is success.
-    #[default]
-    Generic,
-    /// Slack's incoming webhooks, and compatible ones.
-    Slack,
-    /// DingTalk's custom robots.
-    Dingtalk,
-    /// Feishu's and Lark's custom bots.
-    Feishu,
-}
 
 /// Where to send messages. The URL is a secret, because with these services it is all that is needed to
 /// write to a group. As JSON:
@@ -60,6 +49,10 @@ pub struct Webhook {
     kinds: BTreeSet<String>,
     pub(crate) allow_private: bool,
     binding: Option<NotifierBinding>,
+    language: Language,
+    time_zone: Option<String>,
+    pub(crate) mail: Option<Mail>,
+    interval_ms: Option<u64>,
 }
 
 /// A webhook without its secrets, for answers. It can be sent back as a request.
@@ -74,13 +67,25 @@ pub struct WebhookView {
     /// The operator's template, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub template: Option<Template>,
-    /// The word `set` if it has a signing secret.
+    /// The word `set` if it has a signing secret, or the password of a mail server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secret: Option<String>,
     /// The kinds of conditions that it gets; empty for all but `node-drained`.
     pub kinds: BTreeSet<String>,
     /// Whether its host may have a private address.
     pub allow_private: bool,
+    /// The language of its messages.
+    #[serde(default, skip_serializing_if = "Language::is_english")]
+    pub language: Language,
+    /// The time zone of the times in its texts, such as `Asia/Shanghai`. If left out, UTC.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
+    /// The sender and the recipients, for the format `email`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mail: Option<Mail>,
+    /// How often a `heartbeat` is called: from 5 seconds to a day. If left out, every minute.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub interval_ms: Option<u64>,
     /// The notifier that delivers its messages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plugin: Option<String>,
@@ -124,6 +129,18 @@ pub struct WebhookSpec {
     kinds: BTreeSet<String>,
     #[serde(default)]
     allow_private: bool,
+    /// The language of its messages.
+    #[serde(default)]
+    language: Language,
+    /// The time zone of the times in its texts, such as `Asia/Shanghai`. If left out, UTC.
+    #[serde(default)]
+    time_zone: Option<String>,
+    /// The sender and the recipients, for the format `email`.
+    #[serde(default)]
+    mail: Option<Mail>,
+    /// How often a `heartbeat` is called: from 5 seconds to a day. If left out, every minute.
+    #[serde(default)]
+    interval_ms: Option<u64>,
     /// A notifier, in place of `url` and `format`.
     #[serde(default)]
     plugin: Option<String>,
@@ -235,7 +252,10 @@ impl Webhook {
             }
             let existing = existing.filter(|it| it.binding.is_none());
             spec.url = spec.url.as_ref().map(|url| kept_url(url, existing)).transpose()?;
-            spec.secret = kept("secret", spec.secret.take(), existing.and_then(Webhook::secret))?;
+            // A password goes to its server, so it is kept for that one alone. A signing secret goes nowhere.
+            let server = |url: &SecretString| Server::parse(url.expose_secret()).ok();
+            let same = existing.filter(|it| server(&it.url) == spec.url.as_ref().and_then(server));
+            spec.secret = kept("secret", spec.secret.take(), same.and_then(Webhook::secret))?;
             Ok(())
         })
     }
@@ -272,6 +292,10 @@ impl Webhook {
             secret: spec.secret,
             kinds: spec.kinds,
             allow_private: spec.allow_private,
+            language: spec.language,
+            time_zone: spec.time_zone,
+            mail: spec.mail,
+            interval_ms: spec.interval_ms,
             binding: spec.plugin.map(|plugin| NotifierBinding {
                 plugin,
                 settings: spec.settings,
@@ -303,8 +327,30 @@ impl Webhook {
 
     /// Whether it gets conditions of this kind. Maintenance alarms only those who ask for it.
     pub fn wants(&self, kind: &str) -> bool {
-        self.kinds.contains(kind)
-            || self.kinds.is_empty() && kind != TroubleKind::NodeDrained.name()
+        let is_usual = self.wants_all() && kind != TroubleKind::NodeDrained.name();
+        self.format != WebhookFormat::Heartbeat && (is_usual || self.kinds.contains(kind))
+    }
+
+    /// Whether it names no kinds.
+    pub fn wants_all(&self) -> bool {
+        self.kinds.is_empty()
+    }
+
+    /// The context of its messages, from a group with this name and this console.
+    pub fn context(&self, group: String, console: String) -> Context {
+        let time_zone = self.time_zone.as_ref().and_then(|it| it.parse().ok());
+        Context { group, console, language: self.language, time_zone, ..Context::default() }
+    }
+
+    /// The first of its fields that release 0.2.0 cannot read.
+    pub fn field_after_0_2(&self) -> Option<&'static str> {
+        let fields = [
+            ("format", matches!(self.format, WebhookFormat::Email | WebhookFormat::Heartbeat)),
+            ("language", !self.language.is_english()),
+            ("time_zone", self.time_zone.is_some()),
+            ("template", self.template.as_ref().is_some_and(Template::has_context)),
+        ];
+        fields.into_iter().find(|it| it.1).map(|it| it.0)
     }
 
     /// The webhook without its secrets.
@@ -322,6 +368,10 @@ impl Webhook {
             secret: self.secret.as_ref().map(|_| SET.to_owned()),
             kinds: self.kinds.clone(),
             allow_private: self.allow_private,
+            language: self.language,
+            time_zone: self.time_zone.clone(),
+            mail: self.mail.clone(),
+            interval_ms: self.interval_ms,
             plugin: self.binding.is_some().then_some(binding.plugin),
             settings: binding.settings,
             credentials: credentials.map(|name| (name, SET.to_owned())).collect(),
@@ -362,15 +412,18 @@ impl Webhook {
                 return Err(WebhookError::new("template", message));
             }
             (Some(binding), _) => binding.check()?,
-            (None, _) => check_url(self.url.expose_secret(), self.allow_private)
-                .map_err(|message| WebhookError::new("url", message))?,
+            (None, _) => self.check_url().map_err(|message| WebhookError::new("url", message))?,
         }
         if let Some(template) = &self.template {
             template.check().map_err(|(at, message)| {
                 WebhookError::new(format!("template{at}"), Message::verbatim(message))
             })?;
         }
-        let signs = matches!(self.format, WebhookFormat::Dingtalk | WebhookFormat::Feishu);
+        self.check_format()?;
+        let signs = matches!(
+            self.format,
+            WebhookFormat::Dingtalk | WebhookFormat::Feishu | WebhookFormat::Email
+        );
         match &self.secret {
             Some(_) if !signs => Err(WebhookError::new(
                 "secret",

@@ -7,7 +7,8 @@
 //! * `status`: the reports of all members and the conditions of the group's domains, as one answer.
 //! * `expected`: the outages at an evacuated site, which are no trouble.
 //! * `gauges`: the number of troubles, for Prometheus.
-//! * `debounce` → `notifier`: the troubles that have lasted, sent to the `webhooks`. `site_alarms` times those of whole sites.
+//! * `recorder`: the leader writes the timeline, with its incidents and availability.
+//! * `onsets` → `notifier`: incidents, and the troubles that have lasted, sent to the `webhooks`. `site_alarms` times those of whole sites.
 //! * [`search`]: one search across all domains.
 //!
 //! A new kind of trouble needs a line in [`portolan_types::TroubleKind`], and a message where it is found.
@@ -15,13 +16,14 @@
 #![forbid(unsafe_code)]
 
 mod conditions;
-mod debounce;
 mod domains;
 mod error;
 mod expected;
 mod gauges;
 mod monitor;
 mod notifier;
+mod onsets;
+mod recorder;
 mod report;
 pub mod search;
 mod site_alarms;

@@ -1,28 +1,31 @@
 //! Collects the conditions of all domains: on request, and at regular intervals for metrics and webhooks.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use parking_lot::Mutex;
-use portolan_alerts::{AlarmOptions, Condition};
+use portolan_alerts::AlarmOptions;
 use portolan_backup::Backups;
 use portolan_consensus::{Member, Worker};
 use portolan_nameserver::LinesView;
 use portolan_plugins::PluginTrust;
 use portolan_shards::Shards;
 use portolan_sites::Sites;
-use portolan_steering::Steering;
+use portolan_steering::{Steering, SteeringError};
+use portolan_timeline::Timeline;
 use portolan_types::{Trouble, now_ms};
 use prometheus::Registry;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::conditions::Conditions;
-use crate::debounce::Debounce;
 use crate::domains::{Dns, group};
 use crate::gauges::{MemberGauges, TroubleGauges};
-use crate::notifier::Notifier;
+use crate::notifier::{Findings, Notifier};
+use crate::onsets::{self, Onsets};
+use crate::recorder::Recorder;
 use crate::report::{self, Report, Reports};
 use crate::status::{GroupStatus, Status};
 use crate::webhooks::Webhooks;
@@ -54,6 +57,8 @@ pub struct Domains {
     pub shards: Arc<Shards>,
     /// Whole sites.
     pub sites: Arc<Sites>,
+    /// This member's data directory.
+    pub data: PathBuf,
 }
 
 /// The status of the whole system. Any member has it, also without a leader: it asks the other members for their
@@ -63,8 +68,10 @@ pub struct StatusMonitor {
     gauges: TroubleGauges,
     member_gauges: MemberGauges,
     notifier: Notifier,
-    /// The troubles that have lasted long enough for webhooks. None until this member leads and has read all domains.
-    lasting: Mutex<Option<Vec<Condition>>>,
+    recorder: Recorder,
+    onsets: Mutex<Onsets>,
+    /// The troubles that have lasted. None until this member leads and has read all domains.
+    lasting: Mutex<Option<Arc<[Trouble]>>>,
 }
 
 impl StatusMonitor {
@@ -76,6 +83,8 @@ impl StatusMonitor {
         registry: &Registry,
     ) -> Result<Arc<Self>, prometheus::Error> {
         Ok(Arc::new(Self {
+            recorder: Recorder::new(&domains),
+            onsets: Mutex::default(),
             domains,
             gauges: TroubleGauges::register(registry)?,
             member_gauges: MemberGauges::register(registry)?,
@@ -95,7 +104,26 @@ impl StatusMonitor {
             Conditions::of(&*self.domains.shards, member.id()),
             Conditions::of(&*self.domains.sites, member.id()),
         );
-        Status::new(&own, &reports, dns, clusters, sites)
+        let webhooks = Conditions::of(&self.notifier.webhooks, member.id()).await.1;
+        let mut status = Status::new(&own, &reports, dns, clusters, sites, webhooks);
+        let now_ms = self.date(&mut status.troubles).await;
+        if status.is_complete() {
+            self.onsets.lock().forget_before(now_ms);
+        }
+        status
+    }
+
+    /// Gives each trouble its start. Returns the present time.
+    async fn date(&self, troubles: &mut [Trouble]) -> u64 {
+        let (timeline, now_ms) = (Timeline::of(&self.domains.member).await.ok(), now_ms());
+        let recorded = |it: &Trouble| timeline.as_ref()?.since_ms(it.kind, &it.subject);
+        self.onsets.lock().date(troubles, recorded, now_ms);
+        now_ms
+    }
+
+    /// Since when nobody observes, as far as this member knows; none while a leader does.
+    pub fn unobserved_ms(&self) -> Option<u64> {
+        self.recorder.unobserved_ms(&self.domains.member)
     }
 
     /// The Raft group alone.
@@ -109,8 +137,8 @@ impl StatusMonitor {
         report::ask_others(&self.domains.member).await
     }
 
-    /// Until `stop`, gives other members its report, updates the gauges and, while this member leads, notifies
-    /// webhooks.
+    /// Until `stop`, gives other members its report, updates the gauges and, while this member leads, writes the
+    /// timeline and notifies webhooks.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         let member = &self.domains.member;
         let monitor = Arc::downgrade(&self);
@@ -127,12 +155,13 @@ impl StatusMonitor {
         });
         let notifying =
             member.while_leading(WORKER, stop.clone(), |term, worker| self.notify(term, worker));
-        tokio::join!(stop.run_until_cancelled(self.watch()), notifying);
+        let lasting = || self.lasting.lock().clone();
+        let recording = self.recorder.run(&self.domains, lasting, stop.clone());
+        tokio::join!(stop.run_until_cancelled(self.watch()), notifying, recording);
     }
 
     async fn watch(&self) {
         let id = self.domains.member.id();
-        let mut debounce = Debounce::default();
         loop {
             let leads = self.domains.member.leadership().borrow().is_self;
             let mut interval = WATCH_INTERVAL;
@@ -143,10 +172,9 @@ impl StatusMonitor {
                 self.member_gauges.set(id, Some(&status));
                 // A part that could not be read may still be in trouble.
                 if status.is_complete() {
-                    *self.lasting.lock() = Some(debounce.step(&status.troubles, now_ms()));
+                    *self.lasting.lock() = Some(onsets::lasting(&status.troubles, now_ms()).into());
                 }
             } else {
-                debounce = Debounce::default();
                 *self.lasting.lock() = None;
                 self.member_gauges.set(id, None);
                 self.gauges.set(&self.own_troubles().await);
@@ -164,17 +192,25 @@ impl StatusMonitor {
         {
             expected::silence_members(&mut troubles, &expected::evacuated_members(&sites));
         }
+        self.date(&mut troubles).await;
         troubles
+    }
+
+    /// What webhooks may have to hear of.
+    async fn findings(&self) -> Result<Findings, SteeringError> {
+        let lasting = self.lasting.lock().clone();
+        let confirmed = self.domains.steering.troubles().await?;
+        let sites = site_alarms::read(&self.domains.sites).await;
+        // Last, so that each of those troubles which belongs to an incident is known to.
+        let bulletin = self.recorder.bulletin().await;
+        Ok(Findings { confirmed, sites, lasting, bulletin })
     }
 
     async fn notify(&self, term: CancellationToken, worker: Worker) {
         let notifying = async {
             let next_round = || async {
                 sleep(NOTIFY_INTERVAL).await;
-                let lasting = self.lasting.lock().clone();
-                let confirmed = self.domains.steering.troubles();
-                let sites = site_alarms::read(&self.domains.sites);
-                self.notifier.round(confirmed, sites, lasting).await
+                self.notifier.round(self.findings()).await
             };
             let (mut rounds, mut next) = (FuturesUnordered::new(), Box::pin(next_round()));
             loop {

@@ -1,29 +1,24 @@
-//! Reports to webhooks what is wrong, and what is right again.
+//! Reports to webhooks what is wrong, and what is right again. `agenda` decides what one of them is to be told.
 
-use std::collections::BTreeSet;
+mod agenda;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
-use portolan_alerts::{AlarmOptions, Alarms, Condition, Delivery, Webhook};
-use portolan_consensus::documents::PutDocument as _;
+use portolan_alerts::{AlarmOptions, Delivery, Digest, Webhook};
+use portolan_consensus::documents::{DocumentError, PutDocument as _};
 use portolan_consensus::{Consistency, Txn};
 use portolan_steering::SteeringError;
-use portolan_types::{Document, Revision, Trouble, now_ms};
+use portolan_types::{Revision, now_ms};
 use prometheus::{IntCounterVec, Opts, Registry};
-use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
-use crate::debounce::{is_confirmed, is_of_sites};
+use self::agenda::{Agenda, ReportedAlarms};
+pub(crate) use self::agenda::{Findings, LINE_MOVED};
 use crate::error::WebhooksError;
-use crate::site_alarms::SiteAlarm;
 use crate::webhooks::{SPACE, Webhooks, alarms_key};
-
-/// The alarms that were reported to a webhook. They are stored, so that the next leader goes on from here.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct ReportedAlarms {
-    alarms: Alarms,
-}
-
-impl Document for ReportedAlarms {}
 
 /// Sends the leader's messages to webhooks.
 pub(crate) struct Notifier {
@@ -32,6 +27,8 @@ pub(crate) struct Notifier {
     notifications: IntCounterVec,
     /// The webhooks whose last round has not ended.
     busy: Mutex<BTreeSet<String>>,
+    /// When each heartbeat was last due.
+    beats: Mutex<BTreeMap<String, Instant>>,
 }
 
 /// A webhook in a round. It is free for the next one when this is dropped.
@@ -53,103 +50,106 @@ impl Notifier {
         let name = Opts::new("portolan_dns_notifications_total", help);
         let notifications = IntCounterVec::new(name, &["webhook", "outcome"])?;
         registry.register(Box::new(notifications.clone()))?;
-        Ok(Self { webhooks, options, notifications, busy: Mutex::default() })
+        Ok(Self {
+            webhooks,
+            options,
+            notifications,
+            busy: Mutex::default(),
+            beats: Mutex::default(),
+        })
     }
 
     /// Returns a round, which sends the messages that are due. It leaves out the webhooks that are still in an earlier
-    /// round, so a slow one holds up no other. `confirmed` finds the troubles of steering, and `sites` those of whole
-    /// sites; neither is run without a webhook. `lasting` are all others. The alarms of what is unknown stay as they are.
+    /// round, so a slow one holds up no other. The `findings` are not read without a webhook.
     pub(crate) async fn round(
         &self,
-        confirmed: impl Future<Output = Result<Vec<Trouble>, SteeringError>>,
-        sites: impl Future<Output = Option<Vec<SiteAlarm>>>,
-        lasting: Option<Vec<Condition>>,
+        findings: impl Future<Output = Result<Findings, SteeringError>>,
     ) -> Result<BoxFuture<'_, Result<(), WebhooksError>>, WebhooksError> {
         let loaded = self.webhooks.load_with_revisions(Consistency::Stale).await?;
         let (webhooks, added): (Vec<Webhook>, Vec<Revision>) = loaded.into_iter().unzip();
         self.webhooks.sender.keep_only(&webhooks);
+        self.beats.lock().retain(|name, _| webhooks.iter().any(|it| it.name() == name));
         if webhooks.is_empty() {
             return Ok(Box::pin(async { Ok(()) }));
         }
-        let (confirmed, sites) = (confirmed.await?, sites.await);
-        let knows_sites = sites.is_some();
-        let confirmed = confirmed.into_iter().map(|it| (it, Revision::LATEST));
-        let confirmed = confirmed.chain(sites.unwrap_or_default()).map(|(trouble, until)| {
-            let condition = Condition {
-                kind: trouble.kind.name().to_owned(),
-                subject: trouble.subject,
-                summary: trouble.message.as_str().to_owned(),
-                since_ms: trouble.since_ms.unwrap_or_else(now_ms),
-            };
-            (condition, until)
-        });
-        let confirmed: Vec<(Condition, Revision)> = confirmed.collect();
+        let findings = Arc::new(findings.await?);
         let free = webhooks
             .into_iter()
             .zip(added)
             .filter(|(it, _)| self.busy.lock().insert(it.name().to_owned()));
-        let turns = Vec::from_iter(free.map(|(it, added)| (Turn(self, it), added)));
-        Ok(Box::pin(async move {
-            let mut running = Vec::new();
-            for (turn, added) in turns {
-                let its_own =
-                    confirmed.iter().filter(|(_, until)| added <= *until).map(|(it, _)| it);
-                running.push(self.notify_one(
-                    turn,
-                    its_own.collect(),
-                    knows_sites,
-                    lasting.as_deref(),
-                ));
-            }
-            join_all(running).await.into_iter().collect()
-        }))
+        let turns = Vec::from_iter(
+            free.map(|(it, added)| self.notify_one(Turn(self, it), added, Arc::clone(&findings))),
+        );
+        Ok(Box::pin(async move { join_all(turns).await.into_iter().collect() }))
     }
 
     async fn notify_one(
         &self,
         turn: Turn<'_>,
-        confirmed: Vec<&Condition>,
-        knows_sites: bool,
-        lasting: Option<&[Condition]>,
+        added: Revision,
+        findings: Arc<Findings>,
     ) -> Result<(), WebhooksError> {
         let webhook = &turn.1;
-        let (documents, sender) = (&self.webhooks.documents, &self.webhooks.sender);
-        let key = alarms_key(webhook.name());
+        self.beat(webhook).await?;
+        let (documents, key) = (&self.webhooks.documents, alarms_key(webhook.name()));
         let (revision, before) = match documents.load(&key, Consistency::Stale).await? {
             Some(stored) => (stored.modified, stored.document),
             None => (Revision::ZERO, ReportedAlarms::default()),
         };
-        let reported = before.alarms.open().filter(|it| {
-            lasting.is_none() && !is_confirmed(&it.kind) || !knows_sites && is_of_sites(&it.kind)
-        });
-        let open = confirmed.into_iter().chain(lasting.unwrap_or_default()).chain(reported);
-        let open: Vec<Condition> = open.filter(|it| webhook.wants(&it.kind)).cloned().collect();
-        let mut after = before.clone();
-        after.alarms.keep_kinds(|kind| webhook.wants(kind));
-        let due = after.alarms.step(&open, &self.options, now_ms());
-        for digest in sender.digests(webhook, due).await {
-            let delivery = match sender.deliver(webhook, &digest).await {
-                Ok(()) => Delivery::Delivered,
-                Err(error) => {
-                    tracing::warn!(%error, "webhook");
-                    error.delivery()
-                }
-            };
-            let outcome = match delivery {
-                Delivery::Delivered => "delivered",
-                Delivery::NotDelivered => "failed",
-                Delivery::Unknown => "unknown",
-            };
-            self.notifications.with_label_values(&[webhook.name(), outcome]).inc();
+        let context = self.webhooks.context(webhook);
+        let mut agenda = Agenda::new(before.clone(), (webhook, added), context, &findings);
+        let due = agenda.due(&self.options, now_ms());
+        let mut noted = Ok(());
+        for digest in self.webhooks.sender.digests(webhook, due).await {
+            let (delivery, stored) = self.deliver(webhook, &digest).await;
+            noted = noted.and(stored);
             for message in &digest.covers {
-                after.alarms.record(message, delivery, now_ms());
+                agenda.record(message, delivery, now_ms());
             }
         }
-        if after != before {
-            let txn = Txn::new().put_if(SPACE, &key, revision, &after);
-            documents.commit(txn).await?;
+        if agenda.reported != before {
+            documents.commit(Txn::new().put_if(SPACE, &key, revision, &agenda.reported)).await?;
         }
-        Ok(())
+        noted
+    }
+
+    /// Calls a heartbeat that is due, once a quorum has confirmed this leader.
+    async fn beat(&self, webhook: &Webhook) -> Result<(), WebhooksError> {
+        let Some(interval) = webhook.heartbeat() else {
+            return Ok(());
+        };
+        let (last, now) = (self.beats.lock().get(webhook.name()).copied(), Instant::now());
+        if last.is_some_and(|it| now < it + interval) {
+            return Ok(());
+        }
+        self.webhooks.member.confirm_leadership().await.map_err(DocumentError::Store)?;
+        // Rounds are late by up to their own interval, which must not add up.
+        let due = last.map(|it| it + interval).filter(|it| now < *it + interval);
+        self.beats.lock().insert(webhook.name().to_owned(), due.unwrap_or(now));
+        self.deliver(webhook, &Digest::alone(self.webhooks.test_message(webhook))).await.1
+    }
+
+    /// Also returns whether the outcome could be stored.
+    async fn deliver(
+        &self,
+        webhook: &Webhook,
+        digest: &Digest,
+    ) -> (Delivery, Result<(), WebhooksError>) {
+        let sent = self.webhooks.sender.deliver(webhook, digest).await;
+        let delivery = match &sent {
+            Ok(()) => Delivery::Delivered,
+            Err(error) => {
+                tracing::warn!(%error, "webhook");
+                error.delivery()
+            }
+        };
+        let outcome = match delivery {
+            Delivery::Delivered => "delivered",
+            Delivery::NotDelivered => "failed",
+            Delivery::Unknown => "unknown",
+        };
+        self.notifications.with_label_values(&[webhook.name(), outcome]).inc();
+        (delivery, self.webhooks.note_outcome(webhook.name(), sent.err()).await)
     }
 }
 
@@ -158,7 +158,7 @@ mod tests {
     use portolan_alerts::{SendOptions, Sender};
     use portolan_consensus::testing;
     use portolan_stub::{Answer, Stub};
-    use portolan_types::TroubleKind;
+    use portolan_types::{Trouble, TroubleKind};
     use serde_json::json;
 
     use super::*;
@@ -174,10 +174,10 @@ mod tests {
         let webhooks = &notifier.webhooks;
         let hook = Stub::new([Answer::ok("ok")]).await;
         // How many messages have said "firing", and how many "resolved".
-        let notify = async |confirmed: &[Trouble], lasting| {
-            let confirmed = async { Ok(confirmed.to_vec()) };
-            let round = notifier.round(confirmed, async { None }, lasting).await.unwrap();
-            round.await.unwrap();
+        let notify = async |confirmed: &[Trouble], lasting: Option<Vec<Trouble>>| {
+            let (confirmed, lasting) = (confirmed.to_vec(), lasting.map(Into::into));
+            let findings = Findings { confirmed, lasting, ..Findings::default() };
+            notifier.round(async { Ok(findings) }).await.unwrap().await.unwrap();
             let asked = hook.asked();
             ["firing", "resolved"]
                 .map(|state| asked.iter().filter(|it| it.json()["state"] == state).count())
@@ -196,12 +196,7 @@ mod tests {
         assert_eq!(notify(&[], None).await, [1, 1]);
 
         // The troubles of other domains stay as they are while they are unknown.
-        let disk = Condition {
-            kind: "disk".into(),
-            subject: "2".into(),
-            summary: "member 2 cannot write".into(),
-            since_ms: 5,
-        };
+        let disk = Trouble::new(TroubleKind::Disk, 2, "member 2 cannot write".into()).since(5);
         let all = json!({"url": hook.url(), "allow_private": true});
         webhooks.put("all", all, None).await.unwrap();
         assert_eq!(notify(&[], Some(vec![disk])).await, [2, 1]);

@@ -7,8 +7,8 @@ use portolan_sites::Sites;
 use portolan_types::{Revision, Trouble, TroubleKind, now_ms};
 use tokio::time::timeout;
 
-use crate::debounce::LASTS_MS;
 use crate::domains::sites::{evacuated, moving, troubles};
+use crate::onsets::LASTS_MS;
 
 /// A plan is reported for at least this long. A quick one would otherwise fall between two rounds of the notifier.
 const SHORTEST_PLAN_MS: u64 = 10_000;

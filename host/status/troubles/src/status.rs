@@ -82,6 +82,7 @@ impl Status {
         dns: (Option<Overview>, Conditions),
         clusters: (Option<BTreeMap<String, ClusterView>>, Conditions),
         whole_sites: (Option<SitesStatus>, Conditions),
+        webhooks: Conditions,
     ) -> Self {
         let answered = || answered(own, reports);
         let installed = answered().map(|(id, report)| (id, &*report.plugins)).collect();
@@ -102,6 +103,7 @@ impl Status {
         if let Some(clusters) = &clusters {
             expected::silence_nodes(&mut found.troubles, &whole_sites, clusters);
         }
+        found.add(((), webhooks));
         let warnings = answered().flat_map(|(_, report)| report.warnings.clone());
         found.warnings.extend(warnings);
         let (sites, zones, events) = dns.map_or((None, None, None), |mut dns| {
@@ -180,6 +182,7 @@ mod tests {
         let status = Status::new(
             &Report::default(),
             &reports,
+            Default::default(),
             Default::default(),
             Default::default(),
             Default::default(),

@@ -1,18 +1,20 @@
 //! Webhooks, as operators configure and see them.
 //!
-//! They are stored as `webhook/<name>`, and what was reported to each as `alarms/<name>`. The stored format puts both
-//! into the space of steering.
+//! They are stored as `webhook/<name>`, and what was reported to each as `alarms/<name>`, and why its last message
+//! has failed as `webhook-failure/<name>`. The stored format puts them into the space of steering.
 
+mod failures;
 mod plugins;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use portolan_alerts::{Alert, Condition, MessageState, Sender, Webhook, WebhookView};
+use portolan_alerts::{Alert, Condition, Context, MessageState, Sender, Webhook, WebhookView};
 use portolan_consensus::documents::{Documents, PutDocument as _, Stored, revision_of};
-use portolan_consensus::{Consistency, Member, Space, Txn};
+use portolan_consensus::{Consistency, Feature, Member, Space, Txn};
 use portolan_keyring::{Sealed, SealedDocuments, Secrets};
 use portolan_plugins::Adopter;
 use portolan_sandbox::Plugin;
+use portolan_steering::SteeringError;
 use portolan_types::{Document, Revision, TroubleKind, message, now_ms};
 use secrecy::ExposeSecret as _;
 use serde::{Deserialize, Serialize};
@@ -20,6 +22,7 @@ use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
 use crate::error::WebhooksError;
+use crate::notifier::LINE_MOVED;
 
 pub(crate) const SPACE: Space = Space::Steering;
 const PREFIX: &str = "webhook/";
@@ -49,7 +52,7 @@ impl Sealed for SealedWebhook {
 /// The webhooks of the group.
 #[derive(Clone)]
 pub struct Webhooks {
-    member: Member,
+    pub(crate) member: Member,
     pub(crate) documents: Documents,
     pub(crate) sender: Sender,
     adopter: Adopter,
@@ -104,7 +107,16 @@ impl Webhooks {
             let read = revision_of(&stored);
             let existing = stored.map(|it| self.open(name, &it.document)).transpose()?;
             let webhook = Webhook::parse(name, body.clone(), existing.as_ref())?;
-            webhook.check_kinds(TroubleKind::NAMES)?;
+            webhook.check_kinds(&[TroubleKind::NAMES, &[LINE_MOVED]].concat())?;
+            if let Some(field) = webhook.field_after_0_2()
+                && !self.member.has_feature(Feature::Timeline)
+            {
+                let reason = message!(
+                    "status-field-needs-release",
+                    "this `{field}` needs this release on all members; finish the upgrade, and try again"
+                );
+                return Err(SteeringError::Unavailable(reason).into());
+            }
             self.admit(&webhook, version).await?;
             let txn = Txn::new().put_if(SPACE, key, read, &self.seal(&webhook)?);
             let revision = self.documents.commit(txn).await?;
@@ -125,7 +137,8 @@ impl Webhooks {
         let delete = |stored: Option<Stored<SealedWebhook>>| async move {
             let stored = stored.ok_or_else(|| WebhooksError::NotFound(name.to_owned()))?;
             let txn = Txn::new().delete_if(SPACE, key, stored.modified);
-            self.documents.commit(txn.delete(SPACE, alarms_key(name))).await?;
+            let txn = txn.delete(SPACE, alarms_key(name)).delete(SPACE, failures::key(name));
+            self.documents.commit(txn).await?;
             self.member.side_effect(|| tracing::info!(webhook = name, "webhook deleted"));
             Ok(())
         };
@@ -135,16 +148,28 @@ impl Webhooks {
     /// Sends a test message. The error is what the webhook's service reported.
     pub async fn test(&self, name: &str) -> Result<(), WebhooksError> {
         let webhook = self.open(name, &self.load_existing(name).await?.document)?;
-        let message = Alert {
-            state: MessageState::Firing,
-            condition: Condition {
-                kind: "test".to_owned(),
-                subject: name.to_owned(),
-                summary: "This is a test of this webhook; nothing is wrong.".to_owned(),
-                since_ms: now_ms(),
-            },
+        self.sender.send(&webhook, &self.test_message(&webhook)).await?;
+        self.note_outcome(name, None).await
+    }
+
+    pub(crate) fn test_message(&self, webhook: &Webhook) -> Alert {
+        let context = self.context(webhook);
+        let summary = message!("alert-test", "This is a test of this webhook; nothing is wrong.");
+        let condition = Condition {
+            kind: "test".to_owned(),
+            subject: webhook.name().to_owned(),
+            summary: context.language.say(&summary),
+            since_ms: now_ms(),
         };
-        Ok(self.sender.send(&webhook, &message).await?)
+        Alert { state: MessageState::Firing, condition, context }
+    }
+
+    /// What all messages to a webhook say of the group.
+    pub(crate) fn context(&self, webhook: &Webhook) -> Context {
+        let (member, options) = (&self.member, self.sender.options());
+        let by_id = || format!("portolan-{:.8}", member.group_id().unwrap_or_default());
+        let console = options.console_url.clone().unwrap_or_else(|| member.url(member.advertise()));
+        webhook.context(options.group_name.clone().unwrap_or_else(by_id), console)
     }
 
     /// All webhooks, with their secrets.

@@ -23,7 +23,14 @@ pub(super) static PAGES: &[Page] = &[
             ("events", "/api/v1/dns/events"),
         ],
     ),
-    page("/ui/dns/health", "dns/health.html", &[("health", "/api/v1/dns/health")]),
+    page(
+        "/ui/dns/health",
+        "dns/health.html",
+        &[
+            ("health", "/api/v1/dns/health"),
+            ("availability", "/api/v1/availability?kind=site&limit=1000"),
+        ],
+    ),
     page(
         "/ui/dns/zones",
         "dns/zones.html",

@@ -10,14 +10,25 @@ use crate::url::encode;
 const CLUSTERS_WITH_EVENTS: usize = 16;
 
 pub(super) static PAGES: &[Page] = &[
-    Page { details: overview, ..page("/ui/", "overview.html", &[STATUS]) },
+    Page {
+        details: overview,
+        ..page(
+            "/ui/",
+            "overview.html",
+            &[
+                STATUS,
+                ("availability", "/api/v1/availability?kind=service&limit=6"),
+                ("incidents", "/api/v1/incidents?limit=3"),
+            ],
+        )
+    },
     Page {
         on_request: &[("find", "/api/v1/search?find={find}&limit={limit?}")],
         ..page("/ui/search", "search.html", &[])
     },
 ];
 
-/// The events of clusters, and what the first steps depend on.
+/// The events of clusters, what each site holds, and what the first steps depend on.
 fn overview(answers: &Value) -> Vec<(String, String)> {
     let status = &answers["status"];
     if status["group"]["leader"].is_null() {
@@ -30,6 +41,6 @@ fn overview(answers: &Value) -> Vec<(String, String)> {
         let path = format!("{}/{}/events", clusters_of(namespace), encode(cluster));
         Some((name.clone(), path))
     });
-    let dns = [("services", "/api/v1/dns/services?limit=1"), PROVIDERS];
+    let dns = [("services", "/api/v1/dns/services?limit=1"), PROVIDERS, ("whole", "/api/v1/sites")];
     events.chain(dns.map(|(name, path)| (name.to_owned(), path.to_owned()))).collect()
 }

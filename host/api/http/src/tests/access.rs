@@ -51,6 +51,10 @@ GET    /api/v1/raft/peers                                     reader operator ad
 POST   /api/v1/raft/peers                                     admin
 GET    /api/v1/status                                         reader operator admin
 GET    /api/v1/search                                         metrics reader operator admin
+GET    /api/v1/timeline                                       metrics reader operator admin
+GET    /api/v1/incidents                                      reader operator admin
+GET    /api/v1/incidents/{number}                             reader operator admin
+GET    /api/v1/availability                                   metrics reader operator admin
 GET    /api/v1/desired-state                                  reader operator admin
 POST   /api/v1/desired-state/diff                             reader operator admin
 POST   /api/v1/desired-state/apply                            operator admin

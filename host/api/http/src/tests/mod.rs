@@ -141,6 +141,7 @@ impl Daemon {
             backups: Backups::new(member.clone(), BackupOptions::default(), &registry).unwrap(),
             plugins: PluginTrust::new(member.clone(), plugins, TrustMode::Accepted, data.path()),
             lines: None,
+            data: data.path().to_owned(),
             steering: Arc::clone(&steering),
         };
         let webhooks = Webhooks::new(

@@ -117,7 +117,8 @@ async fn present(
     tasks.spawn(proxy.serve(console));
 
     let address = servers.ports.at(WITNESS, Port::Console);
-    screen.say(Tone::Strong, &format!("\nConsole: http://{address}/ui/sites\n"));
+    screen.say(Tone::Strong, &format!("\nConsole: http://{address}/ui/sites"));
+    screen.say(Tone::Strong, &format!("After a kill: http://{address}/ui/incidents\n"));
     if !args.play {
         show_hints(screen, servers);
     }

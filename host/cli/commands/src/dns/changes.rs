@@ -160,7 +160,7 @@ async fn newest(session: &Session, zone: &ZoneName) -> Result<u64, ClientError> 
 }
 
 /// The name of this machine's time zone. If it has none, the server refuses times that need it.
-fn local_time_zone() -> String {
+pub(crate) fn local_time_zone() -> String {
     const FILE: &str = "/etc/localtime";
     let named = match env::var("TZ") {
         Ok(name) => name.trim_start_matches(':').to_owned(),

@@ -7,6 +7,7 @@ use std::time::Duration;
 use portolan_consensus::documents::{LostRace, Stored};
 use portolan_consensus::{Revision, Worker};
 use portolan_engine::NodeId;
+use portolan_types::now_ms;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -25,6 +26,7 @@ use crate::names::ClusterRef;
 use crate::nodes::Nodes;
 use crate::options::ShardsOptions;
 use crate::probed::ProbeResult;
+use crate::sightings::Lookout;
 use crate::store::ClusterStore;
 use crate::surveys::NodeAnswers;
 
@@ -44,6 +46,7 @@ pub(super) struct Rounds<'a> {
     nodes: &'a Nodes,
     cluster_ref: &'a ClusterRef,
     health: ProbeHistory,
+    lookout: Lookout,
     holder: ReplicaHolds,
     exit_watchers: ExitWatchers,
     repairs: RepairTasks,
@@ -62,6 +65,7 @@ pub(super) struct Rounds<'a> {
 impl Drop for Rounds<'_> {
     fn drop(&mut self) {
         self.nodes.last_answers.forget(self.cluster_ref);
+        self.nodes.sightings.add(self.cluster_ref, now_ms(), Vec::new());
     }
 }
 
@@ -82,6 +86,7 @@ impl<'a> Rounds<'a> {
             ),
             repairs: RepairTasks::new(nodes.clone(), cluster_ref.clone(), holder.clone()),
             hurry_until: Instant::now(),
+            lookout: Lookout::default(),
             count: 0,
             known: None,
             masters: vec![],
@@ -183,6 +188,7 @@ impl<'a> Rounds<'a> {
         began: Instant,
     ) -> Result<(), ShardsError> {
         self.count += 1;
+        let began_ms = now_ms();
         self.masters = masters(&probed.document).cloned().collect();
         let Some((mut stored, observation)) = self.observe(&probed, options, began).await? else {
             return Ok(());
@@ -201,6 +207,13 @@ impl<'a> Rounds<'a> {
             differing: &differing,
         };
         let (mut plan, compares) = (decide(&inputs), inputs.compares);
+        // Before the events are stored, so that their reader knows which failure they belong to.
+        let (clusters, times) = ((&probed.document, &plan.cluster), (began_ms, now_ms()));
+        if observation.is_settled
+            && let Some(shards) = self.lookout.look(clusters, &observation.seen, times)
+        {
+            self.nodes.sightings.add(self.cluster_ref, times.1, shards);
+        }
         let mut result = Ok(());
         if plan.cluster != stored.document || !plan.events.is_empty() {
             match self.commit(&stored, &plan.cluster, &plan.events).await {

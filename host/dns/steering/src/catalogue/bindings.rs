@@ -22,7 +22,7 @@ use portolan_steering_store::{
     Binding, SteeringError, SteeringStore, binding_name, delete_if, keys, put_if, revision_of,
     zone_name,
 };
-use portolan_types::{Message, Revision, message};
+use portolan_types::{Revision, message};
 use portolan_verify::VerifySettings;
 use schemars::JsonSchema;
 use secrecy::SecretString;

@@ -19,7 +19,7 @@ use portolan_steering_store::{
     SteeringError, SteeringStore, ZoneCopy, ZoneServices, delete_if, keys, per_name, put_if,
     revision_of,
 };
-use portolan_types::{Message, Revision, message};
+use portolan_types::{Revision, message};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value;

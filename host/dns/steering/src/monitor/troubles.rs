@@ -9,12 +9,11 @@ use portolan_types::{Joined as _, Message, ToMessage as _, Trouble, TroubleKind,
 use crate::monitor::addresses::unconfirmed;
 use crate::monitor::line_troubles::line_troubles;
 
-/// The sites and services that are down or unserved, and the addresses that cannot be confirmed. Outages of an
-/// evacuated site are expected, unless clients still get it.
-pub fn site_troubles(snapshot: &SteeringSnapshot, now_ms: u64) -> Vec<Trouble> {
-    let addresses = snapshot.addresses();
-    let health_view = SnapshotHealth::new(snapshot, &addresses, now_ms);
-    let mut open = line_troubles(&health_view);
+/// The sites and services that are down. Outages of an evacuated site are expected.
+pub fn site_outages(health_view: &SnapshotHealth<'_>) -> Vec<Trouble> {
+    let (snapshot, addresses, now_ms) =
+        (health_view.snapshot, health_view.addresses, health_view.now_ms);
+    let mut open = line_troubles(health_view);
     let mut add = |kind: TroubleKind, subject: Message, message: Message, since_ms: u64| {
         open.push(Trouble::new(kind, subject, message).since(since_ms));
     };
@@ -44,7 +43,7 @@ pub fn site_troubles(snapshot: &SteeringSnapshot, now_ms: u64) -> Vec<Trouble> {
     // A service may be down at several addresses of a site, which is one trouble.
     let mut down = BTreeMap::<Message, (Vec<Message>, u64)>::new();
     let services = snapshot.services.values().map(|it| &it.document);
-    for (id, (target, purposes)) in targets::all(&in_service, services, &addresses) {
+    for (id, (target, purposes)) in targets::all(&in_service, services, addresses) {
         // The check of the site itself has a trouble of its own.
         let services = purposes.into_iter().filter(|it| !it.starts_with("the site "));
         if let Some(verdict) = snapshot.verdict(&id).filter(|verdict| !verdict.up) {
@@ -63,6 +62,17 @@ pub fn site_troubles(snapshot: &SteeringSnapshot, now_ms: u64) -> Vec<Trouble> {
         );
         add(TroubleKind::ServiceDown, service, message, since_ms);
     }
+    open
+}
+
+/// Those outages, the services that are unserved, and the addresses that cannot be confirmed.
+pub fn site_troubles(snapshot: &SteeringSnapshot, now_ms: u64) -> Vec<Trouble> {
+    let (addresses, sites) = (snapshot.addresses(), snapshot.all_sites());
+    let health_view = SnapshotHealth::new(snapshot, &addresses, now_ms);
+    let mut open = site_outages(&health_view);
+    let mut add = |kind: TroubleKind, subject: Message, message: Message, since_ms: u64| {
+        open.push(Trouble::new(kind, subject, message).since(since_ms));
+    };
     for (name, stored) in &snapshot.services {
         if let Some(reason) = snapshot.why_unserved(&stored.document, &sites, &health_view) {
             let message = message!("dns-the-service", "the service {name}: {reason}");

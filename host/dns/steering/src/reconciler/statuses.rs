@@ -41,7 +41,7 @@ impl ZoneStatuses {
     }
 
     /// The status of a copy, as far as this member knows it.
-    pub(super) async fn of(&self, active: &ActiveCopy) -> Result<ZoneStatus, SteeringError> {
+    pub(crate) async fn of(&self, active: &ActiveCopy) -> Result<ZoneStatus, SteeringError> {
         let live = self.live.lock().get(&active.copy).cloned();
         let known = match live {
             Some(live) => Some(live),

@@ -343,6 +343,11 @@ impl Member {
         self.core().hears_leader(within)
     }
 
+    /// How long ago this member has last heard from a leader other than itself; none if it has not since its start.
+    pub fn leader_silence(&self) -> Option<Duration> {
+        self.core().leader_contact.lock().map(|at| at.elapsed())
+    }
+
     /// Confirms with a quorum that this member leads at this moment.
     ///
     /// # Errors

@@ -102,6 +102,8 @@ pub enum Feature {
     ZoneContents,
     /// The ids and arguments of messages, in documents and in answers to other members.
     MessageIds,
+    /// The timeline, incidents and availability; e-mail, heartbeats, and the language and time zone of a webhook.
+    Timeline,
 }
 
 impl Feature {
@@ -128,7 +130,7 @@ impl Feature {
             | Self::Evacuations
             | Self::WatchHistory
             | Self::Verification => 2,
-            Self::Evidence | Self::ZoneContents | Self::MessageIds => 3,
+            Self::Evidence | Self::ZoneContents | Self::MessageIds | Self::Timeline => 3,
         }
     }
 }

@@ -23,6 +23,7 @@ fn sender() -> Sender {
 
 fn message() -> Alert {
     Alert {
+        context: Default::default(),
         state: MessageState::Firing,
         condition: Condition {
             kind: "site-down".into(),

@@ -3,7 +3,7 @@
 use portolan_types::address::is_global;
 use portolan_types::{Message, message};
 use secrecy::{ExposeSecret as _, SecretString};
-use url::{Host, Url};
+use url::{Host, Position, Url};
 
 use super::{SET, Webhook};
 use crate::error::WebhookError;
@@ -30,18 +30,24 @@ pub(super) fn check_url(text: &str, allow_private: bool) -> Result<(), Message> 
         _ => None,
     };
     if literal.is_some_and(|address| !allow_private && !is_global(address)) {
-        return Err(message!(
-            "webhook-leads-private-address",
-            "leads to a private address; set `allow_private` if that is intended"
-        ));
+        return Err(private_address());
     }
     Ok(())
+}
+
+pub(super) fn private_address() -> Message {
+    message!(
+        "webhook-leads-private-address",
+        "leads to a private address; set `allow_private` if that is intended"
+    )
 }
 
 /// The URL with the word `set` in place of its secret parts.
 pub(super) fn masked(url: &str) -> String {
     match Url::parse(url) {
-        Ok(url) => format!("{}/{SET}", url.origin().ascii_serialization()),
+        Ok(url) => {
+            format!("{}://{}/{SET}", url.scheme(), &url[Position::BeforeHost..Position::AfterPort])
+        }
         Err(_) => SET.to_owned(),
     }
 }

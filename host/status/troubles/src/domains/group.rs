@@ -9,7 +9,7 @@ use super::store;
 use crate::report::{Report, Reports};
 
 /// Many heartbeat intervals, even between distant members.
-const SILENT_AFTER_MS: u64 = 10_000;
+pub(crate) const SILENT_AFTER_MS: u64 = 10_000;
 /// The longest that the leader lets a write take to reach a majority.
 const BEHIND_AFTER_MS: u64 = 30_000;
 

@@ -5,6 +5,9 @@ const CHINESE = {
   Demo: "演示",
   Kill: "终止",
   Start: "启动",
+  "What happened": "经过",
+  Incidents: "事故",
+  Availability: "可用性",
   "Evacuate…": "撤离…",
   running: "运行中",
   killed: "已终止",
@@ -56,6 +59,12 @@ function addRoutes(bar) {
   return ({ routes }) => list.replaceChildren(...routes.map(show));
 }
 
+function addHistory(bar) {
+  const link = (href, text) => element("a", { className: "button", href }, t(text));
+  bar.append(cell(t("What happened"), row(link("/ui/incidents", "Incidents"), link("/ui/availability", "Availability"))));
+  return () => {};
+}
+
 function addCount(bar, title, bad, all) {
   const figure = element("div", { className: "muted" });
   bar.append(cell(t(title), figure));
@@ -68,6 +77,7 @@ function fill(bar, state) {
   return [
     ...state.sites.map((site, index) => addSite(bar, site, index)),
     addRoutes(bar),
+    addHistory(bar),
     addCount(bar, "Failed requests", "failed", "requests"),
     ...(state.counts.writes === null ? [] : [addCount(bar, "Lost writes", "lost", "writes")]),
   ];

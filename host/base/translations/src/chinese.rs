@@ -1,4 +1,4 @@
-//! Messages in Chinese, from their ids and arguments. The files in `messages/zh` have the sentences, in the syntax of Fluent.
+//! Messages in Chinese, from their ids and arguments. The files in `zh` have the sentences, in the syntax of Fluent.
 
 use std::sync::LazyLock;
 
@@ -7,19 +7,20 @@ use fluent_bundle::{FluentArgs, FluentResource};
 use portolan_types::Message;
 use portolan_types::messages::{Argument, Meaning, SEQUENCE, WORD};
 
-pub(super) const FILES: [&str; 7] = [
-    include_str!("../../messages/zh/api.ftl"),
-    include_str!("../../messages/zh/clusters.ftl"),
-    include_str!("../../messages/zh/dns.ftl"),
-    include_str!("../../messages/zh/group.ftl"),
-    include_str!("../../messages/zh/plugins.ftl"),
-    include_str!("../../messages/zh/sites.ftl"),
-    include_str!("../../messages/zh/words.ftl"),
+pub(super) const FILES: [&str; 8] = [
+    include_str!("../zh/api.ftl"),
+    include_str!("../zh/clusters.ftl"),
+    include_str!("../zh/dns.ftl"),
+    include_str!("../zh/group.ftl"),
+    include_str!("../zh/plugins.ftl"),
+    include_str!("../zh/sites.ftl"),
+    include_str!("../zh/timeline.ftl"),
+    include_str!("../zh/words.ftl"),
 ];
 
 /// Around prose that is not translated. They are characters for private use.
-pub(super) const BEGINS_FOREIGN: char = '\u{e000}';
-pub(super) const ENDS_FOREIGN: char = '\u{e001}';
+pub const BEGINS_FOREIGN: char = '\u{e000}';
+pub const ENDS_FOREIGN: char = '\u{e001}';
 
 /// What stands between the parts of a sequence.
 const PUNCTUATION: [(&str, &str); 6] =
@@ -35,8 +36,8 @@ static BUNDLE: LazyLock<FluentBundle<FluentResource>> = LazyLock::new(|| {
     bundle
 });
 
-/// A message stays English as a whole if this release lacks one of its ids.
-pub(super) fn translate(message: &Message) -> String {
+/// A message stays English as a whole if this release lacks one of its ids. Prose that stays English is marked.
+pub fn translate(message: &Message) -> String {
     let Some(text) = message.meaning().and_then(sentence) else {
         return verbatim(message);
     };

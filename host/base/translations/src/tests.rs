@@ -69,7 +69,7 @@ fn each_message_has_its_chinese_and_each_chinese_its_message() {
         }
     }
     wrong.extend(unseen.keys().map(|id| format!("{id} has no Chinese")));
-    assert!(wrong.is_empty(), "in the console's messages/zh: {wrong:#?}");
+    assert!(wrong.is_empty(), "in host/base/translations/zh: {wrong:#?}");
 }
 
 /// With what stays foreign between `<` and `>`.
@@ -96,11 +96,11 @@ fn messages_within_messages_are_translated_and_other_texts_stay() {
 }
 
 #[test]
-fn a_text_is_only_text() {
-    let text = Message::verbatim("<b>slow down</b> at once `<i>`");
-    let expected = "被限流：<span lang=\"en\">&lt;b&gt;slow down&lt;&#x2f;b&gt; at once </span><code>&lt;i&gt;</code>";
-    assert_eq!(
-        html(&translate(&message!("record-throttled", "{message}", message = text))),
-        expected
-    );
+fn the_weights_decide_and_then_the_order() {
+    for accepted in ["zh", "zh-CN,en", "de, en;q=0.5, ZH-TW; q=0.8"] {
+        assert_eq!(Language::choose(accepted), Language::Chinese, "{accepted}");
+    }
+    for accepted in ["", "de", "en,zh", "zh;q=0"] {
+        assert_eq!(Language::choose(accepted), Language::English, "{accepted}");
+    }
 }

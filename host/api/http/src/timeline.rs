@@ -1,0 +1,187 @@
+//! The timeline, incidents and availability. Each member answers from its own copy, so also without a leader.
+
+use axum::extract::State;
+use axum::response::sse::Event;
+use http::HeaderMap;
+use portolan_access::{Identity, Scope, Target, Verb};
+use portolan_api_types::timeline::{
+    AVAILABILITY, AvailabilityQuery, INCIDENTS, IncidentQuery, LONGEST_TEXT, MOST, TIMELINE,
+    TimelineQuery,
+};
+use portolan_steering::changes::parse_time;
+use portolan_timeline::{
+    AvailabilityFilter, AvailabilityPage, Entry, EntryFilter, EntryKind, Incident, IncidentPage,
+    Subject, SubjectKind, Timeline, TimelinePage,
+};
+use portolan_types::{message, now_ms};
+
+use crate::computed::computed;
+use crate::identity::Client;
+use crate::json::Json;
+use crate::params::{Names, Params};
+use crate::route::{Route, route};
+use crate::sse::{self, Journal};
+use crate::{ApiError, Shared};
+
+const USUAL: usize = 100;
+
+#[inline]
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        // The handlers with the scope `Own` leave out what the client may not read.
+        route(TIMELINE, Scope::Own).get(entries, "Read the timeline"),
+        route(INCIDENTS, Scope::Status).get(incidents, "List incidents"),
+        route(format!("{INCIDENTS}/{{number}}"), Scope::Status).get(incident, "Get an incident"),
+        route(AVAILABILITY, Scope::Own).get(availability, "List availability"),
+    ]
+}
+
+/// With `watch` as server-sent events, after the one that `Last-Event-ID` names or from the oldest that matches.
+async fn entries(
+    State(state): Shared,
+    client: Client,
+    Params(query): Params<TimelineQuery>,
+    headers: HeaderMap,
+) -> Result<Journal<TimelinePage, Entry>, ApiError> {
+    let limit = checked_limit(query.limit)?;
+    let time = |field: &str, text: Option<String>| {
+        let at_ms =
+            given(field, text)?.map(|it| parse_time(&it, query.time_zone.as_deref(), now_ms()));
+        at_ms.transpose().map_err(|error| ApiError::invalid(error.0).at(field))
+    };
+    let filter = EntryFilter {
+        since_ms: time("since", query.since)?.unwrap_or(0),
+        until_ms: time("until", query.until)?.unwrap_or(u64::MAX),
+        kinds: kinds(&given("kind", query.kind)?.unwrap_or_default())?,
+        subject: given("subject", query.subject)?,
+        may_read: Box::new(move |entry| may_read_entry(&client.identity, entry)),
+    };
+    let before = given("before", query.before)?;
+    if before.as_ref().is_some_and(|it| !it.bytes().all(|it| it.is_ascii_digit() || it == b'-')) {
+        let text = message!("timeline-not-a-page", "is not the `earlier` of a page");
+        return Err(ApiError::invalid(text).at("before"));
+    }
+    let timeline = Timeline::of(&state.member).await?;
+    if query.watch == Some(true) {
+        let after = sse::last_event(&headers).unwrap_or(0);
+        let entries = timeline.follow(state.member.clone(), filter, after);
+        return Ok(Journal::stream(entries, |it| {
+            Event::default().id(it.number.to_string()).event(it.kind.to_string())
+        }));
+    }
+    let page = computed(move || Ok(timeline.entries(&filter, before.as_deref(), limit))).await?;
+    Ok(Journal::list(page))
+}
+
+async fn incidents(
+    State(state): Shared,
+    Params(query): Params<IncidentQuery>,
+) -> Result<Json<IncidentPage>, ApiError> {
+    let (limit, timeline) = (checked_limit(query.limit)?, Timeline::of(&state.member).await?);
+    computed(move || Ok(Json(timeline.incidents(query.before, query.open == Some(true), limit))))
+        .await
+}
+
+async fn incident(
+    State(state): Shared,
+    Names(number): Names<u64>,
+) -> Result<Json<Incident>, ApiError> {
+    let incident = Timeline::of(&state.member).await?.incident(number);
+    let missing = || {
+        message!("timeline-no-incident", "there is no incident {number}, or it is no longer kept")
+    };
+    incident.map(Json).ok_or_else(|| ApiError::not_found(missing()))
+}
+
+async fn availability(
+    State(state): Shared,
+    client: Client,
+    Params(query): Params<AvailabilityQuery>,
+) -> Result<Json<AvailabilityPage>, ApiError> {
+    let (name, find) = (given("name", query.name)?, given("find", query.find)?);
+    let (limit, timeline) = (checked_limit(query.limit)?, Timeline::of(&state.member).await?);
+    let unobserved_ms = state.monitor.unobserved_ms();
+    computed(move || {
+        let filter = AvailabilityFilter {
+            kind: query.kind,
+            find: find.as_deref().unwrap_or_default(),
+            name: name.as_deref(),
+            offset: query.offset.unwrap_or(0),
+            limit,
+            may_read: &|subject| may_read_subject(&client.identity, subject),
+        };
+        Ok(Json(timeline.availability(&filter, unobserved_ms)))
+    })
+    .await
+}
+
+/// An entry needs the right that its own list needs.
+fn may_read_entry(identity: &Identity, entry: &Entry) -> bool {
+    let name = entry.subject.split(' ').next().unwrap_or_default();
+    let (scope, target) = match entry.kind {
+        EntryKind::Record if entry.event == Entry::RECORDS_SENT => (Scope::Dns, Target::One(name)),
+        EntryKind::Site | EntryKind::Line | EntryKind::Record | EntryKind::Webhook => {
+            (Scope::Dns, Target::All)
+        }
+        EntryKind::Database if name.contains('/') => (Scope::Shards, Target::One(name)),
+        EntryKind::Database => (Scope::Shards, Target::All),
+        EntryKind::Member => (Scope::Members, Target::All),
+        EntryKind::Plan => (Scope::Sites, Target::All),
+        EntryKind::Plugin => (Scope::Plugins, Target::All),
+        EntryKind::Incident => (Scope::Status, Target::All),
+        EntryKind::Change | EntryKind::Later(_) => (Scope::Audit, Target::All),
+    };
+    identity.may(scope, Verb::Read, target).is_ok()
+}
+
+fn may_read_subject(identity: &Identity, Subject(kind, name): &Subject) -> bool {
+    let may = |scope, target| identity.may(scope, Verb::Read, target).is_ok();
+    may(Scope::Status, Target::All)
+        || match (kind, name.rsplit_once('/')) {
+            (SubjectKind::Shard, Some((cluster, _))) => may(Scope::Shards, Target::One(cluster)),
+            _ => may(Scope::Dns, Target::All),
+        }
+}
+
+/// A text of the query, unless it is empty, as the fields of a form are.
+fn given(field: &str, text: Option<String>) -> Result<Option<String>, ApiError> {
+    match text.as_deref().map(str::trim) {
+        None | Some("") => Ok(None),
+        Some(text) if text.len() <= LONGEST_TEXT => Ok(Some(text.to_owned())),
+        Some(_) => Err(ApiError::invalid(message!(
+            "timeline-text-too-long",
+            "has more than {LONGEST_TEXT} bytes"
+        ))
+        .at(field)),
+    }
+}
+
+fn checked_limit(limit: Option<usize>) -> Result<usize, ApiError> {
+    match limit.unwrap_or(USUAL) {
+        limit @ 1..=MOST => Ok(limit),
+        limit => {
+            let text = message!(
+                "adopt-is-not-between-and",
+                "{limit} is not between 1 and {MAX_LIMIT}",
+                MAX_LIMIT = MOST
+            );
+            Err(ApiError::invalid(text).at("limit"))
+        }
+    }
+}
+
+fn kinds(text: &str) -> Result<Vec<EntryKind>, ApiError> {
+    let read = |kind: &str| {
+        EntryKind::ALL.into_iter().find(|it| it.to_string().eq_ignore_ascii_case(kind)).ok_or_else(
+            || {
+                let known = EntryKind::ALL.map(|it| it.to_string()).join(", ");
+                let text = message!(
+                    "webhook-there-is-no-kind-there",
+                    "there is no kind `{kind}`; there are {known}"
+                );
+                ApiError::invalid(text).at("kind")
+            },
+        )
+    };
+    text.split(',').map(str::trim).filter(|it| !it.is_empty()).map(read).collect()
+}

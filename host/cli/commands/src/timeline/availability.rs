@@ -1,0 +1,74 @@
+//! `portolan availability`.
+
+use clap::Args;
+use portolan_api_types::timeline::{
+    self, AvailabilityPage, AvailabilityQuery, Shares, SubjectKind, span,
+};
+
+use crate::table::{table, word};
+use crate::{ClientError, Run, Session};
+
+/// Whose availability to show.
+#[derive(Debug, Args)]
+pub struct Availability {
+    /// A part of the name
+    find: Option<String>,
+    /// Only those of one kind
+    #[arg(long, value_name = "service|site|line|shard", value_parser = kind)]
+    kind: Option<SubjectKind>,
+    /// How many to show, the worst first, up to 1,000 [default: 100]
+    #[arg(long, value_name = "N")]
+    limit: Option<usize>,
+    /// How many to skip
+    #[arg(long, value_name = "N")]
+    offset: Option<usize>,
+}
+
+fn kind(text: &str) -> Result<SubjectKind, &'static str> {
+    SubjectKind::ALL
+        .into_iter()
+        .find(|it| it.name() == text)
+        .ok_or("expected service, site, line or shard")
+}
+
+impl Run for Availability {
+    async fn run(self, session: &Session) -> Result<(), ClientError> {
+        let Self { find, kind, limit, offset } = self;
+        let query = AvailabilityQuery { kind, name: None, find, offset, limit };
+        let text = |page: AvailabilityPage| text(&page, offset.unwrap_or(0), session.width());
+        session.query(timeline::availability(&query), text).await
+    }
+}
+
+fn text(page: &AvailabilityPage, offset: usize, width: Option<u16>) -> String {
+    let rows = page.subjects.iter().map(|it| {
+        let [day, week, month, quarter] = [it.day, it.week, it.month, it.quarter].map(percent);
+        let Shares { up_ms, down_ms, planned_ms, .. } = it.quarter;
+        let [down, observed] =
+            [down_ms, up_ms + down_ms + planned_ms].map(|ms| span(ms).to_string());
+        [
+            word(&it.kind),
+            it.name.clone(),
+            word(&it.state),
+            day,
+            week,
+            month,
+            quarter,
+            down,
+            observed,
+        ]
+    });
+    let table = table(
+        ["KIND", "NAME", "NOW", "DAY", "WEEK", "30 DAYS", "90 DAYS", "DOWN", "OBSERVED"],
+        rows,
+        width,
+    );
+    match page.total.saturating_sub(offset.saturating_add(page.subjects.len())) {
+        0 => table,
+        more => format!("{table}\n\n{more} more: add --offset {}", page.total - more),
+    }
+}
+
+fn percent(shares: Shares) -> String {
+    shares.percent.map_or("unknown".to_owned(), |it| format!("{it}%"))
+}

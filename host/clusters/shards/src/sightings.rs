@@ -1,0 +1,200 @@
+//! What the leader's rounds see of nodes that fail, and of shards that take no writes, with the times. Incidents and
+//! availability are made from it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use portolan_engine::NodeAddr;
+use portolan_types::{Message, ToMessage as _};
+
+use crate::model::{Cluster, Loss, Node, Outage, Shard};
+use crate::names::ClusterRef;
+use crate::probed::{ProbeResult, ProbedShard};
+
+/// How long a master that answers must take no writes before that is a failure. A handover takes less.
+const REFUSES_MS: u64 = 5_000;
+/// The same for one that was never seen to take any: the nodes of a new cluster have to meet first.
+const NEVER_TOOK_MS: u64 = 15_000;
+/// How many sightings of a cluster wait for their reader.
+const KEPT: usize = 16;
+
+/// A cluster after a round in which something has changed. It has no shards once its rounds have ended.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ClusterSighting {
+    /// `namespace/cluster`.
+    pub cluster: String,
+    /// Milliseconds since 1970, like the other times.
+    pub at_ms: u64,
+    pub shards: Vec<ShardSighting>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ShardSighting {
+    pub id: u64,
+    /// Set while it takes no writes. The node is the one that was its master when that began.
+    pub stall: Option<NodeFailure>,
+    /// The nodes that do not answer, except drained replicas.
+    pub failing: Vec<NodeFailure>,
+    /// What it has lost, until an operator accepts that.
+    pub loss: Option<Loss>,
+    /// Where its master is: the site, or else the host.
+    pub place: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeFailure {
+    pub addr: NodeAddr,
+    /// The node's site, or else its host.
+    pub place: String,
+    pub reason: Message,
+    /// When it was last seen well; none if this leader never did.
+    pub since_ms: Option<u64>,
+    /// When this leader has first seen the failure.
+    pub seen_ms: u64,
+    /// Until then it may be a lost probe, or a handover.
+    pub is_confirmed: bool,
+}
+
+/// When the round before began, and when the probes of this one were back.
+#[derive(Clone, Copy)]
+struct Times {
+    before_ms: Option<u64>,
+    now_ms: u64,
+}
+
+/// Turns the rounds of one cluster into sightings.
+#[derive(Default)]
+pub(crate) struct Lookout {
+    shards: Vec<ShardSighting>,
+    /// When the last round began.
+    began_ms: Option<u64>,
+    /// The process of each shard's master when it last took writes.
+    processes: BTreeMap<u64, Option<String>>,
+}
+
+impl Lookout {
+    /// Takes in a round that has probed `cluster`, and has decided on `after`. Returns the shards if anything has changed.
+    pub(crate) fn look(
+        &mut self,
+        (cluster, after): (&Cluster, &Cluster),
+        seen: &[ProbeResult],
+        (began_ms, now_ms): (u64, u64),
+    ) -> Option<Vec<ShardSighting>> {
+        let times = Times { before_ms: self.began_ms.replace(began_ms), now_ms };
+        let pairs = cluster.probed(seen).zip(&after.shards);
+        let mut shards =
+            Vec::from_iter(pairs.map(|(shard, after)| self.shard(shard, after, times)));
+        // Without full coverage, the other masters of Redis and Valkey refuse writes too.
+        if shards.iter().flat_map(|it| &it.stall).any(|it| it.is_confirmed) {
+            let refusing = shards.iter_mut().filter(|it| it.failing.is_empty());
+            refusing.flat_map(|it| &mut it.stall).for_each(|it| it.is_confirmed = true);
+        }
+        (shards != self.shards).then(|| {
+            self.processes.retain(|id, _| shards.iter().any(|it| it.id == *id));
+            self.shards.clone_from(&shards);
+            shards
+        })
+    }
+
+    fn shard(&mut self, shard: ProbedShard<'_>, after: &Shard, times: Times) -> ShardSighting {
+        let id = shard.shard.id;
+        let before = self.shards.get(shard.index).filter(|it| it.id == id);
+        let before = before.or_else(|| self.shards.iter().find(|it| it.id == id));
+        let failure = |node: &Node, reason: Message| NodeFailure {
+            addr: node.addr.clone(),
+            place: place(node),
+            reason,
+            since_ms: times.before_ms,
+            seen_ms: times.now_ms,
+            is_confirmed: false,
+        };
+        let is_down = |node: &Node| {
+            let stored = after.nodes.iter().find(|it| it.id == node.id);
+            matches!(stored.and_then(|it| it.outage), Some(Outage::Down | Outage::Stranger))
+        };
+        let in_service = shard.nodes().filter(|(node, _)| !node.is_resting());
+        let failing = in_service.filter_map(|(node, seen)| {
+            let error = seen.as_ref().err()?;
+            let known = before.and_then(|it| it.failing.iter().find(|it| it.addr == node.addr));
+            let mut failure = known.cloned().unwrap_or_else(|| failure(node, error.to_message()));
+            failure.is_confirmed |= is_down(node);
+            Some(failure)
+        });
+        let failing = Vec::from_iter(failing);
+
+        let master = shard.master().filter(|_| !shard.shard.slots.is_empty());
+        let stall = master.and_then(|(master, seen)| {
+            let known = before.and_then(|it| it.stall.clone());
+            let is_replaced = after.master().is_some_and(|it| it.id != master.id)
+                && !shard.shard.is_handing_over();
+            let reason = match seen {
+                Err(error) => Some(error.to_message()),
+                Ok(_) => shard.write_obstacle(),
+            };
+            let Some(reason) = reason.or_else(|| is_replaced.then(Message::default)) else {
+                let process = seen.as_ref().ok()?.process.clone();
+                let is_restarted = self.processes.insert(id, process.clone()) != Some(process);
+                // It is over before it has counted. The next round ends it.
+                let was_real = |it: &NodeFailure| match it.addr == master.addr {
+                    true => is_restarted && it.since_ms.is_some(),
+                    false => failing.iter().any(|node| node.addr == it.addr),
+                };
+                let uncounted = known.filter(|it| !it.is_confirmed && was_real(it));
+                return uncounted.map(|it| NodeFailure { is_confirmed: true, ..it });
+            };
+            let mut stall = known.unwrap_or_else(|| failure(master, reason));
+            let limit_ms = if stall.since_ms.is_some() { REFUSES_MS } else { NEVER_TOOK_MS };
+            let has_lasted = seen.is_ok() && times.now_ms.saturating_sub(stall.seen_ms) >= limit_ms;
+            stall.is_confirmed |= is_down(master) || is_replaced || has_lasted;
+            Some(stall)
+        });
+        ShardSighting {
+            id,
+            stall,
+            failing,
+            loss: after.loss.clone().filter(|it| !it.is_accepted),
+            place: shard.shard.master().map(place).unwrap_or_default(),
+        }
+    }
+}
+
+fn place(node: &Node) -> String {
+    node.site().unwrap_or(node.addr.host()).to_ascii_lowercase()
+}
+
+/// The sightings of all clusters, while this member leads. Clones share them.
+#[derive(Clone, Default)]
+pub struct Sightings(Arc<Mutex<Kept>>);
+
+#[derive(Default)]
+struct Kept {
+    latest: BTreeMap<String, ClusterSighting>,
+    unread: BTreeMap<String, Vec<ClusterSighting>>,
+}
+
+impl Sightings {
+    pub(crate) fn add(&self, cluster: &ClusterRef, at_ms: u64, shards: Vec<ShardSighting>) {
+        let sighting = ClusterSighting { cluster: cluster.to_string(), at_ms, shards };
+        let kept = &mut *self.0.lock();
+        match sighting.shards.is_empty() {
+            true => kept.latest.remove(&sighting.cluster),
+            false => kept.latest.insert(sighting.cluster.clone(), sighting.clone()),
+        };
+        let unread = kept.unread.entry(sighting.cluster.clone()).or_default();
+        unread.truncate(KEPT - 1);
+        unread.push(sighting);
+    }
+
+    /// Those since the last call, in their order for each cluster.
+    pub fn take(&self) -> Vec<ClusterSighting> {
+        std::mem::take(&mut self.0.lock().unread).into_values().flatten().collect()
+    }
+
+    /// Has the next [`take`](Self::take) return the present of each cluster, and nothing earlier.
+    pub fn rewind(&self) {
+        let kept = &mut *self.0.lock();
+        let latest = kept.latest.iter();
+        kept.unread = latest.map(|(name, it)| (name.clone(), vec![it.clone()])).collect();
+    }
+}

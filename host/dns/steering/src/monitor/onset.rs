@@ -1,0 +1,37 @@
+//! When a site or a service began to fail, which is earlier than its verdict.
+
+use portolan_health::TargetState;
+use portolan_lines::{Service, Site, SiteAddresses, checks_at, targets};
+use portolan_types::Message;
+
+use crate::monitor::health_monitor::HealthMonitor;
+
+impl HealthMonitor {
+    /// When a member has last seen a site up, or a service there, and why it does not any more. Only the leader knows it.
+    /// The time is 0 if no member ever has.
+    pub fn onset(
+        &self,
+        site: &Site,
+        service: Option<&Service>,
+        addresses: &SiteAddresses,
+    ) -> Option<(u64, Message)> {
+        let checked = match service {
+            Some(_) => checks_at(site, service, addresses),
+            None => targets::of_site(site, addresses),
+        };
+        let (ids, reports) =
+            (Vec::from_iter(checked.iter().map(|it| it.id())), self.reports.lock());
+        let views = reports.as_ref()?.0.iter().filter_map(|it| it.view.observations());
+        let seen = views.flat_map(|view| ids.iter().filter_map(|id| view.get(id)));
+        let last =
+            seen.filter(|it| it.state == TargetState::Down).max_by_key(|it| it.last_up_ms)?;
+        Some((last.last_up_ms, last.reason.clone()))
+    }
+
+    /// Whether this member's last probe of a site has failed, whatever the verdict is.
+    pub fn has_missed(&self, site: &Site, addresses: &SiteAddresses) -> bool {
+        let checked = targets::of_site(site, addresses).into_iter();
+        let mut seen = checked.filter_map(|it| self.observations.of(&it.id()));
+        seen.any(|it| it.state != TargetState::Unknown && !it.reason.is_empty())
+    }
+}

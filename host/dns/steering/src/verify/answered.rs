@@ -1,0 +1,117 @@
+//! Finds out when clients get the new answers after lines have moved. It asks no provider: a failover needs the quota.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use portolan_consensus::Consistency::Stale;
+use portolan_consensus::{Revision, Space};
+use portolan_dns::{DnsProvider as _, DomainName, ZoneName};
+use portolan_steering_store::{ActiveCopy, Scope, SteeringError, ZoneState, keys};
+use portolan_types::now_ms;
+use portolan_verify::{Servers, Verdict};
+use tokio::time::{Instant, sleep_until};
+
+use crate::Steering;
+
+/// So many names, spread over all and with the last one, stand for the others.
+const SAMPLE: usize = 20;
+/// The pause between two looks is this part of the time so far, within the bounds.
+const PRECISION: u32 = 10;
+const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(30));
+/// After this long, the names that are right do not wait for those that are wrong.
+const STRAGGLERS: Duration = Duration::from_secs(30);
+
+/// That clients get the desired answers.
+#[derive(Debug, Clone, Default)]
+pub struct Answered {
+    /// Since when. Milliseconds since 1970. Where no name server can be asked, this is when the provider had the change
+    /// and its time to settle had passed.
+    pub at_ms: u64,
+    /// The names that still get another answer.
+    pub except: BTreeSet<DomainName>,
+}
+
+/// Names of a zone whose records follow from a revision of the store, which was noticed at a time.
+struct Moved<'a> {
+    sample: &'a BTreeSet<DomainName>,
+    revision: Revision,
+    noticed_ms: u64,
+}
+
+impl Steering {
+    /// Waits until all providers of a zone answer these names of services as desired. `revision` is that of their owners.
+    pub async fn until_answered(
+        &self,
+        zone: &ZoneName,
+        names: &BTreeSet<DomainName>,
+        revision: Revision,
+    ) -> Result<Answered, SteeringError> {
+        let sample = names.iter().rev().step_by(names.len().div_ceil(SAMPLE).max(1));
+        let moved = Moved { sample: &sample.cloned().collect(), revision, noticed_ms: now_ms() };
+        let copies = self.store.copies(Stale).await?.of(zone);
+        let mut all = Answered { at_ms: moved.noticed_ms, except: BTreeSet::new() };
+        for answered in join_all(copies.iter().map(|it| self.answered_at(it, &moved))).await {
+            let Answered { at_ms, except } = answered?;
+            all.at_ms = all.at_ms.max(at_ms);
+            all.except.extend(except);
+        }
+        Ok(all)
+    }
+
+    async fn answered_at(
+        &self,
+        active: &ActiveCopy,
+        moved: &Moved<'_>,
+    ) -> Result<Answered, SteeringError> {
+        let (began, copy) = (Instant::now(), &active.copy);
+        let held = self.connections.binding_at(copy, Stale).await?;
+        let provider = self.connections.connect(&held.name, &held.stored)?;
+        let mut servers = Servers::default();
+        if held.stored.document.verify.enabled {
+            servers =
+                self.verifier.find_servers(&copy.zone, &held, !provider.is_remote(), true).await;
+        }
+        loop {
+            let scope = Scope::Names(moved.sample.clone());
+            let desired = self.verifier.desired_now(copy, &scope).await?;
+            let mut expected = Vec::from_iter(desired.into_values());
+            if held.is_mirrored {
+                self.verifier.accept_unheld(copy, &servers, &mut expected).await?;
+            }
+            let (reports, turn) = self.verifier.verifier.verify(&servers, &expected, true).await;
+            // A server that is silent, such as one at the dead site, gives nobody an old answer.
+            let (mut except, mut is_asked) = (BTreeSet::new(), false);
+            for report in &reports {
+                let answers = report.lines.iter().flat_map(|line| &line.answered);
+                for answer in answers.filter(|it| it.error.is_none()) {
+                    is_asked |= answer.verdict != Verdict::NotVerified;
+                    except.extend((answer.verdict == Verdict::Wrong).then(|| report.name.clone()));
+                }
+            }
+            let are_stragglers = except.len() < reports.len() && began.elapsed() > STRAGGLERS;
+            if is_asked && (except.is_empty() || are_stragglers) {
+                return Ok(Answered { at_ms: now_ms(), except });
+            }
+            if !is_asked && self.has_sent(active, moved).await? {
+                let caps = provider.describe().await;
+                let settle = caps.map_err(|it| provider.failed("describe", it))?.settle;
+                return Ok(Answered { at_ms: now_ms() + settle.as_millis() as u64, except });
+            }
+            let pause = (began.elapsed() / PRECISION).clamp(PAUSES.0, PAUSES.1);
+            sleep_until(turn.max(Instant::now() + pause)).await;
+        }
+    }
+
+    /// Whether a round since the move has left nothing to do at a provider.
+    async fn has_sent(
+        &self,
+        active: &ActiveCopy,
+        moved: &Moved<'_>,
+    ) -> Result<bool, SteeringError> {
+        let status = self.reconciler.statuses.of(active).await?;
+        let changed = self.member().modified(Space::Steering, &keys::history(&active.copy.zone));
+        let is_later = changed > moved.revision || status.last_good_ms > Some(moved.noticed_ms);
+        Ok(is_later && status.state == ZoneState::InSync)
+    }
+}

@@ -1,0 +1,266 @@
+//! For how long a site, a service, a line or a shard was up. Only changes are stored. Pure.
+
+use portolan_types::Document;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{DAY_MS, KEPT_DAYS};
+
+/// How many changes of one subject are kept. The time before them is unknown.
+const MAX_CHANGES: usize = 250;
+/// How many gaps are told apart. Beyond that, the two nearest count as one.
+const MAX_GAPS: usize = 500;
+/// How many outages an answer lists.
+const LISTED: usize = 20;
+
+/// What has an availability.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "lowercase")]
+#[schemars(rename = "AvailabilityKind")]
+pub enum SubjectKind {
+    /// It is down while a client can get a dead answer, also from a cache.
+    Service,
+    /// It is down while its check fails.
+    Site,
+    /// It is down while its clients can get the address of a site that is down for them.
+    Line,
+    /// It is down while it takes no writes.
+    Shard,
+}
+
+impl SubjectKind {
+    pub const ALL: [Self; 4] = [Self::Service, Self::Site, Self::Line, Self::Shard];
+
+    pub fn name(self) -> &'static str {
+        ["service", "site", "line", "shard"][self as usize]
+    }
+}
+
+/// A kind, and a name that lasts: that of a shard is `namespace/cluster/id`.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Subject(pub SubjectKind, pub String);
+
+/// The state of a subject at a time.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "lowercase")]
+#[schemars(rename = "AvailabilityState")]
+pub enum Condition {
+    /// Nobody has observed it: nothing checks it, it did not exist, or the group had no leader.
+    Unknown,
+    /// It serves.
+    Up,
+    /// It fails its clients.
+    Down,
+    /// An operator has evacuated or drained it.
+    Planned,
+}
+
+impl Condition {
+    const ALL: [Self; 4] = [Self::Unknown, Self::Up, Self::Down, Self::Planned];
+}
+
+/// The changes of one subject.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct History {
+    /// What people call it, if that is not the name in its key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) label: Option<String>,
+    /// Each is four times the milliseconds since the one before, or since 1970, plus the number of the condition. The last
+    /// may lie ahead: an outage ends when its answers expire.
+    changes: Vec<u64>,
+}
+
+impl Document for History {}
+
+impl History {
+    pub(crate) fn changes(&self) -> impl Iterator<Item = (u64, Condition)> {
+        self.changes.iter().scan(0, |at_ms: &mut u64, change| {
+            *at_ms = at_ms.saturating_add(change / 4);
+            Some((*at_ms, Condition::ALL[(change % 4) as usize]))
+        })
+    }
+
+    /// It has this condition from `at_ms` on, whatever was recorded for later times.
+    pub(crate) fn set(&mut self, at_ms: u64, condition: Condition) {
+        let mut changes = Vec::from_iter(self.changes().take_while(|it| it.0 < at_ms));
+        if changes.last().is_none_or(|it| it.1 != condition) {
+            changes.push((at_ms, condition));
+        }
+        // A day more, because the time may lie ahead.
+        let oldest_ms = at_ms.saturating_sub((KEPT_DAYS + 1) * DAY_MS);
+        let outdated = changes.partition_point(|it| it.0 <= oldest_ms).saturating_sub(1);
+        let kept = &changes[outdated.max(changes.len().saturating_sub(MAX_CHANGES))..];
+        let before = [0].into_iter().chain(kept.iter().map(|it| it.0));
+        self.changes =
+            kept.iter().zip(before).map(|(it, before)| (it.0 - before) * 4 + it.1 as u64).collect();
+    }
+
+    /// The times up to now in which it had a known condition, in order.
+    pub(crate) fn spans(&self, gaps: &Gaps, now_ms: u64) -> Vec<Span> {
+        let (mut spans, mut changes) = (Vec::new(), self.changes().peekable());
+        let mut gaps = &gaps.spans[..];
+        while let Some((mut from_ms, condition)) = changes.next() {
+            let until_ms = changes.peek().map_or(now_ms, |next| next.0.min(now_ms));
+            while from_ms < until_ms && condition != Condition::Unknown {
+                gaps = &gaps[gaps.partition_point(|gap| gap.1 <= from_ms)..];
+                let (gap_ms, after_ms) = gaps.first().copied().unwrap_or((u64::MAX, u64::MAX));
+                if from_ms < gap_ms {
+                    spans.push(Span { from_ms, until_ms: until_ms.min(gap_ms), condition });
+                }
+                from_ms = after_ms;
+            }
+        }
+        spans
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Span {
+    from_ms: u64,
+    until_ms: u64,
+    condition: Condition,
+}
+
+/// The times in which no leader has observed, in order and apart from one another.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Gaps {
+    spans: Vec<(u64, u64)>,
+}
+
+impl Document for Gaps {}
+
+impl Gaps {
+    pub(crate) fn add(&mut self, mut from_ms: u64, mut until_ms: u64) {
+        let spans = &mut self.spans;
+        while let Some(last) = spans.pop_if(|last| last.1 >= from_ms) {
+            (from_ms, until_ms) = (from_ms.min(last.0), until_ms.max(last.1));
+        }
+        spans.push((from_ms, until_ms));
+        spans.retain(|it| it.1 + KEPT_DAYS * DAY_MS > until_ms);
+        if spans.len() > MAX_GAPS
+            && let Some(at) = (1..spans.len()).min_by_key(|at| spans[*at].0 - spans[at - 1].1)
+        {
+            spans[at - 1].1 = spans.remove(at).1;
+        }
+    }
+}
+
+/// How a period is shared among the states. The rest of it is unknown.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "AvailabilityShares")]
+pub struct Shares {
+    /// The time up, in percent of the time up or down, rounded down to three decimals. Null if there is no such time.
+    pub percent: Option<f64>,
+    /// Milliseconds, like the others.
+    pub up_ms: u64,
+    /// The time down.
+    pub down_ms: u64,
+    /// The time evacuated or drained.
+    pub planned_ms: u64,
+    /// The time that nobody has observed.
+    pub unknown_ms: u64,
+}
+
+impl Shares {
+    pub(crate) fn of(spans: &[Span], from_ms: u64, until_ms: u64) -> Self {
+        let mut times = [0; 4];
+        let later = &spans[spans.partition_point(|it| it.until_ms <= from_ms)..];
+        for span in later.iter().take_while(|it| it.from_ms < until_ms) {
+            times[span.condition as usize] +=
+                span.until_ms.min(until_ms) - span.from_ms.max(from_ms);
+        }
+        let [_, up_ms, down_ms, planned_ms] = times;
+        Self {
+            percent: (up_ms * 100_000).checked_div(up_ms + down_ms).map(|it| it as f64 / 1_000.0),
+            up_ms,
+            down_ms,
+            planned_ms,
+            unknown_ms: until_ms - from_ms - up_ms - down_ms - planned_ms,
+        }
+    }
+
+    pub(crate) fn of_last(spans: &[Span], days: u64, now_ms: u64) -> Self {
+        Self::of(spans, now_ms.saturating_sub(days * DAY_MS), now_ms)
+    }
+}
+
+/// A time in which a subject was down, or out of service as planned.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "AvailabilityOutage")]
+pub struct Outage {
+    /// Milliseconds since 1970.
+    pub from_ms: u64,
+    /// Left out while it lasts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until_ms: Option<u64>,
+    /// Whether an operator has asked for it.
+    pub is_planned: bool,
+}
+
+/// The availability of a service, a site, a line or a shard.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Availability {
+    /// What it is.
+    pub kind: SubjectKind,
+    /// Its name. That of a shard is such as `shop/cart shard 0`.
+    pub name: String,
+    /// Its state now.
+    pub state: Condition,
+    /// The last 24 hours.
+    pub day: Shares,
+    /// The last 7 days.
+    pub week: Shares,
+    /// The last 30 days.
+    pub month: Shares,
+    /// The last 90 days.
+    pub quarter: Shares,
+    /// Each of the last 90 days as a letter, today last. Days begin at midnight UTC. `D` had five minutes down or more and
+    /// `d` less; without any, `p` had a planned outage; else `u` was up throughout, `o` was up as far as observed, and `?`
+    /// was not observed.
+    pub days: String,
+    /// Its last 20 outages, the newest first.
+    pub outages: Vec<Outage>,
+}
+
+pub(crate) fn condition_at(spans: &[Span], now_ms: u64) -> Condition {
+    spans.last().filter(|it| it.until_ms == now_ms).map_or(Condition::Unknown, |it| it.condition)
+}
+
+impl Availability {
+    pub(crate) fn new(kind: SubjectKind, name: String, spans: &[Span], now_ms: u64) -> Self {
+        let day = |ago: u64| {
+            let from_ms = (now_ms / DAY_MS).saturating_sub(ago) * DAY_MS;
+            match Shares::of(spans, from_ms, now_ms.min(from_ms + DAY_MS)) {
+                Shares { down_ms: 300_000.., .. } => 'D',
+                Shares { down_ms: 1.., .. } => 'd',
+                Shares { planned_ms: 1.., .. } => 'p',
+                Shares { up_ms: 0, .. } => '?',
+                Shares { unknown_ms: 0, .. } => 'u',
+                _ => 'o',
+            }
+        };
+        let outages = spans.iter().rev().filter(|it| it.condition != Condition::Up);
+        let outages = outages.take(LISTED).map(|it| Outage {
+            from_ms: it.from_ms,
+            until_ms: (it.until_ms < now_ms).then_some(it.until_ms),
+            is_planned: it.condition == Condition::Planned,
+        });
+        let [day_shares, week, month, quarter] =
+            [1, 7, 30, KEPT_DAYS].map(|days| Shares::of_last(spans, days, now_ms));
+        Self {
+            kind,
+            name,
+            state: condition_at(spans, now_ms),
+            day: day_shares,
+            week,
+            month,
+            quarter,
+            days: (0..KEPT_DAYS).rev().map(day).collect(),
+            outages: outages.collect(),
+        }
+    }
+}

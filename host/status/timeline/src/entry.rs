@@ -1,0 +1,148 @@
+//! One thing that has happened.
+
+use std::fmt;
+
+use portolan_types::messages::json::text_with_id;
+use portolan_types::{Document, Message, TroubleKind};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The longest text of an entry, or of a step of an incident. Bytes.
+const MAX_TEXT: usize = 1_000;
+
+/// What an entry is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[schemars(rename = "TimelineKind")]
+pub enum EntryKind {
+    /// An incident has begun or ended.
+    Incident,
+    /// The health or the addresses of a site, or of a service there.
+    Site,
+    /// Who serves a line.
+    Line,
+    /// The records of a zone.
+    Record,
+    /// A cluster or a replica set.
+    Database,
+    /// The group and its members.
+    Member,
+    /// Evacuations, returns and their risks.
+    Plan,
+    /// Plugins.
+    Plugin,
+    /// Webhooks.
+    Webhook,
+    /// What an operator has changed, as the audit has it.
+    Change,
+    /// A kind that only a later release knows.
+    #[serde(untagged)]
+    #[schemars(skip)]
+    Later(portolan_types::LaterWord),
+}
+
+impl EntryKind {
+    pub const ALL: [Self; 10] = [
+        Self::Incident,
+        Self::Site,
+        Self::Line,
+        Self::Record,
+        Self::Database,
+        Self::Member,
+        Self::Plan,
+        Self::Plugin,
+        Self::Webhook,
+        Self::Change,
+    ];
+
+    /// That of the entries which tell of a trouble.
+    pub(crate) fn of(trouble: TroubleKind) -> Self {
+        use TroubleKind::*;
+        match trouble {
+            SiteDown | SiteUnknown | ServiceDown | AddressUnconfirmed => Self::Site,
+            ServiceUnserved | PolicyFailed | LinesFile | LineData => Self::Line,
+            ZoneAbandoned | DnssecBroken | CredentialsFile | ZoneFailing | RecordRefused
+            | ChangeFailed | WrongAnswer | NotVerified => Self::Record,
+            NodeDown | ReplicaBehind | NeedsResync | WritesLost | ShardUnwritable
+            | FailoverBlocked | VersionConflict | MigrationStalled | MigrationFailed
+            | ClusterCertificate | NodeDrained | SiteUndefined => Self::Database,
+            SiteAtRisk | SiteEvacuated | SiteMoving | SitePlanPaused | SitePlanFailed
+            | SiteApproval | SiteWindowFailed => Self::Plan,
+            PluginFailed | PluginsDiffer | PluginHeld => Self::Plugin,
+            WebhookFailing => Self::Webhook,
+            NoLeader | NoQuorum | Diverged | MemberSilent | MemberBehind | MemberNotReady
+            | MemberRemoved | MemberMixUp | RaftProfile | MemberCertificate | Disk
+            | StoreNearlyFull | StoreFull | WorkerFailing | BackupFailed | Unknown | Later(_) => {
+                Self::Member
+            }
+        }
+    }
+}
+
+impl fmt::Display for EntryKind {
+    /// As in JSON: `database`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
+
+/// One thing that has happened.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "TimelineItem")]
+pub struct Entry {
+    /// Grows by one with each entry, in the order in which they were recorded.
+    pub number: u64,
+    /// When it happened. Milliseconds since 1970.
+    pub at_ms: u64,
+    /// What it is about.
+    pub kind: EntryKind,
+    /// What has happened, in a word: the kind of an event or of a trouble, or `resolved` for the end of a trouble.
+    pub event: String,
+    /// The zone, the cluster, the member or the like. Empty if only the text says it.
+    pub subject: String,
+    /// What has happened, in a sentence.
+    #[serde(flatten, with = "text_with_id")]
+    #[schemars(with = "text_with_id::Fields")]
+    pub text: Message,
+    /// The number of the incident that it belongs to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub incident: Option<u64>,
+}
+
+impl Document for Entry {}
+
+impl Entry {
+    /// The event of the entries that tell of records which were sent to a provider. Their subject is the zone.
+    pub const RECORDS_SENT: &str = "records-sent";
+
+    /// An entry that gets its number when it is added to a ledger.
+    pub fn new(
+        at_ms: u64,
+        (kind, event): (EntryKind, impl ToString),
+        subject: impl ToString,
+        text: Message,
+    ) -> Self {
+        let (event, subject) = (event.to_string(), subject.to_string());
+        Self { number: 0, at_ms, kind, event, subject, text: bounded(text), incident: None }
+    }
+
+    /// Whether its subject or its text has this name as a whole, in any case: `sh` is not in `shop`.
+    pub(crate) fn mentions(&self, name: &str) -> bool {
+        let is_part = |it: char| it.is_ascii_alphanumeric() || matches!(it, '-' | '_');
+        let name = name.to_ascii_lowercase();
+        [&self.subject, self.text.as_str()].into_iter().any(|text| {
+            let text = text.to_ascii_lowercase();
+            text.match_indices(&name).any(|(at, _)| {
+                !text[..at].ends_with(is_part) && !text[at + name.len()..].starts_with(is_part)
+            })
+        })
+    }
+}
+
+/// A text that is too long is cut, and loses its id.
+pub(crate) fn bounded(text: Message) -> Message {
+    match text.len() > MAX_TEXT {
+        true => Message::verbatim(format!("{}…", &text[..text.floor_char_boundary(MAX_TEXT)])),
+        false => text,
+    }
+}

@@ -1,0 +1,267 @@
+//! What the leader has recorded, in memory, and the writes that keep the store equal to it. Pure: the state of the store and
+//! the time are arguments.
+//!
+//! * `incidents`: failures, and the incidents that they make.
+//! * `troubles`: the start and the end of all other troubles.
+//! * `histories`: the changes of availability.
+
+mod histories;
+mod incidents;
+mod troubles;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use portolan_consensus::documents::{decode, encode};
+use portolan_consensus::{MemberId, Revision, Space, State, Txn};
+use portolan_types::{Document, Message, TroubleKind};
+use serde::{Deserialize, Serialize};
+
+pub use self::incidents::{Fault, LineMove};
+pub use self::troubles::OpenTrouble;
+use crate::availability::{Condition, History, Subject};
+use crate::case::Case;
+use crate::entry::Entry;
+use crate::keys::{self, SPACE};
+use crate::{DAY_MS, KEPT_DAYS};
+
+/// How many entries, and how many incidents that have ended, are kept.
+const MAX_ENTRIES: usize = 20_000;
+const MAX_INCIDENTS: usize = 1_000;
+/// For so long after an incident or a notice, a webhook that has missed it still gets it.
+const RECENT_MS: u64 = 3_600_000;
+const MAX_NOTICES: usize = 50;
+/// The most writes of one transaction, and the bytes at which it is full.
+const BATCH: usize = 500;
+const BATCH_BYTES: usize = 512 << 10;
+
+/// An automatic action that belongs to no incident.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Notice {
+    pub at_ms: u64,
+    pub subject: String,
+    pub text: Message,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Head {
+    last_entry: u64,
+    last_incident: u64,
+    /// When anything was last recorded.
+    written_ms: u64,
+    /// The members as the timeline has last told of them, each with whether it votes.
+    members: BTreeMap<MemberId, bool>,
+    notices: Vec<Notice>,
+}
+
+impl Document for Head {}
+
+/// How far another journal was copied.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Copied {
+    /// When that journal was created. A later one of the same name starts anew.
+    created: Revision,
+    position: u64,
+}
+
+impl Document for Copied {}
+
+/// The leader's record. After a write has failed, it must be loaded again.
+pub struct Ledger {
+    /// The store, without the writes that wait here.
+    state: State,
+    now_ms: u64,
+    head: Head,
+    entries: usize,
+    /// The incidents that are open or recent.
+    cases: BTreeMap<u64, Case>,
+    open: BTreeMap<(TroubleKind, String), OpenTrouble>,
+    /// The last change of each subject.
+    conditions: BTreeMap<Subject, (u64, Condition)>,
+    changed_cases: BTreeSet<u64>,
+    changed_histories: BTreeMap<Subject, History>,
+    /// In the order of their making, so that a leader which dies half way repeats something, and loses nothing.
+    writes: Vec<(String, Option<Bytes>)>,
+    is_head_changed: bool,
+}
+
+pub(crate) fn load<D: Document>(state: &State, key: &str) -> Option<D> {
+    decode(key, &state.get(SPACE, key)?.value).ok()
+}
+
+fn all<'a, D: Document>(state: &'a State, prefix: &'a str) -> impl Iterator<Item = D> {
+    state.range(SPACE, prefix, "").filter_map(|(key, record)| decode(&key, &record.value).ok())
+}
+
+impl Ledger {
+    pub fn load(state: State, now_ms: u64) -> Self {
+        let cases = all::<Case>(&state, keys::INCIDENTS).filter(|it| is_recent(it, now_ms));
+        let cases = BTreeMap::from_iter(cases.map(|it| (it.incident.number, it)));
+        let open = all::<OpenTrouble>(&state, keys::OPEN);
+        let open = open.map(|it| ((it.kind, it.subject.clone()), it)).collect();
+        let mut ledger = Self {
+            head: load(&state, keys::HEAD).unwrap_or_default(),
+            entries: state.list(SPACE, keys::ENTRIES).count(),
+            conditions: histories::last_changes(&state),
+            state,
+            now_ms,
+            cases,
+            open,
+            changed_cases: BTreeSet::new(),
+            changed_histories: BTreeMap::new(),
+            writes: Vec::new(),
+            is_head_changed: false,
+        };
+        ledger.drop_orphans();
+        ledger
+    }
+
+    /// Begins a step. `state` has all writes that were taken.
+    pub fn advance(&mut self, state: State, now_ms: u64) {
+        (self.state, self.now_ms) = (state, now_ms);
+    }
+
+    pub fn state(&self) -> &State {
+        &self.state
+    }
+
+    pub fn now_ms(&self) -> u64 {
+        self.now_ms
+    }
+
+    /// When anything was last recorded; 0 if nothing ever was.
+    pub fn written_ms(&self) -> u64 {
+        self.head.written_ms
+    }
+
+    pub fn add(&mut self, mut entry: Entry) {
+        self.head.last_entry += 1;
+        entry.number = self.head.last_entry;
+        self.entries += 1;
+        self.put(keys::entry(&entry), &entry);
+    }
+
+    /// Notes the present members, and returns those that were noted before.
+    pub fn replace_members(
+        &mut self,
+        members: BTreeMap<MemberId, bool>,
+    ) -> BTreeMap<MemberId, bool> {
+        self.is_head_changed |= members != self.head.members;
+        std::mem::replace(&mut self.head.members, members)
+    }
+
+    /// How far the journal at a key was copied.
+    pub fn copied(&self, space: Space, key: &str, created: Revision) -> Option<u64> {
+        let copied = load::<Copied>(&self.state, &keys::copied(space, key))?;
+        (copied.created == created).then_some(copied.position)
+    }
+
+    pub fn note_copied(&mut self, space: Space, key: &str, created: Revision, position: u64) {
+        self.put(keys::copied(space, key), &Copied { created, position });
+    }
+
+    /// Forgets how far the journals below a prefix were copied, for those that are gone.
+    pub fn forget_deleted(&mut self, space: Space, prefix: &str) {
+        let (own, state) = (keys::copied(space, prefix), &self.state);
+        let source = |key: &str| format!("{prefix}{}", &key[own.len()..]);
+        let gone = state
+            .list(SPACE, &own)
+            .filter(|it| state.modified(space, &source(&it.key)) == Revision::ZERO);
+        self.writes.extend(gone.map(|it| (it.key.to_string(), None)));
+    }
+
+    pub fn notices(&self) -> &[Notice] {
+        &self.head.notices
+    }
+
+    pub fn add_notice(&mut self, subject: String, text: Message) {
+        let (notices, at_ms) = (&mut self.head.notices, self.now_ms);
+        notices.retain(|it| it.at_ms + RECENT_MS > at_ms);
+        notices.drain(..notices.len().saturating_sub(MAX_NOTICES - 1));
+        notices.push(Notice { at_ms, subject, text });
+        self.is_head_changed = true;
+    }
+
+    fn put(&mut self, key: String, document: &impl Document) {
+        self.writes.push((key, Some(encode(document))));
+    }
+
+    /// The transactions that store all changes, in order; none if nothing has changed. Each must be [`guarded`](Self::guarded).
+    pub fn take_writes(&mut self) -> Vec<Txn> {
+        let cases = std::mem::take(&mut self.changed_cases);
+        let histories = std::mem::take(&mut self.changed_histories);
+        let is_changed = std::mem::take(&mut self.is_head_changed);
+        if !is_changed && cases.is_empty() && histories.is_empty() && self.writes.is_empty() {
+            return Vec::new();
+        }
+        self.prune(!cases.is_empty());
+        self.head.written_ms = self.now_ms;
+        let cases =
+            cases.iter().filter_map(|it| Some((keys::incident(*it), encode(self.cases.get(it)?))));
+        let first = [(keys::HEAD.to_owned(), encode(&self.head))].into_iter().chain(cases);
+        let histories =
+            histories.iter().map(|(subject, it)| (keys::availability(subject), Some(encode(it))));
+        let writes = first
+            .map(|(key, value)| (key, Some(value)))
+            .chain(self.writes.drain(..))
+            .chain(histories);
+
+        let (mut txns, mut txn, mut bytes) = (Vec::new(), Txn::new(), 0);
+        for (key, value) in writes {
+            if txn.ops.len() >= BATCH || bytes >= BATCH_BYTES {
+                txns.push(std::mem::replace(&mut txn, Txn::new()));
+                bytes = 0;
+            }
+            bytes += value.as_ref().map_or(0, Bytes::len);
+            txn = match value {
+                Some(value) => txn.put(SPACE, key, value),
+                None => txn.delete(SPACE, key),
+            };
+        }
+        txns.push(txn);
+        txns
+    }
+
+    /// The revision that guards the first of the next writes. That of the first guards the others.
+    pub fn revision(&self) -> Revision {
+        self.state.modified(SPACE, keys::HEAD)
+    }
+
+    /// A transaction that fails if another leader has written since this revision.
+    pub fn guarded(txn: Txn, revision: Revision) -> Txn {
+        txn.guard(SPACE, keys::HEAD, revision)
+    }
+
+    /// Deletes what is too old or too much. It runs only beside other writes, so an idle group has none.
+    fn prune(&mut self, has_incidents: bool) {
+        let (state, now_ms) = (&self.state, self.now_ms);
+        let oldest_ms = now_ms.saturating_sub(KEPT_DAYS * DAY_MS);
+        let (oldest, surplus) =
+            (keys::entries_at(oldest_ms), self.entries.saturating_sub(MAX_ENTRIES));
+        let entries = state.list(SPACE, keys::ENTRIES).enumerate();
+        for (_, row) in entries.take_while(|(at, row)| *at < surplus || *row.key < *oldest) {
+            self.writes.push((row.key.to_string(), None));
+            self.entries -= 1;
+        }
+        if !has_incidents {
+            return;
+        }
+        let open = self.cases.values().filter(|it| it.is_open()).count();
+        let mut surplus =
+            state.list(SPACE, keys::INCIDENTS).count().saturating_sub(MAX_INCIDENTS + open);
+        for Case { incident, .. } in all::<Case>(state, keys::INCIDENTS) {
+            let Some(ended_ms) = incident.ended_ms else { continue };
+            if surplus == 0 && ended_ms >= oldest_ms {
+                break;
+            }
+            surplus = surplus.saturating_sub(1);
+            self.writes.push((keys::incident(incident.number), None));
+        }
+        self.cases.retain(|_, it| is_recent(it, now_ms));
+    }
+}
+
+/// By its last change, which may be long after its last failure has ended.
+fn is_recent(case: &Case, now_ms: u64) -> bool {
+    case.is_open() || case.changed_ms + RECENT_MS > now_ms
+}

@@ -1,0 +1,83 @@
+//! The changes of availability.
+
+use std::collections::BTreeMap;
+
+use portolan_consensus::State;
+use portolan_consensus::documents::decode;
+
+use super::{Ledger, load};
+use crate::availability::{Condition, Gaps, History, Subject, SubjectKind};
+use crate::keys::{self, SPACE};
+
+pub(super) fn last_changes(state: &State) -> BTreeMap<Subject, (u64, Condition)> {
+    let rows = state.range(SPACE, keys::AVAILABILITY, "");
+    let each = rows.filter_map(|(key, record)| {
+        let history: History = decode(&key, &record.value).ok()?;
+        Some((keys::subject(&key)?, history.changes().last()?))
+    });
+    each.collect()
+}
+
+impl Ledger {
+    /// The last condition that was recorded for a subject. It may lie ahead.
+    pub fn condition(&self, subject: &Subject) -> Option<Condition> {
+        self.conditions.get(subject).map(|it| it.1)
+    }
+
+    /// A subject has a condition from this time on, which may be past or ahead. Its first is never past.
+    pub fn set(&mut self, subject: &Subject, at_ms: u64, condition: Condition) {
+        let at_ms = match self.conditions.get(subject) {
+            Some(last) if last.1 == condition && last.0 <= at_ms => return,
+            Some(_) => at_ms,
+            None => at_ms.max(self.now_ms),
+        };
+        let history = self.history(subject);
+        history.set(at_ms, condition);
+        let last = history.changes().last().unwrap_or((at_ms, condition));
+        self.conditions.insert(subject.clone(), last);
+    }
+
+    /// A subject has a condition now, unless that is recorded already for a time ahead.
+    pub fn keep(&mut self, subject: &Subject, condition: Condition) {
+        if self.condition(subject) != Some(condition) {
+            self.set(subject, self.now_ms, condition);
+        }
+    }
+
+    /// Says what people call a subject.
+    pub fn label(&mut self, subject: &Subject, label: String) {
+        let stored = load::<History>(&self.state, &keys::availability(subject));
+        if stored.and_then(|it| it.label).as_ref() != Some(&label) {
+            self.history(subject).label = Some(label);
+        }
+    }
+
+    fn history(&mut self, subject: &Subject) -> &mut History {
+        let stored = || {
+            let is_kept = self.conditions.contains_key(subject);
+            is_kept
+                .then(|| load(&self.state, &keys::availability(subject)))
+                .flatten()
+                .unwrap_or_default()
+        };
+        self.changed_histories.entry(subject.clone()).or_insert_with(stored)
+    }
+
+    /// Deletes the history of each subject of a kind whose name begins with `prefix`, unless it `exists`.
+    pub fn retain(&mut self, kind: SubjectKind, prefix: &str, exists: impl Fn(&str) -> bool) {
+        let subjects = self.conditions.range(Subject(kind, prefix.to_owned())..).map(|it| it.0);
+        let subjects = subjects.take_while(|it| it.0 == kind && it.1.starts_with(prefix));
+        for gone in Vec::from_iter(subjects.filter(|it| !exists(&it.1)).cloned()) {
+            self.conditions.remove(&gone);
+            self.changed_histories.remove(&gone);
+            self.writes.push((keys::availability(&gone), None));
+        }
+    }
+
+    /// No leader has observed from this time until now.
+    pub fn add_gap(&mut self, from_ms: u64) {
+        let mut gaps: Gaps = load(&self.state, keys::GAPS).unwrap_or_default();
+        gaps.add(from_ms.min(self.now_ms), self.now_ms);
+        self.put(keys::GAPS.to_owned(), &gaps);
+    }
+}

@@ -1,0 +1,259 @@
+//! Failures, and the incidents that they make.
+//!
+//! A failure joins an open incident at its place if the whole site is down, if the two began together, or if that incident
+//! is only waiting to end. A shard that takes no writes also joins one that has its cluster.
+
+use std::collections::BTreeMap;
+
+use portolan_types::{Message, Trouble, TroubleKind, message};
+
+use super::Ledger;
+use super::troubles::{OpenTrouble, resolved};
+use crate::case::Case;
+use crate::entry::{Entry, EntryKind};
+use crate::incident::{Incident, StepKind, span};
+
+/// How many troubles an incident lists as still wrong.
+const STILL_WRONG: usize = 10;
+
+/// A failure that begins or joins an incident.
+#[derive(Debug, Clone)]
+pub struct Fault {
+    /// It began when what has failed was last seen well.
+    pub trouble: Trouble,
+    pub detected_ms: u64,
+    /// The site, in lower case, or else the host.
+    pub place: String,
+    /// The cluster and the index of the shard, if it is in one.
+    pub shard: Option<(String, usize)>,
+}
+
+/// A line that has gone to other sites.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LineMove {
+    pub line: String,
+    pub from: Vec<String>,
+    pub to: Vec<String>,
+    /// For how many services.
+    pub services: usize,
+}
+
+impl LineMove {
+    pub fn text(&self) -> Message {
+        let (from, to) = (self.from.join(", "), self.to.join(", "));
+        message!(
+            "incident-line-moved",
+            "the line {line} went from {from} to {to} (services: {services})",
+            line = self.line,
+            services = self.services
+        )
+    }
+
+    pub fn leaves(&self, place: &str) -> bool {
+        has(&self.from, place) && !has(&self.to, place)
+    }
+
+    pub fn reaches(&self, place: &str) -> bool {
+        has(&self.to, place) && !has(&self.from, place)
+    }
+}
+
+fn has(sites: &[String], place: &str) -> bool {
+    sites.iter().any(|it| it.eq_ignore_ascii_case(place))
+}
+
+impl Ledger {
+    /// The incidents that are open, or have ended within the last hour, oldest first.
+    pub fn cases(&self) -> impl DoubleEndedIterator<Item = &Case> {
+        self.cases.values()
+    }
+
+    /// Records a failure, unless it is open. Returns its incident.
+    pub fn begin(&mut self, fault: Fault) -> u64 {
+        let Fault { trouble, detected_ms, .. } = &fault;
+        if let Some(number) = self.open(trouble.kind, &trouble.subject).and_then(|it| it.incident) {
+            return number;
+        }
+        let (number, now_ms) = (self.case_for(&fault), self.now_ms);
+        let since_ms = self.insert(trouble, Some(number));
+        self.change(number, |case| {
+            case.fail(trouble, *detected_ms, now_ms);
+            if let Some((cluster, index)) = &fault.shard {
+                case.parts.extend([cluster.clone(), format!("{cluster} shard {index}")]);
+            }
+            if trouble.kind == TroubleKind::ShardUnwritable {
+                case.parts.insert(format!("stalled {}", trouble.subject));
+                case.incident.shards =
+                    case.parts.iter().filter(|it| it.starts_with("stalled ")).count();
+                case.incident.writable_ms = None;
+            }
+        });
+        // Sites and clusters have journals that tell of their failures.
+        if trouble.kind == TroubleKind::MemberSilent {
+            let what = (EntryKind::Member, trouble.kind.name());
+            let entry = Entry::new(since_ms, what, &trouble.subject, trouble.message.clone());
+            self.add(Entry { incident: Some(number), ..entry });
+        }
+        number
+    }
+
+    fn case_for(&mut self, Fault { trouble, detected_ms, place, shard }: &Fault) -> u64 {
+        let began_ms = trouble.since_ms.unwrap_or(*detected_ms);
+        let is_here = |case: &&Case| {
+            let Incident { kind, subject, still_wrong, .. } = &case.incident;
+            let is_site_down = || case.is_of_whole_site() && self.open(*kind, subject).is_some();
+            let is_ending = still_wrong.is_empty();
+            case.place == *place && (case.began_near(began_ms) || is_ending || is_site_down())
+        };
+        let has_cluster = |case: &&Case| {
+            let is_of_shard =
+                matches!(trouble.kind, TroubleKind::ShardUnwritable | TroubleKind::WritesLost);
+            let has_it = shard.as_ref().is_some_and(|(cluster, _)| case.parts.contains(cluster));
+            is_of_shard && has_it && case.began_near(began_ms)
+        };
+        let open = || self.cases.values().rev().filter(|it| it.is_open());
+        if let Some(case) = open().find(is_here).or_else(|| open().find(has_cluster)) {
+            return case.incident.number;
+        }
+        self.head.last_incident += 1;
+        let number = self.head.last_incident;
+        self.cases.insert(number, Case::new(number, trouble, place, *detected_ms));
+        let text = message!(
+            "timeline-incident-begins",
+            "incident {number} begins: {cause}",
+            cause = trouble.message
+        );
+        let entry =
+            Entry::new(*detected_ms, (EntryKind::Incident, "begun"), &trouble.subject, text);
+        self.add(Entry { incident: Some(number), ..entry });
+        number
+    }
+
+    /// Records that a failure has ended, if it is open.
+    pub fn end(&mut self, kind: TroubleKind, subject: &str, at_ms: u64) {
+        let Some(OpenTrouble { message, incident: Some(number), .. }) = self.remove(kind, subject)
+        else {
+            return;
+        };
+        let (text, now_ms) = (resolved(&message), self.now_ms);
+        let stalls = || self.open_of(kind, "").any(|it| it.incident == Some(number));
+        let is_writable = kind == TroubleKind::ShardUnwritable && !stalls();
+        if kind == TroubleKind::MemberSilent {
+            let entry = Entry::new(at_ms, (EntryKind::Member, "resolved"), subject, text.clone());
+            self.add(Entry { incident: Some(number), ..entry });
+        }
+        self.change(number, |case| {
+            case.step(at_ms, StepKind::Recovery, text, now_ms);
+            case.recovered_ms = case.recovered_ms.max(at_ms);
+            if is_writable {
+                case.incident.writable_ms = Some(case.recovered_ms);
+            }
+        });
+    }
+
+    /// Records what was done in an incident, or what was lost.
+    pub fn act(&mut self, number: u64, at_ms: u64, kind: StepKind, text: Message) {
+        let now_ms = self.now_ms;
+        self.change(number, |case| case.act(at_ms, kind, text, now_ms));
+    }
+
+    /// The open incident that has a shard, or else its cluster.
+    pub fn incident_of(&self, cluster: &str, shard: Option<u64>) -> Option<u64> {
+        let with = |part: &str| self.cases.values().rev().find(|it| it.parts.contains(part));
+        let case = shard.and_then(|index| with(&format!("{cluster} shard {index}")));
+        case.or_else(|| with(cluster)).map(|it| it.incident.number)
+    }
+
+    /// An incident for a failover or a loss that no failure was seen for.
+    pub fn open_incident(&mut self, fault: &Fault) -> u64 {
+        let number = self.case_for(fault);
+        self.change(number, |case| case.parts.extend(fault.shard.iter().map(|it| it.0.clone())));
+        number
+    }
+
+    pub fn move_line(&mut self, number: u64, moved: &LineMove) {
+        let now_ms = self.now_ms;
+        self.change(number, |case| case.move_line(moved, now_ms));
+    }
+
+    /// At least so many services have given a dead answer in an incident.
+    pub fn count_services(&mut self, number: u64, services: usize) {
+        if self.cases.get(&number).is_some_and(|it| it.incident.services < services) {
+            self.change(number, |case| case.incident.services = services);
+        }
+    }
+
+    /// The name servers give the new answers for all services that have moved in an incident.
+    pub fn note_answered(&mut self, number: u64, answered_ms: u64, expired_ms: u64) {
+        self.change(number, |Case { incident, .. }| {
+            incident.answered_ms = incident.answered_ms.max(Some(answered_ms));
+            incident.expired_ms = incident.expired_ms.max(Some(expired_ms));
+        });
+    }
+
+    /// Ends a step: announces the incidents that are due, and closes those that are over. `effects` has what is wrong in an
+    /// incident beside its failures. A place is in doubt while more there may be about to fail, and is returning until it
+    /// gets its lines back.
+    pub fn settle(
+        &mut self,
+        effects: impl Fn(u64) -> Vec<Message>,
+        is_in_doubt: impl Fn(&str) -> bool,
+        is_returning: impl Fn(&str) -> bool,
+    ) {
+        let mut faults = BTreeMap::<u64, Vec<&OpenTrouble>>::new();
+        for fault in self.open.values() {
+            if let Some(number) = fault.incident {
+                faults.entry(number).or_default().push(fault);
+            }
+        }
+        let (now_ms, mut ended) = (self.now_ms, Vec::new());
+        for (number, case) in self.cases.iter_mut().filter(|it| it.1.is_open()) {
+            let faults = faults.remove(number).unwrap_or_default();
+            let mut wrong = if faults.is_empty() { Vec::new() } else { effects(*number) };
+            // Its members last, which matter least to clients.
+            let (members, others): (Vec<_>, Vec<_>) =
+                faults.into_iter().partition(|it| it.kind == TroubleKind::MemberSilent);
+            let left_out = (members.len() + others.len()).saturating_sub(STILL_WRONG);
+            wrong.extend(
+                others.iter().chain(&members).take(STILL_WRONG).map(|it| it.message.clone()),
+            );
+            wrong.extend(
+                (left_out > 0).then(|| message!("and-more", "and {count} more", count = left_out)),
+            );
+            let mut is_changed = wrong != case.incident.still_wrong;
+            case.incident.still_wrong = wrong;
+            if case.incident.still_wrong.is_empty() && is_returning(&case.place) {
+                // Its lines move right after this has ended, and that is a part of it.
+                case.changed_ms = now_ms;
+            }
+            if case.incident.still_wrong.is_empty() && case.is_quiet(now_ms) {
+                case.close();
+                ended.push(case.incident.clone());
+                is_changed = true;
+            } else if case.news_ms.is_some() && case.is_due(is_in_doubt(&case.place), now_ms) {
+                case.announce();
+                is_changed = true;
+            }
+            if is_changed {
+                self.changed_cases.insert(*number);
+            }
+        }
+        for Incident { number, subject, cause, began_ms, ended_ms, .. } in ended {
+            let ended_ms = ended_ms.unwrap_or(now_ms);
+            let time = span(ended_ms.saturating_sub(began_ms));
+            let text = message!(
+                "timeline-incident-over",
+                "incident {number} is over after {time}: {cause}"
+            );
+            let entry = Entry::new(ended_ms, (EntryKind::Incident, "resolved"), subject, text);
+            self.add(Entry { incident: Some(number), ..entry });
+        }
+    }
+
+    fn change(&mut self, number: u64, change: impl FnOnce(&mut Case)) {
+        if let Some(case) = self.cases.get_mut(&number) {
+            change(case);
+            self.changed_cases.insert(number);
+        }
+    }
+}

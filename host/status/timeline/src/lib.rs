@@ -1,0 +1,34 @@
+//! What has happened, to whom, and for how long: the timeline, incidents and availability.
+//!
+//! The leader tells a [`Ledger`] what fails and what is done about it, and stores the writes that follow. Any member
+//! reads them with [`Timeline`].
+//!
+//! * `entry`, `incident`, `availability`: the three kinds of record. `case` is an incident while the leader works on it.
+//! * `ledger`: which failures are one incident, when that is announced, and when it ends. Pure.
+//! * `keys`: where it all is in the store. `reader`: pages and streams.
+
+#![forbid(unsafe_code)]
+
+mod availability;
+mod case;
+mod entry;
+mod incident;
+mod keys;
+mod ledger;
+mod reader;
+#[cfg(test)]
+mod tests;
+
+pub use availability::{Availability, Condition, Outage, Shares, Subject, SubjectKind};
+pub use case::Case;
+pub use entry::{Entry, EntryKind};
+pub use incident::{Incident, IncidentStep, StepKind, span};
+pub use keys::SPACE;
+pub use ledger::{Fault, Ledger, LineMove, Notice, OpenTrouble};
+pub use reader::{
+    AvailabilityFilter, AvailabilityPage, EntryFilter, IncidentPage, Timeline, TimelinePage,
+};
+
+const DAY_MS: u64 = 86_400_000;
+/// How long everything is kept.
+const KEPT_DAYS: u64 = 90;

@@ -1,0 +1,261 @@
+//! Reads the timeline, incidents and availability as this member has them, so also while there is no leader.
+
+use std::cmp::Reverse;
+use std::collections::VecDeque;
+
+use futures_util::stream::{Stream, unfold};
+use portolan_consensus::documents::decode;
+use portolan_consensus::{Consistency, Error, Member, Record, State, Watch, WatchError};
+use portolan_types::{TroubleKind, now_ms};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::availability::{
+    Availability, Condition, Gaps, History, Shares, Subject, SubjectKind, condition_at,
+};
+use crate::case::Case;
+use crate::entry::{Entry, EntryKind};
+use crate::incident::Incident;
+use crate::keys::{self, SPACE};
+use crate::ledger::{OpenTrouble, load};
+
+/// Which entries are wanted.
+pub struct EntryFilter {
+    pub since_ms: u64,
+    pub until_ms: u64,
+    /// All if it is empty.
+    pub kinds: Vec<EntryKind>,
+    /// A name that they are about, or mention.
+    pub subject: Option<String>,
+    /// Whether the client may read an entry.
+    pub may_read: Box<dyn Fn(&Entry) -> bool + Send + Sync>,
+}
+
+impl EntryFilter {
+    fn read(&self, key: &str, record: &Record) -> Option<Entry> {
+        // Decoding takes most of the time of a filter that matches little.
+        let text = str::from_utf8(&record.value).ok()?;
+        let plain = self.subject.as_deref().filter(|it| !it.contains(['"', '\\']));
+        if plain.is_some_and(|it| !text.to_ascii_lowercase().contains(&it.to_ascii_lowercase())) {
+            return None;
+        }
+        let has_kind = |kind: &EntryKind| text.contains(&format!(r#""kind":"{kind}""#));
+        if !self.kinds.is_empty() && !self.kinds.iter().any(has_kind) {
+            return None;
+        }
+        let entry: Entry = decode(key, &record.value).ok()?;
+        let is_wanted = (self.since_ms..self.until_ms).contains(&entry.at_ms)
+            && (self.kinds.is_empty() || self.kinds.contains(&entry.kind))
+            && self.subject.as_ref().is_none_or(|it| entry.mentions(it));
+        (is_wanted && (self.may_read)(&entry)).then_some(entry)
+    }
+}
+
+/// The last entries that match.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct TimelinePage {
+    /// Oldest first.
+    pub entries: Vec<Entry>,
+    /// The value of `before` for the page with earlier ones. Left out if there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier: Option<String>,
+}
+
+/// The last incidents.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct IncidentPage {
+    /// The newest first, without their steps.
+    pub incidents: Vec<Incident>,
+    /// The value of `before` for the page with earlier ones. Left out if there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier: Option<u64>,
+}
+
+/// Whose availability is wanted.
+pub struct AvailabilityFilter<'a> {
+    pub kind: Option<SubjectKind>,
+    /// A part of the name, in any case.
+    pub find: &'a str,
+    /// The whole name.
+    pub name: Option<&'a str>,
+    pub offset: usize,
+    pub limit: usize,
+    pub may_read: &'a dyn Fn(&Subject) -> bool,
+}
+
+/// The availability of some subjects.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct AvailabilityPage {
+    /// Those that are down first, and then by their time down in the last 30 days.
+    pub subjects: Vec<Availability>,
+    /// How many match, on all pages.
+    pub total: usize,
+    /// How many of those are down now.
+    pub down: usize,
+}
+
+/// The timeline as of one revision.
+pub struct Timeline(State);
+
+impl Timeline {
+    /// As this member has it now.
+    pub async fn of(member: &Member) -> Result<Self, Error> {
+        member.state(Consistency::Stale).await.map(Self)
+    }
+
+    /// The last `limit` entries that match, before those of a later page.
+    pub fn entries(
+        &self,
+        filter: &EntryFilter,
+        before: Option<&str>,
+        limit: usize,
+    ) -> TimelinePage {
+        let (start, mut end) =
+            (keys::entries_at(filter.since_ms), keys::entries_at(filter.until_ms));
+        if let Some(before) = before {
+            end = end.min(format!("{}{before}", keys::ENTRIES));
+        }
+        let rows = self.0.list(SPACE, keys::ENTRIES).map(|it| it.key);
+        let rows = Vec::from_iter(rows.skip_while(|it| **it < *start).take_while(|it| **it < *end));
+        let read = rows.iter().rev().filter_map(|key| filter.read(key, &self.0.get(SPACE, key)?));
+        let mut entries = Vec::from_iter(read.take(limit + 1));
+        let has_more = entries.len() > limit;
+        entries.truncate(limit);
+        entries.reverse();
+        let first = entries.first().filter(|_| has_more);
+        let earlier = first.map(|it| keys::entry(it).split_off(keys::ENTRIES.len()));
+        TimelinePage { entries, earlier }
+    }
+
+    /// The entries that match and were recorded after the one with this number, and then each new one, until this member
+    /// stops.
+    pub fn follow(
+        self,
+        member: Member,
+        filter: EntryFilter,
+        after: u64,
+    ) -> impl Stream<Item = Entry> + Send {
+        let (unread, changes) = self.after(&member, after);
+        let start = Follower { member, filter, changes, last: after, unread };
+        unfold(start, |mut follower| async move { Some((follower.next().await?, follower)) })
+    }
+
+    /// The keys of the entries after a number, in the order of the numbers, and a watch for later ones.
+    fn after(&self, member: &Member, last: u64) -> (VecDeque<(u64, String)>, Watch) {
+        let rows = self.0.list(SPACE, keys::ENTRIES);
+        let numbered =
+            rows.filter_map(|it| Some((keys::number_of_entry(&it.key)?, it.key.to_string())));
+        let mut unread = Vec::from_iter(numbered.filter(|it| it.0 > last));
+        unread.sort_unstable();
+        (unread.into(), member.watch(SPACE, keys::ENTRIES, self.0.revision()))
+    }
+
+    /// The last `limit` incidents with a number below `before`; with `only_open`, those that have not ended.
+    pub fn incidents(&self, before: Option<u64>, only_open: bool, limit: usize) -> IncidentPage {
+        let end = keys::incident(before.unwrap_or(u64::MAX));
+        let rows = self.0.list(SPACE, keys::INCIDENTS).map(|it| it.key);
+        let rows = Vec::from_iter(rows.take_while(|it| **it < *end));
+        let read = rows.iter().rev().filter_map(|key| {
+            let record = self.0.get(SPACE, key)?;
+            let has_ended =
+                || str::from_utf8(&record.value).is_ok_and(|it| it.contains(r#""ended_ms":"#));
+            let case = (!only_open || !has_ended()).then(|| decode::<Case>(key, &record.value))?;
+            Some(Incident { steps: Vec::new(), ..case.ok()?.incident })
+        });
+        let mut incidents = Vec::from_iter(read.take(limit + 1));
+        let has_more = incidents.len() > limit;
+        incidents.truncate(limit);
+        IncidentPage {
+            earlier: incidents.last().filter(|_| has_more).map(|it| it.number),
+            incidents,
+        }
+    }
+
+    pub fn incident(&self, number: u64) -> Option<Incident> {
+        load::<Case>(&self.0, &keys::incident(number)).map(|it| it.incident)
+    }
+
+    /// When a trouble began, if the leader has recorded it.
+    pub fn since_ms(&self, kind: TroubleKind, subject: &str) -> Option<u64> {
+        load::<OpenTrouble>(&self.0, &keys::open(kind, subject)).map(|it| it.since_ms)
+    }
+
+    /// `unobserved_ms` is since when this member has known no leader, if it knows none.
+    pub fn availability(
+        &self,
+        filter: &AvailabilityFilter<'_>,
+        unobserved_ms: Option<u64>,
+    ) -> AvailabilityPage {
+        let (mut gaps, now_ms) = (load::<Gaps>(&self.0, keys::GAPS).unwrap_or_default(), now_ms());
+        if let Some(from_ms) = unobserved_ms {
+            gaps.add(from_ms.min(now_ms), now_ms);
+        }
+        let kind = filter.kind.map(|it| format!("{}/", it.name())).unwrap_or_default();
+        let (prefix, find) = (format!("{}{kind}", keys::AVAILABILITY), filter.find.to_lowercase());
+        let is_named = |name: &str| {
+            filter.name.is_none_or(|it| it.eq_ignore_ascii_case(name))
+                && (find.is_empty() || name.to_lowercase().contains(&find))
+        };
+        let ranked = self.0.range(SPACE, &prefix, "").filter_map(|(key, record)| {
+            let subject = keys::subject(&key)?;
+            let is_wanted = subject.0 == SubjectKind::Shard || is_named(&subject.1);
+            let history = (is_wanted && (filter.may_read)(&subject))
+                .then(|| decode::<History>(&key, &record.value))?
+                .ok()?;
+            let spans = history.spans(&gaps, now_ms);
+            let name = Some(history.label.unwrap_or(subject.1)).filter(|it| is_named(it))?;
+            let is_down = condition_at(&spans, now_ms) == Condition::Down;
+            Some((
+                Reverse((is_down, Shares::of_last(&spans, 30, now_ms).down_ms)),
+                subject.0,
+                name,
+                key,
+            ))
+        });
+        let mut ranked = Vec::from_iter(ranked);
+        ranked.sort_unstable();
+        let (total, down) = (ranked.len(), ranked.partition_point(|it| it.0.0.0));
+        let shown = ranked.into_iter().skip(filter.offset).take(filter.limit);
+        let subjects = shown.filter_map(|(_, kind, name, key)| {
+            let spans = load::<History>(&self.0, &key)?.spans(&gaps, now_ms);
+            Some(Availability::new(kind, name, &spans, now_ms))
+        });
+        AvailabilityPage { subjects: subjects.collect(), total, down }
+    }
+}
+
+/// A reader that follows the timeline.
+struct Follower {
+    member: Member,
+    filter: EntryFilter,
+    changes: Watch,
+    /// The number of the last entry that it has looked at.
+    last: u64,
+    unread: VecDeque<(u64, String)>,
+}
+
+impl Follower {
+    async fn next(&mut self) -> Option<Entry> {
+        loop {
+            while let Some((number, key)) = self.unread.pop_front() {
+                self.last = self.last.max(number);
+                let record = self.member.peek(SPACE, &key);
+                if let Some(entry) = record.and_then(|it| self.filter.read(&key, &it)) {
+                    return Some(entry);
+                }
+            }
+            match self.changes.next().await {
+                Ok(change) => {
+                    let number = keys::number_of_entry(&change.key).filter(|it| *it > self.last);
+                    self.unread.extend(number.map(|it| (it, change.key.to_string())));
+                }
+                // Too many changes were missed: the entries themselves are still there.
+                Err(WatchError::Compacted { .. }) => {
+                    let timeline = Timeline::of(&self.member).await.ok()?;
+                    (self.unread, self.changes) = timeline.after(&self.member, self.last);
+                }
+                Err(WatchError::Closed) => return None,
+            }
+        }
+    }
+}

@@ -1,0 +1,244 @@
+use portolan_consensus::documents::{decode, encode};
+use portolan_consensus::{Consistency, Member, Txn, testing};
+use portolan_types::{Document, Message, Trouble, TroubleKind, now_ms};
+use proptest::prelude::*;
+use proptest::test_runner::{Config, RngSeed};
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::availability::{Gaps, History};
+use crate::*;
+
+/// A member, and the ledger of its leader, whose time the test sets.
+struct Leader {
+    member: Member,
+    ledger: Ledger,
+    now_ms: u64,
+    _data: TempDir,
+}
+
+impl Leader {
+    async fn start() -> Self {
+        let data = TempDir::new().unwrap();
+        let (member, now_ms) = (testing::start_ready(data.path()).await, now_ms() - DAY_MS);
+        let ledger = Ledger::load(member.state(Consistency::Stale).await.unwrap(), now_ms);
+        Self { member, ledger, now_ms, _data: data }
+    }
+
+    /// Ends a step, and begins the next so much later. Returns how many keys it has written.
+    async fn step(&mut self, later_ms: u64) -> usize {
+        self.ledger.settle(|_| Vec::new(), |_| false, |_| false);
+        let mut writes = 0;
+        for txn in self.ledger.take_writes() {
+            writes += txn.ops.len();
+            self.member.txn(txn).await.unwrap();
+        }
+        self.now_ms += later_ms;
+        self.ledger.advance(self.member.state(Consistency::Stale).await.unwrap(), self.now_ms);
+        writes
+    }
+
+    fn is_replaced(&mut self) {
+        self.ledger = Ledger::load(self.ledger.state().clone(), self.now_ms);
+    }
+
+    fn fail(&mut self, kind: TroubleKind, subject: &str, place: &str) -> u64 {
+        let trouble = Trouble::new(kind, subject, Message::verbatim(format!("{subject} fails")))
+            .since(self.now_ms - 1_000);
+        self.ledger.begin(Fault {
+            trouble,
+            detected_ms: self.now_ms,
+            place: place.to_owned(),
+            shard: None,
+        })
+    }
+
+    async fn timeline(&self) -> Timeline {
+        Timeline::of(&self.member).await.unwrap()
+    }
+}
+
+fn everything() -> EntryFilter {
+    EntryFilter {
+        since_ms: 0,
+        until_ms: u64::MAX,
+        kinds: Vec::new(),
+        subject: None,
+        may_read: Box::new(|_| true),
+    }
+}
+
+#[tokio::test]
+async fn what_a_site_takes_with_it_is_one_incident_also_for_the_next_leader() {
+    let mut leader = Leader::start().await;
+    let (began_ms, shards) =
+        (leader.now_ms - 1_000, Vec::from_iter((0..20).map(|it| format!("ns/c shard {it}"))));
+    for shard in &shards {
+        assert_eq!(leader.fail(TroubleKind::ShardUnwritable, shard, "east"), 1);
+    }
+    leader.step(2_000).await;
+    assert_eq!(leader.fail(TroubleKind::SiteDown, "east", "east"), 1);
+    assert_eq!(leader.fail(TroubleKind::NodeDown, "ns/other 10.0.0.9:1", "west"), 2);
+    leader.step(4_000).await;
+    leader.is_replaced();
+    let writable_ms = leader.now_ms;
+    shards.iter().for_each(|it| leader.ledger.end(TroubleKind::ShardUnwritable, it, writable_ms));
+    leader.step(600_000).await;
+    for service in 0..1_000 {
+        assert_eq!(leader.fail(TroubleKind::ServiceDown, &format!("s{service} east"), "east"), 1);
+    }
+    leader.step(5_000).await;
+    let ended_ms = leader.now_ms;
+    (0..1_000).for_each(|it| {
+        leader.ledger.end(TroubleKind::ServiceDown, &format!("s{it} east"), ended_ms)
+    });
+    leader.ledger.end(TroubleKind::SiteDown, "east", ended_ms);
+    leader.step(5_000).await;
+    leader.step(5_000).await;
+
+    let timeline = leader.timeline().await;
+    let incident = timeline.incident(1).unwrap();
+    assert_eq!(
+        (&*incident.cause, incident.began_ms, incident.shards),
+        ("east fails", began_ms, 20)
+    );
+    assert_eq!((incident.writable_ms, incident.ended_ms), (Some(writable_ms), Some(ended_ms)));
+    assert_eq!(incident.steps.len() + incident.steps_left_out, 2 * 1_021);
+    assert_eq!(leader.ledger.cases().next().unwrap().announcements, 1);
+    let open = timeline.incidents(None, true, 10).incidents;
+    assert_eq!(Vec::from_iter(open.iter().map(|it| it.number)), [2]);
+    assert_eq!(leader.fail(TroubleKind::SiteDown, "east", "east"), 3);
+}
+
+#[tokio::test]
+async fn nothing_is_written_while_nothing_changes() {
+    let (mut leader, shop) =
+        (Leader::start().await, Subject(SubjectKind::Service, "shop".to_owned()));
+    let disk = [Trouble::new(TroubleKind::Disk, "1", Message::verbatim("full"))];
+    let mut writes = Vec::new();
+    for round in 0..6 {
+        leader.ledger.keep(&shop, Condition::Up);
+        leader.ledger.set_troubles(disk.iter());
+        leader.fail(TroubleKind::SiteDown, "east", "east");
+        writes.push(leader.step(3_600_000).await > 0);
+        if round == 3 {
+            leader.is_replaced();
+        }
+    }
+    // The second step announces the incident.
+    assert_eq!(writes, [true, true, false, false, false, false]);
+}
+
+#[tokio::test]
+async fn a_leader_that_was_replaced_writes_nothing() {
+    let mut leader = Leader::start().await;
+    let mut former = Ledger::load(leader.ledger.state().clone(), leader.now_ms);
+    leader.fail(TroubleKind::SiteDown, "east", "east");
+    leader.step(1).await;
+    former.add_gap(0);
+    let txn: Txn = former.take_writes().remove(0);
+    assert!(leader.member.txn(Ledger::guarded(txn, former.revision())).await.is_err());
+}
+
+#[tokio::test]
+async fn pages_have_each_entry_once_and_the_oldest_go_at_the_bound() {
+    let mut leader = Leader::start().await;
+    for number in 0..20_100 {
+        let text = Message::verbatim(if number % 2 == 0 { "at sh" } else { "at shop" });
+        leader.ledger.add(Entry::new(
+            leader.now_ms + number / 7,
+            (EntryKind::Site, "down"),
+            "",
+            text,
+        ));
+        if number % 10_000 == 0 {
+            leader.step(0).await;
+        }
+    }
+    leader.step(0).await;
+    let (timeline, filter) =
+        (leader.timeline().await, EntryFilter { subject: Some("SH".to_owned()), ..everything() });
+    let (mut numbers, mut before) = (Vec::new(), None);
+    loop {
+        let page = timeline.entries(&filter, before.as_deref(), 999);
+        numbers.extend(page.entries.iter().rev().map(|it| it.number));
+        before = page.earlier;
+        if before.is_none() {
+            break;
+        }
+    }
+    assert_eq!(numbers, Vec::from_iter((50..10_050).rev().map(|it| 2 * it + 1)));
+}
+
+fn condition() -> impl Strategy<Value = Condition> {
+    prop::sample::select(
+        &[Condition::Unknown, Condition::Up, Condition::Down, Condition::Planned][..],
+    )
+}
+
+proptest! {
+    #![proptest_config(Config { rng_seed: RngSeed::Fixed(54), failure_persistence: None, ..Config::default() })]
+
+    /// The model has one sample for each millisecond.
+    #[test]
+    fn changes_and_gaps_count_as_samples_would(
+        changes in prop::collection::vec((0..260_usize, condition()), 0..30),
+        mut unobserved in prop::collection::vec((0..200_usize, 1..30_usize), 0..6),
+        from in 0..200_usize,
+    ) {
+        let (mut history, mut gaps, mut samples) = (History::default(), Gaps::default(), [Condition::Unknown; 260]);
+        for (at, condition) in changes {
+            history.set(at as u64, condition);
+            samples[at..].fill(condition);
+        }
+        unobserved.sort_by_key(|(at, length)| at + length);
+        for (at, length) in unobserved {
+            gaps.add(at as u64, (at + length) as u64);
+            samples[at..at + length].fill(Condition::Unknown);
+        }
+        let count = |condition| samples[from..200].iter().filter(|it| **it == condition).count() as u64;
+        let shares = Shares::of(&history.spans(&gaps, 200), from as u64, 200);
+        let expected = [Condition::Up, Condition::Down, Condition::Planned, Condition::Unknown].map(count);
+        prop_assert_eq!([shares.up_ms, shares.down_ms, shares.planned_ms, shares.unknown_ms], expected);
+        prop_assert_eq!(shares.percent == Some(100.0), shares.up_ms > 0 && shares.down_ms == 0);
+    }
+}
+
+#[test]
+fn a_subject_that_flaps_keeps_a_bounded_history_and_the_time_before_it_is_unknown() {
+    let (mut history, start_ms) = (History::default(), 20_000 * DAY_MS);
+    for change in 0..1_000 {
+        history.set(
+            start_ms + change * DAY_MS / 24,
+            [Condition::Up, Condition::Down][change as usize % 2],
+        );
+    }
+    let now_ms = start_ms + 1_000 * DAY_MS / 24;
+    let shown = Availability::new(
+        SubjectKind::Site,
+        String::new(),
+        &history.spans(&Gaps::default(), now_ms),
+        now_ms,
+    );
+    assert!(encode(&history).len() < 3_000);
+    assert_eq!(shown.days, "?".repeat(79) + &"D".repeat(11));
+    assert_eq!((shown.quarter.percent, shown.quarter.down_ms), (Some(50.0), 125 * DAY_MS / 24));
+}
+
+/// What the timeline stores from feature level 3. Every later release must read it without a loss.
+#[test]
+fn every_field_of_level_3_is_read_and_written_again() {
+    fn is_kept<D: Document>(key: &str) {
+        let stored =
+            serde_json::from_str::<Value>(include_str!("level_3.json")).unwrap()[key].take();
+        let document: D = decode(key, stored.to_string().as_bytes()).unwrap();
+        assert_eq!(serde_json::from_slice::<Value>(&encode(&document)).unwrap(), stored);
+    }
+    is_kept::<Entry>("entry");
+    is_kept::<Case>("incident");
+    is_kept::<OpenTrouble>("open");
+    is_kept::<History>("availability");
+    is_kept::<Gaps>("gaps");
+    is_kept::<ledger::Head>("head");
+    is_kept::<ledger::Copied>("copied");
+}

@@ -1,0 +1,231 @@
+//! What one webhook is to be told. Pure.
+//!
+//! An incident is one alarm, with the kind and the subject of its cause. A webhook for all kinds gets that in place of
+//! the troubles which the incident explains. One that names kinds gets each trouble of them, too.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use portolan_alerts::{
+    AlarmOptions, Alarms, Alert, Condition, Context, Delivery, MessageState, Webhook,
+};
+use portolan_timeline::Case;
+use portolan_types::{Document, Message, Revision, Trouble};
+use serde::{Deserialize, Serialize};
+
+use crate::onsets::{is_confirmed, is_of_sites};
+use crate::recorder::Bulletin;
+use crate::site_alarms::SiteAlarm;
+
+/// The kind of the alarms for lines that have moved outside of an incident.
+pub(crate) const LINE_MOVED: &str = "line-moved";
+/// How many characters of each line of an incident's account are sent.
+const DETAIL: usize = 400;
+
+/// What is wrong now. The alarms of a part that is unknown stay as they are.
+#[derive(Default)]
+pub(crate) struct Findings {
+    /// The troubles of steering.
+    pub(crate) confirmed: Vec<Trouble>,
+    /// Those of whole sites.
+    pub(crate) sites: Option<Vec<SiteAlarm>>,
+    /// All that have lasted.
+    pub(crate) lasting: Option<Arc<[Trouble]>>,
+    pub(crate) bulletin: Arc<Bulletin>,
+}
+
+/// The alarms that were reported to a webhook. They are stored, so that the next leader goes on from here.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct ReportedAlarms {
+    alarms: Alarms,
+    /// The last announcement that it has got of each recent incident or notice. From feature level 3.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    heard: BTreeMap<String, u32>,
+}
+
+impl Document for ReportedAlarms {}
+
+/// An incident or a notice. It is told even if it is over.
+struct Occasion<'a> {
+    id: String,
+    announcement: u32,
+    condition: Condition,
+    case: Option<&'a Case>,
+    /// When it ended, if it has.
+    ended: Option<Revision>,
+}
+
+type Identity = (String, String);
+
+fn identity(condition: &Condition) -> Identity {
+    (condition.kind.clone(), condition.subject.clone())
+}
+
+pub(super) struct Agenda<'a> {
+    pub(super) reported: ReportedAlarms,
+    webhook: &'a Webhook,
+    /// When the webhook was added. It does not hear of what had ended by then.
+    added: Revision,
+    context: Context,
+    findings: &'a Findings,
+    /// What each alarm stands for: the oldest occasion that the webhook has not heard of, or else the latest.
+    occasions: BTreeMap<Identity, Occasion<'a>>,
+}
+
+impl<'a> Agenda<'a> {
+    pub(super) fn new(
+        reported: ReportedAlarms,
+        (webhook, added): (&'a Webhook, Revision),
+        context: Context,
+        findings: &'a Findings,
+    ) -> Self {
+        let mut this =
+            Self { reported, webhook, added, context, findings, occasions: BTreeMap::new() };
+        let all = this.all_occasions();
+        if findings.bulletin.is_known {
+            this.reported.heard.retain(|id, _| all.iter().any(|it| it.id == *id));
+        }
+        for occasion in all {
+            let key = identity(&occasion.condition);
+            if !this.occasions.get(&key).is_some_and(|earlier| this.is_unheard(earlier)) {
+                this.occasions.insert(key, occasion);
+            }
+        }
+        this
+    }
+
+    fn all_occasions(&self) -> Vec<Occasion<'a>> {
+        let Bulletin { cases, notices, .. } = &*self.findings.bulletin;
+        let mut all = Vec::new();
+        for (case, ended) in cases {
+            let incident = &case.incident;
+            for (at, (kind, subject)) in case.announced_as.iter().enumerate() {
+                all.push(Occasion {
+                    id: format!("incident {} {at}", incident.number),
+                    // An earlier name is only kept open for those who know it.
+                    announcement: if at + 1 == case.announced_as.len() {
+                        case.announcements
+                    } else {
+                        0
+                    },
+                    condition: self.condition(
+                        (kind.name(), subject),
+                        &incident.cause,
+                        incident.began_ms,
+                    ),
+                    case: Some(case),
+                    ended: *ended,
+                });
+            }
+        }
+        all.extend(notices.iter().map(|(it, ended)| Occasion {
+            id: format!("notice {} {}", it.at_ms, it.subject),
+            announcement: 1,
+            condition: self.condition((LINE_MOVED, &it.subject), &it.text, it.at_ms),
+            case: None,
+            ended: Some(*ended),
+        }));
+        all.retain(|it| self.webhook.wants(&it.condition.kind));
+        all
+    }
+
+    fn condition(&self, (kind, subject): (&str, &str), text: &Message, since_ms: u64) -> Condition {
+        let summary = self.context.language.say(text);
+        Condition { kind: kind.to_owned(), subject: subject.to_owned(), summary, since_ms }
+    }
+
+    fn is_unheard(&self, occasion: &Occasion<'_>) -> bool {
+        let heard = self.reported.heard.get(&occasion.id).copied();
+        match occasion.ended {
+            Some(ended) => heard.is_none() && occasion.announcement > 0 && self.added <= ended,
+            None => heard.unwrap_or(0) < occasion.announcement,
+        }
+    }
+
+    /// The messages that are due.
+    pub(super) fn due(&mut self, options: &AlarmOptions, now_ms: u64) -> Vec<Alert> {
+        let mut open = self.troubles(now_ms);
+        for occasion in self.occasions.values() {
+            let is_heard = self.reported.heard.contains_key(&occasion.id);
+            if self.is_unheard(occasion) {
+                self.reported.alarms.tell_again(&occasion.condition);
+            } else if !is_heard || occasion.ended.is_some() {
+                continue;
+            }
+            // After the troubles, so that it takes the place of its cause.
+            open.push(occasion.condition.clone());
+        }
+        let (alarms, webhook) = (&mut self.reported.alarms, self.webhook);
+        alarms.keep_kinds(|kind| webhook.wants(kind));
+        let due = alarms.step(&open, options, now_ms).into_iter();
+        due.map(|alert| Alert { context: self.context_of(&alert), ..alert }).collect()
+    }
+
+    /// The troubles that it is to be told of by themselves.
+    fn troubles(&self, now_ms: u64) -> Vec<Condition> {
+        let Findings { confirmed, sites, lasting, bulletin } = self.findings;
+        let of_sites = sites.iter().flatten().filter(|(_, until)| self.added <= *until);
+        let others =
+            lasting.iter().flat_map(|it| it.iter()).filter(|it| !is_confirmed(it.kind.name()));
+        let all = confirmed.iter().chain(of_sites.map(|it| &it.0)).chain(others);
+        let is_own = |it: &&Trouble| {
+            let is_told = self.reported.alarms.has_told(it.kind.name(), &it.subject);
+            match bulletin.is_cause(it) {
+                // Its incident goes on with the alarm, and ends it.
+                true => {
+                    is_told
+                        && !self
+                            .occasions
+                            .contains_key(&(it.kind.name().to_owned(), it.subject.clone()))
+                }
+                false => is_told || !self.webhook.wants_all() || !bulletin.explains(it),
+            }
+        };
+        let own = all.filter(|it| self.webhook.wants(it.kind.name())).filter(is_own).map(|it| {
+            self.condition(
+                (it.kind.name(), &it.subject),
+                &it.message,
+                it.since_ms.unwrap_or(now_ms),
+            )
+        });
+        let unknown = self.reported.alarms.open().filter(|it| {
+            let is_of_occasion = self.occasions.contains_key(&identity(it));
+            let is_unknown = lasting.is_none() && !is_confirmed(&it.kind)
+                || sites.is_none() && is_of_sites(&it.kind);
+            is_unknown && !is_of_occasion && self.webhook.wants(&it.kind)
+        });
+        own.chain(unknown.cloned()).collect()
+    }
+
+    fn context_of(&self, alert: &Alert) -> Context {
+        let occasion = self.occasions.get(&identity(&alert.condition));
+        let is_of_alert = |it: &&Occasion<'_>| {
+            it.ended.is_none() || it.condition.since_ms >= alert.condition.since_ms
+        };
+        let Some(Case { incident, .. }) = occasion.filter(is_of_alert).and_then(|it| it.case)
+        else {
+            return self.context.clone();
+        };
+        let said = incident.account().into_iter().map(|it| self.context.language.say(&it));
+        let cut = |line: String| match line.char_indices().nth(DETAIL) {
+            Some((end, _)) => format!("{}…", &line[..end]),
+            None => line,
+        };
+        Context {
+            incident: Some(incident.number),
+            details: said.map(cut).collect(),
+            ..self.context.clone()
+        }
+    }
+
+    /// Records the result of a delivery.
+    pub(super) fn record(&mut self, alert: &Alert, delivery: Delivery, now_ms: u64) {
+        self.reported.alarms.record(alert, delivery, now_ms);
+        let has_fired = delivery == Delivery::Delivered && alert.state == MessageState::Firing;
+        if let Some(occasion) =
+            self.occasions.get(&identity(&alert.condition)).filter(|_| has_fired)
+        {
+            self.reported.heard.insert(occasion.id.clone(), occasion.announcement);
+        }
+    }
+}

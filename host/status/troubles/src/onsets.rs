@@ -1,0 +1,106 @@
+//! When troubles began, and which have lasted: webhooks and the timeline leave out those that end by themselves.
+
+use std::collections::BTreeMap;
+
+use portolan_steering::TROUBLES;
+use portolan_types::{Trouble, TroubleKind, message};
+
+use crate::domains::sites;
+
+/// How long a trouble must last before it is reported: a member that restarts and a node that loads its
+/// data recover by themselves.
+pub(crate) const LASTS_MS: u64 = 15_000;
+/// A trouble that this member has not looked for in this time may have ended and begun again.
+const REMEMBERED_MS: u64 = 30_000;
+
+/// Whether steering or `site_alarms` confirms troubles of this kind, so that webhooks need not wait for them.
+pub(crate) fn is_confirmed(kind: &str) -> bool {
+    TROUBLES.iter().any(|it| it.name() == kind) || is_of_sites(kind)
+}
+
+pub(crate) fn is_of_sites(kind: &str) -> bool {
+    sites::KINDS.iter().any(|it| it.name() == kind)
+}
+
+/// When this member first and last saw each trouble, by kind and subject.
+#[derive(Default)]
+pub(crate) struct Onsets(BTreeMap<(TroubleKind, String), (u64, u64)>);
+
+impl Onsets {
+    /// Gives each trouble the earliest start that is known: its own, the `recorded` one, or when it was first seen here.
+    pub(crate) fn date(
+        &mut self,
+        troubles: &mut [Trouble],
+        recorded: impl Fn(&Trouble) -> Option<u64>,
+        now_ms: u64,
+    ) {
+        self.0.retain(|_, (_, last_ms)| now_ms.abs_diff(*last_ms) <= REMEMBERED_MS);
+        for trouble in troubles {
+            let seen =
+                self.0.entry((trouble.kind, trouble.subject.clone())).or_insert((now_ms, now_ms));
+            seen.1 = now_ms;
+            trouble.since_ms =
+                [trouble.since_ms, recorded(trouble), Some(seen.0)].into_iter().flatten().min();
+        }
+    }
+
+    /// Forgets those that were not seen at this time, which was a look at everything.
+    pub(crate) fn forget_before(&mut self, now_ms: u64) {
+        self.0.retain(|_, (_, last_ms)| *last_ms >= now_ms);
+    }
+}
+
+/// The troubles that have lasted long enough, one for each kind and subject.
+pub(crate) fn lasting(troubles: &[Trouble], now_ms: u64) -> Vec<Trouble> {
+    let has_lasted =
+        |it: &&Trouble| it.since_ms.is_some_and(|since| now_ms.saturating_sub(since) >= LASTS_MS);
+    let mut lasting = BTreeMap::<_, Trouble>::new();
+    for trouble in troubles.iter().filter(has_lasted) {
+        let join = |it: &mut Trouble| {
+            it.message = message!("{one}; {other}", one = it.message, other = trouble.message)
+        };
+        lasting
+            .entry((trouble.kind, &trouble.subject))
+            .and_modify(join)
+            .or_insert_with(|| trouble.clone());
+    }
+    lasting.into_values().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_types::Message;
+
+    use super::*;
+
+    fn disk(text: &str) -> Trouble {
+        Trouble::new(TroubleKind::Disk, 2, Message::verbatim(text))
+    }
+
+    #[test]
+    fn what_lasts_is_reported_once_for_each_subject() {
+        let mut onsets = Onsets::default();
+        let mut step = |troubles: &[Trouble], now_ms| {
+            let mut troubles = troubles.to_vec();
+            onsets.date(&mut troubles, |_| None, now_ms);
+            onsets.forget_before(now_ms);
+            lasting(&troubles, now_ms)
+        };
+        let troubles = [disk("it is full"), disk("it is slow")];
+        assert_eq!(step(&troubles, 1_000), []);
+        assert_eq!(step(&troubles, 1_000 + LASTS_MS - 1), []);
+        assert_eq!(
+            step(&troubles, 1_000 + LASTS_MS),
+            [disk("it is full; it is slow").since(1_000)]
+        );
+        assert_eq!(step(&[], 20_000), []);
+        assert_eq!(step(&troubles, 20_001), [], "it begins anew");
+    }
+
+    #[test]
+    fn a_new_leader_goes_on_with_the_recorded_start() {
+        let mut troubles = [disk("it is full")];
+        Onsets::default().date(&mut troubles, |_| Some(5), 60_000);
+        assert_eq!(lasting(&troubles, 60_000), [disk("it is full").since(5)]);
+    }
+}

@@ -1,0 +1,221 @@
+//! The leader writes the timeline. Twice a second it tells a [`Ledger`] what has changed, and stores what follows.
+//!
+//! It stands beside the controllers, which never wait for it. Each part looks at one source:
+//!
+//! * `members`, `shards`, `sites`: what fails, and since when.
+//! * `services`: which clients get a dead answer, until the name servers give a new one and the old one has expired.
+//!   `moves`: the lines that have moved.
+//! * `journals`: the events, plans and audit entries that other domains have stored.
+//! * `presence`: until when a leader has observed. `bulletin`: what the notifier needs to know of incidents.
+
+mod bulletin;
+mod journals;
+mod members;
+mod moves;
+mod presence;
+mod services;
+mod shards;
+mod sites;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_consensus::{Consistency, Error, Feature, Member, Worker};
+use portolan_timeline::Ledger;
+use portolan_types::{Trouble, TroubleKind, now_ms};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+pub(crate) use self::bulletin::Bulletin;
+use self::bulletin::Editor;
+use self::journals::Journals;
+use self::members::Members;
+use self::presence::Presence;
+use self::services::Services;
+use self::shards::Shards;
+use self::sites::Sites;
+use crate::monitor::Domains;
+
+/// The pause between two steps. After a long one it is longer, so that a failover keeps most of the processor.
+const INTERVAL: Duration = Duration::from_millis(500);
+const REST_FACTOR: u32 = 3;
+/// A leader that no majority has answered for this long observes nothing that it could record. Milliseconds.
+const QUORUM_MS: u64 = 3_000;
+/// The voters' checks bridge a change of the leader that takes no longer than this. Milliseconds.
+const BRIDGED_MS: u64 = 5_000;
+/// How long the notifier waits for a step.
+const STEP_WITHIN: Duration = Duration::from_secs(10);
+
+/// The kinds whose start and end the parts find themselves, sooner than the status does, and those that plans tell of.
+const OWN_KINDS: [TroubleKind; 7] = [
+    TroubleKind::SiteDown,
+    TroubleKind::ServiceDown,
+    TroubleKind::NodeDown,
+    TroubleKind::ShardUnwritable,
+    TroubleKind::WritesLost,
+    TroubleKind::MemberSilent,
+    TroubleKind::SiteMoving,
+];
+
+pub(crate) struct Recorder {
+    presence: Presence,
+    /// With the time at which its step began.
+    bulletin: watch::Sender<(Instant, Arc<Bulletin>)>,
+}
+
+/// What the leader remembers from step to step. It is dropped when a write fails, and made anew from the store.
+struct Recording {
+    ledger: Ledger,
+    members: Members,
+    shards: Shards,
+    sites: Sites,
+    services: Services,
+    journals: Journals,
+    editor: Editor,
+    lasting: Option<Arc<[Trouble]>>,
+}
+
+impl Recorder {
+    pub(crate) fn new(domains: &Domains) -> Self {
+        let bulletin = watch::Sender::new((Instant::now(), Arc::default()));
+        Self { presence: Presence::open(&domains.data), bulletin }
+    }
+
+    /// Since when nobody observes, as far as this member knows; none while a leader does.
+    pub(crate) fn unobserved_ms(&self, member: &Member) -> Option<u64> {
+        let until_ms = self.presence.last(member).until_ms;
+        (now_ms().saturating_sub(until_ms) > BRIDGED_MS && !leads_with_quorum(member))
+            .then_some(until_ms)
+    }
+
+    /// The incidents, as of a step that begins after this call.
+    pub(crate) async fn bulletin(&self) -> Arc<Bulletin> {
+        let (asked, mut steps) = (Instant::now(), self.bulletin.subscribe());
+        let _ = timeout(STEP_WITHIN, steps.wait_for(|(began, _)| *began >= asked)).await;
+        Arc::clone(&self.bulletin.borrow().1)
+    }
+
+    /// Records whenever this member leads, until `stop`. `lasting` gives the troubles that have lasted, if they are known.
+    pub(crate) async fn run(
+        &self,
+        domains: &Domains,
+        lasting: impl Fn() -> Option<Arc<[Trouble]>> + Send + Sync,
+        stop: CancellationToken,
+    ) {
+        let lasting = &lasting;
+        let leading =
+            domains.member.while_leading("timeline", stop.clone(), |term, worker| async move {
+                term.run_until_cancelled(self.lead(domains, lasting, worker)).await;
+                self.bulletin.send_replace((Instant::now(), Arc::default()));
+            });
+        tokio::join!(leading, stop.run_until_cancelled(self.presence.follow(&domains.member)));
+    }
+
+    async fn lead(
+        &self,
+        domains: &Domains,
+        lasting: &impl Fn() -> Option<Arc<[Trouble]>>,
+        worker: Worker,
+    ) {
+        let member = &domains.member;
+        let (mut recording, mut takeover) = (None, Some(self.presence.takeover(member)));
+        loop {
+            let (began, mut took) = (Instant::now(), Duration::ZERO);
+            if leads_with_quorum(member) && member.has_feature(Feature::Timeline) {
+                let step = async {
+                    let state = member.state(Consistency::Stale).await?;
+                    let mut current = match recording.take() {
+                        Some(current) => current,
+                        None => self.resume(domains, Ledger::load(state.clone(), now_ms())),
+                    };
+                    current.ledger.advance(state, now_ms());
+                    if let Some(takeover) = &takeover {
+                        current.members.take_over(&mut current.ledger, domains, takeover).await;
+                    }
+                    current.look(domains, lasting()).await;
+                    took = began.elapsed();
+                    let has_news = current.store(member).await?;
+                    let bulletin =
+                        current.editor.bulletin(&current.ledger, &current.services, has_news);
+                    self.bulletin.send_replace((began, bulletin));
+                    self.presence.observe(member, current.ledger.now_ms());
+                    (recording, takeover) = (Some(current), None);
+                    Ok::<_, Error>(())
+                };
+                worker.report(&step.await);
+            } else {
+                recording = None;
+            }
+            if recording.is_none() {
+                // The troubles are reported by themselves then.
+                self.bulletin.send_replace((began, Arc::default()));
+            }
+            sleep(INTERVAL.max(took * REST_FACTOR)).await;
+        }
+    }
+
+    fn resume(&self, domains: &Domains, mut ledger: Ledger) -> Recording {
+        let last = self.presence.last(&domains.member);
+        let until_ms = last.until_ms.max(ledger.written_ms()).min(ledger.now_ms());
+        let is_bridged = last.leader.is_some() && ledger.now_ms() - until_ms <= BRIDGED_MS;
+        if !is_bridged && ledger.written_ms() > 0 {
+            ledger.add_gap(until_ms);
+        }
+        // What no leader has seen well since then may have failed then.
+        let blind_ms =
+            if ledger.now_ms() - until_ms <= 4 * BRIDGED_MS { until_ms } else { ledger.now_ms() };
+        Recording {
+            members: Members::new(blind_ms),
+            shards: Shards::new(&mut ledger, domains, blind_ms),
+            sites: Sites::default(),
+            services: Services::default(),
+            journals: Journals::default(),
+            editor: Editor::default(),
+            lasting: None,
+            ledger,
+        }
+    }
+}
+
+fn leads_with_quorum(member: &Member) -> bool {
+    let view = member.view();
+    view.is_leaders() && view.has_quorum(QUORUM_MS)
+}
+
+impl Recording {
+    async fn look(&mut self, domains: &Domains, lasting: Option<Arc<[Trouble]>>) {
+        let (ledger, snapshot) = (&mut self.ledger, domains.steering.store.snapshot());
+        self.sites.look(ledger, &domains.steering, &snapshot);
+        // After the state was read, so that the failure behind each event in it is known.
+        let stalls = self.shards.look(ledger, domains);
+        self.members.look(ledger, domains).await;
+        self.journals.copy(ledger, &domains.member);
+        let is_new =
+            |it: &Arc<[Trouble]>| self.lasting.as_ref().is_none_or(|known| !Arc::ptr_eq(it, known));
+        if let Some(lasting) = lasting.filter(is_new) {
+            self.services.note_wrong_answers(ledger, &snapshot, &lasting);
+            ledger.set_troubles(lasting.iter().filter(|it| !OWN_KINDS.contains(&it.kind)));
+            self.lasting = Some(lasting);
+        }
+        self.services.look(ledger, &domains.steering, &snapshot, &stalls);
+        ledger.settle(
+            |incident| self.services.effects(incident),
+            |place| {
+                self.shards.is_in_doubt(place)
+                    || sites::is_in_doubt(&domains.steering, &snapshot, place)
+            },
+            |place| sites::is_returning(&snapshot, place),
+        );
+    }
+
+    /// Returns whether there was anything to store.
+    async fn store(&mut self, member: &Member) -> Result<bool, Error> {
+        let (before, mut guard) = (self.ledger.revision(), None);
+        for txn in self.ledger.take_writes() {
+            let committed = member.txn(Ledger::guarded(txn, guard.unwrap_or(before))).await?;
+            guard.get_or_insert(committed.revision);
+        }
+        Ok(guard.is_some())
+    }
+}

@@ -1,0 +1,127 @@
+//! What the notifier needs to know of incidents.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use portolan_consensus::Revision;
+use portolan_timeline::{Case, Ledger, Notice};
+use portolan_types::Trouble;
+use portolan_types::TroubleKind::{
+    self, ReplicaBehind, ServiceDown, ServiceUnserved, ShardUnwritable, SiteAtRisk, SiteDown,
+};
+
+use super::services::Services;
+
+/// The status sees the end of a trouble later than the recorder does, and a site's risks are evaluated later still.
+const LINGERS_MS: u64 = 60_000;
+
+type Identity = (TroubleKind, String);
+
+/// The default is that of a leader which records nothing.
+#[derive(Default)]
+pub(crate) struct Bulletin {
+    pub(crate) is_known: bool,
+    /// The recent incidents that were announced, oldest first, each with the revision at which it was seen to be over.
+    pub(crate) cases: Vec<(Case, Option<Revision>)>,
+    pub(crate) notices: Vec<(Notice, Revision)>,
+    /// The troubles that are the cause of an incident, and all that belong to one, now or a moment ago.
+    causes: BTreeSet<Identity>,
+    explained: BTreeSet<Identity>,
+}
+
+impl Bulletin {
+    /// Whether an incident is, or will be, announced under the kind and the subject of this trouble.
+    pub(crate) fn is_cause(&self, trouble: &Trouble) -> bool {
+        self.causes.contains(&(trouble.kind, trouble.subject.clone()))
+    }
+
+    /// Whether an incident tells of this trouble.
+    pub(crate) fn explains(&self, trouble: &Trouble) -> bool {
+        let has = |kind, subject: Option<&str>| {
+            subject.is_some_and(|it| self.explained.contains(&(kind, it.to_owned())))
+        };
+        let mut words = trouble.subject.split(' ');
+        has(trouble.kind, Some(&trouble.subject))
+            || match trouble.kind {
+                ServiceDown => has(SiteDown, words.next_back()),
+                ReplicaBehind => has(ReplicaBehind, words.next()),
+                SiteAtRisk => has(SiteAtRisk, Some("")),
+                _ => false,
+            }
+    }
+}
+
+/// Makes the bulletins of one recording.
+#[derive(Default)]
+pub(super) struct Editor {
+    last: Option<Arc<Bulletin>>,
+    /// Until when each still counts, once it is over.
+    causes: BTreeMap<Identity, u64>,
+    explained: BTreeMap<Identity, u64>,
+    /// When the first of these times comes.
+    again_ms: u64,
+}
+
+/// Adds those that are present, gives the others their time, and returns all that count.
+fn linger(
+    known: &mut BTreeMap<Identity, u64>,
+    present: impl Iterator<Item = Identity>,
+    now_ms: u64,
+) -> BTreeSet<Identity> {
+    known.values_mut().for_each(|until_ms| *until_ms = (now_ms + LINGERS_MS).min(*until_ms));
+    known.extend(present.map(|it| (it, u64::MAX)));
+    known.retain(|_, until_ms| *until_ms > now_ms);
+    known.keys().cloned().collect()
+}
+
+impl Editor {
+    pub(super) fn bulletin(
+        &mut self,
+        ledger: &Ledger,
+        services: &Services,
+        has_news: bool,
+    ) -> Arc<Bulletin> {
+        let (now_ms, revision) = (ledger.now_ms(), ledger.state().revision());
+        if let Some(last) = self.last.as_ref().filter(|_| !has_news && now_ms < self.again_ms) {
+            return Arc::clone(last);
+        }
+        // What was over before this leader began is not told to a webhook that has been added since.
+        let (last, earlier) = match &self.last {
+            Some(last) => (Arc::clone(last), revision),
+            None => (Arc::default(), ledger.revision()),
+        };
+        let ended = BTreeMap::from_iter(
+            last.cases.iter().filter_map(|(it, ended)| Some((it.incident.number, (*ended)?))),
+        );
+        let cases = ledger.cases().filter(|it| it.announcements > 0).map(|it| {
+            let ended = ended.get(&it.incident.number).copied().unwrap_or(earlier);
+            (it.clone(), (!it.is_open()).then_some(ended))
+        });
+        let notices = ledger.notices().iter().map(|it| {
+            let known = last.notices.iter().find(|known| known.0 == *it);
+            (it.clone(), known.map_or(earlier, |known| known.1))
+        });
+
+        let open = || ledger.cases().filter(|it| it.is_open());
+        let causes = open().flat_map(|it| {
+            it.announced_as.iter().cloned().chain([(it.incident.kind, it.incident.subject.clone())])
+        });
+        let faults = ledger.faults().map(|it| (it.kind, it.subject.clone()));
+        let stalled =
+            ledger.open_of(ShardUnwritable, "").filter_map(|it| it.subject.split(' ').next());
+        let explained = faults
+            .chain(stalled.map(|cluster| (ReplicaBehind, cluster.to_owned())))
+            .chain(services.stranded().map(|name| (ServiceUnserved, name.clone())))
+            .chain(open().any(Case::is_of_whole_site).then(|| (SiteAtRisk, String::new())));
+        let bulletin = Arc::new(Bulletin {
+            is_known: true,
+            cases: cases.collect(),
+            notices: notices.collect(),
+            causes: linger(&mut self.causes, causes, now_ms),
+            explained: linger(&mut self.explained, explained, now_ms),
+        });
+        self.again_ms =
+            self.causes.values().chain(self.explained.values()).copied().min().unwrap_or(u64::MAX);
+        Arc::clone(self.last.insert(bulletin))
+    }
+}

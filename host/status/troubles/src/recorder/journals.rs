@@ -1,0 +1,228 @@
+//! Copies to the timeline what other domains have stored with their changes: events, sent records, plans and the audit.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use portolan_access::{AUDIT_PREFIX, AuditEntry};
+use portolan_consensus::documents::{Document, decode};
+use portolan_consensus::{Journal, Member, Revision, Space, State, Watch};
+use portolan_shards::{EVENTS_PREFIX, Event, EventKind as ClusterEvent, is_mishap};
+use portolan_site_model::Plan;
+use portolan_sites::PLANS_PREFIX;
+use portolan_steering::{EventKind, HistoryEntry};
+use portolan_steering_store::{History, keys};
+use portolan_timeline::{Entry, EntryKind, Fault, Ledger, StepKind};
+use portolan_types::{Joined as _, Message, Trouble, TroubleKind, message};
+
+/// So many entries end a step; the other journals wait for the next.
+const AT_ONCE: usize = 1_000;
+/// An older failover belongs to no incident: it was stored before there was a timeline. Milliseconds.
+const RECENT_MS: u64 = 600_000;
+/// How many record sets an entry names.
+const NAMED: usize = 3;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Source {
+    Steering,
+    Clusters,
+    Records,
+    Plans,
+    /// Each of its entries has a key of its own.
+    Audit,
+}
+
+impl Source {
+    const ALL: [Self; 5] =
+        [Self::Steering, Self::Clusters, Self::Records, Self::Plans, Self::Audit];
+
+    fn keys(self) -> (Space, &'static str) {
+        match self {
+            Self::Steering => (Space::Steering, keys::EVENTS),
+            Self::Clusters => (Space::Shards, EVENTS_PREFIX),
+            Self::Records => (Space::Steering, keys::HISTORIES),
+            Self::Plans => (Space::System, PLANS_PREFIX),
+            Self::Audit => (Space::System, AUDIT_PREFIX),
+        }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Journals {
+    /// None while it must list all keys.
+    watches: [Option<Watch>; Source::ALL.len()],
+    /// The keys that have changed, each with the revision of that.
+    changed: BTreeMap<(Source, String), Revision>,
+}
+
+impl Journals {
+    pub(super) fn copy(&mut self, ledger: &mut Ledger, member: &Member) {
+        let state = ledger.state().clone();
+        self.find_changes(ledger, member, &state);
+        let (mut entries, mut audit) = (Vec::new(), Vec::new());
+        self.changed.retain(|(source, key), revision| {
+            if *revision > state.revision() || entries.len() >= AT_ONCE {
+                return true;
+            }
+            match source {
+                Source::Audit => audit.push(key.clone()),
+                _ => entries.extend(unread(ledger, &state, *source, key).unwrap_or_default()),
+            }
+            false
+        });
+        entries.extend(changes(ledger, &state, &audit));
+        entries.sort_by_key(|it| it.at_ms);
+        entries.into_iter().for_each(|entry| ledger.add(entry));
+    }
+
+    fn find_changes(&mut self, ledger: &mut Ledger, member: &Member, state: &State) {
+        let mut deleted = BTreeSet::new();
+        for (source, watch) in Source::ALL.into_iter().zip(&mut self.watches) {
+            let (space, prefix) = source.keys();
+            while let Some(next) = watch.as_mut().and_then(|it| it.try_next().transpose()) {
+                match next {
+                    Ok(change) if change.record.is_none() => drop(deleted.insert(source)),
+                    Ok(change) => {
+                        self.changed.insert((source, change.key.to_string()), change.revision);
+                    }
+                    Err(_) => *watch = None,
+                }
+            }
+            if watch.is_none() {
+                let all =
+                    state.list(space, prefix).map(|it| ((source, it.key.to_string()), it.modified));
+                self.changed.extend(all);
+                deleted.insert(source);
+                *watch = Some(member.watch(space, prefix, state.revision()));
+            }
+        }
+        for (space, prefix) in
+            deleted.into_iter().filter(|it| *it != Source::Audit).map(Source::keys)
+        {
+            ledger.forget_deleted(space, prefix);
+        }
+    }
+}
+
+/// The entries of a journal that were not copied yet.
+fn unread(ledger: &mut Ledger, state: &State, source: Source, key: &str) -> Option<Vec<Entry>> {
+    let (space, prefix) = source.keys();
+    let (record, name) = (state.get(space, key)?, &key[prefix.len()..]);
+    let copied = ledger.copied(space, key, record.created);
+    let is_new = |position: u64| Some(position) > copied;
+    fn read<D: Document>(key: &str, value: &[u8]) -> Option<D> {
+        decode(key, value).ok()
+    }
+    let entries: Vec<(u64, Entry)> = match source {
+        Source::Steering => {
+            let events = read::<Journal<EventKind>>(key, &record.value)?.entries.into_iter();
+            let each = events.filter(|it| is_new(it.number)).map(|it| {
+                let kind =
+                    if it.kind == EventKind::Line { EntryKind::Line } else { EntryKind::Site };
+                (it.number, Entry::new(it.at_ms, (kind, it.kind), "", it.text))
+            });
+            each.collect()
+        }
+        Source::Clusters => {
+            let events = read::<Journal<ClusterEvent>>(key, &record.value)?.entries.into_iter();
+            let each = events.filter(|it| is_new(it.number)).map(|it| {
+                let incident = tell_incident(ledger, name, &it);
+                (
+                    it.number,
+                    Entry {
+                        incident,
+                        ..Entry::new(it.at_ms, (EntryKind::Database, it.kind), name, it.text)
+                    },
+                )
+            });
+            each.collect()
+        }
+        Source::Records => {
+            let sent = Vec::from(read::<History>(key, &record.value)?.entries);
+            let rounds = sent
+                .chunk_by(|one, other| one.at_ms == other.at_ms)
+                .filter(|it| is_new(it[0].at_ms));
+            rounds.map(|it| (it[0].at_ms, records_sent(name, it))).collect()
+        }
+        Source::Plans => {
+            let (plan, mut position) = (read::<Plan>(key, &record.value)?, 0);
+            let (id, site) = (plan.id, &plan.scenario.site);
+            // A long plan loses lines from its middle, so they are counted from their times.
+            let each = plan.report.timeline.iter().filter_map(|it| {
+                position = (it.at_ms * 1_000).max(position + 1);
+                let text =
+                    message!("timeline-plan", "plan {id} for site {site}: {text}", text = it.text);
+                is_new(position).then(|| {
+                    (position, Entry::new(it.at_ms, (EntryKind::Plan, "step"), site, text))
+                })
+            });
+            each.collect()
+        }
+        Source::Audit => return None,
+    };
+    ledger.note_copied(space, key, record.created, entries.iter().map(|it| it.0).max()?);
+    Some(entries.into_iter().map(|it| it.1).collect())
+}
+
+/// Adds a failover or a loss to its incident. Returns the incident that an event belongs to.
+fn tell_incident(ledger: &mut Ledger, name: &str, event: &Event) -> Option<u64> {
+    if event.at_ms + RECENT_MS < ledger.now_ms() {
+        return None;
+    }
+    let index = event.text.number("index");
+    let known = ledger.incident_of(name, index);
+    if !is_mishap(event) {
+        return known;
+    }
+    let text = message!("status-cluster", "cluster {name}: {text}", text = event.text);
+    let (kind, step) = match event.kind {
+        ClusterEvent::WritesLost => (TroubleKind::WritesLost, StepKind::Loss),
+        _ => (TroubleKind::ShardUnwritable, StepKind::Action),
+    };
+    let number = known.unwrap_or_else(|| {
+        let index = index.unwrap_or(0) as usize;
+        let trouble = Trouble::new(kind, format!("{name} shard {index}"), text.clone());
+        let shard = Some((name.to_owned(), index));
+        ledger.open_incident(&Fault {
+            trouble,
+            detected_ms: event.at_ms,
+            place: name.to_owned(),
+            shard,
+        })
+    });
+    ledger.act(number, event.at_ms, step, text);
+    Some(number)
+}
+
+/// `sent` is what one round has sent, and is not empty.
+fn records_sent(zone: &str, sent: &[HistoryEntry]) -> Entry {
+    let each = sent.iter().take(NAMED).map(|it| match &it.after {
+        Some(data) => Message::verbatim(format!("{} → {data}", it.key)),
+        None => message!("timeline-record-deleted", "{key} is deleted", key = it.key),
+    });
+    // The history keeps only the last of a large round, so they are not counted.
+    let more = (sent.len() > NAMED).then(|| message!("timeline-and-others", "and others"));
+    let records = Vec::from_iter(each.chain(more)).joined("; ");
+    let text = message!("timeline-records-sent", "sent to the provider: {records}");
+    Entry::new(sent[0].at_ms, (EntryKind::Record, Entry::RECORDS_SENT), zone, text)
+}
+
+/// The operators' changes among these entries of the audit, unless they were copied. Members store theirs with a delay, so
+/// that goes by the revision.
+fn changes(ledger: &mut Ledger, state: &State, keys: &[String]) -> Vec<Entry> {
+    let (space, prefix) = Source::Audit.keys();
+    let copied = (!keys.is_empty()).then(|| ledger.copied(space, prefix, Revision::ZERO)).flatten();
+    let records = keys.iter().filter_map(|key| Some((key, state.get(space, key)?)));
+    let new = records.filter(|(_, record)| Some(record.modified.0) > copied);
+    let read = new.filter_map(|(key, record)| {
+        Some((record.modified.0, decode::<AuditEntry>(key, &record.value).ok()?))
+    });
+    let changes = Vec::from_iter(read.filter(|(_, it)| it.is_change()));
+    if let Some(last) = changes.iter().map(|it| it.0).max() {
+        ledger.note_copied(space, prefix, Revision::ZERO, last);
+    }
+    let entries = changes.into_iter().map(|(_, it)| {
+        let summary = it.summary().map(|summary| format!(": {summary}")).unwrap_or_default();
+        let text = Message::verbatim(format!("{} {}{summary}", it.method, it.path));
+        Entry::new(it.at_ms, (EntryKind::Change, it.method.to_lowercase()), it.who, text)
+    });
+    entries.collect()
+}

@@ -1,0 +1,57 @@
+//! Lines that move: a step of an incident, a notice, or an operator's doing.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use portolan_lines::{Move, Owners, Service, moves};
+use portolan_timeline::{Case, Ledger, LineMove};
+
+/// The moves of one step, each with its services, and with whether Portolan has chosen it although nothing fails.
+#[derive(Default)]
+pub(super) struct Moves(BTreeMap<LineMove, (usize, bool)>);
+
+impl Moves {
+    pub(super) fn add(&mut self, service: &Service, before: &Owners, after: &Owners) {
+        let is_steered =
+            service.fastest.is_some() || service.policy.is_some() || service.follow.is_some();
+        let handed_over = moves(before, after).into_iter().filter(|it| !it.from.is_empty());
+        let each = handed_over.map(|Move { line, from, to, .. }| {
+            let [from, to] =
+                [from, to].map(|sites| sites.iter().map(ToString::to_string).collect());
+            LineMove { line: line.to_string(), from, to, services: 0 }
+        });
+        // Both families make one move.
+        for moved in BTreeSet::from_iter(each) {
+            let (services, is_chosen) = self.0.entry(moved).or_default();
+            *services += 1;
+            *is_chosen |= is_steered || !service.fail_back.is_automatic();
+        }
+    }
+
+    /// `is_ordered` if an operator has just changed sites or services, or an evacuation is under way.
+    pub(super) fn record(self, ledger: &mut Ledger, is_ordered: bool) {
+        let mut notices = BTreeMap::<String, Vec<_>>::new();
+        for (moved, (services, is_chosen)) in self.0 {
+            let moved = LineMove { services, ..moved };
+            let open = |is_of: &dyn Fn(&Case) -> bool| {
+                ledger
+                    .cases()
+                    .rev()
+                    .find(|it| it.is_open() && is_of(it))
+                    .map(|it| it.incident.number)
+            };
+            let is_return = ledger.cases().any(|it| moved.reaches(&it.place));
+            match open(&|it| moved.leaves(&it.place))
+                .or_else(|| open(&|it| moved.reaches(&it.place)))
+            {
+                Some(number) => ledger.move_line(number, &moved),
+                None if (is_chosen || is_return) && !is_ordered => {
+                    notices.entry(moved.line.clone()).or_default().push(moved.text());
+                }
+                None => {}
+            }
+        }
+        for (line, texts) in notices {
+            ledger.add_notice(line, portolan_types::Joined::first_few(&texts[..], 3, "; "));
+        }
+    }
+}

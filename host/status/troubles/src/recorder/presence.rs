@@ -1,0 +1,90 @@
+//! Until when a leader has observed, as far as this member knows.
+//!
+//! An idle group stores nothing, so the store cannot say when all members were stopped. Each member notes the time in the
+//! file `observed` of its own directory instead. Without that file, all since the last write counts as unobserved.
+
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use portolan_consensus::{Member, MemberId};
+use portolan_types::now_ms;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+
+/// How often the file is written. It is not synced: an older time only makes more of the past unknown.
+const INTERVAL: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct LastLeader {
+    /// None if this member has known none since its start.
+    pub(super) leader: Option<MemberId>,
+    /// Milliseconds since 1970.
+    pub(super) until_ms: u64,
+}
+
+/// How this member has become the leader.
+pub(super) struct Takeover {
+    pub(super) at_ms: u64,
+    /// The leader before it and when that was last heard, if it has fallen silent and did not hand over.
+    pub(super) lost: Option<(MemberId, u64)>,
+}
+
+pub(super) struct Presence {
+    path: PathBuf,
+    last: Mutex<LastLeader>,
+}
+
+impl Presence {
+    pub(super) fn open(data: &Path) -> Self {
+        let path = data.join("observed");
+        let noted = fs::read_to_string(&path).ok().and_then(|it| it.trim().parse().ok());
+        Self { path, last: Mutex::new(LastLeader { leader: None, until_ms: noted.unwrap_or(0) }) }
+    }
+
+    pub(super) fn last(&self, member: &Member) -> LastLeader {
+        let (last, leader) = (&mut *self.last.lock(), member.leadership().borrow().leader);
+        if let Some(silence) = member.leader_silence() {
+            last.until_ms = last.until_ms.max(now_ms().saturating_sub(silence.as_millis() as u64));
+            last.leader = leader.filter(|it| *it != member.id()).or(last.leader);
+        }
+        *last
+    }
+
+    /// This member has observed as the leader.
+    pub(super) fn observe(&self, member: &Member, at_ms: u64) {
+        *self.last.lock() = LastLeader { leader: Some(member.id()), until_ms: at_ms };
+    }
+
+    /// To be called as a term begins. Nobody campaigns before the election timeout, unless the leader has handed over.
+    pub(super) fn takeover(&self, member: &Member) -> Takeover {
+        let (LastLeader { leader, until_ms }, at_ms) = (self.last(member), now_ms());
+        let (_, (_, election_ms)) = member.timing();
+        let has_fallen_silent = at_ms.saturating_sub(until_ms) >= election_ms;
+        let lost = leader.filter(|it| *it != member.id() && has_fallen_silent);
+        Takeover { at_ms, lost: lost.map(|it| (it, until_ms)) }
+    }
+
+    /// Keeps the file up to date. It never returns.
+    pub(super) async fn follow(&self, member: &Member) {
+        let file = File::options().write(true).create(true).truncate(false).open(&self.path);
+        let (file, mut leadership, mut written_ms) =
+            (file.ok().map(Arc::new), member.leadership(), 0);
+        loop {
+            let until_ms = self.last(member).until_ms;
+            if let Some(file) = file.clone().filter(|_| until_ms != written_ms) {
+                // A disk that fails has a trouble of its own.
+                drop(spawn_blocking(move || {
+                    file.write_all_at(format!("{until_ms:020}\n").as_bytes(), 0)
+                }));
+                written_ms = until_ms;
+            }
+            if matches!(timeout(INTERVAL, leadership.changed()).await, Ok(Err(_))) {
+                return std::future::pending().await;
+            }
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! Waits for the name servers to give the new answers, zone by zone.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_consensus::Revision;
+use portolan_dns::{DomainName, ZoneName};
+use portolan_lines::Service;
+use portolan_steering::Steering;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+/// The pause after a zone could not be looked at.
+const RETRY: Duration = Duration::from_secs(5);
+
+/// A service's name, its domain name, and the revision of its owners.
+type Asked = (String, DomainName, Revision);
+
+#[derive(Default)]
+pub(super) struct Answers {
+    waiting: BTreeMap<ZoneName, Vec<Asked>>,
+    /// Each returns its zone, when that was answered, those who were, and the others.
+    tasks: JoinSet<(ZoneName, u64, Vec<Asked>, Vec<Asked>)>,
+}
+
+impl Answers {
+    pub(super) fn add(&mut self, service: &Service, revision: Revision) {
+        let asked = service.domain().map(|it| (service.name.to_string(), it, revision));
+        self.waiting.entry(service.zone.clone()).or_default().extend(asked);
+    }
+
+    /// Begins to ask for those that were added.
+    pub(super) fn ask(&mut self, steering: &Arc<Steering>) {
+        for (zone, asked) in std::mem::take(&mut self.waiting) {
+            let steering = Arc::clone(steering);
+            self.tasks.spawn(async move {
+                let names = BTreeSet::from_iter(asked.iter().map(|it| it.1.clone()));
+                let revision = asked.iter().map(|it| it.2).max().unwrap_or(Revision::ZERO);
+                let answered = loop {
+                    match steering.until_answered(&zone, &names, revision).await {
+                        Ok(answered) => break answered,
+                        Err(error) => tracing::debug!(%zone, %error, "answers not known"),
+                    }
+                    sleep(RETRY).await;
+                };
+                let (others, right) =
+                    asked.into_iter().partition(|it| answered.except.contains(&it.1));
+                (zone, answered.at_ms, right, others)
+            });
+        }
+    }
+
+    /// The services that were answered since the last call, each with its revision and the time.
+    pub(super) fn take(&mut self) -> Vec<(String, Revision, u64)> {
+        let mut answered = Vec::new();
+        while let Some(ended) = self.tasks.try_join_next() {
+            let Ok((zone, at_ms, right, others)) = ended else { continue };
+            answered.extend(right.into_iter().map(|(name, _, revision)| (name, revision, at_ms)));
+            if !others.is_empty() {
+                self.waiting.entry(zone).or_default().extend(others);
+            }
+        }
+        answered
+    }
+}

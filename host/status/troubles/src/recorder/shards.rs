@@ -1,0 +1,213 @@
+//! Nodes that fail, shards that take no writes, and what they have lost.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use portolan_consensus::{Revision, Space};
+use portolan_shards::{CLUSTER_PREFIX, ClusterSighting, NodeFailure, ShardSighting};
+use portolan_timeline::{Condition, Fault, Ledger, Subject, SubjectKind};
+use portolan_types::TroubleKind::{self, NodeDown, ShardUnwritable, WritesLost};
+use portolan_types::{Message, Trouble, message};
+
+use crate::monitor::Domains;
+
+/// A shard that has begun or ceased to take no writes.
+pub(super) struct Stall {
+    pub(super) cluster: String,
+    pub(super) index: usize,
+    /// When it began, unless it has ended.
+    pub(super) began_ms: Option<u64>,
+}
+
+pub(super) struct Shards {
+    /// When a failure may have begun that this leader has found in its first probes, and when it began to look.
+    blind_ms: u64,
+    started_ms: u64,
+    /// By cluster: the places of its failures that are not confirmed yet.
+    doubts: BTreeMap<String, BTreeSet<String>>,
+    /// By cluster: the ids of its shards, which their labels were written for.
+    ids: BTreeMap<String, Vec<u64>>,
+}
+
+/// How long after its start a leader has probed each cluster. Milliseconds.
+const FIRST_PROBES_MS: u64 = 10_000;
+
+fn exists(ledger: &Ledger, cluster: &str) -> bool {
+    ledger.state().modified(Space::Shards, &format!("{CLUSTER_PREFIX}{cluster}")) != Revision::ZERO
+}
+
+impl Shards {
+    pub(super) fn new(ledger: &mut Ledger, domains: &Domains, blind_ms: u64) -> Self {
+        domains.shards.sightings().rewind();
+        let state = ledger.state().clone();
+        let clusters = BTreeSet::from_iter(
+            state
+                .list(Space::Shards, CLUSTER_PREFIX)
+                .map(|it| it.key[CLUSTER_PREFIX.len()..].to_owned()),
+        );
+        ledger.retain(SubjectKind::Shard, "", |name| {
+            name.rsplit_once('/').is_some_and(|it| clusters.contains(it.0))
+        });
+        end_others(ledger, "", ledger.now_ms(), |_, subject| {
+            subject.split(' ').next().is_some_and(|it| clusters.contains(it))
+        });
+        Self {
+            blind_ms,
+            started_ms: ledger.now_ms(),
+            doubts: BTreeMap::new(),
+            ids: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn is_in_doubt(&self, place: &str) -> bool {
+        self.doubts.values().any(|it| it.contains(place))
+    }
+
+    pub(super) fn look(&mut self, ledger: &mut Ledger, domains: &Domains) -> Vec<Stall> {
+        let mut stalls = Vec::new();
+        for sighting in domains.shards.sightings().take() {
+            // Rounds also end with their leader's term.
+            if !sighting.shards.is_empty() || !exists(ledger, &sighting.cluster) {
+                self.take_in(ledger, &sighting, &mut stalls);
+            }
+        }
+        stalls
+    }
+
+    fn began_ms(&self, failure: &NodeFailure) -> u64 {
+        let is_first_look = failure.seen_ms < self.started_ms + FIRST_PROBES_MS;
+        failure.since_ms.unwrap_or(if is_first_look {
+            self.blind_ms.min(failure.seen_ms)
+        } else {
+            failure.seen_ms
+        })
+    }
+
+    fn take_in(
+        &mut self,
+        ledger: &mut Ledger,
+        sighting: &ClusterSighting,
+        stalls: &mut Vec<Stall>,
+    ) {
+        let ClusterSighting { cluster, at_ms, shards } = sighting;
+        let ids = Vec::from_iter(shards.iter().map(|it| it.id));
+        let has_other_shards = self.ids.insert(cluster.clone(), ids.clone()).as_ref() != Some(&ids);
+        let mut present = BTreeSet::new();
+        // The nodes first: their failure is the cause of the others.
+        let faults =
+            shards.iter().enumerate().flat_map(|(index, it)| self.faults(sighting, index, it));
+        let mut faults = Vec::from_iter(faults);
+        faults.sort_by_key(|(fault, _)| fault.trouble.kind != NodeDown);
+        for (fault, is_confirmed) in faults {
+            present.insert((fault.trouble.kind, fault.trouble.subject.clone()));
+            if is_confirmed {
+                ledger.begin(fault);
+            }
+        }
+        end_others(ledger, &format!("{cluster} "), *at_ms, |kind, subject| {
+            present.contains(&(kind, subject.to_owned()))
+        });
+
+        for (index, shard) in shards.iter().enumerate() {
+            let subject = Subject(SubjectKind::Shard, format!("{cluster}/{}", shard.id));
+            let label = format!("{cluster} shard {index}");
+            let began_ms = ledger.open(ShardUnwritable, &label).map(|it| it.since_ms);
+            let before = ledger.condition(&subject);
+            match began_ms {
+                Some(began_ms) => ledger.set(&subject, began_ms, Condition::Down),
+                None if before == Some(Condition::Up) => {}
+                None if shard.stall.is_some() => ledger.keep(&subject, Condition::Unknown),
+                None => ledger.set(&subject, *at_ms, Condition::Up),
+            }
+            if ledger.condition(&subject) != before {
+                stalls.push(Stall { cluster: cluster.clone(), index, began_ms });
+            }
+            if has_other_shards {
+                ledger.label(&subject, label);
+            }
+        }
+        if has_other_shards {
+            let prefix = format!("{cluster}/");
+            ledger.retain(SubjectKind::Shard, &prefix, |name| {
+                name[prefix.len()..].parse().is_ok_and(|id| ids.contains(&id))
+            });
+        }
+        let failures = shards.iter().flat_map(|it| it.failing.iter().chain(&it.stall));
+        let doubts =
+            BTreeSet::from_iter(failures.filter(|it| !it.is_confirmed).map(|it| it.place.clone()));
+        match doubts.is_empty() {
+            true => self.doubts.remove(cluster),
+            false => self.doubts.insert(cluster.clone(), doubts),
+        };
+        if ids.is_empty() {
+            self.ids.remove(cluster);
+        }
+    }
+
+    /// The failures in a shard, each with whether it is confirmed.
+    fn faults(
+        &self,
+        sighting: &ClusterSighting,
+        index: usize,
+        shard: &ShardSighting,
+    ) -> Vec<(Fault, bool)> {
+        let name = &sighting.cluster;
+        let fault =
+            |(kind, part): (TroubleKind, String), text: Message, place: &str, began_ms| Fault {
+                trouble: Trouble::new(
+                    kind,
+                    format!("{name} {part}"),
+                    message!("status-cluster", "cluster {name}: {text}"),
+                )
+                .since(began_ms),
+                detected_ms: sighting.at_ms,
+                place: place.to_owned(),
+                shard: Some((name.clone(), index)),
+            };
+        let own = || format!("shard {index}");
+        let nodes = shard.failing.iter().map(|it| {
+            let text = message!(
+                "timeline-node-fails",
+                "the node {addr} fails: {reason}",
+                addr = it.addr,
+                reason = it.reason
+            );
+            (
+                fault((NodeDown, it.addr.to_string()), text, &it.place, self.began_ms(it)),
+                it.is_confirmed,
+            )
+        });
+        let stall = shard.stall.iter().map(|it| {
+            let text = message!("timeline-shard-stalls", "shard {index} takes no writes");
+            let text = match it.reason.is_empty() {
+                true => text,
+                false => message!("{text} ({addr}: {reason})", addr = it.addr, reason = it.reason),
+            };
+            (fault((ShardUnwritable, own()), text, &it.place, self.began_ms(it)), it.is_confirmed)
+        });
+        let loss = shard.loss.iter().map(|it| {
+            let text = message!(
+                "cluster-shard-has-lost",
+                "shard {index} has lost {amount}: {cause}",
+                amount = it.amount(),
+                cause = it.reason
+            );
+            (fault((WritesLost, own()), text, &shard.place, sighting.at_ms), true)
+        });
+        nodes.chain(stall).chain(loss).collect()
+    }
+}
+
+/// Ends the failures of clusters whose subjects begin with `prefix`, unless they are present.
+fn end_others(
+    ledger: &mut Ledger,
+    prefix: &str,
+    at_ms: u64,
+    is_present: impl Fn(TroubleKind, &str) -> bool,
+) {
+    for kind in [NodeDown, ShardUnwritable, WritesLost] {
+        let over = ledger.open_of(kind, prefix).filter(|it| !is_present(kind, &it.subject));
+        for subject in Vec::from_iter(over.map(|it| it.subject.clone())) {
+            ledger.end(kind, &subject, at_ms);
+        }
+    }
+}

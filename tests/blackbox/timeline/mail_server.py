@@ -1,0 +1,35 @@
+"""aiosmtpd as a provider runs it: it takes a letter only over TLS and after a login, and prints it as JSON."""
+
+import email
+import email.policy
+import json
+import signal
+import ssl
+import sys
+
+from aiosmtpd.controller import Controller
+from aiosmtpd.smtp import AuthResult
+
+
+class Printer:
+    async def handle_DATA(self, _server, _session, envelope):
+        letter = email.message_from_bytes(envelope.content, policy=email.policy.default)
+        print(json.dumps({"to": envelope.rcpt_tos, "subject": letter["subject"], "text": letter.get_content()}), flush=True)
+        return "250 OK"
+
+
+def check_login(_server, _session, _envelope, _mechanism, login):
+    return AuthResult(success=(login.login, login.password) == (b"portolan@example.com", password.encode()), handled=False)
+
+
+scheme, port, chain_and_key, password = sys.argv[1:]
+tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+tls.load_cert_chain(chain_and_key)
+options = {
+    "smtps": {"ssl_context": tls, "auth_require_tls": False},
+    "smtp": {"tls_context": tls, "require_starttls": True},
+    "clear": {"auth_require_tls": False},
+}[scheme]
+Controller(Printer(), "127.0.0.1", int(port), authenticator=check_login, auth_required=True, **options).start()
+print("ready", flush=True)
+signal.pause()
