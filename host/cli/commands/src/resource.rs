@@ -20,8 +20,17 @@ pub type Fields = Map<String, Value>;
 
 /// Fields whose members are changed one by one; every other field is replaced as a whole. A mix of an old and
 /// a new check, or of an old and a new target, would make no sense.
-const BY_MEMBER: [&str; 8] =
-    ["capacity", "host", "overrides", "addresses", "settings", "credentials", "proxy", "limits"];
+const BY_MEMBER: [&str; 9] = [
+    "mail",
+    "capacity",
+    "host",
+    "overrides",
+    "addresses",
+    "settings",
+    "credentials",
+    "proxy",
+    "limits",
+];
 
 /// The arguments of a `set` command.
 pub(crate) struct SetArguments {

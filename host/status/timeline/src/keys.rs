@@ -18,7 +18,8 @@ use crate::entry::Entry;
 
 pub const SPACE: Space = Space::System;
 
-pub(crate) const HEAD: &str = "timeline/head";
+/// It changes whenever anything is recorded.
+pub const HEAD: &str = "timeline/head";
 pub(crate) const GAPS: &str = "timeline/gaps";
 pub(crate) const ENTRIES: &str = "timeline/entry/";
 pub(crate) const INCIDENTS: &str = "timeline/incident/";

@@ -23,7 +23,7 @@ pub use availability::{Availability, Condition, Outage, Shares, Subject, Subject
 pub use case::Case;
 pub use entry::{Entry, EntryKind};
 pub use incident::{Incident, IncidentStep, StepKind, span};
-pub use keys::SPACE;
+pub use keys::{HEAD, SPACE};
 pub use ledger::{Fault, Ledger, LineMove, Notice, OpenTrouble};
 pub use reader::{
     AvailabilityFilter, AvailabilityPage, EntryFilter, IncidentPage, Timeline, TimelinePage,

@@ -4,11 +4,12 @@
 //!
 //! * `members`, `shards`, `sites`: what fails, and since when.
 //! * `services`: which clients get a dead answer, until the name servers give a new one and the old one has expired.
-//!   `moves`: the lines that have moved.
+//!   `moves`: the lines that have moved. `inheritance`: who had them before this leader.
 //! * `journals`: the events, plans and audit entries that other domains have stored.
 //! * `presence`: until when a leader has observed. `bulletin`: what the notifier needs to know of incidents.
 
 mod bulletin;
+mod inheritance;
 mod journals;
 mod members;
 mod moves;
@@ -29,6 +30,7 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::bulletin::Bulletin;
 use self::bulletin::Editor;
+use self::inheritance::Inheritance;
 use self::journals::Journals;
 use self::members::Members;
 use self::presence::Presence;
@@ -60,6 +62,7 @@ const OWN_KINDS: [TroubleKind; 7] = [
 
 pub(crate) struct Recorder {
     presence: Presence,
+    inheritance: Inheritance,
     /// With the time at which its step began.
     bulletin: watch::Sender<(Instant, Arc<Bulletin>)>,
 }
@@ -79,7 +82,11 @@ struct Recording {
 impl Recorder {
     pub(crate) fn new(domains: &Domains) -> Self {
         let bulletin = watch::Sender::new((Instant::now(), Arc::default()));
-        Self { presence: Presence::open(&domains.data), bulletin }
+        Self {
+            presence: Presence::open(&domains.data),
+            inheritance: Inheritance::default(),
+            bulletin,
+        }
     }
 
     /// Since when nobody observes, as far as this member knows; none while a leader does.
@@ -109,7 +116,10 @@ impl Recorder {
                 term.run_until_cancelled(self.lead(domains, lasting, worker)).await;
                 self.bulletin.send_replace((Instant::now(), Arc::default()));
             });
-        tokio::join!(leading, stop.run_until_cancelled(self.presence.follow(&domains.member)));
+        let following = async {
+            tokio::join!(self.presence.follow(&domains.member), self.inheritance.follow(domains))
+        };
+        tokio::join!(leading, stop.run_until_cancelled(following));
     }
 
     async fn lead(
@@ -120,6 +130,7 @@ impl Recorder {
     ) {
         let member = &domains.member;
         let (mut recording, mut takeover) = (None, Some(self.presence.takeover(member)));
+        let mut inherited = self.inheritance.take();
         loop {
             let (began, mut took) = (Instant::now(), Duration::ZERO);
             if leads_with_quorum(member) && member.has_feature(Feature::Timeline) {
@@ -132,6 +143,7 @@ impl Recorder {
                     current.ledger.advance(state, now_ms());
                     if let Some(takeover) = &takeover {
                         current.members.take_over(&mut current.ledger, domains, takeover).await;
+                        current.services.inherited.clone_from(&inherited);
                     }
                     current.look(domains, lasting()).await;
                     took = began.elapsed();
@@ -140,7 +152,7 @@ impl Recorder {
                         current.editor.bulletin(&current.ledger, &current.services, has_news);
                     self.bulletin.send_replace((began, bulletin));
                     self.presence.observe(member, current.ledger.now_ms());
-                    (recording, takeover) = (Some(current), None);
+                    (recording, takeover, inherited) = (Some(current), None, None);
                     Ok::<_, Error>(())
                 };
                 worker.report(&step.await);

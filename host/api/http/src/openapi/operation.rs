@@ -21,6 +21,7 @@ const PATH_PARAMETERS: &[(&str, &str, &str)] = &[
     ("plugins", "The plugin's name.", r#""even-slots""#),
     ("tokens", "The token's name.", r#""ci""#),
     ("roles", "The role's name.", r#""shop""#),
+    ("incidents", "The number of the incident.", "1"),
     ("providers", "The name of the account at a provider.", r#""home""#),
     ("zones", "The zone's name.", r#""example.test""#),
     ("proposals", "A name in the zone, relative to it or in full.", r#""www""#),

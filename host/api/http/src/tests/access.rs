@@ -248,7 +248,8 @@ DELETE …/shards/{shard}/nodes/{id}                            operator admin
 const CLUSTER: &str = "/api/v1/namespaces/{namespace}/clusters/{cluster}";
 
 /// A value for each parameter of a path.
-const PARAMETERS: [(&str, &str); 12] = [
+const PARAMETERS: [(&str, &str); 13] = [
+    ("{number}", "1"),
     ("{name}", "nothing"),
     ("{zone}", "example.com"),
     ("{site}", "sh"),

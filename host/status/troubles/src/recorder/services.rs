@@ -48,6 +48,8 @@ enum Phase {
 #[derive(Default)]
 pub(super) struct Services {
     seen: Option<Arc<SteeringSnapshot>>,
+    /// It has the owners that the first look of a term compares with.
+    pub(super) inherited: Option<Arc<SteeringSnapshot>>,
     exposures: BTreeMap<String, Exposure>,
     /// The owners that each service had before its last move, and until when resolvers may have their addresses.
     former: BTreeMap<String, (Owners, u64)>,
@@ -144,13 +146,14 @@ impl Services {
         let (mut moves, due) = (Moves::default(), std::mem::take(&mut self.due));
         let unchanged =
             before.as_ref().filter(|it| has_same_health(it, snapshot)).map(|it| it.revision);
+        let inherited = self.inherited.take();
         for (name, stored) in &snapshot.services {
             let (service, owners) = (&stored.document, snapshot.owners.get(name));
             let revision = stored.modified.max(owners.map_or(Revision::ZERO, |it| it.modified));
             if unchanged.is_some_and(|seen| revision <= seen) && !due.contains(name) {
                 continue;
             }
-            let earlier = before.as_ref().and_then(|it| it.owners.get(name));
+            let earlier = before.as_ref().or(inherited.as_ref()).and_then(|it| it.owners.get(name));
             if let Some((earlier, owners)) =
                 earlier.zip(owners).filter(|(it, now)| it.modified != now.modified)
             {
