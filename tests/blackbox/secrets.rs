@@ -261,6 +261,7 @@ async fn answers(client: &Client, search: &mut Search) {
         ("{cluster}", "c"),
         ("{shard}", "0"),
         ("{id}", "1"),
+        ("{number}", "1"),
         ("{key}", "key"),
     ];
     let mut holders = 0;

@@ -100,7 +100,7 @@ const READERS: &[(&str, Trial)] = &[
      Elsewhere("a_component_that_takes_too_much_to_compile_ends_its_compiler_alone")),
     ("base/tls/src/files.rs base/tls/src/public.rs cli/authoring/src/recording.rs cli/commands/src/pem_files.rs
       cli/commands/src/plugin/index.rs cli/commands/src/plugin/search.rs cli/commands/src/session/contexts.rs
-      dns/nameserver/src/lines_file.rs portolan/src/keys.rs group/consensus/src/directory/key_file.rs",
+      dns/nameserver/src/lines_file.rs portolan/src/keys.rs group/consensus/src/directory/key_file.rs status/alerts/src/mail.rs",
      Own("they read through base/types/src/text/read.rs")),
     ("base/outbound/src/dns.rs dns/nameserver/src/wire.rs dns/nameserver/src/serve/tcp.rs wasm/sandbox/src/guard/dns.rs",
      Own("the length of a DNS message has 16 bits")),
@@ -116,7 +116,8 @@ const READERS: &[(&str, Trial)] = &[
     ("api/console/src/api.rs cli/commands/src/demo/servers.rs dns/steering/src/survivor/memory_file.rs group/access/src/first.rs
       group/consensus/src/certificates/files.rs group/consensus/src/directory/mod.rs group/store/src/checkpoint/rows.rs
       group/store/src/log/codec.rs group/store/src/log/inventory.rs group/store/src/log/tail.rs group/consensus/src/transport/frame.rs
-      portolan/src/extract.rs wasm/included/src/lib.rs wasm/sandbox/src/cache.rs wasm/trust/src/component_store.rs",
+      portolan/src/extract.rs wasm/included/src/lib.rs wasm/sandbox/src/cache.rs wasm/trust/src/component_store.rs
+      status/troubles/src/recorder/presence.rs",
      Own("they read what Portolan has written")),
 ];
 

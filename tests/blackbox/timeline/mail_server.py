@@ -14,12 +14,14 @@ from aiosmtpd.smtp import AuthResult
 class Printer:
     async def handle_DATA(self, _server, _session, envelope):
         letter = email.message_from_bytes(envelope.content, policy=email.policy.default)
-        print(json.dumps({"to": envelope.rcpt_tos, "subject": letter["subject"], "text": letter.get_content()}), flush=True)
+        parts = {"to": envelope.rcpt_tos, "subject": letter["subject"], "text": letter.get_content()}
+        print(json.dumps(parts), flush=True)
         return "250 OK"
 
 
 def check_login(_server, _session, _envelope, _mechanism, login):
-    return AuthResult(success=(login.login, login.password) == (b"portolan@example.com", password.encode()), handled=False)
+    is_right = (login.login, login.password) == (b"portolan@example.com", password.encode())
+    return AuthResult(success=is_right, handled=False)
 
 
 scheme, port, chain_and_key, password = sys.argv[1:]
