@@ -115,11 +115,14 @@ impl PluginTrust {
 
     /// The state of all plugins on this member, also of those that it does not have yet.
     pub async fn list(&self) -> Vec<PluginStatus> {
-        let mut list = self.plugins.list();
         if self.mode == TrustMode::Directory {
-            return list;
+            return self.plugins.list();
         }
-        for (name, trusted) in self.records(Consistency::Stale).await.unwrap_or_default() {
+        let records = self.records(Consistency::Stale).await.unwrap_or_default();
+        // Before the list: a plugin that begins to run between the two would be in neither.
+        let awaited = Vec::from_iter(records.keys().map(|it| self.plugins.is_awaited(it)));
+        let mut list = self.plugins.list();
+        for ((name, trusted), is_awaited) in records.into_iter().zip(awaited) {
             if trusted.replaces_included {
                 let is_in_program = |it: &PluginStatus| it.included && it.file.is_empty();
                 list.retain(|it| {
@@ -128,7 +131,7 @@ impl PluginTrust {
             }
             let digest = trusted.digest.to_string();
             let is_listed = list.iter().any(|it| it.digest.as_ref() == Some(&digest));
-            if !is_listed && self.plugins.is_awaited(&name) {
+            if !is_listed && is_awaited {
                 let trouble = self.troubles.lock().get(&name).cloned();
                 list.push(trusted.awaited(name, trouble));
             }

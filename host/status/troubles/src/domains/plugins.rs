@@ -6,12 +6,16 @@ use std::convert::Infallible;
 use portolan_consensus::MemberId;
 use portolan_plugins::PluginTrust;
 use portolan_sandbox::{PluginState, PluginStatus};
-use portolan_types::{Joined as _, Message, Trouble, TroubleKind, message};
+use portolan_types::{Joined as _, Message, Trouble, TroubleKind, message, now_ms};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::conditions::{ConditionSource, Conditions};
 use crate::report::Reports;
+
+/// For so long after the group has trusted a version, members may differ in it: they apply that, and are asked, one after
+/// another. Milliseconds.
+const SPREADS_MS: u64 = 10_000;
 
 impl ConditionSource for PluginTrust {
     const SUBJECT: &'static str = "plugins";
@@ -19,11 +23,14 @@ impl ConditionSource for PluginTrust {
     type Error = Infallible;
 
     async fn conditions(&self, member: MemberId) -> Result<(Self::View, Conditions), Self::Error> {
-        let facts = self
-            .list()
-            .await
-            .into_iter()
-            .map(|status| PluginFact { is_spare: self.is_spare(&status), ..status.into() });
+        let is_new = |name: &str| {
+            self.record(name).is_some_and(|it| now_ms().abs_diff(it.at_ms) < SPREADS_MS)
+        };
+        let facts = self.list().await.into_iter().map(|status| PluginFact {
+            is_spare: self.is_spare(&status),
+            is_new: is_new(&status.name),
+            ..status.into()
+        });
         // An older member would take spare ones for a difference.
         let are_spares_known = self.is_included_everywhere();
         let facts = facts.filter(|fact| are_spares_known || !fact.is_spare);
@@ -51,6 +58,9 @@ pub struct PluginFact {
     /// Whether it is included in the program, and unused.
     #[serde(default)]
     is_spare: bool,
+    /// Whether the group has only just trusted a version of it.
+    #[serde(default)]
+    is_new: bool,
 }
 
 impl PluginFact {
@@ -83,6 +93,7 @@ impl From<PluginStatus> for PluginFact {
             is_compiling: status.compiling_ms.is_some() || is_awaited,
             is_held: status.state == PluginState::Held,
             is_spare: false,
+            is_new: false,
         }
     }
 }
@@ -110,7 +121,8 @@ pub(crate) fn differing(members: &BTreeMap<MemberId, &[PluginFact]>) -> Vec<Trou
         plugins.find_map(|plugin| Some((plugin.digest.clone()?, plugin.version.clone())))
     };
     let all = members.values().flat_map(|it| it.iter());
-    let wanted = all.filter(|it| !it.is_held && !it.is_spare);
+    let new = BTreeSet::from_iter(all.clone().filter(|it| it.is_new).map(|it| &it.name));
+    let wanted = all.filter(|it| !it.is_held && !it.is_spare && !new.contains(&it.name));
     let names: BTreeSet<&str> = wanted.map(|it| &*it.name).collect();
     let mut troubles = Vec::new();
     for name in names {
@@ -218,6 +230,7 @@ mod tests {
             is_compiling: false,
             is_held: false,
             is_spare: false,
+            is_new: false,
         }
     }
 
@@ -251,6 +264,15 @@ mod tests {
              put the same file on all of them",
         ];
         assert_eq!(texts, expected);
+    }
+
+    #[test]
+    fn a_member_that_has_not_heard_of_a_new_version_yet_is_no_difference() {
+        let (new, old) = (
+            [PluginFact { is_new: true, ..plugin("a", Some("bb"), None) }],
+            [plugin("a", Some("aa"), None)],
+        );
+        assert_eq!(differing(&BTreeMap::from([(1, &new[..]), (2, &old[..]), (3, &[][..])])), []);
     }
 
     #[test]
