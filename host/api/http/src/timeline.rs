@@ -77,6 +77,7 @@ async fn incidents(
     State(state): Shared,
     Params(query): Params<IncidentQuery>,
 ) -> Result<Json<IncidentPage>, ApiError> {
+    check_int64("before", query.before)?;
     let (limit, timeline) = (checked_limit(query.limit)?, Timeline::of(&state.member).await?);
     computed(move || Ok(Json(timeline.incidents(query.before, query.open == Some(true), limit))))
         .await
@@ -98,6 +99,7 @@ async fn availability(
     client: Client,
     Params(query): Params<AvailabilityQuery>,
 ) -> Result<Json<AvailabilityPage>, ApiError> {
+    check_int64("offset", query.offset)?;
     let (name, find) = (given("name", query.name)?, given("find", query.find)?);
     let (limit, timeline) = (checked_limit(query.limit)?, Timeline::of(&state.member).await?);
     let unobserved_ms = state.monitor.unobserved_ms();
@@ -167,6 +169,14 @@ fn checked_limit(limit: Option<usize>) -> Result<usize, ApiError> {
             );
             Err(ApiError::invalid(text).at("limit"))
         }
+    }
+}
+
+/// The description of the API says that no integer is larger.
+fn check_int64(field: &str, number: Option<impl TryInto<i64>>) -> Result<(), ApiError> {
+    match number.is_some_and(|it| it.try_into().is_err()) {
+        true => Err(ApiError::invalid("is larger than a signed integer of 64 bits").at(field)),
+        false => Ok(()),
     }
 }
 
