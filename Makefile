@@ -3,7 +3,7 @@
 
 # The plugins in Rust. The build of host/wasm/included finds them in the same way, and embeds them in the program.
 PLUGINS   := $(patsubst plugins/%/src/manifest.json,%,$(wildcard plugins/*/src/manifest.json))
-GUESTS    := sandbox-guest sandbox-guest-notifier sandbox-guest-policy sandbox-guest-steering
+GUESTS    := sandbox-guest sandbox-guest-notifier sandbox-guest-policy sandbox-guest-resource sandbox-guest-steering
 DIST      := plugins/dist
 WASM      := wasm32-wasip2
 # As in host/wasm/included/build.rs, so that both use the same build.
@@ -145,7 +145,7 @@ endif
 
 ## Compare with etcd and others in the same run: goals.md, growth.svg and etcd.json in target/bench. `BENCH=steer,idle`
 ## measures these parts alone: write, read, secure, probe, steer, move, vendor, large, query, plugin, watch, growth,
-## isp (needs root), verify, lines, sentinel, sites, everyday, history or idle. `BENCH=pause` takes an hour, and runs only on request.
+## isp (needs root), verify, lines, sentinel, sites, postgres, everyday, history or idle. `BENCH=pause` takes an hour, and runs only on request.
 bench: packages guests packaged
 	@tests/setup.sh all; tests/setup.sh bench
 	RUSTC_WORKSPACE_WRAPPER= cargo build --profile packaged -p portolan-tests --bin bench

@@ -404,6 +404,29 @@ groups:
           summary: "A scheduled evacuation, drain or drill in {{ $labels.job }} has not succeeded."
           runbook: docs/runbook.md#portolansitewindowfailed
 
+      - alert: PortolanSiteHookFailed
+        expr: max by (job, kind) (portolan_trouble{kind="site-hook-failed"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "After the loss of a site in {{ $labels.job }}, a hook has failed."
+          runbook: docs/runbook.md#portolansitehookfailed
+
+      - alert: PortolanResourceDown
+        expr: max by (job, kind) (portolan_trouble{kind="resource-down"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A site resource in {{ $labels.job }} has no active instance."
+          runbook: docs/runbook.md#portolanresourcedown
+
+      - alert: PortolanResourceDegraded
+        expr: max by (job, kind) (portolan_trouble{kind="resource-degraded"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A site resource in {{ $labels.job }} cannot be observed, or has an instance that is not as it should be."
+          runbook: docs/runbook.md#portolanresourcedegraded
+
   - name: portolan-plugins
     rules:
       - alert: PortolanPluginFailed

@@ -105,7 +105,7 @@ struct Arguments {
         long, value_delimiter = ',',
         default_values = [
             "write", "read", "secure", "probe", "steer", "move", "vendor", "large", "query", "plugin", "watch",
-            "growth", "isp", "verify", "lines", "everyday", "history", "idle", "sentinel", "sites",
+            "growth", "isp", "verify", "lines", "everyday", "history", "idle", "sentinel", "sites", "postgres",
         ],
     )]
     operations: Vec<Operation>,
@@ -221,6 +221,7 @@ async fn measure(part: Operation, directory: &Path, arguments: &Arguments, repor
         Operation::History => others.extend(everyday::history::measure(directory, quick).await),
         Operation::Idle => others.extend(idle::measure(directory).await),
         Operation::Sentinel => others.extend(sentinel::measure(directory, quick).await),
+        Operation::Postgres => others.push(sites::postgres::measure(directory, quick).await),
         Operation::Sites => others.extend(sites::measure(directory, quick).await),
         Operation::Pause => others.push(pauses::measure(directory, arguments).await),
     }

@@ -4,6 +4,7 @@
 
 mod evacuation;
 mod forecast;
+pub(crate) mod postgres;
 
 use std::path::Path;
 

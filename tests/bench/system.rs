@@ -66,6 +66,8 @@ pub(crate) enum Operation {
     Sentinel,
     /// The evacuation of a site, and the forecast for a large installation.
     Sites,
+    /// How soon the name of a primary under Patroni follows its promotion.
+    Postgres,
     /// Members stand still for moments, for an hour. Only on request.
     Pause,
 }

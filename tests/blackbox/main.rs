@@ -90,6 +90,7 @@ mod shards_migration;
 mod shards_operations;
 mod shards_proxied;
 mod shards_rebalance;
+mod site_resources;
 mod sites;
 mod slow_links;
 mod storage_faults;

@@ -275,3 +275,14 @@ async fn a_plugin_shows_what_it_asks_for_and_is_not_packed_twice() {
     assert!(imports.contains("plugin/http") && !imports.contains("wasi:cli"), "{json}");
     assert!(plugin("pack").await.refused().contains("has a manifest already"));
 }
+
+#[tokio::test]
+#[ignore = "compiling them takes minutes: `make examples`"]
+async fn new_site_resources_pass_the_suite() {
+    for language in ["rust", "go", "js", "python"] {
+        let home = TempDir::new().unwrap();
+        let (_, said) =
+            started(home.path(), &format!("--world site-resource --lang {language}")).await;
+        assert!(said.contains("passes the conformance suite"), "{language}: {said}");
+    }
+}

@@ -29,7 +29,8 @@ const HOMES: [(&str, &str); 3] = [
 ];
 
 /// Paths whose answers would have secrets if any had.
-const HOLDERS: [&str; 5] = [
+const HOLDERS: [&str; 6] = [
+    "/api/v1/site-resources/db",
     "/api/v1/site-credentials/db",
     "/api/v1/access/tokens",
     "/api/v1/dns/providers/ali",
@@ -203,6 +204,10 @@ async fn set_up(client: &Client, search: &mut Search) -> (AliStub, Port, RedisSe
     let credential = json!({"origin": "https://db.example.test", "value": HEADER});
     accepted(client, "PUT", "/api/v1/site-credentials/db", credential).await;
     search.secret("the credential of a hook", HEADER);
+    let (nodes, password) = (["http://127.0.0.1:1"], "the-password-of-a-resource");
+    let resource = json!({"plugin": "patroni", "settings": {"nodes": nodes}, "hosts": nodes, "credentials": {"password": password}});
+    accepted(client, "PUT", "/api/v1/site-resources/db", resource).await;
+    search.secret("the credential of a site resource", password);
 
     let node = RedisServer::start(RedisOptions::default().with_password(PASSWORD)).await;
     let namespace = json!({"namespace": "ns"});
@@ -252,6 +257,7 @@ async fn answers(client: &Client, search: &mut Search) {
         ("webhooks/{name}", "webhooks/ops"),
         ("plugins/{name}", "plugins/alidns"),
         ("site-credentials/{name}", "site-credentials/db"),
+        ("site-resources/{name}", "site-resources/db"),
         ("{name}", "nothing"),
         ("{zone}", ZONE),
         ("{type}", "A"),

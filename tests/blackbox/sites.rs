@@ -7,7 +7,7 @@ mod follow;
 mod fooling;
 mod forecast;
 mod incident;
-mod leader_kills;
+pub(crate) mod leader_kills;
 mod visitors;
 
 use std::net::SocketAddr;
@@ -16,15 +16,17 @@ use std::time::Duration;
 use portolan_tests::{Database, Flavour, RedisOptions, RedisServer, Setup, Site, TwoSites};
 use serde_json::Value;
 
-const ZONE: &str = "shop.test";
-const WWW: &str = "www.shop.test";
+pub(crate) const ZONE: &str = "shop.test";
+pub(crate) const WWW: &str = "www.shop.test";
+/// It points to the primary of PostgreSQL.
+pub(crate) const DB: &str = "db.shop.test";
 /// It follows the masters of [`FOLLOWED`].
 const CART: &str = "cart.shop.test";
 const FOLLOWED: &str = "valkey-set";
-const WRITE_INTERVAL: Duration = Duration::from_millis(40);
+pub(crate) const WRITE_INTERVAL: Duration = Duration::from_millis(40);
 
 /// A busy machine must cause neither an election nor a failover.
-const CONFIG: &str = "
+pub(crate) const CONFIG: &str = "
     [raft]
     heartbeat_ms = 250
     election_ms = [900, 1100]
@@ -33,7 +35,7 @@ const CONFIG: &str = "
 ";
 
 /// Sites on loopback, with [`WWW`] at the embedded DNS server. Returns the address of the witness's server, too.
-async fn on_loopback(members: u64) -> (TwoSites, SocketAddr) {
+pub(crate) async fn on_loopback(members: u64) -> (TwoSites, SocketAddr) {
     let setup =
         Setup { config: CONFIG.to_owned(), members: Some(members), dns: true, ..Setup::default() };
     let sites = TwoSites::start(setup).await;
@@ -45,7 +47,7 @@ async fn on_loopback(members: u64) -> (TwoSites, SocketAddr) {
 }
 
 /// The replica set [`FOLLOWED`], with its master and its replica at these sites.
-async fn replica_set(sites: &TwoSites, at: [Site; 2]) -> Database {
+pub(crate) async fn replica_set(sites: &TwoSites, at: [Site; 2]) -> Database {
     let options = RedisOptions::standalone(Flavour::Valkey9).with_config_file();
     let set = sites.database(FOLLOWED, &options, &[at]).await;
     set.nodes[1].caught_up_with(&set.nodes[0]).await;
@@ -53,7 +55,7 @@ async fn replica_set(sites: &TwoSites, at: [Site; 2]) -> Database {
 }
 
 /// Kills the member, the web server and the nodes in the east.
-fn switch_off_the_east(sites: &mut TwoSites, databases: &mut [Database]) {
+pub(crate) fn switch_off_the_east(sites: &mut TwoSites, databases: &mut [Database]) {
     sites.portolan.group.members[Site::East as usize].kill9();
     sites.kill_web_server(Site::East);
     for database in databases {
@@ -63,7 +65,7 @@ fn switch_off_the_east(sites: &mut TwoSites, databases: &mut [Database]) {
 
 /// The items of a JSON array.
 #[track_caller]
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
+pub(crate) fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().unwrap().iter()
 }
 

@@ -2,6 +2,7 @@
 
 import json
 import threading
+from contextlib import ExitStack
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
@@ -200,3 +201,51 @@ def test_credentials_hooks_and_windows_are_created_edited_and_removed(daemon, vi
     expect(row(page, "power").locator("time")).to_have_attribute("datetime", "2100-01-01T00:00:00Z")
     confirm(page, "Remove")
     assert daemon.call("GET", "/api/v1/site-windows")["windows"] == []
+
+
+def test_a_resource_is_created_moved_edited_and_removed(daemon, visit):
+    active = ["127.0.0.2"]
+
+    class Instance(BaseHTTPRequestHandler):
+        def do_GET(self):
+            is_standby = self.path == "/status" and self.server.server_address[0] not in active
+            self.send_response(503 if is_standby else 200)
+            self.end_headers()
+
+        def do_POST(self):
+            self.rfile.read(int(self.headers["content-length"]))
+            active[:] = [self.server.server_address[0]]
+            self.do_GET()
+
+        def log_message(self, *_):
+            pass
+
+    with ExitStack() as stack:
+        names = []
+        for address in ["127.0.0.2", "127.0.0.3"]:
+            server = stack.enter_context(HTTPServer((address, 0), Instance))
+            threading.Thread(target=server.serve_forever).start()
+            stack.callback(server.shutdown)
+            names.append(f"{address}:{server.server_port}")
+        urls = [f"http://{name}" for name in names]
+        page = visit(daemon, "/ui/sites/resources")
+        follow(page, "Add a resource")
+        follow(page, "http")
+        fields = {"Name": "queue", "instances": ", ".join(urls), "lossless": "true", "authorization": "Bearer hush"}
+        create(page, fields | {"Host": urls[0]})
+        expect(page.locator("#content .notice")).to_contain_text(f"portolan site resource grant queue {urls[1]}")
+        resource = daemon.call("GET", "/api/v1/site-resources/queue")["resource"]
+        daemon.call("PUT", "/api/v1/site-resources/queue", resource | {"hosts": urls})
+        expect(row(page, names[0])).to_contain_text("active")
+        inspect(page, "resources")
+        page.get_by_text("Move it").first.click()
+        press(page, "Move it")
+        expect(row(page, names[1])).to_contain_text("active")
+        follow(page, "Edit")
+        assert "hush" not in page.content()
+        fill(page, {"After a loss": "ask"})
+        press(page, "Save")
+        stored = daemon.call("GET", "/api/v1/site-resources/queue")["resource"]
+        assert stored == resource | {"hosts": urls, "on_loss": "ask"}
+        confirm(page, "Remove")
+        assert daemon.call("GET", "/api/v1/site-resources")["resources"] == []

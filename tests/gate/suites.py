@@ -37,6 +37,7 @@ VENDOR_SDKS = Stage(
     (SERVERS,),
     INSTALLERS,
 )
+PATRONI = Stage("patroni", "tests/python.sh tests/patroni", "install", (TOOLS,), ("tests/patroni", *INSTALLERS))
 PYTEST = Stage(
     "pytest",
     "tests/python.sh tests/python",
@@ -135,7 +136,15 @@ OTHERS = [
         "sites",
         "demo sites",
         f"""host/sites host/cli/commands/src/demo* host/cli/commands/src/sites* host/clusters/shards host/dns/steering
-            host/dns/lines host/status/timeline host/status/troubles/src/recorder* {DATABASES}""",
+            host/dns/lines host/status/timeline host/status/troubles/src/recorder* plugins/patroni {DATABASES}""",
+        needs=(PATRONI,),
+    ),
+    stories(
+        "resources",
+        "site_resources",
+        """host/sites host/cli/commands/src/sites* plugins/patroni plugins/http wit/site-0.1.0
+           tests/hostile/guest-resource""",
+        needs=(PATRONI,),
     ),
     stories(
         "commands",

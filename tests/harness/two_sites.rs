@@ -1,6 +1,7 @@
 //! Two sites, each with a web server and database nodes, and the group that moves them.
 
 mod database;
+mod patroni;
 mod plans;
 
 use std::fs;
@@ -12,6 +13,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 pub use self::database::{Database, Writers};
+pub use self::patroni::Patroni;
 use crate::client::Client;
 use crate::cluster::Setup;
 use crate::managed_cluster::ManagedCluster;

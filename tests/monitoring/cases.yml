@@ -226,6 +226,18 @@
   series:
     portolan_trouble{kind="site-window-failed"}: {quiet: "0x60", firing: "1x60"}
 
+- alert: PortolanSiteHookFailed
+  series:
+    portolan_trouble{kind="site-hook-failed"}: {quiet: "0x60", firing: "1x60"}
+
+- alert: PortolanResourceDown
+  series:
+    portolan_trouble{kind="resource-down"}: {quiet: "0x60", firing: "1x60"}
+
+- alert: PortolanResourceDegraded
+  series:
+    portolan_trouble{kind="resource-degraded"}: {quiet: "0x60", firing: "1x60"}
+
 - alert: PortolanPluginFailed
   series:
     portolan_trouble{kind="plugin-failed"}: {quiet: "0x60", firing: "1x60"}

@@ -1,16 +1,18 @@
-//! Connects DNS steering with clusters: a service's records can follow the nodes of a cluster.
+//! Connects DNS steering with clusters: a service's records can follow the nodes of a cluster, or a site resource.
 
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use portolan_consensus::Member;
 use portolan_lines::{ClusterTarget, NodeRole};
 use portolan_shards::{CLUSTER_PREFIX, Node, Shards};
+use portolan_sites::resources::states;
 use portolan_steering::{Clusters, NodesUnknown, PlacedNode};
 use portolan_types::{ToMessage as _, message};
 
-/// The clusters that this daemon manages, as steering sees them.
-pub(crate) struct ClusterNodes(pub(crate) Arc<Shards>);
+/// The clusters and the site resources that this daemon manages, as steering sees them.
+pub(crate) struct ClusterNodes(pub(crate) Arc<Shards>, pub(crate) Member);
 
 #[async_trait]
 impl Clusters for ClusterNodes {
@@ -49,6 +51,14 @@ impl Clusters for ClusterNodes {
             })
         });
         nodes.collect()
+    }
+
+    async fn active(&self, resource: &str) -> Result<IpAddr, NodesUnknown> {
+        states::address(&self.1, resource).await
+    }
+
+    async fn instances(&self, resource: &str) -> Vec<PlacedNode> {
+        states::nodes(&self.1, resource).await
     }
 
     fn depends_on(&self, target: &ClusterTarget, key: &str) -> bool {

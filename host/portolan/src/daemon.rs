@@ -270,7 +270,7 @@ async fn start(
         adopter: trust.adopter(),
         verifier: Verifier::on_network(member.clone(), own, config.verify, networks),
         providers: Arc::new(providers),
-        clusters: Arc::new(ClusterNodes(Arc::clone(&shards))),
+        clusters: Arc::new(ClusterNodes(Arc::clone(&shards), member.clone())),
         prober: Box::new(Prober::new(config.checks)?),
         detector: Detector::new(config.addresses)?,
         data: own_data.clone(),
@@ -281,12 +281,19 @@ async fn start(
     };
     let steering = Steering::new(member.clone(), ports, config.steering, &registry)?;
     steering.policies.use_plugins(plugins.clone());
-    let ports = sites::ports(&member, &steering, &shards, &config.notify, &config.sentinel)?;
+    let ports = sites::ports(
+        &member,
+        (&steering, &shards),
+        (plugins.clone(), trust.adopter()),
+        &config.notify,
+        &config.sentinel,
+    )?;
     let sites = Sites::new(member.clone(), ports, &registry)?;
     let sender = Sender::new(config.notify)?.with_plugins(plugins.clone());
     let webhooks = Webhooks::new(member.clone(), sender, trust.adopter());
     trust.used_by(Arc::new(PluginUsers {
         webhooks: webhooks.clone(),
+        sites: Arc::clone(&sites),
         steering: Arc::clone(&steering),
         shards: Arc::clone(&shards),
     }));

@@ -1,5 +1,5 @@
-//! Who uses plugins: accounts at DNS providers, services with a policy, webhooks, and clusters that are balanced
-//! automatically.
+//! Who uses plugins: accounts at DNS providers, services with a policy, webhooks, site resources, and clusters that are
+//! balanced automatically.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -10,6 +10,7 @@ use portolan_consensus::{Consistency, Member};
 use portolan_plugins::{BrokenUser, PluginsError, Users};
 use portolan_sandbox::Plugin;
 use portolan_shards::Shards;
+use portolan_sites::Sites;
 use portolan_steering::Steering;
 use portolan_troubles::Webhooks;
 use portolan_types::{Message, message};
@@ -19,6 +20,7 @@ pub(crate) struct PluginUsers {
     pub(crate) steering: Arc<Steering>,
     pub(crate) shards: Arc<Shards>,
     pub(crate) webhooks: Webhooks,
+    pub(crate) sites: Arc<Sites>,
 }
 
 impl PluginUsers {
@@ -56,8 +58,12 @@ impl Users for PluginUsers {
         let webhooks = webhooks.plugin_users().await.map_err(failed)?;
         let services = steering.policies.users().await.map_err(failed)?;
         let services = services.into_iter().map(|(name, it)| (it.plugin, service(name)));
+        let resources =
+            self.sites.through(member).resources().plugin_users().await.map_err(failed)?;
         let mut users: BTreeMap<String, Vec<Message>> = BTreeMap::new();
-        for (plugin, user) in bindings.chain(services).chain(clusters).chain(webhooks) {
+        for (plugin, user) in
+            bindings.chain(services).chain(clusters).chain(webhooks).chain(resources)
+        {
             users.entry(plugin).or_default().push(user);
         }
         Ok(users)
@@ -79,8 +85,10 @@ impl Users for PluginUsers {
         let services = services.map_err(failed)?.into_iter();
         let services = services.map(|(name, reason)| (service(name), reason));
         let webhooks = webhooks.try_plugin(version).await.map_err(failed)?;
+        let resources =
+            self.sites.through(member).resources().try_plugin(version).await.map_err(failed)?;
         let broken = |(user, reason)| BrokenUser { user, reason };
-        let all = bindings.chain(services).chain(clusters).chain(webhooks);
+        let all = bindings.chain(services).chain(clusters).chain(webhooks).chain(resources);
         Ok(all.map(broken).collect())
     }
 }

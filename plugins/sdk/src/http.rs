@@ -114,6 +114,11 @@ impl Request {
         Ok(Response { raw, effect: self.effect })
     }
 
+    /// The same with the host's own error, as a [`SiteResource`](crate::resource::SiteResource) passes it on.
+    pub fn exchange(&self, host: &dyn Host) -> Result<Response, SendError> {
+        Ok(Response { raw: host.send(&self.raw)?, effect: self.effect })
+    }
+
     /// Sends a request that the host puts together.
     pub fn send_parts(
         host: &dyn Host,

@@ -32,6 +32,7 @@
 //! | [`records`] | `read` and `apply` for single records with weights, states or locks |
 //! | [`migration`] | the types of the policy interface, and helpers for making plans |
 //! | [`notify`] | notifiers, which deliver alarms |
+//! | [`resource`] | site resources, which move with their site |
 //! | [`steering`] | the types and the trait of steering policies, which [`export_steering!`] exports |
 
 #![warn(missing_docs)]
@@ -56,6 +57,7 @@ mod policy;
 mod provider;
 pub mod records;
 mod records_provider;
+pub mod resource;
 pub mod sets;
 pub mod signing;
 pub mod steering;

@@ -62,9 +62,17 @@ const STEERING: Kind = Kind {
     ..POLICY
 };
 
+const RESOURCE: Kind = Kind {
+    world: "portolan:site/site-resource@0.1.0",
+    interface: "portolan:site/control@0.1.0",
+    ..PROVIDER
+};
+
 /// The components that ship, with the hosts that they request.
 const SHIPPED: &[(&str, &Kind, &[&str])] = &[
     ("powerdns", &PROVIDER, &[]),
+    ("patroni", &RESOURCE, &[]),
+    ("http", &RESOURCE, &[]),
     ("alidns", &PROVIDER, &["alidns.aliyuncs.com"]),
     ("cloudflare", &PROVIDER, &["api.cloudflare.com"]),
     ("digitalocean", &RECORDS, &["api.digitalocean.com"]),

@@ -6,6 +6,7 @@
 
 mod clients;
 mod sabotage;
+mod sabotage_of_postgres;
 mod world;
 
 use std::collections::BTreeMap;
@@ -79,12 +80,15 @@ fn run_alone(seed: u64) -> Result<End, String> {
 
 async fn run(seed: u64) -> Result<End, String> {
     let mut rng = Rng::new(seed);
-    let shape = Shape::drawn(&mut rng);
+    let shape = Shape::drawn(&mut rng, seed.is_multiple_of(3));
     let mut world = World::start(shape).await;
     let mut clients = Clients::of(&world, PATIENCE).await;
     let mut acts = vec![];
     for _ in 0..*pick(&mut rng, &[0, 1, 1, 1, 1, 2, 2]) {
-        acts.push(sabotage::commit(&mut world, &mut rng).await);
+        acts.push(match shape.has_postgres && rng.below(4) > 0 {
+            true => sabotage_of_postgres::commit(&mut world, &mut rng).await,
+            false => sabotage::commit(&mut world, &mut rng).await,
+        });
     }
     let story = format!("seed {seed}: {shape:?} after {acts:?}");
     let outcome = judge(&mut world, &mut clients, !acts.is_empty()).await;
@@ -99,7 +103,7 @@ async fn judge(
     is_sabotaged: bool,
 ) -> Result<(End, String), String> {
     sleep(SETTLE).await;
-    let before = clients.are_served_now().await;
+    let before = clients.are_served_now(world).await;
     let warned = |warning: String| match is_sabotaged {
         true => Ok((End::Warned, warning)),
         false => Err(format!("a false warning: {warning}")),
@@ -116,7 +120,10 @@ async fn judge(
         served => served?,
     }
     // What is acknowledged during a loss may be lost with it.
-    let load = (world.shape.fate == Fate::Evacuated).then(|| clients.keep_writing());
+    let load = match world.shape.fate {
+        Fate::Evacuated => Some(clients.keep_writing(world).await),
+        _ => None,
+    };
     if let Some(refusal) = world.lose_the_east().await? {
         return warned(refusal);
     }
@@ -137,6 +144,7 @@ async fn a_forecast_that_overlooks_a_difference_fails_the_run() {
         has_vendor: false,
         is_led_from_the_east: true,
         fate: Fate::Killed,
+        has_postgres: false,
     };
     let mut world = World::start(shape).await;
     let mut clients = Clients::of(&world, Duration::from_secs(20)).await;

@@ -13,32 +13,34 @@ use tokio::time::sleep;
 
 use super::items;
 
+const ASKS: &str = "a plugin is asked to move a site resource";
+
 /// A direction, and the index of a step.
 type StepKey = (&'static str, usize);
 
 #[derive(Default)]
-pub(super) struct LeaderKills {
+pub(crate) struct LeaderKills {
     /// These are spared in further plans.
     hit: BTreeSet<StepKey>,
-    pub(super) missed: BTreeSet<StepKey>,
+    pub(crate) missed: BTreeSet<StepKey>,
     is_random: bool,
 }
 
 impl LeaderKills {
     /// An approval holds each evacuation until the leader is in the east: otherwise `move-leadership` has nothing to do.
-    pub(super) async fn new(sites: &TwoSites) -> Self {
+    pub(crate) async fn new(sites: &TwoSites) -> Self {
         let hook = json!({"on": "evacuate", "when": "before", "phase": "leadership", "approval": "Go on?"});
         sites.put("site-hooks/hold", &hook).await;
         Self::default()
     }
 
     /// Kills up to a second after the beginning of each step.
-    pub(super) fn at_any_moment(self) -> Self {
+    pub(crate) fn at_any_moment(self) -> Self {
         Self { is_random: true, ..self }
     }
 
     /// Applies a plan, and returns when it is done.
-    pub(super) async fn during(
+    pub(crate) async fn during(
         &mut self,
         sites: &mut TwoSites,
         databases: &[Database],
@@ -47,7 +49,8 @@ impl LeaderKills {
     ) {
         let proposed = sites.plan(id).await;
         let before = join_all(databases.iter().map(Database::masters)).await;
-        let mut killed = vec![];
+        let (mut killed, to) =
+            (vec![], if direction == "return" { Site::East } else { Site::West });
         act_unheard(sites, id, "apply").await;
         for (index, step) in items(&proposed["steps"]).enumerate() {
             if step["kind"] == "approval" {
@@ -61,6 +64,15 @@ impl LeaderKills {
             let leader = member_that_logs(sites, id, &line).await;
             if self.is_random {
                 sleep(Duration::from_secs_f64(rand::random())).await;
+            } else if step["kind"] == "move-resource" {
+                // Its manager is in the middle of the move then.
+                member_that_logs(
+                    sites,
+                    id,
+                    &format!("{ASKS} resource={} target=\"{}", step["resource"], sites.address(to)),
+                )
+                .await;
+                sleep(Duration::from_millis(500)).await;
             } else if step["kind"] == "move-masters" {
                 let changes = databases.iter().zip(&before);
                 select_all(changes.map(|(it, before)| Box::pin(roles_change(it, before)))).await;

@@ -32,7 +32,7 @@ mod wanted;
 pub use error::DesiredError;
 pub use managed::{Managed, Patchable, Visitor};
 pub use schema::schema;
-pub use sections::{section_names, visit_site_resources};
+pub use sections::{section_names, visit_site_documents};
 pub use state::DesiredState;
 
 #[cfg(test)]

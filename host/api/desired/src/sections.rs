@@ -8,6 +8,7 @@ mod providers;
 mod roles;
 mod services;
 mod site_credentials;
+mod site_documents;
 mod site_resources;
 mod sites;
 mod webhooks;
@@ -17,11 +18,12 @@ use std::sync::LazyLock;
 
 use portolan_api_types::dns::{ProviderResource, ServiceResource, SiteResource};
 use portolan_api_types::line_sources::LineSourceResource;
+use portolan_api_types::sites::SiteResources;
 use portolan_api_types::webhooks::WebhookResource;
 
 pub(crate) use self::clusters::TLS_KEY;
 pub(crate) use self::services::domain_of;
-pub use self::site_resources::visit_site_resources;
+pub use self::site_documents::visit_site_documents;
 use crate::section::Section;
 
 pub(crate) const LINE_SOURCES: &str = "line_sources";
@@ -41,7 +43,7 @@ pub(crate) static SECTIONS: LazyLock<Vec<&dyn Section>> = LazyLock::new(|| {
         &WebhookResource,
         &clusters::Clusters,
     ];
-    [first, site_resources::SECTIONS, &[&roles::Roles]].concat()
+    [first, site_documents::SECTIONS, &[&SiteResources, &roles::Roles]].concat()
 });
 
 /// The keys of all sections.

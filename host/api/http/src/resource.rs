@@ -4,9 +4,10 @@ use std::marker::PhantomData;
 
 use axum::extract::{FromRequest, Request, State};
 use axum::response::NoContent;
-use portolan_access::Verb;
+use portolan_access::{Scope, Target, Verb};
 use portolan_consensus::Revision;
 use portolan_desired::{Managed, Patchable, Visitor};
+use portolan_steering::changed_grant;
 use portolan_types::message;
 use schemars::JsonSchema;
 use serde_json::{Value, json};
@@ -44,6 +45,31 @@ pub(crate) trait Rights<R: Managed>: 'static {
 pub(crate) struct ByScope;
 
 impl<R: Managed> Rights<R> for ByScope {}
+
+/// Only a client that may change grants gives a resource's plugin more hosts, or another way to them.
+pub(crate) struct ByGrants;
+
+impl<R: Managed> Rights<R> for ByGrants {
+    async fn check(
+        write: WriteRequest<'_>,
+        change: Change<'_>,
+    ) -> Result<Option<Revision>, ApiError> {
+        let may_grant = write.client.may(Scope::Plugins, Verb::Write, Target::All);
+        let (body, refusal) = match (change, may_grant) {
+            (Change::Put(body), Err(refusal)) if body["plugin"].is_string() => (body, refusal),
+            _ => return Ok(write.revision),
+        };
+        let (before, found) = R::find(&write.state.desired(), write.name).await.ok().unzip();
+        let before = R::AUDITED.zip(before).map(|(given, view)| given(&view)).unwrap_or_default();
+        let granted = before["hosts"].as_array().map(Vec::as_slice).unwrap_or_default();
+        let is_new =
+            body["hosts"].as_array().into_iter().flatten().any(|host| !granted.contains(host));
+        match is_new.then_some("hosts").or(changed_grant(&before, body)) {
+            None => Ok(write.revision.or(found)),
+            Some(field) => Err(refusal.at(field)),
+        }
+    }
+}
 
 /// What a request does to a resource.
 pub(crate) enum Change<'a> {

@@ -2,8 +2,8 @@
 
 use axum::extract::{Request, State};
 use portolan_api_types::sites::{
-    CheckOptions, Direction, ExpectedStep, Forecast, ForecastList, Plan, PlanAction, PlanRequest,
-    PlanView, SitePlanList, SiteView, WholeSiteList,
+    CheckOptions, Direction, ExpectedStep, Forecast, ForecastList, MoveRequest, Plan, PlanAction,
+    PlanRequest, PlanView, ResourceView, SitePlanList, SiteView, WholeSiteList,
 };
 use portolan_types::message;
 
@@ -104,6 +104,18 @@ pub(crate) async fn act(
         None => summary(plan),
     });
     Ok(Json(view))
+}
+
+/// `POST /api/v1/site-resources/{name}/move`
+pub(crate) async fn move_resource(
+    State(state): Shared,
+    client: Client,
+    Names(name): Names,
+    Json(request): Json<MoveRequest>,
+) -> Result<Json<ResourceView>, ApiError> {
+    let stored = state.sites.resources().order(&name, &request).await?;
+    client.note(format!("to {}{}", request.to, if request.force { ", forced" } else { "" }));
+    Ok(Json(stored.document))
 }
 
 /// For the audit: `plan 3 (evacuation of sh to bj, traffic-first, forced): running`.

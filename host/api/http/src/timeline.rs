@@ -126,7 +126,8 @@ fn may_read_entry(identity: &Identity, entry: &Entry) -> bool {
             (Scope::Dns, Target::All)
         }
         EntryKind::Database if name.contains('/') => (Scope::Shards, Target::One(name)),
-        EntryKind::Database => (Scope::Shards, Target::All),
+        // A site resource, or a site that a cluster names.
+        EntryKind::Database => (Scope::Sites, Target::All),
         EntryKind::Member => (Scope::Members, Target::All),
         EntryKind::Plan => (Scope::Sites, Target::All),
         EntryKind::Plugin => (Scope::Plugins, Target::All),
@@ -175,7 +176,7 @@ fn checked_limit(limit: Option<usize>) -> Result<usize, ApiError> {
 /// The description of the API says that no integer is larger.
 fn check_int64(field: &str, number: Option<impl TryInto<i64>>) -> Result<(), ApiError> {
     match number.is_some_and(|it| it.try_into().is_err()) {
-        true => Err(ApiError::invalid("is larger than a signed integer of 64 bits").at(field)),
+        true => Err(ApiError::invalid(message!("timeline-too-large", "is larger than a signed integer of 64 bits")).at(field)),
         false => Ok(()),
     }
 }

@@ -2,14 +2,14 @@
 
 use http::Method;
 pub use portolan_site_model::{
-    Credential, CredentialView, Direction, Forecast, Hook, Plan, PlanAction, PlanRequest, PlanView,
-    SiteView, Window, WindowView,
+    Credential, CredentialView, Direction, Forecast, Hook, MoveRequest, Plan, PlanAction,
+    PlanRequest, PlanView, ResourceView, SiteResource, SiteView, Window, WindowView,
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Call;
-use crate::resource::{NamedByPath, NoOptions, list, resource, segment, with_query};
+use crate::resource::{NamedByPath, NoOptions, Resource as _, list, resource, segment, with_query};
 
 /// The path of the list of sites.
 pub const SITES: &str = "/api/v1/sites";
@@ -39,6 +39,14 @@ resource! {
     WindowResource: "window" at "/api/v1/site-windows" by "name",
     list: WindowList as "SiteWindows" { windows: [WindowView] },
     put: NamedByPath<Window>, NoOptions,
+    delete: NoOptions,
+}
+
+resource! {
+    /// What plugins move with a site, without the secrets.
+    SiteResources: "resource" at "/api/v1/site-resources" by "name",
+    list: ResourceList as "SiteResources" { resources: [ResourceView] },
+    put: NamedByPath<SiteResource>, NoOptions,
     delete: NoOptions,
 }
 
@@ -112,6 +120,11 @@ pub fn plan(id: u64) -> Call<PlanView> {
 pub fn act(id: u64, action: PlanAction, step: Option<usize>) -> Call<PlanView> {
     let path = format!("{PLANS}/{id}/{action}");
     Call::new(Method::POST, with_query(&path, &ExpectedStep { step }))
+}
+
+/// Orders a move of a resource. The answer does not wait for it.
+pub fn move_resource(name: &str, request: &MoveRequest) -> Call<ResourceView> {
+    Call::new(Method::POST, format!("{}/{}/move", SiteResources::PATH, segment(name))).with(request)
 }
 
 fn path(site: &str) -> String {

@@ -47,3 +47,4 @@ webhook-not-of-format = 不适用于该格式；请去掉它
 webhook-recipients = 收件人必须为 1 到 { $max_recipients } 个
 webhook-time-zone = 不是 Asia/Shanghai、UTC 这样的时区
 webhook-user = 必须是单行文本，且不超过 { $max_address } 字节
+timeline-too-large = 超出了 64 位有符号整数的范围

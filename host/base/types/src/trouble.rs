@@ -181,6 +181,12 @@ kinds! {
     SiteApproval = "site-approval",
     /// The last run of a window was missed or refused, or has failed.
     SiteWindowFailed = "site-window-failed",
+    /// A hook that runs after the loss of a site has failed.
+    SiteHookFailed = "site-hook-failed",
+    /// No instance of a site resource is active.
+    ResourceDown = "resource-down",
+    /// A site resource cannot be observed, has several active instances, or has one that is not healthy.
+    ResourceDegraded = "resource-degraded",
 }
 
 impl TroubleKind {

@@ -54,6 +54,15 @@ impl Bench {
                 let call = median(CALLS, async || notifier.describe().await).await;
                 Ok(call.map_err(|error| AuthorError::Argument(error.to_string()))?)
             }
+            (PluginKind::SiteResource, None) => {
+                let unfit = |error| AuthorError::Argument(format!("{error}; see --setting"));
+                let resource = plugin.resource(grants).map_err(unfit)?;
+                // Nothing is granted, so the call ends at its first request.
+                median(CALLS, async || {
+                    Ok::<_, portolan_sandbox::CallError>(resource.observe().await)
+                })
+                .await
+            }
             (PluginKind::SteeringPolicy, None) => {
                 let policy = plugin.steering(BINDING);
                 median(CALLS, async || policy.validate(&grants.settings).await).await

@@ -28,7 +28,7 @@ pub enum AuthorCommand {
     Inspect(Inspect),
     /// Call a plugin in the sandbox, without a daemon
     Run(Run),
-    /// Run the conformance suite on a DNS provider, in a zone that it may change, on a notifier or on a steering policy
+    /// Run the conformance suite on a DNS provider, in a zone that it may change, a notifier, a steering policy or a site resource
     Test(Test),
     /// Measure how long a plugin takes to load, and to be called
     Bench(Bench),

@@ -25,6 +25,7 @@ mod new;
 mod notifier;
 mod output;
 mod recording;
+mod resource;
 mod run;
 mod steering;
 mod template;

@@ -53,6 +53,7 @@ impl New {
             World::MigrationPolicy => "a policy that evens out slots",
             World::Notifier => "a notifier for a made-up chat",
             World::SteeringPolicy => "a policy that avoids slow sites",
+            World::SiteResource => "a site resource for a made-up manager",
         };
         let folder = self.folder.display().to_string();
         let files: Vec<&str> = files.iter().map(|(file, _)| *file).collect();

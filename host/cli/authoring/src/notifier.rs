@@ -146,7 +146,7 @@ pub(crate) async fn test(
 }
 
 /// The webhook that the flags describe.
-fn webhook(account: UnsealedBinding) -> Value {
+pub(crate) fn webhook(account: UnsealedBinding) -> Value {
     let credentials = account.credentials.iter();
     let credentials = credentials.map(|(name, it)| (name.clone(), it.expose_secret().into()));
     let access = account.access;
@@ -178,7 +178,7 @@ fn test_message() -> Digest {
 }
 
 /// The answer of a proxy to any request.
-fn reply(status: u16) -> Exchange {
+pub(crate) fn reply(status: u16) -> Exchange {
     let wait = ("retry-after".to_owned(), RETRY_AFTER.as_secs().to_string());
     Exchange {
         request: "…".to_owned(),
@@ -188,6 +188,6 @@ fn reply(status: u16) -> Exchange {
     }
 }
 
-fn broken(step: &'static str, message: String) -> AuthorError {
+pub(crate) fn broken(step: &'static str, message: String) -> AuthorError {
     AuthorError::Suite(Broken { step, message })
 }

@@ -55,10 +55,12 @@ enum Function {
     Deliver,
     /// The proposal of a steering policy, checked as the daemon checks it
     Steer,
+    /// The instances of a site resource
+    Observe,
 }
 
 /// The items of a result, each for people and as JSON.
-type Items = Vec<(String, Value)>;
+pub(crate) type Items = Vec<(String, Value)>;
 
 impl Run {
     pub(crate) async fn run(self) -> Result<String, AuthorError> {
@@ -85,6 +87,7 @@ impl Run {
                 let text = "the service has accepted a test message".to_owned();
                 return Ok(self.output.choose(text, &json!({"delivered": true})));
             }
+            Function::Observe => crate::resource::observe(account, &sandbox, tape).await?,
             Function::Steer => {
                 let (text, json) = crate::steering::steer(&account, &self.snapshot).await?;
                 return Ok(self.output.choose(text, &json));
@@ -166,6 +169,9 @@ pub struct Test {
     /// For a provider, a zone that is not in use. The suite writes at its apex and at the names suite-…, and deletes that again
     #[arg(long, value_parser = ZoneName::parse)]
     zone: Option<ZoneName>,
+    /// For a site resource, allows the suite to move it to a standby and back
+    #[arg(long)]
+    may_move: bool,
     #[command(flatten)]
     output: Output,
 }
@@ -179,6 +185,14 @@ impl Test {
         let refused = match (account.load(&sandbox).await?.kind(), zone) {
             (PluginKind::Notifier, _) => {
                 notifier::test(account, &sandbox, tape).await?;
+                Vec::new()
+            }
+            (PluginKind::SiteResource, _) if !self.may_move => {
+                let reason = "the suite moves the resource to a standby and back; allow that with --may-move";
+                return Err(AuthorError::Argument(reason.to_owned()));
+            }
+            (PluginKind::SiteResource, _) => {
+                crate::resource::test(account, &sandbox, tape).await?;
                 Vec::new()
             }
             (PluginKind::SteeringPolicy, _) => {

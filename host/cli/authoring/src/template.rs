@@ -128,12 +128,31 @@ pub(crate) fn files(world: World, language: Language) -> Option<Vec<File<'static
         (World::SteeringPolicy, Language::Js) => {
             &[files!("examples/plugins/steering/js": "policy.js"), PURE_JS, ENCODING, JS]
         }
+        (World::SiteResource, Language::Rust) => {
+            &[files!("examples/plugins/resource/rust": "src/lib.rs"), RUST]
+        }
+        (World::SiteResource, Language::Python) => {
+            &[files!("examples/plugins/resource/python": "plugin.py", "build.mk")]
+        }
+        (World::SiteResource, Language::Go) => &[
+            files!("examples/plugins/resource/go": "resource.go"),
+            files!("examples/plugins/go": "portolan/site/site.go", "portolan/site/exports_wasm.go"),
+            GO_HOST,
+            GO,
+        ],
+        (World::SiteResource, Language::Js) => &[
+            files!("examples/plugins/resource/js": "resource.js", "runtime/main.js"),
+            QUICKJS,
+            ENCODING,
+            JS,
+        ],
         _ => return None,
     };
     let of_kind = match world {
         World::RecordsProvider | World::DnsProvider => PROVIDER,
         World::MigrationPolicy => POLICY,
         World::Notifier => NOTIFIER,
+        World::SiteResource => files!("examples/plugins/resource": "Makefile", "manager.py"),
         World::SteeringPolicy => files!("examples/plugins/steering": "Makefile", "snapshot.json"),
     };
     Some([&own.concat(), of_kind, COMMON].concat())
@@ -146,6 +165,7 @@ pub(crate) fn manifest(world: World, name: &str) -> String {
             include_str!("../../../../examples/plugins/manifest.json")
         }
         World::MigrationPolicy => include_str!("../../../../examples/plugins/policy/manifest.json"),
+        World::SiteResource => include_str!("../../../../examples/plugins/resource/manifest.json"),
         World::Notifier => include_str!("../../../../examples/plugins/notifier/manifest.json"),
         World::SteeringPolicy => {
             include_str!("../../../../examples/plugins/steering/manifest.json")

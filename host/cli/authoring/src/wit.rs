@@ -13,6 +13,8 @@ const MANUAL: Files = files!("wit": "README.md");
 const NOTIFY: Files = files!("wit/notify-0.1.0": "notify.wit");
 const NOTIFIERS: Files = files!("wit": "notifiers.md");
 
+const SITE: Files = files!("wit/site-0.1.0": "resource.wit");
+const SITE_RESOURCES: Files = files!("wit": "site-resources.md");
 /// What all worlds import from.
 const IMPORTS: Files = files!("wit/dns-0.2.0":
     "deps/plugin-0.2.0/cache.wit", "deps/plugin-0.2.0/clock.wit", "deps/plugin-0.2.0/credentials.wit",
@@ -32,6 +34,8 @@ pub(crate) enum World {
     Notifier,
     /// A policy that proposes which sites serve the lines of a service
     SteeringPolicy,
+    /// Something that is active at one site and moves with it, such as a database
+    SiteResource,
 }
 
 impl World {
@@ -43,6 +47,7 @@ impl World {
             Self::MigrationPolicy => "portolan:migration/migration-policy@0.2.0",
             Self::Notifier => "portolan:notify/notifier@0.1.0",
             Self::SteeringPolicy => "portolan:steering/steering-policy@0.1.0",
+            Self::SiteResource => "portolan:site/site-resource@0.1.0",
         }
     }
 
@@ -53,6 +58,7 @@ impl World {
             Self::DnsProvider => files!("wit/dns-0.2.0": "provider.wit"),
             Self::MigrationPolicy => files!("wit/migration-0.2.0": "policy.wit"),
             Self::Notifier => return [NOTIFY, NOTIFIERS, IMPORTS, MANUAL].concat(),
+            Self::SiteResource => return [SITE, SITE_RESOURCES, IMPORTS, MANUAL].concat(),
             Self::SteeringPolicy => files!("wit/steering-0.1.0": "policy.wit"),
         };
         [own, IMPORTS, MANUAL].concat()

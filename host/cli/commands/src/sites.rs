@@ -2,7 +2,7 @@
 //!
 //! * `command`: the commands. `flags`: how their values are read.
 //! * `listing`, `check`, `plan`: what stands at a site, its forecast, and its plans. `follow` waits for a plan.
-//! * `hook`, `credential`, `window`: the documents that an operator sets. `edit` changes one.
+//! * `hook`, `credential`, `resource`, `window`: the documents that an operator sets. `edit` changes one.
 //! * `forecast_text`, `plan_text`, `layout`: the output for people. These are pure.
 
 mod check;
@@ -17,6 +17,7 @@ mod layout;
 mod listing;
 mod plan;
 mod plan_text;
+mod resource;
 mod window;
 
 pub use command::SiteCommand;

@@ -78,7 +78,7 @@ impl Composition<'_> {
         };
         match &served.service.target {
             Target::Sites(_) => self.add_lines(served, &name),
-            Target::Cluster(_) => self.add_nodes(served, &name),
+            Target::Cluster(_) | Target::Resource(_) => self.add_nodes(served, &name),
         }
     }
 
@@ -233,10 +233,16 @@ impl Composition<'_> {
                         let mut values: Vec<RecordValue> = values.collect();
                         values.sort();
                         values.dedup();
-                        let why = message!(
-                            "line-follows-cluster-topology",
-                            "follows the cluster's topology"
-                        );
+                        let why = match served.service.target {
+                            Target::Resource(_) => message!(
+                                "line-follows-active-instance",
+                                "follows the resource's active instance"
+                            ),
+                            _ => message!(
+                                "line-follows-cluster-topology",
+                                "follows the cluster's topology"
+                            ),
+                        };
                         self.want(served, key, values, why);
                     }
                 }

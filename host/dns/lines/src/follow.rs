@@ -1,4 +1,4 @@
-//! Services that are served where the masters of a cluster are.
+//! Services that are served where the masters of a cluster are, or the active instance of a site resource.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -31,38 +31,44 @@ impl fmt::Display for FollowedCluster {
 
 impl FollowedCluster {
     pub(crate) fn check(&self) -> Result<(), InvalidField> {
-        let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_.".contains(it);
-        for (at, name) in [("follow.namespace", &self.namespace), ("follow.cluster", &self.cluster)]
-        {
-            if !(1..=MAX_NAME).contains(&name.len())
-                || name.starts_with('.')
-                || !name.chars().all(is_plain)
-            {
-                let sentence = message!(
-                    "line-not-name",
-                    "is not a name; write 1 to {MAX_NAME} letters, digits, `-`, `_` and `.`, and no `.` first"
-                );
-                return Err(InvalidField::new(at, sentence));
-            }
-        }
-        Ok(())
+        check_name("follow.namespace", &self.namespace)?;
+        check_name("follow.cluster", &self.cluster)
     }
+}
 
-    /// Which lines of a service that follows this cluster are served away from its masters. None if there are none.
-    pub fn why_away(&self, masters: Option<&MasterSites>, owners: &Owners) -> Option<Message> {
-        let Some(masters) = masters.filter(|it| !it.sites.is_empty()) else {
-            return Some(message!(
-                "line-no-master-known-site-usual",
-                "no master of {cluster} has a known site, so the usual order decides; create the cluster, and give its nodes a site",
-                cluster = self
-            ));
-        };
-        let away = owners.each().filter(|(_, _, owner)| !masters.serve(owner));
-        let mut lines = Vec::from_iter(away.map(|(line, ..)| line.as_str()));
-        lines.dedup();
-        let (lines, sites) = (lines.join(", "), masters.names());
-        (!lines.is_empty()).then(|| message!("line-masters-out-service-not-serve", "the masters of {cluster} are at {sites}, which is out of service or does not serve {lines}, so the usual order decides", cluster = self))
+/// Checks the name of a namespace, a cluster or a site resource.
+pub(crate) fn check_name(at: &str, name: &str) -> Result<(), InvalidField> {
+    let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_.".contains(it);
+    if (1..=MAX_NAME).contains(&name.len()) && !name.starts_with('.') && name.chars().all(is_plain)
+    {
+        return Ok(());
     }
+    let sentence = message!(
+        "line-not-name",
+        "is not a name; write 1 to {MAX_NAME} letters, digits, `-`, `_` and `.`, and no `.` first"
+    );
+    Err(InvalidField::new(at, sentence))
+}
+
+/// Which lines of a service are served away from the masters of what it follows. None if there are none.
+pub fn why_away(cluster: &str, masters: Option<&MasterSites>, owners: &Owners) -> Option<Message> {
+    let Some(masters) = masters.filter(|it| !it.sites.is_empty()) else {
+        return Some(match cluster.contains('/') {
+            true => message!(
+                "line-no-master-known-site-usual",
+                "no master of {cluster} has a known site, so the usual order decides; create the cluster, and give its nodes a site"
+            ),
+            false => message!(
+                "line-resource-no-known-site",
+                "the resource {cluster} is not active at a known site, so the usual order decides"
+            ),
+        });
+    };
+    let away = owners.each().filter(|(_, _, owner)| !masters.serve(owner));
+    let mut lines = Vec::from_iter(away.map(|(line, ..)| line.as_str()));
+    lines.dedup();
+    let (lines, sites) = (lines.join(", "), masters.names());
+    (!lines.is_empty()).then(|| message!("line-masters-out-service-not-serve", "the masters of {cluster} are at {sites}, which is out of service or does not serve {lines}, so the usual order decides"))
 }
 
 /// Where the masters of a followed cluster are. Sites are in lower case.

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use portolan_dns::{Family, LineCode, SiteCode};
 
 use crate::evacuation::EvacuatedSite;
-use crate::follow::{FollowedCluster, MasterSites};
+use crate::follow::MasterSites;
 use crate::service::Service;
 use crate::site::{Intent, Site};
 
@@ -68,7 +68,7 @@ pub trait HealthView {
         None
     }
     /// Where the masters of a cluster are. None if that is not known.
-    fn masters(&self, _: &FollowedCluster) -> Option<&MasterSites> {
+    fn masters(&self, _: &str) -> Option<&MasterSites> {
         None
     }
     /// The site that is evacuated now.

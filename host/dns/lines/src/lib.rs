@@ -54,7 +54,7 @@ pub use fail_back::FailBack;
 pub use fastest::Fastest;
 pub use figures::{Amount, Figure, FigureReport, Figures};
 pub use fit::{ZoneContext, fit};
-pub use follow::{FollowedCluster, MasterSites};
+pub use follow::{FollowedCluster, MasterSites, why_away};
 pub use health::{Health, HealthView};
 pub use host::{SiteHost, host_conflict, names_no_host};
 pub use line_history::{LineHistory, LineOutage, Reachability};
@@ -63,8 +63,8 @@ pub use owners::{Move, Owner, Owners, line_news, moves};
 pub use policy::{Advice, PolicyStatus, Proposed, ServicePolicy, Steered};
 pub use reach::{Surroundings, beyond_its_zone};
 pub use service::{
-    AddressType, All, ClusterTarget, NodeRole, Service, SiteChoice, SiteOverride, SitesTarget,
-    SurvivorMode, Target, Tier, WithoutLines,
+    AddressType, All, ClusterTarget, NodeRole, ResourceTarget, Service, SiteChoice, SiteOverride,
+    SitesTarget, SurvivorMode, Target, Tier, WithoutLines,
 };
 pub use site::{Addresses, Detected, Intent, STANDARD_PRIORITY, Site, SiteAddresses, SiteLine};
 pub use site_health::SiteHealth;

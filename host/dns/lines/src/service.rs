@@ -18,7 +18,7 @@ pub(crate) use self::order::Rank;
 pub use self::order::{SiteOverride, Tier};
 use crate::fail_back::FailBack;
 use crate::fastest::Fastest;
-use crate::follow::FollowedCluster;
+use crate::follow::{FollowedCluster, check_name};
 use crate::policy::ServicePolicy;
 
 /// Short, because lines move. Seconds.
@@ -43,7 +43,7 @@ pub struct Service {
     /// The health check that runs against every site.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<Check>,
-    /// Where its records point: to sites or to the nodes of a cluster.
+    /// Where its records point: to sites, to the nodes of a cluster, or to a site resource.
     #[serde(default)]
     pub target: Target,
     /// The lines that it has records on. If left out, these are `default` and all lines that its sites serve.
@@ -77,6 +77,9 @@ pub struct Service {
     /// If set, it is served at the site that has the most masters of this cluster, as long as that site is healthy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub follow: Option<FollowedCluster>,
+    /// If set, it is served at the site of the active instance of this site resource, as long as that site is healthy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub follow_resource: Option<String>,
     /// What happens to its lines if the provider has none.
     #[serde(default)]
     pub without_lines: WithoutLines,
@@ -93,7 +96,7 @@ pub struct Service {
     /// How long its clients may fail after the loss of a site. A longer forecast is a risk. If left out, less than a day.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_recovery_ms: Option<u64>,
-    /// How much a shard of its cluster may lose with a site: writes of Kvrocks, bytes of Redis and Valkey.
+    /// How much a shard of its cluster may lose with a site: writes of Kvrocks, bytes of Redis, Valkey and site resources.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_data_loss: Option<u64>,
 }
@@ -161,13 +164,38 @@ pub enum WithoutLines {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(
     untagged,
-    expecting = "{\"sites\": \"all\"}, {\"sites\": [codes]}, or {\"namespace\", \"cluster\", \"role\", \"shard\"}"
+    expecting = "{\"sites\": \"all\"}, {\"sites\": [codes]}, {\"resource\": name}, or {\"namespace\", \"cluster\", \"role\", \"shard\"}"
 )]
 pub enum Target {
     /// Sites.
     Sites(#[serde(deserialize_with = "portolan_types::object")] SitesTarget),
     /// Nodes of a sharded cluster.
     Cluster(#[serde(deserialize_with = "portolan_types::object")] ClusterTarget),
+    /// The active instance of a site resource.
+    Resource(#[serde(deserialize_with = "portolan_types::object")] ResourceTarget),
+}
+
+impl Target {
+    /// Whether the records hold the addresses of nodes or of an instance, and not those of sites.
+    pub fn is_of_nodes(&self) -> bool {
+        !matches!(self, Self::Sites(_))
+    }
+
+    /// Which nodes the records hold. The active instance of a resource counts as a master.
+    pub fn role(&self) -> NodeRole {
+        match self {
+            Self::Cluster(it) => it.role,
+            Self::Sites(_) | Self::Resource(_) => NodeRole::Master,
+        }
+    }
+}
+
+/// The active instance of a site resource.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ResourceTarget {
+    /// The name of the resource.
+    pub resource: String,
 }
 
 impl Default for Target {
@@ -244,11 +272,17 @@ impl Service {
         self.check.is_none() && self.policy.is_none() && renamed() == *other
     }
 
-    /// The cluster that it follows or points to, as `namespace/name`.
+    /// What it is served beside: a cluster, as `namespace/name`, or a site resource, whose name has no `/`.
+    pub fn followed(&self) -> Option<String> {
+        self.follow.as_ref().map(ToString::to_string).or_else(|| self.follow_resource.clone())
+    }
+
+    /// The cluster or the resource that it follows or points to, as [`Self::followed`] names it.
     pub fn cluster(&self) -> Option<String> {
         match &self.target {
             Target::Cluster(it) => Some(format!("{}/{}", it.namespace, it.cluster)),
-            Target::Sites(_) => self.follow.as_ref().map(ToString::to_string),
+            Target::Resource(it) => Some(it.resource.clone()),
+            Target::Sites(_) => self.followed(),
         }
     }
 
@@ -311,6 +345,28 @@ impl Service {
         }
         self.check_choice()?;
         match &self.target {
+            Target::Resource(it) => {
+                let others = [
+                    ("survivor", self.survivor.is_some()),
+                    ("check", self.check.is_some()),
+                    ("spread", self.spread),
+                ];
+                match others
+                    .into_iter()
+                    .find(|it| it.1)
+                    .map(|it| it.0)
+                    .or(self.choice_fields().next())
+                {
+                    Some(field) => fail(
+                        field,
+                        message!(
+                            "line-about-sites-target-resource",
+                            "is about sites, and the target is a resource; leave it out"
+                        ),
+                    ),
+                    None => check_name("target.resource", &it.resource),
+                }
+            }
             Target::Cluster(_) if self.survivor.is_some() => fail(
                 "survivor",
                 message!(

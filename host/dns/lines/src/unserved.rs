@@ -8,7 +8,7 @@ use portolan_types::{Joined as _, Message, message};
 use crate::assign::{assign, service_families, service_lines};
 use crate::health::{Health, HealthView};
 use crate::owners::{Owner, Owners};
-use crate::service::{Service, Target, Tier};
+use crate::service::{Service, Tier};
 use crate::site::{Intent, Site};
 
 fn see_checks() -> Message {
@@ -22,7 +22,7 @@ pub fn why_unserved(
     sites: &[Site],
     view: &impl HealthView,
 ) -> Option<Message> {
-    if matches!(service.target, Target::Cluster(_)) {
+    if service.target.is_of_nodes() {
         return None;
     }
     let runs = sites.iter().filter(|it| service.runs_at(&it.code));

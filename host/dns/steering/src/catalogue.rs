@@ -72,6 +72,7 @@ impl Catalogue {
 fn check_level(member: &Member, field: &str, is_set: bool) -> Result<(), SteeringError> {
     let feature = match field {
         "own_names" | "max_recovery_ms" | "max_data_loss" => Feature::Evidence,
+        "follow_resource" | "target.resource" => Feature::SiteResources,
         "name" => Feature::ZoneContents,
         _ => Feature::AddressHealth,
     };

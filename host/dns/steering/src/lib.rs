@@ -40,7 +40,9 @@ mod verify;
 
 pub use catalogue::*;
 pub use overview::{Overview, TROUBLES};
-pub use planner::{Clusters, NoClusters, NodesUnknown, PlacedNode, Planner, ZoneDraft};
+pub use planner::{
+    Clusters, NoClusters, NodesUnknown, PlacedNode, Planner, RESOURCE_STATES, ZoneDraft,
+};
 pub use portolan_health::LineBasis;
 pub use portolan_lines::{FigureReport, Figures, LineOutage, Reachability};
 pub use portolan_steering_store::{

@@ -15,7 +15,7 @@ use portolan_dns::{
     Caps, Desired, DnsProvider as _, DomainName, LineCode, Observation, Ownership, Plan, RecordKey,
     Refusal, ServiceName, ZoneName,
 };
-use portolan_lines::{Composed, Served, Target, compose, mirror_limits};
+use portolan_lines::{Composed, Served, compose, mirror_limits};
 use portolan_quota::Priority;
 use portolan_steering_store::{
     BindingIdentity, DesiredSets, NameDocuments, Scope, ServicesAt, SteeringError,
@@ -25,7 +25,7 @@ use portolan_types::{Revision, message};
 use tokio::task::JoinError;
 
 use self::basis::Basis;
-pub use self::clusters::{Clusters, NoClusters, NodesUnknown, PlacedNode};
+pub use self::clusters::{Clusters, NoClusters, NodesUnknown, PlacedNode, RESOURCE_STATES};
 use self::comparison::{Compared, Comparer};
 pub use self::draft::ZoneDraft;
 pub(crate) use self::ownership::OwnershipIndex;
@@ -282,12 +282,8 @@ impl Planner {
             let Some(service) = service.map(|stored| stored.document) else {
                 continue;
             };
-            let nodes = match &service.target {
-                Target::Cluster(target) => {
-                    Some(self.clusters.nodes(target).await.map_err(|it| it.0))
-                }
-                Target::Sites(_) => None,
-            };
+            let nodes =
+                self.clusters.answers(&service.target).await.map(|it| it.map_err(|it| it.0));
             services.push(Served {
                 service,
                 owners: owners.map(|stored| stored.document).unwrap_or_default(),

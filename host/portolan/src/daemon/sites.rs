@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use portolan_alerts::SendOptions;
 use portolan_consensus::Member;
+use portolan_plugins::Adopter;
+use portolan_sandbox::Plugins;
 use portolan_sentinel::SentinelOptions;
 use portolan_shards::Shards;
 use portolan_sites::data::SiteData;
@@ -16,12 +18,14 @@ use super::DaemonError;
 /// Hooks reach the networks that webhooks reach, and trust the same certificates.
 pub(super) fn ports(
     member: &Member,
-    steering: &Arc<Steering>,
-    shards: &Arc<Shards>,
+    (steering, shards): (&Arc<Steering>, &Arc<Shards>),
+    (plugins, adopter): (Plugins, Adopter),
     notify: &SendOptions,
     sentinel: &SentinelOptions,
 ) -> Result<Ports, DaemonError> {
     Ok(Ports {
+        plugins: Some(plugins),
+        adopter,
         traffic: Arc::new(SiteTraffic::new(Arc::clone(steering))),
         data: Arc::new(SiteData::new(member.clone(), Arc::clone(shards))),
         caller: HookCaller::new(notify.extra_ca_file.as_deref(), notify.private_networks.clone())?,

@@ -9,11 +9,11 @@ use std::time::Duration;
 use ipnet::IpNet;
 use portolan_consensus::Revision;
 use portolan_outbound::{Outbound, Reach, SetupError, why};
-use portolan_site_model::{Credential, HookCall, Plan, SitesError};
+use portolan_site_model::{Credential, HookCall, SitesError};
 use portolan_types::{ToMessage as _, message, now_ms};
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Method, StatusCode};
-use serde_json::json;
+use serde_json::Value;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
@@ -28,10 +28,12 @@ pub struct HookCaller {
     networks: Option<Arc<[IpNet]>>,
 }
 
-/// One attempt of a step.
-pub(crate) struct Attempt<'a> {
-    pub(crate) plan: &'a Plan,
-    pub(crate) index: usize,
+/// One attempt of a call.
+pub(crate) struct Attempt {
+    /// The same for all attempts of one call.
+    pub(crate) key: String,
+    /// What is sent unless the hook has a body.
+    pub(crate) description: Value,
     /// The revision at which the step's beginning was stored.
     pub(crate) fence: Revision,
     pub(crate) timeout: Duration,
@@ -86,12 +88,8 @@ impl HookCaller {
     }
 
     /// The body of the answer is never read: it might repeat the credential.
-    pub(crate) async fn send(
-        &self,
-        call: &HookCall,
-        attempt: Attempt<'_>,
-    ) -> Result<(), SitesError> {
-        let Attempt { plan, index, fence, timeout, .. } = attempt;
+    pub(crate) async fn send(&self, call: &HookCall, attempt: Attempt) -> Result<(), SitesError> {
+        let Attempt { key, mut description, fence, timeout, credential } = attempt;
         let (reach, method) = (self.reach(call)?, call.method()?);
         let outbound =
             self.outbound.get_or_init(|| Outbound::new(None)).as_ref().map_err(Clone::clone);
@@ -102,12 +100,14 @@ impl HookCaller {
             .request(method.clone(), call.url()?)
             .header("portolan-fence", fence.0)
             .header("portolan-deadline", deadline_ms)
-            .header("idempotency-key", format!("{}-{}-{index}", plan.created_ms, plan.id));
-        if let Some(credential) = &attempt.credential {
+            .header("idempotency-key", key);
+        if let Some(credential) = &credential {
             let (name, value) = credential.header()?;
             request = request.header(name, value);
         }
-        let description = (method != Method::GET).then(|| attempt.describe(deadline_ms));
+        description["fence"] = fence.0.into();
+        description["deadline_ms"] = deadline_ms.into();
+        let description = (method != Method::GET).then(|| description.to_string());
         if let Some(body) = call.body.clone().or(description) {
             request = request.header(CONTENT_TYPE, "application/json").body(body);
         }
@@ -123,24 +123,5 @@ impl HookCaller {
             _ if status.is_server_error() => Err(SitesError::Unavailable(reason)),
             _ => Err(SitesError::Conflict(reason)),
         }
-    }
-}
-
-impl Attempt<'_> {
-    fn describe(&self, deadline_ms: u64) -> String {
-        let (plan, step) = (self.plan, &self.plan.steps[self.index]);
-        let description = json!({
-            "plan": plan.id,
-            "direction": plan.direction(),
-            "site": plan.scenario.site,
-            "to": plan.scenario.to,
-            "window": plan.window,
-            "hook": step.name(),
-            "when": step.hook.as_ref().map(|it| it.when),
-            "phase": step.phase,
-            "fence": self.fence.0,
-            "deadline_ms": deadline_ms,
-        });
-        description.to_string()
     }
 }

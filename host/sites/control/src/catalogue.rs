@@ -1,23 +1,32 @@
-//! What operators define: hooks, their credentials, and windows.
+//! What operators define: hooks, their credentials, windows and resources.
 
 mod credentials;
 mod hooks;
+mod resources;
 mod windows;
 
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::documents::{PutDocument as _, Stored, guarded_put};
 use portolan_consensus::{Revision, Txn};
+use portolan_keyring::SealedDocuments;
 use portolan_site_model::{SitesError, check_name};
 use portolan_types::{Document, Message, ToMessage as _, message};
 
-pub use self::credentials::{Credentials, SEALED};
+pub use self::credentials::Credentials;
+use self::credentials::SealedCredential;
 pub use self::hooks::Hooks;
 pub(crate) use self::hooks::all_hooks;
+pub use self::resources::Resources;
+pub(crate) use self::resources::SealedResource;
 pub(crate) use self::windows::ScheduledWindow;
 pub use self::windows::Windows;
 use crate::forecaster;
 use crate::sites::Sites;
 use crate::store::{SPACE, SiteStore};
+
+/// The documents with secrets.
+pub const SEALED: [SealedDocuments; 2] =
+    [SealedDocuments::of::<SealedCredential>(), SealedDocuments::of::<SealedResource>()];
 
 /// A plan holds a copy of its hooks, and has to fit into one value.
 const MAX_OF_A_KIND: usize = 100;

@@ -7,14 +7,16 @@ use std::time::Duration;
 use portolan_consensus::Consistency::Stale;
 use portolan_consensus::{Feature, Member};
 use portolan_site_model::{
-    AddressBook, Data, Dependency, DependencyKind, Effort, Evidence, Forecast, Hook, Plan, Proof,
-    QuorumForecast, Risk, RiskKind, Scenario, SiteChange, SiteView, SitesError, Traffic,
-    is_same_site,
+    AddressBook, Data, Dependency, DependencyKind, Effort, Evidence, Forecast, Hook, InstanceRole,
+    Plan, Proof, QuorumForecast, Risk, RiskKind, Scenario, SiteChange, SiteInstance, SiteView,
+    SitesError, Traffic, is_same_site,
 };
 use portolan_types::{MemberId, Message, ToMessage as _, message, now_ms};
 
 use crate::catalogue::NamedDocument as _;
 use crate::progress::SitesState;
+use crate::resources::forecast::{self as resources, Assumed};
+use crate::resources::{Fleet, states};
 use crate::witness::Witness;
 use crate::{group_evidence, quorum};
 
@@ -30,10 +32,11 @@ pub(crate) struct Forecaster {
     pub(crate) traffic: Arc<dyn Traffic>,
     pub(crate) data: Arc<dyn Data>,
     pub(crate) witness: Arc<Witness>,
+    pub(crate) fleet: Arc<Fleet>,
 }
 
 impl Forecaster {
-    /// The sites of DNS steering and those that nodes name, with what stands there.
+    /// The sites of DNS steering and those that nodes and instances name, with what stands there.
     pub(crate) async fn sites(&self) -> Result<Vec<SiteView>, SitesError> {
         let mut sites =
             Vec::from_iter(self.traffic.sites().await?.into_iter().map(|it| SiteView {
@@ -52,6 +55,25 @@ impl Forecaster {
                     nodes,
                     ..SiteView::default()
                 }),
+            }
+        }
+        for view in states::all(&self.member).await? {
+            for instance in view.state.instances {
+                let Some(name) = instance.site.clone() else { continue };
+                let index = sites
+                    .iter()
+                    .position(|it| is_same_site(&it.name, &name))
+                    .unwrap_or_else(|| {
+                        sites.push(SiteView {
+                            name,
+                            is_healthy: instance.role != InstanceRole::Unknown,
+                            ..SiteView::default()
+                        });
+                        sites.len() - 1
+                    });
+                sites[index]
+                    .resources
+                    .push(SiteInstance { resource: view.resource.name.clone(), instance });
             }
         }
         sites.sort_by_cached_key(|it| it.name.to_ascii_lowercase());
@@ -161,8 +183,28 @@ impl Forecaster {
         let rest = quorum::without(&view, &sites, quorum::members_at(&sites, site), election_ms);
         // A planned move stops no member.
         let acting = if scenario.change == SiteChange::Loss { &rest } else { &whole };
-        let data = self.data.forecast(scenario, acting, &book, effort).await?;
+        let mut data = self.data.forecast(scenario, acting, &book, effort).await?;
+        let (shards, assumed) =
+            (data.masters.len(), Assumed { scenario, quorum: acting, book: &book, effort });
+        let resources =
+            Box::pin(resources::add(&self.fleet, &self.witness.store, assumed, &mut data)).await?;
         let traffic = self.traffic.forecast(scenario, acting, &data, effort).await?;
+        data.masters.truncate(shards);
+        for moved in resources
+            .iter()
+            .filter(|it| it.to.address.is_none() && traffic.published.contains(&it.resource))
+        {
+            let (subject, message) = (
+                Message::verbatim(&moved.resource),
+                states::lacks_address(&moved.resource, &moved.to),
+            );
+            data.evidence.decided.push(Dependency::new(
+                DependencyKind::Resource,
+                subject,
+                Proof::Failed,
+                message,
+            ));
+        }
         let mut risks = [traffic.risks, data.risks].concat();
         risks.extend(quorum::risk(&view, &Message::verbatim(site), acting));
         if self.member.quota().is_reserve_spent() {
@@ -179,6 +221,7 @@ impl Forecaster {
             risks,
             lines: traffic.lines,
             masters: data.masters,
+            resources,
             quorum: if scenario.change == SiteChange::Return { whole } else { rest },
             dependencies: Vec::new(),
             unknowable: vec![message!(

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_consensus::documents::Stored;
 use portolan_site_model::{
-    AddressBook, Dependency, DependencyKind, Hook, Need, Phase, Proof, QuorumForecast, Scenario,
-    SiteChange, Trial,
+    AddressBook, Dependency, DependencyKind, Hook, Need, Occasion, Phase, Proof, QuorumForecast,
+    Scenario, SiteChange, Trial,
 };
 use portolan_types::{MemberId, Message, message};
 
@@ -19,7 +19,7 @@ pub(crate) fn quorum(rest: &QuorumForecast) -> impl Iterator<Item = Need> {
     })
 }
 
-/// The hooks that the plan for a scenario would call. That for a loss is the site's evacuation.
+/// The hooks that the plan for a scenario would call. That for a loss is the site's evacuation. Checks count for both.
 pub(crate) fn hooks(
     all: &[Stored<Hook>],
     scenario: &Scenario,
@@ -34,13 +34,28 @@ pub(crate) fn hooks(
     let called = all.iter().filter(|Stored { document: it, .. }| {
         it.call.is_some()
             && has_phase(it.phase)
-            && it.runs_for(&scenario.site, scenario.change.direction())
+            && (it.runs_for(&scenario.site, scenario.change.direction())
+                || it.runs_on(&scenario.site, Occasion::Check)
+                    && scenario.change != SiteChange::Return
+                || it.runs_on(&scenario.site, Occasion::Loss)
+                    && scenario.change == SiteChange::Loss)
     });
     let needs = called.map(|it| Need {
         kind: DependencyKind::Hook,
         subject: Message::verbatim(it.document.name.clone()),
-        claim: message!("site-server-takes-connections", "its server takes connections"),
-        trial: Trial::Hook { name: it.document.name.clone(), revision: it.modified.0 },
+        claim: match it.document.on {
+            Some(Occasion::Check) => message!(
+                "site-check-passes",
+                "the check {target} passes",
+                target = it.document.name
+            ),
+            _ => message!("site-server-takes-connections", "its server takes connections"),
+        },
+        trial: Trial::Hook {
+            name: it.document.name.clone(),
+            revision: it.modified.0,
+            is_check: it.document.on == Some(Occasion::Check),
+        },
     });
     needs.collect()
 }

@@ -4,12 +4,14 @@
 //! * `schedule` opens and closes windows.
 //! * `readiness` evaluates whether each site can be lost, and `gauges` shows that.
 //! * `follow` keeps services and the masters that they follow at one site.
+//! * `losses` calls hooks after the loss of a site.
 //! * `leadership` keeps the lead away from an evacuated site.
 
 pub(crate) mod fence;
 mod follow;
 mod gauges;
 mod leadership;
+mod losses;
 mod readiness;
 mod runner;
 mod schedule;
@@ -42,6 +44,8 @@ pub(crate) async fn lead(sites: &Sites, term: CancellationToken, worker: Worker)
             on_change(sites, worker.part("metrics"), || sites.gauges.update(&sites.store)),
             readiness::run(sites, worker.part("readiness")),
             follow::run(sites, worker.part("follow")),
+            losses::run(sites, worker.part("losses")),
+            crate::resources::controller::run(sites, worker.part("resources")),
         );
     };
     let winds_up = async {

@@ -9,7 +9,8 @@
 //! * `forecaster`, `quorum`: join the forecasts of both domains with that of the group.
 //! * `witness`: carries out the trials that prove a forecast, on each member. `group_evidence` has those of the group.
 //! * `stalls`: every voter times how long a plan keeps shards from taking writes.
-//! * `catalogue`: hooks, their credentials, and windows. `caller` sends the requests of hooks.
+//! * `catalogue`: hooks, their credentials, windows and resources. `caller` sends the requests of hooks.
+//! * [`resources`]: what plugins move with a site.
 //! * `store`: the documents.
 //! * [`traffic`], [`data`]: the two ports, on DNS steering and on the clusters.
 
@@ -24,6 +25,7 @@ mod leader;
 mod plans;
 mod progress;
 mod quorum;
+pub mod resources;
 mod sites;
 mod stalls;
 mod store;
@@ -33,7 +35,7 @@ pub mod traffic;
 mod witness;
 
 pub use caller::HookCaller;
-pub use catalogue::{Credentials, Hooks, SEALED, Windows};
+pub use catalogue::{Credentials, Hooks, Resources, SEALED, Windows};
 pub use plans::Plans;
 pub use sites::{Ports, Sites};
-pub use store::PLANS as PLANS_PREFIX;
+pub use store::{EVENTS as EVENTS_PREFIX, PLANS as PLANS_PREFIX};

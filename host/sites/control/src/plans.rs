@@ -225,7 +225,14 @@ impl Plans {
         state.last_plan += 1;
         let plan = Plan {
             id: state.last_plan,
-            steps: steps(site, direction, order, &phases, &hooks),
+            steps: steps(
+                site,
+                direction,
+                order,
+                &phases,
+                &hooks,
+                &crate::resources::step::of_site(&self.store, site).await?,
+            ),
             scenario,
             order,
             force: request.force,
@@ -268,7 +275,7 @@ impl Plans {
         Ok(plan.id)
     }
 
-    fn author(&self) -> Message {
+    pub(crate) fn author(&self) -> Message {
         self.store.member.author().map_or_else(
             || message!("site-operator", "an operator"),
             |it| Message::verbatim(it.name),

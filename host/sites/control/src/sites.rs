@@ -5,6 +5,8 @@ use std::sync::Arc;
 use futures_util::future::OptionFuture;
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::Member;
+use portolan_plugins::Adopter;
+use portolan_sandbox::Plugins;
 use portolan_site_model::{
     Data, Forecast, SiteView, SitesError, SitesStatus, Traffic, check_name, is_same_site,
 };
@@ -18,8 +20,9 @@ use crate::forecaster::{Forecaster, TOPIC, effort_of, find, loss_of};
 use crate::leader::{self, Gauges};
 use crate::plans::Plans;
 use crate::quorum::members_at;
+use crate::resources::{Fleet, states};
 use crate::stalls::{self, OwnWatch};
-use crate::store::{READINESS, SiteStore, StoredReadiness};
+use crate::store::{LOSSES, READINESS, SiteStore, StoredReadiness};
 use crate::witness::{self, Memory, Witness};
 
 /// How long the failed run of a window is in the status, unless the window runs again or is changed.
@@ -35,6 +38,10 @@ pub struct Ports {
     pub caller: HookCaller,
     /// Where clients reach this member's Sentinel port, if it has one.
     pub sentinel_port: Option<String>,
+    /// The plugins of site resources. Without them, there can be none.
+    pub plugins: Option<Plugins>,
+    /// Has the group trust such a plugin from its first use on.
+    pub adopter: Adopter,
 }
 
 /// Whole sites, on this member.
@@ -45,6 +52,7 @@ pub struct Sites {
     pub(crate) forecaster: Forecaster,
     pub(crate) watched: OwnWatch,
     pub(crate) gauges: Arc<Gauges>,
+    pub(crate) adopter: Adopter,
     /// Whether the changes come from files of the desired state.
     pub(crate) takes_files: bool,
 }
@@ -57,7 +65,9 @@ impl Sites {
         registry: &Registry,
     ) -> Result<Arc<Self>, prometheus::Error> {
         let store = SiteStore::new(member.clone());
+        let fleet = Arc::new(Fleet::new(ports.plugins));
         let witness = Witness {
+            fleet: Arc::clone(&fleet),
             store: store.clone(),
             traffic: Arc::clone(&ports.traffic),
             data: Arc::clone(&ports.data),
@@ -67,6 +77,7 @@ impl Sites {
         };
         let forecaster = Forecaster {
             member,
+            fleet,
             witness: Arc::new(witness),
             traffic: ports.traffic,
             data: ports.data,
@@ -77,6 +88,7 @@ impl Sites {
             forecaster,
             watched: OwnWatch::default(),
             gauges: Arc::new(Gauges::new(registry)?),
+            adopter: ports.adopter,
             takes_files: false,
         }))
     }
@@ -89,6 +101,7 @@ impl Sites {
             member: member.clone(),
             traffic: Arc::clone(&self.forecaster.traffic).through(member),
             data: Arc::clone(&self.forecaster.data).through(member),
+            fleet: Arc::clone(&self.forecaster.fleet),
             witness: Arc::clone(&self.forecaster.witness),
         };
         Self {
@@ -97,6 +110,7 @@ impl Sites {
             forecaster,
             watched: self.watched.clone(),
             gauges: Arc::clone(&self.gauges),
+            adopter: self.adopter.clone(),
             takes_files: self.takes_files,
         }
     }
@@ -121,7 +135,19 @@ impl Sites {
             serde_json::to_vec(&*sites.watched.borrow()).unwrap_or_default()
         });
         let lead = |term, worker| leader::lead(&self, term, worker);
+        let forgets = async {
+            let mut changes = self.store.member.watch(
+                crate::store::SPACE,
+                crate::catalogue::SealedResource::KEYS,
+                portolan_consensus::Revision::LATEST,
+            );
+            loop {
+                changes.changed().await;
+                self.forecaster.fleet.forget_deleted(&self.store).await;
+            }
+        };
         tokio::join!(
+            shutdown.run_until_cancelled(forgets),
             shutdown.run_until_cancelled(Box::pin(stalls::watch(&self))),
             self.store.member.while_leading("sites", shutdown.clone(), lead),
         );
@@ -205,6 +231,28 @@ impl Sites {
             let run = self.store.plan_if(recent).await.unwrap_or_default();
             status.failed_runs.extend(run.filter(|it| it.reason.is_some()));
         }
+        let evacuated = status
+            .evacuation
+            .as_ref()
+            .filter(|it| it.phases.contains(&portolan_site_model::Phase::Data));
+        for view in states::all(&self.store.member).await? {
+            let (name, state) = (view.resource.name, view.state);
+            let outage = state.outage(&name, view.resource.on_loss, now_ms());
+            let defect = state.defect(&name, evacuated.map(|it| it.site.as_str()));
+            status.down_resources.extend(outage.map(|it| (name.clone(), it)));
+            status.degraded_resources.extend(
+                defect
+                    .filter(|_| state.error.is_some() || !state.is_moving(now_ms()))
+                    .map(|it| (name, it)),
+            );
+        }
+        status.losses = self
+            .store
+            .named(LOSSES)
+            .await?
+            .into_iter()
+            .map(|(site, it)| (site, it.document))
+            .collect();
         Ok(status)
     }
 }

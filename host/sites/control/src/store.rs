@@ -15,6 +15,10 @@ const PREFIX: &str = "sites/";
 const STATE: &str = "sites/state";
 pub const PLANS: &str = "sites/plans/";
 pub(crate) const READINESS: &str = "sites/readiness";
+/// Each has a journal below it: `resource/NAME`, or `site/NAME` for the hooks of its losses.
+pub const EVENTS: &str = "sites/events/";
+/// Each site that is down has a record below it, if it has hooks for that.
+pub(crate) const LOSSES: &str = "sites/losses/";
 pub(crate) const RUNNER: &str = "sites/runner";
 
 /// What a stored forecast keeps at most, so that it fits into one value.
@@ -62,6 +66,26 @@ impl SiteStore {
                 "moving sites needs all members to be upgraded"
             ))),
         }
+    }
+
+    /// An error unless all members know site resources, and hooks outside of plans.
+    pub(crate) fn check_resources_known(&self, field: &str) -> Result<(), SitesError> {
+        match self.member.has_feature(Feature::SiteResources) {
+            true => Ok(()),
+            false => Err(SitesError::Unavailable(message!(
+                "dns-needs-release-all-members",
+                "`{field}` needs this release on all members; finish the upgrade, and try again"
+            ))),
+        }
+    }
+
+    /// The documents below a prefix, by the rest of their keys.
+    pub(crate) async fn named<D: Document>(
+        &self,
+        prefix: &str,
+    ) -> Result<Vec<(String, Stored<D>)>, SitesError> {
+        let all = self.documents.list(prefix, Consistency::Stale).await?;
+        all.into_iter().map(|(name, stored)| Ok((name, stored?))).collect()
     }
 
     /// Whether evidence may be stored.

@@ -56,6 +56,8 @@ impl Stage {
             data: twin.clone(),
             caller: HookCaller::new(None, None).unwrap(),
             sentinel_port: None,
+            plugins: None,
+            adopter: Default::default(),
         };
         let sites = Sites::new(start_ready(data.path()).await, ports, &Default::default()).unwrap();
         eventually(async || sites.store.is_upgraded().then_some(())).await;

@@ -6,15 +6,18 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use portolan_consensus::Consistency::{Linearizable, Stale};
-use portolan_site_model::{Data, Dependency, Effort, Finding, Hook, Need, Proof, Traffic, Trial};
-use portolan_types::{MemberId, Message, message, now_ms};
+use portolan_site_model::{
+    Data, Dependency, Effort, Finding, Hook, HookCall, Need, Occasion, Proof, Traffic, Trial,
+};
+use portolan_types::{MemberId, Message, ToMessage as _, message, now_ms};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
-use crate::caller::HookCaller;
+use crate::caller::{Attempt, HookCaller};
 use crate::catalogue::{Credentials, NamedDocument as _};
 use crate::progress::millis;
+use crate::resources::Fleet;
 use crate::store::SiteStore;
 
 pub(crate) const TOPIC: &str = "sites.trials";
@@ -23,6 +26,8 @@ pub(crate) const PING: &str = "sites.ping";
 /// Longer than any trial takes.
 const ANSWER_WITHIN: Duration = Duration::from_secs(9);
 const PING_WITHIN: Duration = Duration::from_secs(2);
+/// How long the plugin of a resource, or a check, may take.
+const FOREIGN_WITHIN: Duration = Duration::from_secs(7);
 /// How long the trial of a provider or a hook is not repeated, although somebody asks for it.
 const REUSED_IF_ASKED: Duration = Duration::from_secs(2);
 /// How long it is not repeated otherwise, by its outcome.
@@ -45,7 +50,7 @@ impl Batch {
     fn of(trial: &Trial) -> Self {
         match trial {
             Trial::Member(_) => Self::Members,
-            Trial::Hook { .. } | Trial::Provider { .. } => Self::Foreign,
+            Trial::Hook { .. } | Trial::Provider { .. } | Trial::Resource { .. } => Self::Foreign,
             Trial::Check(_) | Trial::Unchecked { .. } => Self::Checks,
             Trial::Commands { .. } | Trial::Link { .. } | Trial::Equality { .. } => Self::Nodes,
         }
@@ -86,6 +91,7 @@ pub(crate) struct Witness {
     pub(crate) traffic: Arc<dyn Traffic>,
     pub(crate) data: Arc<dyn Data>,
     pub(crate) caller: HookCaller,
+    pub(crate) fleet: Arc<Fleet>,
     pub(crate) sentinel_port: Option<String>,
     pub(crate) remembered: Memory,
 }
@@ -136,6 +142,17 @@ impl Witness {
         let ports =
             heard.iter().filter_map(|(id, it)| Some((*id, it.as_ref()?.sentinel_port.clone())));
         Hearing { dependencies, sentinel_ports: ports.collect() }
+    }
+
+    /// Whether a majority of the voters makes a trial now, and finds that it fails.
+    pub(crate) async fn fails_for_most(&self, trial: Trial) -> bool {
+        let voters = self.store.member.voters();
+        let asked = voters.iter().map(|id| {
+            self.ask(*id, Question { trials: vec![trial.clone()], effort: Effort::Afresh })
+        });
+        let heard = join_all(Vec::from_iter(asked)).await;
+        let findings = heard.iter().flatten().flat_map(|it| &it.findings);
+        2 * findings.filter(|it| it.state == Proof::Failed).count() > voters.len()
     }
 
     async fn ask(&self, id: MemberId, question: Question) -> Option<Testimony> {
@@ -221,16 +238,65 @@ impl Witness {
                     }
                 }
             }
+            Trial::Resource { name, instance, .. } => {
+                return self.try_resource(name, instance).await;
+            }
             _ => return self.traffic.try_out(&[trial], effort).await.swap_remove(0),
         };
         outcome.map_or_else(|reason| Finding::new(Proof::Failed, reason), |()| Finding::proven())
     }
 
-    /// Why this member cannot call a hook.
+    /// It fails only if the plugin works, and does not reach the instance.
+    async fn try_resource(&self, name: &str, instance: &str) -> Finding {
+        let tried = async {
+            self.fleet
+                .existing(&self.store, name)
+                .await
+                .map_err(|it| it.to_message())?
+                .silence_of(instance)
+                .await
+        };
+        let late = |_| Err(message!("site-plugin-late", "its plugin has not answered in time"));
+        match timeout(FOREIGN_WITHIN, tried).await.unwrap_or_else(late) {
+            Ok(None) => Finding::proven(),
+            Ok(Some(note)) => {
+                let note = Message::verbatim(note);
+                Finding::new(
+                    Proof::Failed,
+                    message!("site-instance-fails", "the instance {instance} fails: {note}"),
+                )
+            }
+            Err(reason) => Finding::new(Proof::Unproven, reason),
+        }
+    }
+
+    /// Why this member cannot call a hook, or why a check fails.
     pub(crate) async fn try_hook(&self, hook: &Hook) -> Result<(), Message> {
         let Some(call) = &hook.call else {
             return Ok(());
         };
+        if hook.on == Some(Occasion::Check) {
+            let checked = async {
+                let attempt = Attempt {
+                    key: format!("{}-{}", now_ms(), hook.name),
+                    description: serde_json::Value::Null,
+                    fence: self.store.member.state(Stale).await?.revision(),
+                    timeout: hook.timeout().min(FOREIGN_WITHIN),
+                    credential: Credentials(&self.store).of(call).await?,
+                };
+                self.caller
+                    .send(&HookCall { method: Some("GET".to_owned()), ..call.clone() }, attempt)
+                    .await
+            };
+            return checked.await.map_err(|error| {
+                message!(
+                    "site-check-fails",
+                    "the check {target} fails: {reason}",
+                    target = hook.name,
+                    reason = error
+                )
+            });
+        }
         let tried = async {
             Credentials(&self.store).of(call).await?;
             self.caller.connect(call).await
@@ -252,7 +318,10 @@ fn effort_for(trial: &Trial, asked: Effort, last: Option<&Remembered>) -> Option
     };
     let (age, is_proven) = (last.at.elapsed(), last.finding.state == Proof::Proven);
     match (trial, asked) {
-        (Trial::Hook { .. }, Effort::Afresh | Effort::Full) => Some(asked),
+        (Trial::Hook { .. } | Trial::Resource { .. }, Effort::Afresh | Effort::Full) => Some(asked),
+        (Trial::Hook { is_check: true, .. } | Trial::Resource { .. }, _) => {
+            (age >= REUSED_IF_FAILED).then_some(asked)
+        }
         (_, Effort::Full) => {
             (age >= REUSED_IF_ASKED || last.effort < asked || !is_proven).then_some(asked)
         }

@@ -32,6 +32,11 @@ impl AddressBook {
         }
     }
 
+    /// Whether any site has an address.
+    pub fn has(&self, address: IpAddr) -> bool {
+        self.0.contains_key(&address.to_canonical())
+    }
+
     /// Whether such an address is one of a site's, and of no other.
     pub fn is_at(&self, text: &str, site: &str) -> bool {
         self.site_of(text).is_some_and(|it| is_same_site(it, site))
@@ -53,7 +58,8 @@ impl AddressBook {
     }
 }
 
-fn address_in(text: &str) -> Option<IpAddr> {
+/// The IP address in a text, which may have a port or be a URL.
+pub fn address_in(text: &str) -> Option<IpAddr> {
     let in_url = || match Host::parse(Url::parse(text).ok()?.host_str()?).ok()? {
         Host::Ipv4(address) => Some(address.into()),
         Host::Ipv6(address) => Some(address.into()),

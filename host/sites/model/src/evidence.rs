@@ -86,6 +86,8 @@ pub enum DependencyKind {
     Objective,
     /// The stored state can be read.
     State,
+    /// A site resource has an active instance afterwards.
+    Resource,
 }
 
 impl Dependency {
@@ -118,7 +120,7 @@ impl Dependency {
             (_, Kind::Provider | Kind::NameServers) => RiskKind::Provider,
             (_, Kind::Quota) => RiskKind::Quota,
             (_, Kind::Replication) => RiskKind::NoCopy,
-            (_, Kind::Failover | Kind::Commands) => RiskKind::NoFailover,
+            (_, Kind::Failover | Kind::Commands | Kind::Resource) => RiskKind::NoFailover,
             (_, Kind::Discovery) => RiskKind::NoWrites,
             (_, Kind::Placement | Kind::Equality | Kind::Hook | Kind::Objective) => RiskKind::Unfit,
         };
@@ -170,11 +172,13 @@ pub struct Need {
 pub enum Trial {
     /// It asks another member.
     Member(MemberId),
-    /// It connects to the server of a hook, and sends no request.
+    /// It connects to the server of a hook, and sends no request unless the hook is a check.
     Hook {
         /// The hook's name.
         name: String,
         revision: u64,
+        #[serde(default)]
+        is_check: bool,
     },
     /// It reads a name at a provider, and may write another.
     Provider {
@@ -184,6 +188,13 @@ pub enum Trial {
         zone: String,
         /// The name of a service there.
         name: String,
+    },
+    /// It has the plugin of a site resource observe it, and looks whether an instance answers.
+    Resource {
+        /// The resource's name.
+        name: String,
+        revision: u64,
+        instance: String,
     },
     /// It runs the health check with this id.
     Check(String),

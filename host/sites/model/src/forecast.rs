@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::evidence::{Dependency, Proof};
 use crate::plan::Direction;
 use crate::ports::ClusterName;
+use crate::resource_state::Instance;
 
 /// What happens to a site.
 #[derive(
@@ -65,6 +66,9 @@ pub struct Forecast {
     pub lines: Vec<LineMove>,
     /// The shards that get another master.
     pub masters: Vec<MasterMove>,
+    /// The site resources that get another active instance.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub resources: Vec<ResourceMove>,
     /// The group without the site's members; for a return, with them.
     pub quorum: QuorumForecast,
     /// All that it depends on: what has failed, what is unproven, and what is proven, in this order.
@@ -137,6 +141,22 @@ pub struct MasterMove {
     /// `writes` for Kvrocks, `bytes` for Redis and Valkey.
     pub lag_unit: String,
     /// How long it takes until the master is replaced; 0 for a planned move.
+    pub detection_ms: u64,
+}
+
+/// A site resource that gets another active instance.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "SiteResourceMove")]
+pub struct ResourceMove {
+    /// The name of the resource.
+    pub resource: String,
+    /// The instance that is active now.
+    pub from: Instance,
+    /// The one that takes over. After a loss, the resource's own manager may choose another.
+    pub to: Instance,
+    /// Whether that may lack acknowledged writes afterwards.
+    pub may_lose_data: bool,
+    /// How long it takes until the lost instance is replaced; 0 for a planned move.
     pub detection_ms: u64,
 }
 

@@ -31,6 +31,21 @@ pub enum Moment {
     After,
 }
 
+/// When a hook runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(rename = "HookOccasion")]
+pub enum Occasion {
+    /// In evacuations.
+    Evacuate,
+    /// In returns.
+    Return,
+    /// Once after the unplanned loss of a site: `after` its `traffic` or its `data` has left.
+    Loss,
+    /// For each forecast, which depends on its success. It is a `GET`, `before` the phase that needs it.
+    Check,
+}
+
 /// A step of the operator's own: an HTTP call, or an approval by a person.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -41,9 +56,9 @@ pub struct Hook {
     /// The site whose plans have it. If left out, all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub site: Option<String>,
-    /// Whether evacuations have it, or returns. If left out, both.
+    /// When it runs. If left out, in evacuations and in returns.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub on: Option<Direction>,
+    pub on: Option<Occasion>,
     /// Before its phase, or after it.
     pub when: Moment,
     /// Its phase.
@@ -68,7 +83,7 @@ impl Document for Hook {}
 pub struct HookCall {
     /// Where it goes. Readers of plans see it, so secrets belong in `credential`.
     pub url: String,
-    /// `POST` (if left out), `PUT`, `PATCH`, `DELETE` or `GET`.
+    /// `POST` (if left out), `PUT`, `PATCH`, `DELETE` or `GET`. A check is always a `GET`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub method: Option<String>,
     /// The JSON to send, in at most 4,096 bytes. If left out, a description of the plan and the step.
@@ -102,7 +117,58 @@ impl Hook {
                 ));
             }
         };
-        check_range("timeout_ms", self.timeout_ms, 100..=longest_ms)
+        check_range("timeout_ms", self.timeout_ms, 100..=longest_ms)?;
+        self.check_occasion()
+    }
+
+    fn check_occasion(&self) -> Result<(), SitesError> {
+        let has_effects = |call: &HookCall| {
+            call.body.is_some()
+                || call.method.is_some() && call.method().ok() != Some(http::Method::GET)
+        };
+        let (at, message) = match (self.on, &self.call) {
+            (Some(Occasion::Loss | Occasion::Check), None) => (
+                "approval",
+                message!("site-approval-needs-plan", "is a step of a plan; give `call` instead"),
+            ),
+            (Some(Occasion::Loss), _)
+                if self.when != Moment::After
+                    || !matches!(self.phase, Phase::Traffic | Phase::Data) =>
+            {
+                (
+                    "when",
+                    message!(
+                        "site-loss-hook-after",
+                        "a hook for a loss runs `after` the phase `traffic` or `data`"
+                    ),
+                )
+            }
+            (Some(Occasion::Check), _) if self.when != Moment::Before => (
+                "when",
+                message!("site-check-hook-before", "a check runs `before` the phase that needs it"),
+            ),
+            (Some(Occasion::Check), Some(call)) if has_effects(call) => (
+                "call",
+                message!(
+                    "site-check-hook-get",
+                    "a check is sent again and again, so it is a GET without a body"
+                ),
+            ),
+            _ => return Ok(()),
+        };
+        Err(SitesError::invalid(at, message))
+    }
+
+    /// Whether it runs outside of plans.
+    pub fn is_outside_plans(&self) -> bool {
+        matches!(self.on, Some(Occasion::Loss | Occasion::Check))
+    }
+
+    /// Whether it runs for a site on this occasion.
+    pub fn runs_on(&self, site: &str, occasion: Occasion) -> bool {
+        let is_of_plans = matches!(occasion, Occasion::Evacuate | Occasion::Return);
+        self.site.as_deref().is_none_or(|own| is_same_site(own, site))
+            && self.on.map_or(is_of_plans, |on| on == occasion)
     }
 
     /// The deadline of an attempt, or of the approval.
@@ -117,8 +183,13 @@ impl Hook {
 
     /// Whether the plans of a site in this direction have it.
     pub fn runs_for(&self, site: &str, direction: Direction) -> bool {
-        self.site.as_deref().is_none_or(|own| is_same_site(own, site))
-            && self.on.is_none_or(|on| on == direction)
+        self.runs_on(
+            site,
+            match direction {
+                Direction::Evacuate => Occasion::Evacuate,
+                Direction::Return => Occasion::Return,
+            },
+        )
     }
 }
 

@@ -4,6 +4,7 @@
 //! * `evidence`: what that depends on, and how it is proven. `addresses`: what stands at a site.
 //! * `plan`, `step`: an evacuation or a return, and how far it has come.
 //! * `hook`, `credential`, `window`: the operator's own steps, and schedules.
+//! * `resource`, `resource_state`: what a plugin moves with its site, and what is known of it.
 //! * `ports`: what `portolan-sites` needs from DNS steering ([`Traffic`]) and from the clusters ([`Data`]).
 //!
 //! Names of sites are compared without regard to case, with [`is_same_site`].
@@ -19,19 +20,22 @@ mod hook;
 mod names;
 mod plan;
 mod ports;
+mod resource;
+mod resource_state;
 mod step;
 mod view;
 mod window;
 mod words;
 
-pub use addresses::AddressBook;
+pub use addresses::{AddressBook, address_in};
 pub use credential::{Credential, CredentialView};
 pub use error::SitesError;
 pub use evidence::{Dependency, DependencyKind, Effort, Evidence, Finding, Need, Proof, Trial};
 pub use forecast::{
-    Forecast, LineMove, MasterMove, QuorumForecast, Risk, RiskKind, Scenario, SiteChange,
+    Forecast, LineMove, MasterMove, QuorumForecast, ResourceMove, Risk, RiskKind, Scenario,
+    SiteChange,
 };
-pub use hook::{Hook, HookCall, Moment};
+pub use hook::{Hook, HookCall, Moment, Occasion};
 pub use names::{check_name, is_same_site};
 pub use plan::{
     Direction, Order, Plan, PlanAction, PlanRequest, PlanState, Report, Stall, TimelineEntry,
@@ -39,6 +43,13 @@ pub use plan::{
 pub use ports::{
     ClusterName, Data, DataForecast, DataSites, Followers, Handovers, Services, Traffic,
     TrafficForecast, TrafficSite,
+};
+pub use resource::{
+    InstancePlace, LossRule, MoveRequest, ResourceView, SET, SiteResource, in_order,
+};
+pub use resource_state::{
+    Alarm, Home, Instance, InstanceRole, LossRecord, MoveOrder, ResourceState, SiteEvent,
+    SiteInstance,
 };
 pub use step::{Phase, Step, StepKind, StepState, steps};
 pub use view::{

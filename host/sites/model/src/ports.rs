@@ -21,7 +21,7 @@ use crate::forecast::{LineMove, MasterMove, QuorumForecast, Risk, Scenario};
 use crate::plan::Stall;
 use crate::view::{ServedLine, SiteNode};
 
-/// `namespace/name`.
+/// `namespace/name`. Where services follow a site resource, its name stands for a cluster with one shard.
 pub type ClusterName = String;
 
 /// By cluster, the sites with the most of its masters: one, or several with equally many.
@@ -34,6 +34,8 @@ pub struct TrafficSite {
     pub name: String,
     /// Whether it is up, and no operator has drained it or forced it down. An evacuation does not count here.
     pub is_healthy: bool,
+    /// Whether its checks call it down, and no operator has drained it or forced it to be anything.
+    pub is_lost: bool,
     /// The members there.
     pub members: BTreeSet<MemberId>,
     /// The lines that it serves now.

@@ -18,7 +18,7 @@ use crate::plan::{Direction, Order};
 pub enum Phase {
     /// The lines move.
     Traffic,
-    /// The masters move.
+    /// The masters and the site resources move.
     Data,
     /// The group's leadership leaves the site.
     Leadership,
@@ -51,6 +51,8 @@ pub enum StepKind {
     Call,
     /// Waits for a person.
     Approval,
+    /// Has the plugin of a site resource make another instance active, and waits until that is observed.
+    MoveResource,
 }
 
 /// How far a step has come.
@@ -84,6 +86,9 @@ pub struct Step {
     /// The hook of a call or an approval, as it was when the plan was made.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hook: Option<Hook>,
+    /// The name of the resource that it moves.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resource: Option<String>,
     /// How far it has come.
     pub state: StepState,
     /// How often it was begun.
@@ -108,6 +113,7 @@ impl Step {
             kind,
             phase,
             hook: hook.cloned(),
+            resource: None,
             state: StepState::Pending,
             attempts: 0,
             started_ms: None,
@@ -117,19 +123,24 @@ impl Step {
         }
     }
 
-    /// Its name in the timeline: that of its hook, or its kind.
+    /// Its name in the timeline: that of its hook, or its kind and its resource.
     pub fn name(&self) -> String {
-        self.hook.as_ref().map_or_else(|| self.kind.to_string(), |hook| hook.name.clone())
+        match (&self.hook, &self.resource) {
+            (Some(hook), _) => hook.name.clone(),
+            (None, Some(resource)) => format!("{} {resource}", self.kind),
+            (None, None) => self.kind.to_string(),
+        }
     }
 }
 
-/// The steps of a plan with these phases. Hooks at the same place run in the order in which they are given.
+/// The steps of a plan with these phases. Hooks at the same place, and resources, are in the order in which they are given.
 pub fn steps(
     site: &str,
     direction: Direction,
     order: Order,
     phases: &BTreeSet<Phase>,
     hooks: &[Hook],
+    resources: &[String],
 ) -> Vec<Step> {
     use StepKind::{MoveLeadership, MoveLines, MoveMasters, Verify, VerifyAnswers, WaitTtl};
     let mut all: [(Phase, &[StepKind]); 4] = [
@@ -150,7 +161,13 @@ pub fn steps(
             due.map(|hook| Step::new(hook.kind(), Some(phase), Some(hook)))
         };
         steps.extend(hooks_at(Moment::Before));
-        steps.extend(kinds.iter().map(|kind| Step::new(*kind, Some(phase), None)));
+        for kind in kinds {
+            steps.push(Step::new(*kind, Some(phase), None));
+            steps.extend(resources.iter().filter(|_| *kind == MoveMasters).map(|name| Step {
+                resource: Some(name.clone()),
+                ..Step::new(StepKind::MoveResource, Some(phase), None)
+            }));
+        }
         steps.extend(hooks_at(Moment::After));
     }
     steps

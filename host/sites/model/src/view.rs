@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::forecast::{Forecast, Risk};
 use crate::plan::{Order, Plan};
 use crate::ports::ClusterName;
+use crate::resource_state::{Alarm, LossRecord, SiteInstance};
 use crate::step::Phase;
 use crate::window::Window;
 
@@ -24,6 +25,9 @@ pub struct SiteView {
     pub lines: Vec<ServedLine>,
     /// The masters and replicas there.
     pub nodes: Vec<SiteNode>,
+    /// The instances of site resources there.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub resources: Vec<SiteInstance>,
     /// The members there.
     pub members: BTreeSet<MemberId>,
     /// Whether it can be lost, as last evaluated.
@@ -136,4 +140,10 @@ pub struct SitesStatus {
     pub plan: Option<Plan>,
     /// The last runs of windows that were refused, missed or have failed.
     pub failed_runs: Vec<Plan>,
+    /// The resources that have no active instance, by name.
+    pub down_resources: Vec<(String, Alarm)>,
+    /// Those with which something else is wrong.
+    pub degraded_resources: Vec<(String, Alarm)>,
+    /// The hooks that have run for the sites that are down.
+    pub losses: Vec<(String, LossRecord)>,
 }

@@ -2,17 +2,12 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use portolan_sandbox::{Plugin, PluginKind, Plugins};
-use portolan_types::{Message, message};
 
 use crate::binding::NotifierBinding;
 use crate::error::WebhookError;
 use crate::notifier::BoundNotifier;
-
-/// How long a webhook waits for a plugin that is being compiled or fetched.
-const PATIENCE: Duration = Duration::from_secs(15);
 
 /// By the name of the webhook, with the fingerprint of the component and the binding that each was made from.
 type Bound = HashMap<String, ([u8; 32], Arc<BoundNotifier>)>;
@@ -56,57 +51,12 @@ impl Notifiers {
     pub(crate) async fn plugin(&self, name: &str) -> Result<Plugin, WebhookError> {
         let refuse = |message| WebhookError::new("plugin", message);
         let Some(plugins) = &self.plugins else {
-            return Err(refuse(missing(name, &[])));
+            return Err(refuse(Plugins::missing(name, &[])));
         };
-        let mut changes = plugins.changes();
-        let waiting = async {
-            loop {
-                let (found, known) = (plugins.get(name), plugins.list());
-                // Its compilation may have ended between the two.
-                if let Some(plugin) = found.or_else(|| plugins.get(name)) {
-                    return Ok(plugin);
-                }
-                let own = || known.iter().filter(|it| it.name == name);
-                let is_coming =
-                    own().any(|it| it.compiling_ms.is_some()) || plugins.is_awaited(name);
-                if is_coming && changes.changed().await.is_ok() {
-                    continue;
-                }
-                let notifiers = known.iter().filter(|it| it.kind == Some(PluginKind::Notifier));
-                return Err(match own().find_map(|it| it.error.as_ref()) {
-                    Some(error) => {
-                        message!("dns-plugin-not-run", "the plugin {name} does not run: {error}")
-                    }
-                    None => missing(name, &Vec::from_iter(notifiers.map(|it| &*it.name))),
-                });
-            }
-        };
-        let found = tokio::time::timeout(PATIENCE, waiting).await;
-        let late = |_| {
-            Err(message!(
-                "webhook-plugin-not-ready-member-yet",
-                "the plugin {name} is not ready on this member yet; try again"
-            ))
-        };
-        found.unwrap_or_else(late).map_err(refuse)
+        plugins.once_ready(name, PluginKind::Notifier).await.map_err(refuse)
     }
 
     fn lock(&self) -> MutexGuard<'_, Bound> {
         self.bound.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-fn missing(name: &str, notifiers: &[&str]) -> Message {
-    let name = name.escape_debug();
-    match notifiers {
-        [] => message!(
-            "webhook-no-plugin-install-portolan-plugin-install",
-            "there is no plugin {name}; install it with `portolan plugin install`"
-        ),
-        _ => message!(
-            "webhook-no-plugin-install-portolan-plugin",
-            "there is no plugin {name}; install it with `portolan plugin install`, or take one of {notifiers}",
-            notifiers = notifiers.join(", ")
-        ),
     }
 }

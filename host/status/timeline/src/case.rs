@@ -53,7 +53,7 @@ fn rank(kind: TroubleKind, subject: &str) -> u8 {
         TroubleKind::ServiceDown => 2,
         TroubleKind::NodeDown => 3,
         TroubleKind::WritesLost => 4,
-        TroubleKind::ShardUnwritable => 5,
+        TroubleKind::ShardUnwritable | TroubleKind::ResourceDown => 5,
         _ => 6,
     }
 }

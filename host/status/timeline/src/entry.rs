@@ -23,7 +23,7 @@ pub enum EntryKind {
     Line,
     /// The records of a zone.
     Record,
-    /// A cluster or a replica set.
+    /// A cluster, a replica set or a site resource.
     Database,
     /// The group and its members.
     Member,
@@ -65,9 +65,10 @@ impl EntryKind {
             | ChangeFailed | WrongAnswer | NotVerified => Self::Record,
             NodeDown | ReplicaBehind | NeedsResync | WritesLost | ShardUnwritable
             | FailoverBlocked | VersionConflict | MigrationStalled | MigrationFailed
-            | ClusterCertificate | NodeDrained | SiteUndefined => Self::Database,
+            | ClusterCertificate | NodeDrained | SiteUndefined | ResourceDown
+            | ResourceDegraded => Self::Database,
             SiteAtRisk | SiteEvacuated | SiteMoving | SitePlanPaused | SitePlanFailed
-            | SiteApproval | SiteWindowFailed => Self::Plan,
+            | SiteApproval | SiteWindowFailed | SiteHookFailed => Self::Plan,
             PluginFailed | PluginsDiffer | PluginHeld => Self::Plugin,
             WebhookFailing => Self::Webhook,
             NoLeader | NoQuorum | Diverged | MemberSilent | MemberBehind | MemberNotReady

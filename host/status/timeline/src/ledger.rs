@@ -219,6 +219,8 @@ impl Ledger {
             };
         }
         txns.push(txn);
+        // Only now, because one that is to be written may be old.
+        self.cases.retain(|_, it| is_recent(it, self.now_ms));
         txns
     }
 
@@ -257,7 +259,6 @@ impl Ledger {
             surplus = surplus.saturating_sub(1);
             self.writes.push((keys::incident(incident.number), None));
         }
-        self.cases.retain(|_, it| is_recent(it, now_ms));
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! It stands beside the controllers, which never wait for it. Each part looks at one source:
 //!
-//! * `members`, `shards`, `sites`: what fails, and since when.
+//! * `members`, `resources`, `shards`, `sites`: what fails, and since when.
 //! * `services`: which clients get a dead answer, until the name servers give a new one and the old one has expired.
 //!   `moves`: the lines that have moved. `inheritance`: who had them before this leader.
 //! * `journals`: the events, plans and audit entries that other domains have stored.
@@ -14,6 +14,7 @@ mod journals;
 mod members;
 mod moves;
 mod presence;
+mod resources;
 mod services;
 mod shards;
 mod sites;
@@ -50,7 +51,8 @@ const BRIDGED_MS: u64 = 5_000;
 const STEP_WITHIN: Duration = Duration::from_secs(10);
 
 /// The kinds whose start and end the parts find themselves, sooner than the status does, and those that plans tell of.
-const OWN_KINDS: [TroubleKind; 7] = [
+const OWN_KINDS: [TroubleKind; 8] = [
+    TroubleKind::ResourceDown,
     TroubleKind::SiteDown,
     TroubleKind::ServiceDown,
     TroubleKind::NodeDown,
@@ -200,7 +202,10 @@ impl Recording {
         let (ledger, snapshot) = (&mut self.ledger, domains.steering.store.snapshot());
         self.sites.look(ledger, &domains.steering, &snapshot);
         // After the state was read, so that the failure behind each event in it is known.
-        let stalls = self.shards.look(ledger, domains);
+        let mut stalls = self.shards.look(ledger, domains);
+        stalls.extend(
+            resources::look(ledger, &domains.member, &mut self.services.observed_resources).await,
+        );
         self.members.look(ledger, domains).await;
         self.journals.copy(ledger, &domains.member);
         let is_new =

@@ -80,9 +80,10 @@ impl Guard {
     ) -> Self {
         Self {
             plugin: manifest.name.clone(),
-            noun: match manifest.world.starts_with("portolan:notify/") {
-                true => "webhook",
-                false => "dns provider",
+            noun: match manifest.world.split('/').next() {
+                Some("portolan:notify") => "webhook",
+                Some("portolan:site") => "site resource",
+                _ => "dns provider",
             },
             credentials: CredentialSource::new(
                 &manifest.credentials,

@@ -18,6 +18,8 @@ pub enum PluginKind {
     Notifier,
     /// Proposes who serves the lines of a service: `portolan:steering/steering-policy`.
     SteeringPolicy,
+    /// Observes and moves something that is active at one site: `portolan:site/site-resource`.
+    SiteResource,
     /// A kind that only a later release knows.
     #[serde(untagged)]
     #[schemars(skip)]
@@ -41,6 +43,7 @@ pub(crate) enum Interface {
     Policy,
     Notify,
     Steering,
+    Resource,
 }
 
 /// The interface that a plugin exports.
@@ -56,7 +59,7 @@ impl Export {
         others
             .into_iter()
             .chain(interfaces.into_iter().flat_map(shared))
-            .chain([Self(Interface::Steering, Version::V0_1)])
+            .chain([Interface::Steering, Interface::Resource].map(|it| Self(it, Version::V0_1)))
     }
 
     /// Its name in a component.
@@ -67,6 +70,7 @@ impl Export {
             Interface::Policy => "migration/policy",
             Interface::Notify => "notify/notify",
             Interface::Steering => "steering/policy",
+            Interface::Resource => "site/control",
         })
     }
 
@@ -78,6 +82,7 @@ impl Export {
             Interface::Policy => "migration/migration-policy",
             Interface::Notify => "notify/notifier",
             Interface::Steering => "steering/steering-policy",
+            Interface::Resource => "site/site-resource",
         })
     }
 
@@ -99,6 +104,7 @@ impl Export {
             Interface::Policy => "describe validate propose",
             Interface::Notify => "describe deliver",
             Interface::Steering => "validate steer",
+            Interface::Resource => "observe readiness move-to",
         };
         let own = match self {
             Self(Interface::Provider, Version::V0_2) => "find-zone poll",
@@ -116,6 +122,7 @@ impl Export {
             Interface::Policy => PluginKind::MigrationPolicy,
             Interface::Notify => PluginKind::Notifier,
             Interface::Steering => PluginKind::SteeringPolicy,
+            Interface::Resource => PluginKind::SiteResource,
         }
     }
 }
@@ -123,7 +130,7 @@ impl Export {
 impl PluginKind {
     /// Why a component of this kind may not import `import`, which other kinds may; none if it may.
     pub(crate) fn refusal(self, import: &str) -> Option<&'static str> {
-        if self == Self::Notifier {
+        if matches!(self, Self::Notifier | Self::SiteResource) {
             let sends_dns = import.starts_with("portolan:plugin/dns-message@");
             return sends_dns.then_some("it reaches its service over HTTP");
         }
@@ -153,7 +160,7 @@ impl PluginKind {
         match self {
             Self::DnsProvider => "all of portolan:plugin and of WASI 0.2",
             Self::MigrationPolicy => "portolan:plugin/log, and wasi:cli and wasi:io",
-            Self::Notifier => "the rest of portolan:plugin, and WASI 0.2",
+            Self::Notifier | Self::SiteResource => "the rest of portolan:plugin, and WASI 0.2",
             Self::SteeringPolicy | Self::Later(_) => Self::MigrationPolicy.offered(),
         }
     }
@@ -171,6 +178,7 @@ impl fmt::Display for PluginKind {
             Self::MigrationPolicy => "migration policy",
             Self::Notifier => "notifier",
             Self::SteeringPolicy => "steering policy",
+            Self::SiteResource => "site resource",
             Self::Later(word) => word.as_str(),
         })
     }

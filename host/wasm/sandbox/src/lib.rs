@@ -51,6 +51,7 @@ mod options;
 mod plugin;
 pub mod records;
 mod registry;
+pub mod resource;
 mod sandbox;
 mod schema;
 mod server;

@@ -145,7 +145,7 @@ impl Sandbox {
 
     fn link(&self, export: Export, component: &Component) -> wasmtime::Result<Exports> {
         let linker = match export.kind() {
-            PluginKind::DnsProvider | PluginKind::Notifier => &self.full,
+            PluginKind::DnsProvider | PluginKind::Notifier | PluginKind::SiteResource => &self.full,
             PluginKind::MigrationPolicy | PluginKind::SteeringPolicy | PluginKind::Later(_) => {
                 &self.pure
             }

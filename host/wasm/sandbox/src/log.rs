@@ -161,7 +161,8 @@ pub(crate) fn one_line(text: &str) -> String {
 /// A plugin's text, fit for an error or a log line. It ends where it begins to look like the command of a denial,
 /// because operators paste those. The host adds the denials that it has recorded.
 pub(crate) fn quoted(text: &str) -> String {
-    const COMMAND: [&str; 3] = ["tograntit", "portolandnsprovider", "portolanwebhook"];
+    const COMMAND: [&str; 4] =
+        ["tograntit", "portolandnsprovider", "portolanwebhook", "portolansiteresource"];
     let text = one_line(text);
     // Only letters are compared, so that no kind of space or invisible character gets it past.
     let letters = text.char_indices().filter(|(_, c)| c.is_ascii_alphabetic());

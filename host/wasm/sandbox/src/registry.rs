@@ -5,6 +5,7 @@
 
 mod files;
 mod included;
+mod running;
 mod status;
 mod trust;
 mod watcher;

@@ -1,5 +1,6 @@
 //! What is stored about the trusted version of a plugin.
 
+use portolan_consensus::Feature;
 use portolan_consensus::documents::Document;
 use portolan_sandbox::{Asks, CredentialUse, Plugin, PluginKind, PluginState, PluginStatus};
 use portolan_types::{Message, now_ms};
@@ -59,11 +60,17 @@ impl Trusted {
         }
     }
 
-    /// Whether members with feature level 1 know its kind, and the uses of its credentials.
-    pub(crate) fn is_of_first_level(&self) -> bool {
-        let mut asks = self.asks.credentials.iter();
-        [PluginKind::DnsProvider, PluginKind::MigrationPolicy].contains(&self.kind)
-            && !asks.any(|ask| ask.uses.contains(&CredentialUse::Path))
+    /// What all members must have in order to read it.
+    pub(crate) fn feature(&self) -> Feature {
+        let has_path =
+            self.asks.credentials.iter().any(|ask| ask.uses.contains(&CredentialUse::Path));
+        match self.kind {
+            PluginKind::SiteResource => Feature::SiteResources,
+            PluginKind::DnsProvider | PluginKind::MigrationPolicy if !has_path => {
+                Feature::FirstRelease
+            }
+            _ => Feature::Notifiers,
+        }
     }
 
     /// The state of the plugin on a member that does not have the component yet.
@@ -109,17 +116,18 @@ mod tests {
     }
 
     #[test]
-    fn new_kinds_and_uses_need_the_second_feature_level() {
-        for (kind, used, is_first) in [
-            ("dns-provider", "query", true),
-            ("migration-policy", "header", true),
-            ("dns-provider", "path", false),
-            ("notifier", "query", false),
-            ("steering-policy", "header", false),
+    fn new_kinds_and_uses_need_their_feature_level() {
+        for (kind, used, feature) in [
+            ("dns-provider", "query", Feature::FirstRelease),
+            ("migration-policy", "header", Feature::FirstRelease),
+            ("dns-provider", "path", Feature::Notifiers),
+            ("notifier", "query", Feature::Notifiers),
+            ("steering-policy", "header", Feature::Notifiers),
+            ("site-resource", "header", Feature::SiteResources),
         ] {
             let record = stored(kind, json!([{"name": "key", "uses": [used]}]));
             let record: Trusted = from_value(record).unwrap();
-            assert_eq!(record.is_of_first_level(), is_first, "{kind} {used}");
+            assert_eq!(record.feature(), feature, "{kind} {used}");
         }
     }
 

@@ -329,7 +329,7 @@ impl PluginTrust {
     }
 
     async fn put(&self, name: &str, trusted: &Trusted, read: Revision) -> Result<(), PluginsError> {
-        if !trusted.is_of_first_level() && !self.member.has_feature(Feature::Notifiers) {
+        if !self.member.has_feature(trusted.feature()) {
             return Err(PluginsError::Upgrading);
         }
         let key = key(name);

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use portolan_tests::Site::West;
-use portolan_tests::{Client, ClusterClient, ClusterLoad, resolve};
+use portolan_tests::{Client, ClusterClient, ClusterLoad, SqlWriter, query, resolve};
 use tokio::time::{Instant, sleep};
 
-use super::super::{WRITE_INTERVAL, WWW};
+use super::super::{DB, WRITE_INTERVAL, WWW};
 use super::world::World;
 
 /// Enough to have some in each shard.
@@ -21,31 +21,81 @@ pub(super) struct Clients {
     database: ClusterClient,
     patience: Duration,
     acknowledged: BTreeSet<String>,
+    /// How many transactions PostgreSQL has acknowledged.
+    transactions: u64,
 }
+
+/// Those that write during an evacuation.
+pub(super) struct Load(ClusterLoad, Option<SqlWriter>);
 
 impl Clients {
     /// Fills the database. `patience` is how long a recovery may take.
     pub(super) async fn of(world: &World, patience: Duration) -> Self {
-        let mut clients =
-            Self { database: world.database.client(), patience, acknowledged: BTreeSet::new() };
+        let mut clients = Self {
+            database: world.database.client(),
+            patience,
+            acknowledged: BTreeSet::new(),
+            transactions: 0,
+        };
         clients.write("first", patience).await.unwrap();
+        clients.transact(world, patience).await.unwrap();
         clients
     }
 
     /// Writes some more keys, and reads all.
-    pub(super) async fn are_served_now(&mut self) -> Result<(), String> {
+    pub(super) async fn are_served_now(&mut self, world: &World) -> Result<(), String> {
+        self.transact(world, BRIEFLY).await?;
         self.write("second", BRIEFLY).await?;
         self.read(BRIEFLY).await
     }
 
-    pub(super) fn keep_writing(&self) -> ClusterLoad {
-        ClusterLoad::start_like(&self.database, 1, WRITE_INTERVAL)
+    pub(super) async fn keep_writing(&self, world: &World) -> Load {
+        let mut sql = None;
+        if let Some(patroni) = &world.patroni {
+            sql = Some(
+                SqlWriter::start(
+                    *world.name_servers().last().unwrap(),
+                    DB,
+                    patroni.database(West).port(),
+                )
+                .await,
+            );
+        }
+        Load(ClusterLoad::start_like(&self.database, 1, WRITE_INTERVAL), sql)
+    }
+
+    /// Adds a row at the name of PostgreSQL, where all earlier ones must be.
+    async fn transact(&mut self, world: &World, patience: Duration) -> Result<(), String> {
+        let Some(patroni) = &world.patroni else {
+            return Ok(());
+        };
+        let (deadline, number) = (Instant::now() + patience, self.transactions + 1);
+        let sql = format!(
+            "INSERT INTO writes VALUES ({number}) ON CONFLICT DO NOTHING; SELECT count(*) FROM writes WHERE number <= {number}"
+        );
+        let count = loop {
+            let attempt = async {
+                let address = resolve(*world.name_servers().last().unwrap(), DB).await?;
+                query((address, patroni.database(West).port()).into(), &sql).await
+            };
+            match attempt.await {
+                Ok(count) => break count,
+                Err(error) if Instant::now() > deadline => {
+                    return Err(format!("PostgreSQL takes no write: {error}"));
+                }
+                Err(_) => sleep(Duration::from_millis(200)).await,
+            }
+        };
+        self.transactions = number;
+        (count == [number.to_string()])
+            .then_some(())
+            .ok_or(format!("PostgreSQL has {count:?} of {number} rows"))
     }
 
     pub(super) async fn are_served_by_the_west(
         &mut self,
         world: &World,
-        load: Option<ClusterLoad>,
+        load: Option<Load>,
     ) -> Result<(), String> {
         // After an evacuation, there is nothing to wait for.
         let deadline = Instant::now() + if load.is_some() { Duration::ZERO } else { self.patience };
@@ -57,7 +107,11 @@ impl Clients {
         }
         self.write("third", self.patience).await?;
         self.read(self.patience).await?;
-        if let Some(load) = load {
+        self.transact(world, if load.is_some() { Duration::ZERO } else { self.patience }).await?;
+        if let Some(Load(load, sql)) = load {
+            if let Some((writer, patroni)) = sql.zip(world.patroni.as_ref()) {
+                writer.are_all_at(patroni.database(West)).await?;
+            }
             let losses = load.stop().await.verify_with(self.database.another()).await;
             if !losses.is_empty() {
                 return Err(format!("the evacuation has lost writes: {losses:?}"));

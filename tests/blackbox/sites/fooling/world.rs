@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use portolan_tests::Site::{East, West};
 use portolan_tests::{
-    Database, Flavour, Network, Port, PowerDns, PowerDnsOptions, RedisOptions, Rng, Setup,
+    Database, Flavour, Network, Patroni, Port, PowerDns, PowerDnsOptions, RedisOptions, Rng, Setup,
     TwoSites, eventually,
 };
 use serde_json::{Value, json};
 
-use super::super::{CONFIG, WWW, ZONE, switch_off_the_east};
+use super::super::{CONFIG, DB, WWW, ZONE, switch_off_the_east};
 use super::pick;
 
 pub(super) const HOSTS: u8 = 3;
@@ -26,6 +26,8 @@ pub(super) struct Shape {
     pub(super) has_vendor: bool,
     pub(super) is_led_from_the_east: bool,
     pub(super) fate: Fate,
+    /// PostgreSQL under Patroni, beside the other database.
+    pub(super) has_postgres: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,13 +40,14 @@ pub(super) enum Fate {
 }
 
 impl Shape {
-    pub(super) fn drawn(rng: &mut Rng) -> Self {
+    pub(super) fn drawn(rng: &mut Rng, has_postgres: bool) -> Self {
         Self {
             flavour: *pick(rng, &[Flavour::Redis7, Flavour::Valkey9, Flavour::Kvrocks]),
             is_sharded: rng.below(4) == 0,
             has_vendor: rng.below(2) == 0,
             is_led_from_the_east: rng.below(3) > 0,
             fate: *pick(rng, &[Fate::Killed, Fate::Silenced, Fate::Evacuated]),
+            has_postgres,
         }
     }
 }
@@ -53,6 +56,7 @@ pub(super) struct World {
     pub(super) shape: Shape,
     pub(super) sites: TwoSites,
     pub(super) database: Database,
+    pub(super) patroni: Option<Patroni>,
     pub(super) vendor: Option<PowerDns>,
     pub(super) network: Arc<Network>,
     _ports: [Port; 2],
@@ -89,7 +93,11 @@ impl World {
         };
         options.node_timeout_ms = 4_000;
         let database = sites.database("db", &options.with_password("sesame"), shards).await;
-        let world = Self { shape, sites, database, vendor, network, _ports: ports };
+        let mut patroni = None;
+        if shape.has_postgres {
+            sites.manage(patroni.insert(sites.patroni().await), DB).await;
+        }
+        let world = Self { shape, sites, database, patroni, vendor, network, _ports: ports };
         world.sites.lead_from(if shape.is_led_from_the_east { East } else { West }).await;
         world.sites.resolves_to(world.name_servers()[0], WWW, East).await;
         world.sites.can_lose(East).await;
@@ -124,6 +132,7 @@ impl World {
                 }
             }
         }
+        self.patroni.iter_mut().for_each(|it| it.kill(East));
         switch_off_the_east(&mut self.sites, std::slice::from_mut(&mut self.database));
         Ok(None)
     }

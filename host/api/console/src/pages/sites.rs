@@ -1,4 +1,4 @@
-//! The pages of whole sites, and of their plans, hooks and windows.
+//! The pages of whole sites, and of their plans, resources, hooks and windows.
 
 use std::time::Duration;
 
@@ -8,6 +8,8 @@ use super::{Page, Source, page};
 
 const SITES: Source = ("sites", "/api/v1/sites");
 const PLANS: Source = ("plans", "/api/v1/site-plans");
+const RESOURCES: Source = ("resources", "/api/v1/site-resources");
+const PLUGINS: Source = ("plugins", "/api/v1/plugins");
 const CREDENTIALS: Source = ("credentials", "/api/v1/site-credentials");
 
 pub(super) static PAGES: &[Page] = &[
@@ -32,6 +34,13 @@ pub(super) static PAGES: &[Page] = &[
     },
     page("/ui/sites/plans", "sites/plans.html", &[PLANS]),
     page("/ui/sites/plan", "sites/plan.html", &[("plan", "/api/v1/site-plans/{id}")]),
+    page("/ui/sites/resources", "sites/resources.html", &[RESOURCES]),
+    page("/ui/sites/new-resource", "edit/resource.html", &[RESOURCES, SITES, PLUGINS]),
+    page(
+        "/ui/sites/resource",
+        "edit/resource.html",
+        &[("view", "/api/v1/site-resources/{name}"), SITES, PLUGINS],
+    ),
     page("/ui/sites/hooks", "sites/hooks.html", &[("hooks", "/api/v1/site-hooks"), CREDENTIALS]),
     page("/ui/sites/new-hook", "edit/hook.html", &[SITES, CREDENTIALS]),
     page(

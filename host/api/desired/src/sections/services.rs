@@ -90,6 +90,13 @@ async fn check_reach(context: &Context<'_>, change: &EntryChange) -> Result<(), 
     {
         require("target", Verb::Read, format!("{}/{}", it.namespace, it.cluster))?;
     }
+    if matches!(service.target, ServiceTarget::Resource(_))
+        && before.as_ref().is_none_or(|it| it.target != service.target)
+    {
+        let allowed = context.who.may(Scope::Sites, Verb::Read, Target::All);
+        allowed
+            .map_err(|why| DesiredError::Denied(InvalidField::new("target", why.to_message())))?;
+    }
     let services = &context.state.steering.catalogue.services;
     let field = services.beyond_its_zone(&service, before.as_ref()).await?;
     field.map_or(Ok(()), |it| Err(DesiredError::Denied(it)))

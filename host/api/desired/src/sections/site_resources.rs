@@ -1,174 +1,186 @@
-//! Hooks, their credentials, and windows. One declaration gives each its routes, its section and its audit.
+//! Site resources.
 
 use portolan_access::Scope;
-use portolan_api_types::resource::{NoOptions, Resource};
-use portolan_api_types::sites::{CredentialResource, HookResource, WindowResource};
+use portolan_api_types::resource::NoOptions;
+use portolan_api_types::sites::{ResourceView, SiteResource, SiteResources};
 use portolan_dns::InvalidField;
-use portolan_site_model::{Hook, Window};
-use portolan_types::{Revision, ToMessage as _, from_json};
+use portolan_site_model::SitesError;
+use portolan_types::{Revision, message};
 use schemars::SchemaGenerator;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::known_sites::unknown_sites;
+use super::providers::body;
+use super::site_documents::parse;
+use super::webhooks::{new_grant, normalize_hosts};
 use crate::error::{DesiredError, refused_field};
 use crate::fields::{Fields, parse_with, refuse_name, without};
-use crate::managed::{self, Found, Managed, Visitor};
-use crate::schema::entry_schema;
+use crate::managed::{Found, Managed};
+use crate::schema::{entry_schema, secret};
 use crate::section::{Entries, EntryChange, Section, SectionEntry, SectionFuture, SectionInfo};
 use crate::state::{Context, DesiredState};
 
-/// Declares resources that `Sites` keeps. `given` is what an operator has set of a view. `revision` is the one that
-/// guards an apply: none if the daemon also writes to the document. A resource with secrets has its section in a file of
-/// its own.
-macro_rules! declare {
-    ($(
-        $resource:ident in $collection:ident {
-            given: |$view:ident| $given:expr,
-            example: $example:tt,
-            $(section: $key:literal of $spec:ty, revision: $revision:expr,)?
-        }
-    )*) => {
-        /// Each comes after those that it needs.
-        pub(super) const SECTIONS: &[&dyn Section] = &[$(&$resource),*];
+const INFO: SectionInfo = SectionInfo {
+    scope: Scope::Sites,
+    secrets: &["credentials", "proxy_login", "client_key"],
+    is_reported: true,
+    ..SectionInfo::new("site_resources", "resource")
+};
 
-        /// Visits the resources of whole sites.
-        pub fn visit_site_resources(visitor: &mut impl Visitor) {
-            $(visitor.visit::<$resource>();)*
-        }
+fn normal(resource: &SiteResource) -> Fields {
+    let mut fields = without(resource, &json!({"name": resource.name, "on_loss": "follow"}));
+    normalize_hosts(&mut fields);
+    fields
+}
 
-        $(
-            impl Managed for $resource {
-                const SCOPE: Scope = Scope::Sites;
-                const AUDITED: Option<fn(&Self::View) -> Value> = Some(|$view| json!($given));
-
-                fn example() -> Value {
-                    json!($example)
-                }
-
-                async fn all(state: &DesiredState) -> Result<Vec<Self::View>, DesiredError> {
-                    let all = state.sites.$collection().list().await?;
-                    Ok(all.into_iter().map(|it| it.document).collect())
-                }
-
-                async fn find(state: &DesiredState, name: &str) -> Found<Self> {
-                    let stored = state.sites.$collection().show(name).await?;
-                    Ok((stored.document, stored.modified))
-                }
-
-                async fn store(
-                    state: &DesiredState,
-                    name: &str,
-                    body: Value,
-                    expected: Option<Revision>,
-                    _: NoOptions,
-                ) -> Found<Self> {
-                    let stored = state.sites.$collection().set(parse(name, body)?, expected).await?;
-                    Ok((stored.document, stored.modified))
-                }
-
-                async fn remove(
-                    state: &DesiredState,
-                    name: &str,
-                    expected: Option<Revision>,
-                    _: NoOptions,
-                ) -> Result<(), DesiredError> {
-                    Ok(state.sites.$collection().delete(name, expected).await?)
-                }
+fn parsed(name: &str, mut body: Value) -> Result<SiteResource, InvalidField> {
+    if let Some(fields) = body.as_object_mut() {
+        fields.retain(|_, value| !value.is_null());
+        // serde would repeat a secret that is no text.
+        let is_wrong = |field: &&&str| match (**field, fields.get(**field)) {
+            ("credentials", Some(all)) => {
+                !all.as_object().is_some_and(|it| it.values().all(Value::is_string))
             }
-
-            $(impl Section for $resource {
-                fn info(&self) -> &'static SectionInfo {
-                    &const {
-                        SectionInfo {
-                            scope: Scope::Sites,
-                            is_batched: true,
-                            is_reported: true,
-                            ..SectionInfo::new($key, <$resource as Resource>::NOUN)
-                        }
-                    }
-                }
-
-                fn schema(&self, generator: &mut SchemaGenerator) -> Value {
-                    entry_schema::<$spec>(generator, &["name"])
-                }
-
-                fn normalize(&self, name: &str, given: &mut Fields) -> Result<Fields, InvalidField> {
-                    refuse_name(given, "name")?;
-                    let spec: $spec = parse_with(given, &json!({"name": name}))?;
-                    spec.check().map_err(refused_field)?;
-                    Ok(normal(name, &spec))
-                }
-
-                fn load<'a>(&'a self, context: &'a Context<'a>) -> SectionFuture<'a, Entries> {
-                    Box::pin(async move {
-                        let all = context.state.sites.$collection().list().await?;
-                        let entries = all.into_iter().map(|stored| {
-                            let $view = &stored.document;
-                            let (name, revision) = ($given.name.clone(), $revision(stored.modified));
-                            let fields = normal(&name, &$given);
-                            (name, SectionEntry::stored(self.info(), fields, revision))
-                        });
-                        Ok(entries.collect())
-                    })
-                }
-
-                fn write<'a>(
-                    &'a self,
-                    context: &'a Context<'a>,
-                    change: &'a EntryChange,
-                ) -> SectionFuture<'a, ()> {
-                    Box::pin(managed::write::<Self>(context, change, change.body()))
-                }
-
-                fn recheck<'a>(
-                    &'a self,
-                    context: &'a Context<'a>,
-                    changes: &'a [&'a EntryChange],
-                ) -> SectionFuture<'a, Vec<(usize, InvalidField)>> {
-                    Box::pin(unknown_sites(context, changes))
-                }
-            })?
-        )*
-    };
+            (_, given) => given.is_some_and(|it| !it.is_string()),
+        };
+        if let Some(field) = INFO.secrets.iter().find(is_wrong) {
+            return Err(InvalidField::new(
+                *field,
+                message!(
+                    "site-secret-no-text",
+                    "a secret must be a text, and credentials have names"
+                ),
+            ));
+        }
+    }
+    parse(name, body)
 }
 
-declare! {
-    CredentialResource in credentials {
-        given: |view| view,
-        example: {"origin": "https://db.example.com:8008", "value": "Bearer the-token"},
+impl Managed for SiteResources {
+    const SCOPE: Scope = INFO.scope;
+    const AUDITED: Option<fn(&ResourceView) -> Value> = Some(|view| json!(view.resource));
+
+    fn example() -> Value {
+        let nodes = ["http://127.0.0.1:8008", "http://127.0.0.2:8008"];
+        json!({"plugin": "patroni", "settings": {"nodes": nodes}, "hosts": nodes})
     }
-    HookResource in hooks {
-        given: |hook| hook,
-        example: {"when": "before", "phase": "traffic", "on": "evacuate", "approval": "Is the other site warm?"},
-        section: "site_hooks" of Hook, revision: Some,
+
+    async fn all(state: &DesiredState) -> Result<Vec<ResourceView>, DesiredError> {
+        Ok(state.sites.resources().list().await?.into_iter().map(|it| it.document).collect())
     }
-    WindowResource in windows {
-        given: |view| view.window,
-        example: {"site": "sh", "action": "drill", "cron": "0 2 1 * *", "time_zone": "Asia/Shanghai"},
-        section: "site_windows" of Window, revision: |_| None,
+
+    async fn find(state: &DesiredState, name: &str) -> Found<Self> {
+        let stored = state.sites.resources().show(name).await?;
+        Ok((stored.document, stored.modified))
+    }
+
+    async fn store(
+        state: &DesiredState,
+        name: &str,
+        body: Value,
+        expected: Option<Revision>,
+        _: NoOptions,
+    ) -> Found<Self> {
+        let stored = state.sites.resources().set(parsed(name, body)?, expected, None).await?;
+        Ok((stored.document, stored.modified))
+    }
+
+    async fn remove(
+        state: &DesiredState,
+        name: &str,
+        expected: Option<Revision>,
+        _: NoOptions,
+    ) -> Result<(), DesiredError> {
+        Ok(state.sites.resources().delete(name, expected).await?)
     }
 }
 
-fn normal(name: &str, spec: &impl Serialize) -> Fields {
-    without(spec, &json!({"name": name}))
-}
+impl Section for SiteResources {
+    fn info(&self) -> &'static SectionInfo {
+        &INFO
+    }
 
-/// Reads a body that may leave out its name.
-fn parse<T: DeserializeOwned>(name: &str, mut body: Value) -> Result<T, InvalidField> {
-    let Some(fields) = body.as_object_mut() else {
-        return Err(InvalidField::new("", "the body must be a JSON object"));
-    };
-    if *fields.entry("name").or_insert_with(|| name.into()) != name {
-        return Err(InvalidField::new("name", "differs from the name in the path; leave it out"));
+    fn schema(&self, generator: &mut SchemaGenerator) -> Value {
+        let mut schema = entry_schema::<SiteResource>(generator, &["name"]);
+        for field in ["proxy_login", "client_key"] {
+            schema["properties"][field] = secret();
+        }
+        schema["properties"]["credentials"]["additionalProperties"] = secret();
+        schema["x-plugin"] = "plugin".into();
+        schema
     }
-    // serde would repeat a secret that was written as a number.
-    if body["value"].is_number() {
-        return Err(InvalidField::new("value", "must be a text"));
+
+    fn normalize(&self, name: &str, given: &mut Fields) -> Result<Fields, InvalidField> {
+        refuse_name(given, "name")?;
+        given.retain(|_, value| !value.is_null());
+        let resource: SiteResource = parse_with(given, &json!({"name": name}))?;
+        resource.check().map_err(refused_field)?;
+        Ok(normal(&resource))
     }
-    from_json(&body).map_err(|error| {
-        let at = Some(error.path().to_string()).filter(|path| path != ".");
-        InvalidField::new(at.unwrap_or_default(), error.inner().to_message())
-    })
+
+    fn also_needs(&self, change: &EntryChange) -> Option<(Scope, &'static str)> {
+        new_grant(change)
+    }
+
+    fn load<'a>(&'a self, context: &'a Context<'a>) -> SectionFuture<'a, Entries> {
+        Box::pin(async move {
+            let (resources, mut entries) = (context.state.sites.resources(), Entries::new());
+            for stored in resources.list().await? {
+                let shown = stored.document.resource;
+                let resource = match resources.open(&shown.name).await {
+                    // It is sealed with a key that was lost, and a file can set it again.
+                    Err(SitesError::Conflict(_)) => shown,
+                    opened => opened?,
+                };
+                let entry = SectionEntry::stored(&INFO, normal(&resource), Some(stored.modified));
+                entries.insert(resource.name, entry);
+            }
+            Ok(entries)
+        })
+    }
+
+    fn write<'a>(
+        &'a self,
+        context: &'a Context<'a>,
+        change: &'a EntryChange,
+    ) -> SectionFuture<'a, ()> {
+        Box::pin(async move {
+            let (resources, name, expected) =
+                (context.state.sites.resources(), &change.name, change.expected(context));
+            let Some(after) = &change.after else {
+                return Ok(resources.delete(name, expected).await?);
+            };
+            // The same request may name another version of the plugin.
+            let version = after.text("plugin").and_then(|it| context.providers.version(it));
+            resources.set(parsed(name, body(change))?, expected, version.as_ref()).await?;
+            Ok(())
+        })
+    }
+
+    fn recheck<'a>(
+        &'a self,
+        context: &'a Context<'a>,
+        changes: &'a [&'a EntryChange],
+    ) -> SectionFuture<'a, Vec<(usize, InvalidField)>> {
+        Box::pin(async move {
+            let all = context.state.sites.resources().list().await?;
+            let is_unknown = |name: &&str| all.iter().all(|it| it.document.resource.name != *name);
+            let unknown = changes.iter().enumerate().filter_map(|(index, change)| {
+                let resource = change
+                    .after
+                    .as_ref()?
+                    .list("after")
+                    .iter()
+                    .filter_map(Value::as_str)
+                    .find(is_unknown)?;
+                Some((
+                    index,
+                    InvalidField::new(
+                        "after",
+                        message!("dns-there-is-no-resource", "there is no resource {resource}"),
+                    ),
+                ))
+            });
+            Ok(unknown.collect())
+        })
+    }
 }

@@ -36,11 +36,7 @@ fn normal(view: &WebhookView) -> Fields {
     if let Some(url) = fields.get_mut("url") {
         *url = SET.into();
     }
-    let hosts = fields.get_mut("hosts").and_then(Value::as_array_mut);
-    for host in hosts.into_iter().flatten().filter(|it| it["private"] == false) {
-        *host = host["url"].take();
-    }
-    sort(fields.get_mut("hosts"));
+    normalize_hosts(&mut fields);
     fields
 }
 
@@ -103,16 +99,8 @@ impl Section for WebhookResource {
         Ok(normal(&parse_with(given, &defaults(name))?))
     }
 
-    /// The hosts of a plugin are grants, and so is the way to them.
     fn also_needs(&self, change: &EntryChange) -> Option<(Scope, &'static str)> {
-        let granted = change.before.iter().flat_map(|it| it.list("hosts"));
-        let wanted = change.after.as_ref()?.list("hosts");
-        let is_granted = |host| granted.clone().any(|it| it == host);
-        let fields = |entry: &Option<SectionEntry>| json!(entry.as_ref().map(|it| &it.fields));
-        let (before, after) = (fields(&change.before), fields(&change.after));
-        let way = changed_grant(&before, &after).filter(|_| after["plugin"].is_string());
-        let field = (!wanted.iter().all(is_granted)).then_some("hosts").or(way);
-        field.map(|field| (Scope::Plugins, field))
+        new_grant(change)
     }
 
     fn load<'a>(&'a self, context: &'a Context<'a>) -> SectionFuture<'a, Entries> {
@@ -159,4 +147,25 @@ impl Section for WebhookResource {
             Ok(())
         })
     }
+}
+
+/// The hosts of a plugin are grants, and so is the way to them.
+pub(super) fn new_grant(change: &EntryChange) -> Option<(Scope, &'static str)> {
+    let granted = change.before.iter().flat_map(|it| it.list("hosts"));
+    let wanted = change.after.as_ref()?.list("hosts");
+    let is_granted = |host| granted.clone().any(|it| it == host);
+    let fields = |entry: &Option<SectionEntry>| json!(entry.as_ref().map(|it| &it.fields));
+    let (before, after) = (fields(&change.before), fields(&change.after));
+    let way = changed_grant(&before, &after).filter(|_| after["plugin"].is_string());
+    let field = (!wanted.iter().all(is_granted)).then_some("hosts").or(way);
+    field.map(|field| (Scope::Plugins, field))
+}
+
+/// Puts granted hosts in order, and writes those that are not private as texts.
+pub(super) fn normalize_hosts(fields: &mut Fields) {
+    let hosts = fields.get_mut("hosts").and_then(Value::as_array_mut);
+    for host in hosts.into_iter().flatten().filter(|it| it["private"] == false) {
+        *host = host["url"].take();
+    }
+    sort(fields.get_mut("hosts"));
 }

@@ -145,6 +145,13 @@ async fn check_reach(
         let allowed = client.may(Scope::Shards, Verb::Read, Target::One(&cluster));
         allowed.map_err(|refusal| refusal.at("target"))?;
     }
+    if matches!(service.target, portolan_lines::Target::Resource(_))
+        && before.is_none_or(|before| before.target != service.target)
+    {
+        client
+            .may(Scope::Sites, Verb::Read, Target::All)
+            .map_err(|refusal| refusal.at("target"))?;
+    }
     let services = &state.steering.catalogue.services;
     let field = services.beyond_its_zone(service, before).await?;
     field.map_or(Ok(()), |it| Err(forbidden(it.message).at(it.at)))

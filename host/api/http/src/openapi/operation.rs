@@ -32,6 +32,7 @@ const PATH_PARAMETERS: &[(&str, &str, &str)] = &[
     ("site-plans", "The plan's id.", "1"),
     ("site-hooks", "The hook's name.", r#""warm""#),
     ("site-credentials", "The credential's name.", r#""patroni""#),
+    ("site-resources", "The resource's name.", r#""db""#),
     ("site-windows", "The window's name.", r#""monthly""#),
     ("services", "The service's name.", r#""shop""#),
     ("line-sources", "The line source's name.", r#""chinanet""#),

@@ -1,11 +1,14 @@
 //! The routes of whole sites, with their plans, hooks, credentials and windows.
 
 use portolan_access::Scope;
-use portolan_api_types::sites::{CHECK, Direction, PLANS, PlanAction, PlanRequest, SITES};
-use portolan_desired::visit_site_resources;
+use portolan_api_types::resource::Resource as _;
+use portolan_api_types::sites::{
+    CHECK, Direction, PLANS, PlanAction, PlanRequest, SITES, SiteResources,
+};
+use portolan_desired::visit_site_documents;
 use serde_json::json;
 
-use crate::resource::Routes;
+use crate::resource::{ByGrants, Routes, routes_at};
 use crate::route::{Route, route};
 use crate::sites;
 
@@ -28,7 +31,10 @@ pub(super) fn all() -> Vec<Route> {
         acting(PlanAction::Reject, "Reject a step"),
         acting(PlanAction::Rollback, "Roll back a site plan"),
     ]);
-    visit_site_resources(&mut routes);
+    visit_site_documents(&mut routes);
+    routes.0.extend(routes_at::<SiteResources, ByGrants>(SiteResources::PATH, ""));
+    let moves = route(format!("{}/{{name}}/move", SiteResources::PATH), Scope::Sites);
+    routes.0.push(moves.post(sites::move_resource, "Move a resource").example(json!({"to": "bj"})));
     routes.0
 }
 

@@ -17,7 +17,7 @@ pub(super) fn all() -> Vec<Route> {
 
 #[inline]
 fn at(path: &str, suffix: &str) -> [Route; 3] {
-    let [all, one] = routes_at::<WebhookResource, webhooks::Grants>(path, suffix);
+    let [all, one] = routes_at::<WebhookResource, crate::resource::ByGrants>(path, suffix);
     let test = route(format!("{path}/{{name}}/test"), WebhookResource::SCOPE)
         .post(webhooks::test, &format!("Test a webhook{suffix}"));
     [all, one, test]

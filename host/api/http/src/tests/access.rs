@@ -201,6 +201,11 @@ GET    /api/v1/site-windows                                   reader operator ad
 GET    /api/v1/site-windows/{name}                            reader operator admin
 PUT    /api/v1/site-windows/{name}                            operator admin
 DELETE /api/v1/site-windows/{name}                            operator admin
+GET    /api/v1/site-resources                                 reader operator admin
+GET    /api/v1/site-resources/{name}                          reader operator admin
+PUT    /api/v1/site-resources/{name}                          operator admin
+DELETE /api/v1/site-resources/{name}                          operator admin
+POST   /api/v1/site-resources/{name}/move                     operator admin
 GET    /api/v1/controller/leader                              reader operator admin
 GET    /api/v1/namespaces                                     reader operator admin
 POST   /api/v1/namespaces                                     operator admin

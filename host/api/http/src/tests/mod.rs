@@ -133,6 +133,8 @@ impl Daemon {
             data: Arc::new(SiteData::new(member.clone(), Arc::clone(&shards))),
             caller: HookCaller::new(None, None).unwrap(),
             sentinel_port: None,
+            plugins: None,
+            adopter: Default::default(),
         };
         let domains = Domains {
             member: member.clone(),

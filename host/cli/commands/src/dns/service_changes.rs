@@ -43,6 +43,12 @@ pub struct ServiceChanges {
     /// Serve it at the site that has the masters of this cluster
     #[arg(long, value_name = "NS/NAME|none", value_parser = whole_cluster, conflicts_with = "follow")]
     follow_data: Option<Value>,
+    /// A site resource whose active instance its records point to, instead of sites
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["sites", "follow", "follow_data"])]
+    resource: Option<String>,
+    /// Serve it at the site that has the active instance of this site resource
+    #[arg(long, value_name = "NAME|none", conflicts_with_all = ["follow", "resource"])]
+    follow_resource: Option<String>,
     /// The lines that it has records on [default: `default` and all that its sites serve]
     #[arg(long, value_name = "LINE,...|all", value_parser = lines)]
     lines: Option<Value>,
@@ -135,7 +141,7 @@ impl ServiceChanges {
                 }
                 Some(cluster)
             }
-            (None, None, _) => None,
+            (None, None, _) => self.resource.map(|name| json!({ "resource": name })),
         };
         let types: Vec<Value> = self.types.iter().map(word).collect();
         let mut changes = given([
@@ -145,6 +151,10 @@ impl ServiceChanges {
             ("ttl", self.ttl.map(Value::from)),
             ("target", target),
             ("follow", self.follow_data),
+            (
+                "follow_resource",
+                self.follow_resource.map(|name| (name != NONE).then_some(name).into()),
+            ),
             ("lines", self.lines),
             ("spread", self.switches.spread.map(Value::from)),
             ("adopt", self.switches.adopt.map(Value::from)),

@@ -167,8 +167,8 @@ fn followed_text(service: &Service) -> String {
         (Some(primary), spares) => format!("{primary}, then {}", joined(spares)),
         (None, _) => target_text(&service.target),
     };
-    match &service.follow {
-        Some(it) => format!("the data of {}/{}, then {sites}", it.namespace, it.cluster),
+    match service.followed() {
+        Some(name) => format!("the data of {name}, then {sites}"),
         None => sites,
     }
 }
@@ -180,6 +180,7 @@ fn target_text(target: &Target) -> String {
             SiteChoice::All(_) => "all sites".to_owned(),
             SiteChoice::Some(codes) => joined(codes),
         },
+        Target::Resource(target) => format!("resource {}", target.resource),
         Target::Cluster(target) => {
             let shard = or_empty(target.shard.map(|shard| format!("/{shard}")));
             let role = or_empty((target.role == NodeRole::Replica).then_some(" replica"));

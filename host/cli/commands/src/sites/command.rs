@@ -9,6 +9,7 @@ use crate::sites::credential::CredentialCommand;
 use crate::sites::hook::HookCommand;
 use crate::sites::listing;
 use crate::sites::plan::{NewPlan, PlanCommand};
+use crate::sites::resource::ResourceCommand;
 use crate::sites::window::WindowCommand;
 
 /// What to do with whole sites.
@@ -39,7 +40,10 @@ pub enum SiteCommand {
     /// Show, apply, pause and take back evacuations and returns
     #[command(subcommand)]
     Plan(PlanCommand),
-    /// Add steps of your own to plans: HTTP calls and approvals
+    /// Have a plugin move something with its site, such as PostgreSQL under Patroni
+    #[command(subcommand)]
+    Resource(ResourceCommand),
+    /// Add HTTP calls and approvals to plans, calls after a loss, and checks to forecasts
     #[command(subcommand)]
     Hook(HookCommand),
     /// Store the secrets that hooks send
@@ -67,6 +71,7 @@ impl SiteCommand {
             }
             Self::Return(plan) => plan.create(session, Direction::Return, &plan.request()).await,
             Self::Plan(command) => command.run(session).await,
+            Self::Resource(command) => command.run(session).await,
             Self::Hook(command) => command.run(session).await,
             Self::Credential(command) => command.run(session).await,
             Self::Window(command) => command.run(session).await,

@@ -43,7 +43,7 @@ pub(crate) fn losses(forecasts: &[Forecast], layout: Layout) -> String {
             ),
             ("LINES MOVE", it.lines.len().to_string()),
             ("OLD ANSWER", or_empty(old_answer_ms(it).map(span))),
-            ("FAILOVERS", it.masters.len().to_string()),
+            ("FAILOVERS", (it.masters.len() + it.resources.len()).to_string()),
             ("QUORUM", format!("{quorum}, {} of {voters}", left.len())),
         ]
     });
@@ -89,6 +89,7 @@ pub(crate) fn effects(forecast: &Forecast, layout: Layout) -> String {
     paragraphs([
         lines(forecast, layout),
         shards(forecast, layout),
+        resources(forecast, layout),
         group,
         match forecast.scenario.change {
             SiteChange::Loss => {
@@ -213,6 +214,22 @@ fn shards(forecast: &Forecast, layout: Layout) -> String {
         ]
     });
     layout.section(&heading, rows)
+}
+
+fn resources(forecast: &Forecast, layout: Layout) -> String {
+    let rows = forecast.resources.iter().map(|it| {
+        [
+            ("RESOURCE", it.resource.clone()),
+            ("ACTIVE", format!("{} -> {}", it.from.name, it.to.label())),
+            ("WITHIN", or_empty((it.detection_ms > 0).then(|| span(it.detection_ms)))),
+            (
+                "DATA",
+                if it.may_lose_data { "the last writes may be lost" } else { "nothing is lost" }
+                    .to_owned(),
+            ),
+        ]
+    });
+    layout.section("Resources:", rows)
 }
 
 fn lag(master: &MasterMove) -> String {

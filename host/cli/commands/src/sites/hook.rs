@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use portolan_api_types::resource::NoOptions;
 use portolan_api_types::sites::{HookList, HookResource};
-use portolan_site_model::{Direction, Moment, Phase};
+use portolan_site_model::{Moment, Occasion, Phase};
 use serde_json::{Value, json};
 
 use crate::resource::{self, Fields, given};
@@ -52,8 +52,8 @@ pub struct HookChanges {
     /// Run it after this phase
     #[arg(long, value_name = "PHASE", value_parser = word::<Phase>)]
     after: Option<Phase>,
-    /// The plans that have it [default: both]
-    #[arg(long, value_name = "evacuate|return|both", value_parser = optional("both", word::<Direction>))]
+    /// The plans that have it; or loss, once after a site has died; or check, for each forecast [default: both]
+    #[arg(long, value_name = "evacuate|return|both|loss|check", value_parser = optional("both", word::<Occasion>))]
     on: Option<Value>,
     /// The site whose plans have it [default: all]
     #[arg(long, value_name = "SITE|all", value_parser = optional("all", str::parse::<String>))]
@@ -153,6 +153,7 @@ fn table(list: &HookList, width: Option<u16>) -> String {
     let rows = list.hooks.iter().map(|hook| {
         let call = hook.call.as_ref();
         let task = match call {
+            Some(call) if hook.on == Some(Occasion::Check) => format!("GET {}", call.url),
             Some(call) => format!("{} {}", or_empty(call.method().ok()), call.url),
             None => format!("asks: {}", or_empty(hook.approval.as_ref())),
         };

@@ -7,6 +7,7 @@ use crate::session::table::{labelled_table, or_empty, time};
 use crate::session::{ClientError, Session};
 use crate::sites::forecast_text::{risks, verdict};
 use crate::sites::layout::{Layout, joined, paragraphs};
+use crate::sites::resource::instance_row;
 
 pub(crate) async fn list(session: &Session) -> Result<(), ClientError> {
     let table = |list: WholeSiteList| labelled_table(list.sites.iter().map(row), session.width());
@@ -60,6 +61,13 @@ fn details(site: &SiteView, layout: Layout) -> String {
         or_empty(evacuation),
         layout.section("Lines:", lines),
         layout.section("Nodes:", site.nodes.iter().map(node_row)),
+        layout.section(
+            "Resources:",
+            site.resources.iter().map(|it| {
+                let [instance, _, address, role, state, _] = instance_row(&it.instance);
+                [("RESOURCE", it.resource.clone()), instance, address, role, state]
+            }),
+        ),
         or_empty(at_risk),
     ])
 }

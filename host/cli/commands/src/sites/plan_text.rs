@@ -83,6 +83,9 @@ pub(crate) fn task(step: &Step) -> String {
         StepKind::MoveMasters => "hand over the masters",
         StepKind::MoveLeadership => "move the leadership",
         StepKind::Verify => "verify names and writes",
+        StepKind::MoveResource => {
+            return format!("move the resource {}", step.resource.as_deref().unwrap_or_default());
+        }
         StepKind::Call => return format!("call: {}", step.name()),
         StepKind::Approval => return format!("approval: {}", step.name()),
     };

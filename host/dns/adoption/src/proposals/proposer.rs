@@ -220,6 +220,7 @@ impl Proposer {
             fastest: None,
             policy: None,
             follow: None,
+            follow_resource: None,
             without_lines: WithoutLines::Default,
             adopt: false,
             update_only: all_data().any(|data| data.values.iter().any(|value| !value.enabled)),

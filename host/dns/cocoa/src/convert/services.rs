@@ -145,7 +145,7 @@ fn set_sites(
     let sites = desired.sites_of(&listed.nodes);
     let as_pushed = |site: &SiteCode| service.runs_at(site) == sites.contains(site);
     let unchanged = desired.sites.iter().all(|site| as_pushed(&site.code));
-    let follows_a_cluster = matches!(service.target, Target::Cluster(_));
+    let follows_a_cluster = service.target.is_of_nodes();
     if follows_a_cluster || (unchanged && !is_new) {
         return;
     }

@@ -74,7 +74,7 @@ impl Service {
                 SiteChoice::All(_) => true,
                 SiteChoice::Some(codes) => codes.contains(code),
             },
-            Target::Cluster(_) => false,
+            Target::Cluster(_) | Target::Resource(_) => false,
         }
     }
 

@@ -31,8 +31,9 @@ fn masters_decide() -> Message {
 }
 
 /// Two fields that exclude each other, and why.
-fn conflicts() -> [(&'static str, &'static str, Message); 13] {
+fn conflicts() -> [(&'static str, &'static str, Message); 14] {
     [
+        ("follow", "follow_resource", masters_decide()),
         ("follow", "survivor", without_quorum()),
         ("follow", "fail_back", masters_decide()),
         ("follow", "fastest", masters_decide()),
@@ -82,6 +83,7 @@ impl Service {
             ("fastest", self.fastest.is_some()),
             ("policy", self.policy.is_some()),
             ("follow", self.follow.is_some()),
+            ("follow_resource", self.follow_resource.is_some()),
         ];
         let fields = fields.into_iter();
         fields.filter_map(|(field, is_set)| is_set.then_some(field))
@@ -100,7 +102,11 @@ impl Service {
             "spread" => self.spread,
             _ => self.choice_fields().any(|it| it == field),
         };
-        let mut conflicts = conflicts().into_iter();
+        // A resource is followed by the same rules as a cluster.
+        let of_resource =
+            conflicts().into_iter().filter(|it| it.0 == "follow" && it.1 != "follow_resource");
+        let mut conflicts =
+            conflicts().into_iter().chain(of_resource.map(|it| ("follow_resource", it.1, it.2)));
         if let Some((field, other, why)) = conflicts.find(|it| is_set(it.0) && is_set(it.1)) {
             let sentence = message!(
                 "line-not-go-leave-one-out",
@@ -128,6 +134,9 @@ impl Service {
         if let Some(follow) = &self.follow {
             follow.check()?;
         }
+        self.follow_resource
+            .iter()
+            .try_for_each(|it| crate::follow::check_name("follow_resource", it))?;
         self.fastest.map_or(Ok(()), |fastest| fastest.check())
     }
 

@@ -9,8 +9,8 @@ use portolan_dns::{Family, LineCode, SiteCode};
 use portolan_health::median_ms;
 use portolan_lines::targets::{self, Target, TargetId};
 use portolan_lines::{
-    EvacuatedSite, FollowedCluster, Health, HealthView, MasterSites, Service, Site, SiteAddresses,
-    SiteHealth, checks_at,
+    EvacuatedSite, Health, HealthView, MasterSites, Service, Site, SiteAddresses, SiteHealth,
+    checks_at,
 };
 
 use super::SteeringSnapshot;
@@ -158,8 +158,8 @@ impl HealthView for SnapshotHealth<'_> {
         self.several_addresses(Some(line), service, site, family)
     }
 
-    fn masters(&self, cluster: &FollowedCluster) -> Option<&MasterSites> {
-        self.snapshot.masters.get(&cluster.to_string()).map(|it| &it.document)
+    fn masters(&self, cluster: &str) -> Option<&MasterSites> {
+        self.snapshot.masters.get(cluster).map(|it| &it.document)
     }
 
     fn evacuated(&self) -> Option<&EvacuatedSite> {

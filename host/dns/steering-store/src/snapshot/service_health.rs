@@ -8,8 +8,8 @@ use std::net::IpAddr;
 use portolan_dns::{Family, LineCode, SiteCode};
 use portolan_lines::targets::{Target, TargetId};
 use portolan_lines::{
-    Advice, EvacuatedSite, FollowedCluster, Health, HealthView, MasterSites, Owners, Service, Site,
-    SiteHealth, assign_with,
+    Advice, EvacuatedSite, Health, HealthView, MasterSites, Owners, Service, Site, SiteHealth,
+    assign_with,
 };
 
 use super::SnapshotHealth;
@@ -94,7 +94,7 @@ impl HealthView for ServiceHealth<'_> {
         self.all.latency_ms(line, service, site)
     }
 
-    fn masters(&self, cluster: &FollowedCluster) -> Option<&MasterSites> {
+    fn masters(&self, cluster: &str) -> Option<&MasterSites> {
         self.all.masters(cluster)
     }
 

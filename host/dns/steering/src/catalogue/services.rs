@@ -277,6 +277,11 @@ impl Services {
         check_level(&self.store.member, "update_only", service.update_only)?;
         check_level(&self.store.member, "max_recovery_ms", service.max_recovery_ms.is_some())?;
         check_level(&self.store.member, "max_data_loss", service.max_data_loss.is_some())?;
+        check_level(
+            &self.store.member,
+            "target.resource",
+            matches!(service.target, portolan_lines::Target::Resource(_)),
+        )?;
         for field in service.choice_fields() {
             check_level(&self.store.member, field, true)?;
         }

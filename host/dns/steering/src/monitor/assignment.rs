@@ -6,7 +6,7 @@ use bytes::Bytes;
 use portolan_consensus::documents::encode;
 use portolan_dns::SiteCode;
 use portolan_lines::targets::{Target, TargetId};
-use portolan_lines::{FailBack, Owners, Service, Target as ServiceTarget, line_news, moves};
+use portolan_lines::{FailBack, Owners, Service, line_news, moves};
 use portolan_steering_store::{EventKind, SnapshotHealth, SteeringSnapshot, keys};
 use portolan_types::{Message, Revision, message};
 
@@ -57,7 +57,7 @@ pub(crate) fn changed_owners(
     let (mut decided, mut decision, mut news) = (None, Decision::default(), Vec::new());
     for (name, service) in &snapshot.services {
         let service = &service.document;
-        if matches!(service.target, ServiceTarget::Cluster(_)) {
+        if service.target.is_of_nodes() {
             continue;
         }
         let stored = snapshot.owners.get(name);

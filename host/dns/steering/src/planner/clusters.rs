@@ -1,9 +1,9 @@
-//! The interface to sharded clusters: steering follows their nodes and knows nothing else about them.
+//! The interface to sharded clusters and site resources: steering follows their nodes and knows nothing else about them.
 
 use std::net::IpAddr;
 
 use async_trait::async_trait;
-use portolan_lines::ClusterTarget;
+use portolan_lines::{ClusterTarget, Target};
 use portolan_types::{Message, ToMessage, message};
 
 /// Why the nodes of a cluster are not known: a sentence for the operator.
@@ -41,6 +41,39 @@ pub trait Clusters: Send + Sync {
     /// Whether a change of this key in the clusters' space of the store can change those nodes.
     fn depends_on(&self, _target: &ClusterTarget, _key: &str) -> bool {
         true
+    }
+
+    /// The address of the active instance of a site resource.
+    async fn active(&self, resource: &str) -> Result<IpAddr, NodesUnknown> {
+        Err(NodesUnknown(message!("dns-there-is-no-resource", "there is no resource {resource}")))
+    }
+
+    /// All its instances, as the nodes of one shard. Empty if they are not known.
+    async fn instances(&self, _resource: &str) -> Vec<PlacedNode> {
+        Vec::new()
+    }
+}
+
+/// Where the state of each site resource is kept, under its name, in the space `system`.
+pub const RESOURCE_STATES: &str = "sites/resource-states/";
+
+impl dyn Clusters {
+    /// The addresses that a service points to. None if it points to sites.
+    pub async fn answers(&self, target: &Target) -> Option<Result<Vec<IpAddr>, NodesUnknown>> {
+        match target {
+            Target::Sites(_) => None,
+            Target::Cluster(it) => Some(self.nodes(it).await),
+            Target::Resource(it) => Some(self.active(&it.resource).await.map(|it| vec![it])),
+        }
+    }
+
+    /// All nodes or instances that a service may point to.
+    pub async fn candidates(&self, target: &Target) -> Vec<PlacedNode> {
+        match target {
+            Target::Sites(_) => Vec::new(),
+            Target::Cluster(it) => self.placement(it).await,
+            Target::Resource(it) => self.instances(&it.resource).await,
+        }
     }
 }
 

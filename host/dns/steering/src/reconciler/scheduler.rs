@@ -32,7 +32,7 @@ use super::Reconciler;
 use super::gauges::ZoneGauges;
 use super::round::{NextRound, Round};
 use super::zone_memory::ZoneMemory;
-use crate::planner::{NodesUnknown, is_below_wildcard};
+use crate::planner::{NodesUnknown, RESOURCE_STATES, is_below_wildcard};
 
 /// How long running rounds may take to end when the leadership or the daemon ends. A change that is cut off
 /// after that is an intent without an outcome, which the next leader completes.
@@ -115,6 +115,7 @@ impl Scheduler {
             let member = &self.reconciler.store.member;
             let mut watch = member.watch(Space::Steering, "", from);
             let mut topologies = member.watch(Space::Shards, "", from);
+            let mut resources = member.watch(Space::System, RESOURCE_STATES, from);
             loop {
                 self.start_due();
                 self.worker.progress(self.running.len(), self.tasks.len());
@@ -127,6 +128,11 @@ impl Scheduler {
                         Err(WatchError::Closed) => return,
                     },
                     event = topologies.next() => match event {
+                        Ok(event) => self.follow_clusters(&event.key).await,
+                        Err(WatchError::Compacted { .. }) => break,
+                        Err(WatchError::Closed) => return,
+                    },
+                    event = resources.next() => match event {
                         Ok(event) => self.follow_clusters(&event.key).await,
                         Err(WatchError::Compacted { .. }) => break,
                         Err(WatchError::Closed) => return,
@@ -311,7 +317,7 @@ impl Scheduler {
         }
     }
 
-    /// A cluster has changed. Services that follow other nodes now are due.
+    /// A cluster or a resource has changed. Services that follow other nodes now are due.
     async fn follow_clusters(&mut self, key: &str) {
         for service in self.moved_clusters(Some(key)).await {
             self.service_due(service.as_str(), Priority::Failover);
@@ -323,14 +329,18 @@ impl Scheduler {
         let (snapshot, mut moved) = (self.reconciler.store.snapshot(), Vec::new());
         let services = snapshot.services.values().map(|it| &it.document);
         for service in services {
-            let Target::Cluster(target) = &service.target else {
-                continue;
-            };
             let clusters = &self.reconciler.planner.clusters;
-            if changed.is_some_and(|key| !clusters.depends_on(target, key)) {
+            let depends_on = |key: &str| match &service.target {
+                Target::Sites(_) => false,
+                Target::Cluster(it) => clusters.depends_on(it, key),
+                Target::Resource(it) => key.strip_prefix(RESOURCE_STATES) == Some(&it.resource),
+            };
+            if !changed.is_none_or(depends_on) {
                 continue;
             }
-            let nodes = clusters.nodes(target).await;
+            let Some(nodes) = clusters.answers(&service.target).await else {
+                continue;
+            };
             let before = self.followed.insert(service.name.clone(), nodes.clone());
             if before.is_none_or(|before| before != nodes) {
                 moved.push(service.name.clone());

@@ -104,6 +104,8 @@ pub enum Feature {
     MessageIds,
     /// The timeline, incidents and availability; e-mail, heartbeats, and the language and time zone of a webhook.
     Timeline,
+    /// Site resources, their plugins, their steps in plans and the services that follow them; hooks for losses and checks.
+    SiteResources,
 }
 
 impl Feature {
@@ -130,7 +132,11 @@ impl Feature {
             | Self::Evacuations
             | Self::WatchHistory
             | Self::Verification => 2,
-            Self::Evidence | Self::ZoneContents | Self::MessageIds | Self::Timeline => 3,
+            Self::Evidence
+            | Self::ZoneContents
+            | Self::MessageIds
+            | Self::Timeline
+            | Self::SiteResources => 3,
         }
     }
 }

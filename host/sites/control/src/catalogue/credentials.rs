@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use portolan_consensus::Consistency::Linearizable;
 use portolan_consensus::documents::Stored;
 use portolan_consensus::{ClusterKey, Revision, Space};
-use portolan_keyring::{Sealed, SealedDocuments, Secrets};
+use portolan_keyring::{Sealed, Secrets};
 use portolan_site_model::{Credential, CredentialView, HookCall, SitesError};
 use portolan_types::{Document, message};
 use serde::{Deserialize, Serialize};
@@ -15,11 +15,8 @@ use super::{NamedDocument, all_hooks, delete, find, put, view};
 use crate::sites::Sites;
 use crate::store::{SPACE, SiteStore};
 
-/// The documents with secrets.
-pub const SEALED: [SealedDocuments; 1] = [SealedDocuments::of::<SealedCredential>()];
-
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
-struct SealedCredential {
+pub(super) struct SealedCredential {
     #[serde(flatten)]
     shown: CredentialView,
     sealed_value: String,
@@ -148,7 +145,7 @@ impl Credentials<'_> {
         delete::<SealedCredential>(self.0, name, if_match).await
     }
 
-    fn key(&self) -> Result<ClusterKey, SitesError> {
+    pub(super) fn key(&self) -> Result<ClusterKey, SitesError> {
         let key = self.0.member.cluster_key();
         key.ok_or_else(|| {
             SitesError::Unavailable(message!(

@@ -51,7 +51,17 @@ pub(super) async fn run(sites: &Sites, worker: Worker) {
 pub(super) async fn exchange(sites: &Sites) -> Result<AllFollowers, SitesError> {
     let (traffic, data) = (&sites.forecaster.traffic, &sites.forecaster.data);
     let followers = traffic.followers().await?;
-    traffic.follow(&data.follow(&followers).await?).await?;
+    let mut masters = data.follow(&followers).await?;
+    for name in followers.keys().filter(|it| !it.contains('/')) {
+        let (_, state) = crate::resources::states::load(&sites.store.member, name).await?;
+        masters.extend(
+            state
+                .last_active()
+                .and_then(|it| it.site.clone())
+                .map(|site| (name.clone(), [site].into())),
+        );
+    }
+    traffic.follow(&masters).await?;
     Ok(followers)
 }
 

@@ -16,12 +16,13 @@ use crate::caller::Attempt;
 use crate::forecaster::{effort_of, objection, sentence, with_others};
 use crate::progress::{Findings, StepEnd, millis};
 use crate::sites::Sites;
-use crate::stalls;
+use crate::{resources, stalls};
 
 /// The first and the longest pause between two attempts: of Portolan's own steps, and of calls. It doubles.
 const OWN_PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
-const CALL_PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
-const CALL_ATTEMPTS: u32 = 3;
+pub(super) const CALL_PAUSES: (Duration, Duration) =
+    (Duration::from_secs(1), Duration::from_secs(30));
+pub(super) const CALL_ATTEMPTS: u32 = 3;
 /// How long the check of an evacuation waits for a risk to pass. A new leader does not know everything at once.
 const CHECK_PATIENCE: Duration = Duration::from_secs(20);
 /// Providers that were asked for a forecast so lately are not asked again.
@@ -94,9 +95,10 @@ impl<'a> StepRun<'a> {
             attempts += 1;
             let result = match kind {
                 // What changes something is not dropped halfway, or it might overtake the step that undoes it.
-                StepKind::MoveLines | StepKind::MoveMasters | StepKind::Call => {
-                    Some(self.attempt().await)
-                }
+                StepKind::MoveLines
+                | StepKind::MoveMasters
+                | StepKind::MoveResource
+                | StepKind::Call => Some(self.attempt().await),
                 _ => stop.run_until_cancelled(self.attempt()).await,
             };
             let error = match result {
@@ -147,6 +149,12 @@ impl<'a> StepRun<'a> {
             StepKind::VerifyAnswers => self.verify_answers().await,
             StepKind::WaitTtl => self.wait_ttl().await,
             StepKind::MoveMasters => self.move_masters().await,
+            StepKind::MoveResource => {
+                self.check_successor().await?;
+                let name = self.step().resource.as_deref().unwrap_or_default();
+                Box::pin(resources::step::attempt(self.sites, self.plan, name, &mut self.findings))
+                    .await
+            }
             StepKind::MoveLeadership => {
                 self.findings.note = Some(
                     leadership::leave(self.sites, &scenario.site, scenario.to.as_deref()).await?,
@@ -258,11 +266,13 @@ impl<'a> StepRun<'a> {
             let began_ms = self.plan.steps[0].started_ms.unwrap_or(0);
             let lines = traffic.differences(&forecast.lines).await?;
             let masters = data.differences(&forecast.masters, began_ms).await?;
+            let moved =
+                resources::step::verify(&self.sites.store, self.plan, &forecast.resources).await?;
             let failed = self.try_services(&forecast.lines).await?;
             if let Some(first) = failed.first().filter(|_| !force) {
                 return Err(SitesError::Unavailable(with_others(first, failed.len() - 1)));
             }
-            self.findings.differences = [failed, lines, masters].concat();
+            self.findings.differences = [failed, lines, masters, moved].concat();
         }
         Ok(())
     }
@@ -289,11 +299,18 @@ impl<'a> StepRun<'a> {
         };
         let credential = sites.credentials().of(call).await?;
         sites.store.member.confirm_leadership().await?;
-        sites
-            .forecaster
-            .witness
-            .caller
-            .send(call, Attempt { plan, index, fence, timeout: hook.timeout(), credential })
-            .await
+        let description = serde_json::json!({
+            "plan": plan.id,
+            "direction": plan.direction(),
+            "site": plan.scenario.site,
+            "to": plan.scenario.to,
+            "window": plan.window,
+            "hook": hook.name,
+            "when": hook.when,
+            "phase": self.step().phase,
+        });
+        let key = format!("{}-{}-{index}", plan.created_ms, plan.id);
+        let attempt = Attempt { key, description, fence, timeout: hook.timeout(), credential };
+        sites.forecaster.witness.caller.send(call, attempt).await
     }
 }

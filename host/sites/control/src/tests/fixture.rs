@@ -52,3 +52,26 @@ fn the_evidence_of_level_3_is_read_whole() {
         fixture["forecast"]["document"]
     );
 }
+
+#[test]
+fn the_resources_of_level_3_are_read_whole() {
+    use portolan_site_model::{Hook, LossRecord, ResourceMove, ResourceState, SiteEvent, Step};
+
+    fn read<D: serde::Serialize + serde::de::DeserializeOwned>(key: &str) {
+        let fixture: Value =
+            serde_json::from_str(include_str!("../../tests/level-3-resources.json")).unwrap();
+        let document = &fixture[key]["document"];
+        assert_eq!(
+            &json!(serde_json::from_value::<D>(document.clone()).unwrap()),
+            document,
+            "{key}"
+        );
+    }
+    read::<crate::catalogue::SealedResource>("sites/resources/db");
+    read::<ResourceState>("sites/resource-states/db");
+    read::<portolan_consensus::Journal<SiteEvent>>("sites/events/resource/db");
+    read::<LossRecord>("sites/losses/east");
+    read::<Hook>("sites/hooks/tell");
+    read::<Step>("step");
+    read::<ResourceMove>("move");
+}

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use portolan_lines::{Service, Target};
+use portolan_lines::Service;
 use portolan_site_model::LineMove;
 use portolan_steering::{Steering, SteeringError};
 use portolan_steering_store::SteeringSnapshot;
@@ -60,9 +60,10 @@ async fn sites_by_type(
     service: &Service,
     moved: &LineMove,
 ) -> Vec<Vec<String>> {
-    if let Target::Cluster(target) = &service.target {
-        let all = steering.planner.clusters.placement(target).await;
-        return vec![nodes::sites(&nodes::answered(&all, target.role))];
+    let target = &service.target;
+    if target.is_of_nodes() {
+        let all = steering.planner.clusters.candidates(target).await;
+        return vec![nodes::sites(&nodes::answered(&all, target.role()))];
     }
     let owners = snapshot.owners.get(service.name.as_str());
     let sites = |rtype: &String| {

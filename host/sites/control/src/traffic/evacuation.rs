@@ -127,7 +127,7 @@ fn first_unsettled<'a>(
         let moved = moves(&before.document, &after);
         let mut codes = moved.iter().flat_map(|it| it.from.iter().chain(&it.to));
         codes
-            .any(|it| service.follow.is_some() || is_same_site(it.as_str(), site))
+            .any(|it| service.followed().is_some() || is_same_site(it.as_str(), site))
             .then_some(service)
     })
 }

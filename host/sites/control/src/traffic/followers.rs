@@ -43,8 +43,8 @@ impl FollowerCache {
 fn all(snapshot: &SteeringSnapshot) -> AllFollowers {
     let mut services: BTreeMap<ClusterName, Vec<&Service>> = BTreeMap::new();
     for service in snapshot.services.values().map(|it| &it.document) {
-        if let Some(cluster) = &service.follow {
-            services.entry(cluster.to_string()).or_default().push(service);
+        if let Some(cluster) = service.followed() {
+            services.entry(cluster).or_default().push(service);
         }
     }
     let (sites, addresses) = (snapshot.all_sites(), snapshot.addresses());

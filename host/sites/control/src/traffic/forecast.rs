@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use portolan_dns::{Family, LineCode};
-use portolan_lines::{ClusterTarget, Service, Target};
+use portolan_lines::Service;
 use portolan_site_model::{
     DataForecast, Dependency, DependencyKind, Effort, Evidence, Proof, QuorumForecast, Risk,
     RiskKind, Scenario, SiteChange, TrafficForecast,
@@ -79,17 +79,10 @@ impl TrafficForecaster {
         let mut outcome = self.of_lines(assumed).await?;
         let mut published = BTreeSet::new();
         for service in Vec::from_iter(snapshot.services.values().map(|it| &it.document)) {
-            if let Target::Cluster(target) = &service.target
-                && scenario.change != SiteChange::Drain
-            {
+            if service.target.is_of_nodes() && scenario.change != SiteChange::Drain {
                 published.extend(service.cluster());
-                let nodes = steering.planner.clusters.placement(target).await;
-                NodeService { service, target, nodes }.forecast(
-                    scenario,
-                    quorum,
-                    data,
-                    &mut outcome,
-                );
+                let nodes = steering.planner.clusters.candidates(&service.target).await;
+                NodeService { service, nodes }.forecast(scenario, quorum, data, &mut outcome);
             }
         }
         let (site, change) = (scenario.site.as_str(), scenario.change);
@@ -156,7 +149,6 @@ impl TrafficForecaster {
 /// A service that points to nodes, with all nodes of its shards.
 struct NodeService<'a> {
     service: &'a Service,
-    target: &'a ClusterTarget,
     nodes: Vec<PlacedNode>,
 }
 
@@ -168,14 +160,15 @@ impl NodeService<'_> {
         data: &DataForecast,
         outcome: &mut Outcome,
     ) {
-        let (service, target) = (self.service, self.target);
-        let cluster = format!("{}/{}", target.namespace, target.cluster);
+        let service = self.service;
+        let cluster = service.cluster().unwrap_or_default();
         let moves = Vec::from_iter(data.masters.iter().filter(|it| it.cluster == cluster));
         let (changed, obstacle) = match quorum.is_kept {
             true => (nodes::after(&self.nodes, scenario, &moves), Obstacle::NoNode),
             false => (self.nodes.clone(), Obstacle::NoQuorum),
         };
-        let [before, after] = [&self.nodes, &changed].map(|it| nodes::answered(it, target.role));
+        let [before, after] =
+            [&self.nodes, &changed].map(|it| nodes::answered(it, service.target.role()));
         let lines = service.lines.clone().unwrap_or_else(|| [LineCode::default_line()].into());
         if scenario.change != SiteChange::Return
             && after.iter().any(|it| nodes::stands_at(it, &scenario.site))

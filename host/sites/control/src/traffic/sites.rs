@@ -91,6 +91,8 @@ pub(crate) fn all(
                 Intent::Auto => health.site(site).is_alive(),
                 intent => intent == Intent::ForcedUp,
             },
+            is_lost: site.intent == Intent::Auto
+                && health.site(site) == portolan_lines::Health::Down,
             members: found.map(|(id, _)| *id).chain(named(site)).collect(),
             lines: lines
                 .map(|(line, services)| ServedLine { line: line.to_string(), services })

@@ -50,9 +50,9 @@ pub(crate) async fn verify(
     for service in Vec::from_iter(snapshot.services.values().map(|it| &it.document)) {
         let is_touched = match &service.target {
             Target::Sites(_) => selection.is_touched(service)? || is_overdue(service),
-            Target::Cluster(_) if services == Services::Independent => false,
-            Target::Cluster(target) => {
-                let all = steering.planner.clusters.placement(target).await;
+            _ if services == Services::Independent => false,
+            target => {
+                let all = steering.planner.clusters.candidates(target).await;
                 all.iter().any(|node| nodes::stands_at(node, &scenario.site))
             }
         };
@@ -116,8 +116,7 @@ impl Selection<'_> {
     /// Whether the answers of a service may have changed. It fails for a line that should have left, and has not.
     fn is_touched(&self, service: &Service) -> Result<bool, SteeringError> {
         let (name, site) = (&service.name, self.scenario.site.as_str());
-        let masters =
-            service.follow.as_ref().and_then(|it| self.snapshot.masters.get(&it.to_string()));
+        let masters = service.followed().and_then(|it| self.snapshot.masters.get(&it));
         let masters = masters.map(|it| &it.document);
         let has_site = |sites: &BTreeSet<String>| sites.contains(&site.to_ascii_lowercase());
         let (has_masters, had_masters) =

@@ -1,13 +1,15 @@
-//! Whole sites: whether they can be lost, and the plans that move them.
+//! Whole sites: whether they can be lost, the plans that move them, and their resources.
 
-use portolan_site_model::{Direction, Plan, PlanState, Readiness, SitesError, SitesStatus};
+use portolan_site_model::{
+    Alarm, Direction, LossRecord, Plan, PlanState, Readiness, SitesError, SitesStatus,
+};
 use portolan_sites::Sites;
 use portolan_types::{MemberId, Message, Trouble, TroubleKind, message};
 
 use crate::conditions::{ConditionSource, Conditions};
 
 /// The kinds that are found here.
-pub(crate) const KINDS: [TroubleKind; 7] = [
+pub(crate) const KINDS: [TroubleKind; 10] = [
     TroubleKind::SiteAtRisk,
     TroubleKind::SiteEvacuated,
     TroubleKind::SiteMoving,
@@ -15,6 +17,9 @@ pub(crate) const KINDS: [TroubleKind; 7] = [
     TroubleKind::SitePlanFailed,
     TroubleKind::SiteApproval,
     TroubleKind::SiteWindowFailed,
+    TroubleKind::SiteHookFailed,
+    TroubleKind::ResourceDown,
+    TroubleKind::ResourceDegraded,
 ];
 
 impl ConditionSource for Sites {
@@ -38,6 +43,26 @@ pub(crate) fn troubles(status: &SitesStatus) -> impl Iterator<Item = Trouble> {
         .chain(open.map(moving))
         .chain(evacuation.map(|it| evacuated(&it.site).since(it.since_ms)))
         .chain(status.at_risk.iter().filter_map(at_risk))
+        .chain(status.down_resources.iter().map(|it| of_resource(TroubleKind::ResourceDown, it)))
+        .chain(
+            status
+                .degraded_resources
+                .iter()
+                .map(|it| of_resource(TroubleKind::ResourceDegraded, it)),
+        )
+        .chain(status.losses.iter().flat_map(failed_hooks))
+}
+
+pub(crate) fn of_resource(kind: TroubleKind, (name, alarm): &(String, Alarm)) -> Trouble {
+    let trouble = Trouble::new(kind, name, alarm.text.clone());
+    Trouble { since_ms: alarm.since_ms, ..trouble }
+}
+
+fn failed_hooks((site, loss): &(String, LossRecord)) -> impl Iterator<Item = Trouble> {
+    loss.failed.iter().map(move |(hook, reason)| {
+        let text = message!("status-loss-hook-failed", "after the loss of site {site}, the hook {hook} has failed, and is not called again: {reason}");
+        Trouble::new(TroubleKind::SiteHookFailed, format!("{site} {hook}"), text).since(loss.since_ms)
+    })
 }
 
 fn at_risk(readiness: &Readiness) -> Option<Trouble> {

@@ -45,6 +45,7 @@ impl Bulletin {
             || match trouble.kind {
                 ServiceDown => has(SiteDown, words.next_back()),
                 ReplicaBehind => has(ReplicaBehind, words.next()),
+                TroubleKind::ResourceDegraded => has(TroubleKind::ResourceDown, words.next()),
                 SiteAtRisk => has(SiteAtRisk, Some("")),
                 _ => false,
             }

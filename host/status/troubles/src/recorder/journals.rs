@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_access::{AUDIT_PREFIX, AuditEntry};
 use portolan_consensus::documents::{Document, decode};
-use portolan_consensus::{Journal, Member, Revision, Space, State, Watch};
+use portolan_consensus::{Journal, JournalEvent, Member, Revision, Space, State, Watch};
 use portolan_shards::{EVENTS_PREFIX, Event, EventKind as ClusterEvent, is_mishap};
-use portolan_site_model::Plan;
+use portolan_site_model::{Plan, SiteEvent};
 use portolan_sites::PLANS_PREFIX;
 use portolan_steering::{EventKind, HistoryEntry};
 use portolan_steering_store::{History, keys};
@@ -26,13 +26,15 @@ enum Source {
     Clusters,
     Records,
     Plans,
+    /// Site resources, and the hooks of losses.
+    Sites,
     /// Each of its entries has a key of its own.
     Audit,
 }
 
 impl Source {
-    const ALL: [Self; 5] =
-        [Self::Steering, Self::Clusters, Self::Records, Self::Plans, Self::Audit];
+    const ALL: [Self; 6] =
+        [Self::Steering, Self::Clusters, Self::Records, Self::Plans, Self::Sites, Self::Audit];
 
     fn keys(self) -> (Space, &'static str) {
         match self {
@@ -40,6 +42,7 @@ impl Source {
             Self::Clusters => (Space::Shards, EVENTS_PREFIX),
             Self::Records => (Space::Steering, keys::HISTORIES),
             Self::Plans => (Space::System, PLANS_PREFIX),
+            Self::Sites => (Space::System, portolan_sites::EVENTS_PREFIX),
             Self::Audit => (Space::System, AUDIT_PREFIX),
         }
     }
@@ -156,6 +159,13 @@ fn unread(ledger: &mut Ledger, state: &State, source: Source, key: &str) -> Opti
             });
             each.collect()
         }
+        Source::Sites => {
+            let events = read::<Journal<SiteEvent>>(key, &record.value)?.entries.into_iter();
+            events
+                .filter(|it| is_new(it.number))
+                .map(|it| (it.number, of_site(ledger, name, it)))
+                .collect()
+        }
         Source::Audit => return None,
     };
     ledger.note_copied(space, key, record.created, entries.iter().map(|it| it.0).max()?);
@@ -190,6 +200,40 @@ fn tell_incident(ledger: &mut Ledger, name: &str, event: &Event) -> Option<u64> 
     });
     ledger.act(number, event.at_ms, step, text);
     Some(number)
+}
+
+/// `journal` is `resource/NAME` or `site/NAME`. Another active instance after an outage, and a hook, are actions in an incident.
+fn of_site(ledger: &mut Ledger, journal: &str, event: JournalEvent<SiteEvent>) -> Entry {
+    let (owner, name) = journal.split_once('/').unwrap_or_default();
+    let (kind, text, mut incident) = match owner {
+        "site" => {
+            let incident = ledger.open(TroubleKind::SiteDown, name).and_then(|it| it.incident);
+            (
+                EntryKind::Plan,
+                message!("timeline-site-lost", "site {name} is lost: {text}", text = event.text),
+                incident,
+            )
+        }
+        _ => (
+            EntryKind::Database,
+            message!("timeline-resource", "resource {name}: {text}", text = event.text),
+            ledger.incident_of(name, None),
+        ),
+    };
+    if event.at_ms + RECENT_MS < ledger.now_ms() {
+        incident = None;
+    } else if event.kind == SiteEvent::Failover && incident.is_none() {
+        let trouble = Trouble::new(TroubleKind::ResourceDown, name, text.clone());
+        let (place, shard) = (name.to_owned(), Some((name.to_owned(), 0)));
+        incident =
+            Some(ledger.open_incident(&Fault { trouble, detected_ms: event.at_ms, place, shard }));
+    }
+    if let Some(number) = incident
+        .filter(|_| matches!(event.kind, SiteEvent::Failover | SiteEvent::Moved | SiteEvent::Hook))
+    {
+        ledger.act(number, event.at_ms, StepKind::Action, text.clone());
+    }
+    Entry { incident, ..Entry::new(event.at_ms, (kind, event.kind), name, text) }
 }
 
 /// `sent` is what one round has sent, and is not empty.

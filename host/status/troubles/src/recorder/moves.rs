@@ -12,7 +12,7 @@ pub(super) struct Moves(BTreeMap<LineMove, (usize, bool)>);
 impl Moves {
     pub(super) fn add(&mut self, service: &Service, before: &Owners, after: &Owners) {
         let is_steered =
-            service.fastest.is_some() || service.policy.is_some() || service.follow.is_some();
+            service.fastest.is_some() || service.policy.is_some() || service.followed().is_some();
         let handed_over = moves(before, after).into_iter().filter(|it| !it.from.is_empty());
         let each = handed_over.map(|Move { line, from, to, .. }| {
             let [from, to] =

@@ -13,7 +13,7 @@ use portolan_lines::{NodeRole, Owners, Service, Target};
 use portolan_steering::Steering;
 use portolan_steering_store::{SnapshotHealth, SteeringSnapshot};
 use portolan_timeline::{Condition, Ledger, Subject, SubjectKind};
-use portolan_types::TroubleKind::{ShardUnwritable, WrongAnswer};
+use portolan_types::TroubleKind::{ResourceDown, ShardUnwritable, WrongAnswer};
 use portolan_types::{Message, Trouble, message};
 
 use self::answers::Answers;
@@ -57,6 +57,8 @@ pub(super) struct Services {
     due: BTreeSet<String>,
     answers: Answers,
     ordered_ms: u64,
+    /// The site resources whose plugins see them.
+    pub(super) observed_resources: BTreeSet<String>,
     /// By incident: how many services are stranded, and how many are moving.
     counts: BTreeMap<u64, (usize, usize)>,
 }
@@ -175,15 +177,17 @@ impl Services {
         self.record_lines(ledger, snapshot);
     }
 
-    /// The services that point to the master of a shard share its fate.
+    /// The services that point to the master of a shard, or to a resource, share its fate.
     fn note_stalls(&mut self, ledger: &mut Ledger, snapshot: &SteeringSnapshot, stalls: &[Stall]) {
         for (name, service) in snapshot.services.iter().filter(|_| !stalls.is_empty()) {
-            let Target::Cluster(target) = &service.document.target else { continue };
-            let cluster = format!("{}/{}", target.namespace, target.cluster);
-            for stall in stalls.iter().filter(|it| {
-                it.cluster == cluster && target.shard.is_none_or(|only| only == it.index)
-            }) {
-                if let Some(began_ms) = stall.began_ms.filter(|_| target.role == NodeRole::Master) {
+            let (target, service) = (&service.document.target, &service.document);
+            let Some(cluster) = target.is_of_nodes().then(|| service.cluster()).flatten() else {
+                continue;
+            };
+            let is_its = |index| !matches!(target, Target::Cluster(it) if it.shard.is_some_and(|only| only != index));
+            for stall in stalls.iter().filter(|it| it.cluster == cluster && is_its(it.index)) {
+                if let Some(began_ms) = stall.began_ms.filter(|_| target.role() == NodeRole::Master)
+                {
                     ledger.set(&subject(name), began_ms, Condition::Down);
                 }
                 self.due.insert(name.clone());
@@ -214,6 +218,11 @@ impl Services {
                     .find(|it| is_its(&it.subject[prefix.len()..]));
                 stall.map_or(Served::Healthy, |it| Served::Dead(Cause::of(it)))
             }
+            Target::Resource(target) => match ledger.open(ResourceDown, &target.resource) {
+                Some(down) => Served::Dead(Cause::of(down)),
+                None if self.observed_resources.contains(&target.resource) => Served::Healthy,
+                None => Served::Unobserved,
+            },
             Target::Cluster(_) => Served::Unobserved,
         };
         let condition = match served {

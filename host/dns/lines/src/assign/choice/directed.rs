@@ -15,8 +15,8 @@ use crate::site::{Intent, Site};
 impl<'a, S: HealthView> Choice<'a, S> {
     /// The owner among the sites of the followed masters. None if none of them can serve the line.
     pub(super) fn by_masters(&self, candidates: &[Candidate<'a>]) -> Option<Owner> {
-        let cluster = self.service.follow.as_ref()?;
-        let masters = self.view.masters(cluster)?;
+        let cluster = self.service.followed()?;
+        let masters = self.view.masters(&cluster)?;
         // A line goes with masters that move. But it waits for a site that flaps under masters that stay.
         let have_moved = self.standing().is_none_or(|it| it.since_ms < masters.since_ms);
         // The operator's own intent counts here: an evacuated site keeps the line until the masters leave.

@@ -3,7 +3,7 @@
 use portolan_dns::SiteCode;
 
 use super::*;
-use crate::{EvacuatedSite, FollowedCluster, MasterSites};
+use crate::{EvacuatedSite, MasterSites};
 
 const RETURNING: Health = Health::Returning { at_ms: u64::MAX };
 
@@ -36,7 +36,7 @@ impl HealthView for Line {
         self.evacuated.as_ref()
     }
 
-    fn masters(&self, _: &FollowedCluster) -> Option<&MasterSites> {
+    fn masters(&self, _: &str) -> Option<&MasterSites> {
         self.masters.as_ref()
     }
 }

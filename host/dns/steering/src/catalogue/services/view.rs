@@ -80,8 +80,9 @@ impl Services {
         let snapshot = self.store.snapshot();
         let (sites, addresses) = (snapshot.all_sites(), snapshot.addresses());
         let health_view = SnapshotHealth::new(&snapshot, &addresses, now_ms());
-        let followed = service.follow.as_ref();
-        let away_from_data = followed.and_then(|it| it.why_away(health_view.masters(it), &owners));
+        let followed = service.followed();
+        let away_from_data = followed
+            .and_then(|it| portolan_lines::why_away(&it, health_view.masters(&it), &owners));
         let lines = std::sync::Arc::unwrap_or_clone(owners.lines);
         let served_by = lines.into_iter().map(|(line, families)| {
             let families = families.into_iter().map(|(family, owner)| {

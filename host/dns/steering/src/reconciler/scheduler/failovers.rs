@@ -57,7 +57,7 @@ impl FailoverDetector {
             families.iter().any(|(family, owner)| now(*family).is_some_and(|now| now != &**owner))
         });
         // Its masters may have failed over, which no check here shows.
-        let follows = now.services.get(service).is_some_and(|it| it.document.follow.is_some());
+        let follows = now.services.get(service).is_some_and(|it| it.document.followed().is_some());
         // What came before a change that was loaded already is not known.
         match (follows || !is_calm) && (has_moved || before.modified >= event.revision) {
             true => Priority::Failover,

@@ -196,7 +196,7 @@ impl Decision<'_> {
         let by_checks = dead.map(|(verdicts, site)| {
             verdicts.detection_ms(site, service) + assumed.quorum.election_ms
         });
-        let by_masters = || assumed.failover_ms.get(&service.follow.as_ref()?.to_string()).copied();
+        let by_masters = || assumed.failover_ms.get(&service.followed()?).copied();
         let by_survivors = self.survivors.as_ref().and_then(|it| it.detection_ms(&service.zone));
         by_checks.max(by_masters()).max(by_survivors).unwrap_or(0)
     }
@@ -240,12 +240,12 @@ impl Decision<'_> {
         }
         let masters =
             self.masters(service).filter(|it| !it.sites.is_empty() && !it.serve(after))?;
-        let stored = self.assumed.snapshot.masters.get(&service.follow.as_ref()?.to_string());
+        let stored = self.assumed.snapshot.masters.get(&service.followed()?);
         let was_with_them = stored.map_or(masters, |it| &it.document).serve(before);
         was_with_them.then_some(Obstacle::AwayFromMasters)
     }
 
     fn masters(&self, service: &Service) -> Option<&MasterSites> {
-        self.health.masters(service.follow.as_ref()?)
+        self.health.masters(&service.followed()?)
     }
 }

@@ -1,0 +1,280 @@
+//! Site resources, as operators set them. Their secrets are sealed with the cluster key.
+
+use std::collections::BTreeMap;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use portolan_consensus::Consistency::{Linearizable, Stale};
+use portolan_consensus::documents::{PutDocument as _, Stored};
+use portolan_consensus::{Revision, Space, Txn};
+use portolan_keyring::{Sealed, Secrets};
+use portolan_sandbox::Plugin;
+use portolan_site_model::{
+    MoveOrder, MoveRequest, ResourceView, SET, SiteEvent, SiteResource, SitesError, check_name,
+    in_order,
+};
+use portolan_types::{Document, Message, ToMessage as _, message, now_ms};
+use serde::{Deserialize, Serialize};
+use zeroize::Zeroizing;
+
+use super::{Credentials, NamedDocument, check_site, find, missing, put};
+use crate::resources::{bind, states};
+use crate::sites::Sites;
+use crate::store::{SPACE, SiteStore};
+
+/// By the paths of their fields.
+type SecretValues = BTreeMap<String, Zeroizing<String>>;
+
+/// A resource with [`SET`] in place of each secret.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct SealedResource {
+    pub(crate) resource: SiteResource,
+    /// All of them, as one object in JSON.
+    sealed_secrets: String,
+}
+
+impl Document for SealedResource {}
+
+impl NamedDocument for SealedResource {
+    const KEYS: &'static str = "sites/resources/";
+    const KIND: &'static str = "resource";
+}
+
+impl Sealed for SealedResource {
+    const SPACE: Space = SPACE;
+    const PREFIX: &'static str = Self::KEYS;
+
+    fn visit(&mut self, name: &str, secrets: &mut Secrets<'_>) {
+        secrets.visit(|| user(name), &Self::key(name), &mut self.sealed_secrets);
+    }
+}
+
+fn user(name: &str) -> Message {
+    message!("site-the-resource", "the resource {name}")
+}
+
+impl SealedResource {
+    fn seal(store: &SiteStore, mut resource: SiteResource) -> Result<Self, SitesError> {
+        let taken =
+            resource.secrets().map(|(at, it)| (at, std::mem::replace(it, SET.to_owned().into())));
+        // Plain data, so serde_json cannot fail on it.
+        let plain =
+            Zeroizing::new(serde_json::to_vec(&SecretValues::from_iter(taken)).unwrap_or_default());
+        let sealed = Credentials(store).key()?.seal(&Self::key(&resource.name), &plain);
+        Ok(Self { resource, sealed_secrets: STANDARD.encode(sealed) })
+    }
+
+    /// The resource with its secrets, which must reach no reply.
+    pub(crate) fn open(&self, store: &SiteStore) -> Result<SiteResource, SitesError> {
+        let (key, mut resource) = (Credentials(store).key()?, self.resource.clone());
+        let name = &self.resource.name;
+        let plain = STANDARD
+            .decode(&self.sealed_secrets)
+            .ok()
+            .and_then(|it| key.open(&Self::key(name), &it).ok());
+        let mut values = plain
+            .and_then(|it| serde_json::from_slice::<SecretValues>(&it).ok())
+            .unwrap_or_default();
+        for (at, place) in resource.secrets() {
+            *place = values.remove(&at).ok_or_else(|| {
+                SitesError::Conflict(message!(
+                    "site-resource-sealed-another-key",
+                    "the secrets of the resource {name} are sealed with another cluster key: set them again"
+                ))
+            })?;
+        }
+        Ok(resource)
+    }
+}
+
+/// The site resources.
+pub struct Resources<'a>(&'a Sites);
+
+impl Sites {
+    /// What plugins move with a site.
+    pub fn resources(&self) -> Resources<'_> {
+        Resources(self)
+    }
+}
+
+impl Resources<'_> {
+    /// All resources, by name.
+    pub async fn list(&self) -> Result<Vec<Stored<ResourceView>>, SitesError> {
+        let mut views = Vec::new();
+        for stored in self.0.store.list(SealedResource::KEYS, Linearizable).await? {
+            views.push(self.view(stored).await?);
+        }
+        Ok(views)
+    }
+
+    /// One resource.
+    pub async fn show(&self, name: &str) -> Result<Stored<ResourceView>, SitesError> {
+        self.view(find(&self.0.store, name).await?).await
+    }
+
+    /// One resource with its secrets, which must reach no reply.
+    pub async fn open(&self, name: &str) -> Result<SiteResource, SitesError> {
+        find::<SealedResource>(&self.0.store, name).await?.document.open(&self.0.store)
+    }
+
+    async fn view(
+        &self,
+        Stored { document, created, modified }: Stored<SealedResource>,
+    ) -> Result<Stored<ResourceView>, SitesError> {
+        let (_, state) = states::load(&self.0.store.member, &document.resource.name).await?;
+        Ok(Stored {
+            document: ResourceView { resource: document.resource, state },
+            created,
+            modified,
+        })
+    }
+
+    /// Creates or replaces a resource. `version` stands in for the plugin that runs.
+    pub async fn set(
+        &self,
+        given: SiteResource,
+        if_match: Option<Revision>,
+        version: Option<&Plugin>,
+    ) -> Result<Stored<ResourceView>, SitesError> {
+        let (store, fleet) = (&self.0.store, &self.0.forecaster.fleet);
+        given.check()?;
+        store.check_resources_known("plugin")?;
+        for (instance, place) in &given.placement {
+            check_site(self.0, &format!("placement.{instance}.site"), place.site.as_deref())
+                .await?;
+        }
+        self.check_order(&given).await?;
+        let plugin = match version {
+            Some(version) => version.clone(),
+            None => fleet.plugin(&given.plugin).await?,
+        };
+        let make = |before: Option<&SealedResource>| {
+            let known = before.and_then(|it| it.open(store).ok());
+            let resource = with_kept_secrets(given.clone(), known.clone())?;
+            bind(&plugin, &resource)?;
+            match before.filter(|_| known.as_ref() == Some(&resource)) {
+                Some(same) => Ok(same.clone()),
+                None => SealedResource::seal(store, resource),
+            }
+        };
+        let before = store.documents.load(&SealedResource::key(&given.name), Linearizable).await?;
+        make(before.as_ref().map(|it| &it.document))?;
+        let refusal = |reason| SitesError::invalid("plugin", reason);
+        self.0
+            .adopter
+            .through(&store.member)
+            .adopt(&given.plugin, &user(&given.name), refusal)
+            .await?;
+        self.view(put(store, &given.name, if_match, make).await?).await
+    }
+
+    /// Files may name a resource that comes later in them.
+    async fn check_order(&self, given: &SiteResource) -> Result<(), SitesError> {
+        let all = self.0.store.list::<SealedResource>(SealedResource::KEYS, Linearizable).await?;
+        let others =
+            || all.iter().map(|it| &it.document.resource).filter(|it| it.name != given.name);
+        if let Err(waiting) = in_order(others().chain([given])) {
+            let names = waiting.join(", ");
+            return Err(SitesError::invalid(
+                "after",
+                message!(
+                    "site-resources-wait",
+                    "these resources would wait for one another: {names}"
+                ),
+            ));
+        }
+        match given
+            .after
+            .iter()
+            .find(|name| !self.0.takes_files && others().all(|it| it.name != **name))
+        {
+            Some(name) => {
+                Err(SitesError::invalid("after", missing::<SealedResource>(name).to_message()))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Forgets a resource. Its instances stay as they are, and so do the records that point to one.
+    pub async fn delete(&self, name: &str, if_match: Option<Revision>) -> Result<(), SitesError> {
+        check_name("name", name)?;
+        let (store, key) = (&self.0.store, &SealedResource::key(name));
+        let delete = |stored: Option<Stored<SealedResource>>| async move {
+            let read = stored.ok_or_else(|| missing::<SealedResource>(name))?.modified;
+            let txn = Txn::new().delete_if(SPACE, key, read).delete(SPACE, states::key(name));
+            store.commit(txn.delete(SPACE, states::events_key(name))).await.map(drop)
+        };
+        store.documents.change(key, &Message::verbatim(name), if_match, delete).await
+    }
+
+    /// Has the leader make another instance active. It does not wait for that.
+    pub async fn order(
+        &self,
+        name: &str,
+        request: &MoveRequest,
+    ) -> Result<Stored<ResourceView>, SitesError> {
+        request.check()?;
+        let (ResourceView { state, .. }, to) = (self.show(name).await?.document, &request.to);
+        if state.instances.iter().all(|it| it.name != *to && !it.is_at(to)) {
+            let message = message!(
+                "site-resource-no-such-instance",
+                "the resource {name} has no instance {to}, and none at such a site; `portolan site resource show {name}` lists them"
+            );
+            return Err(SitesError::invalid("to", message));
+        }
+        let order = MoveOrder { to: Some(to.clone()), force: request.force, at_ms: now_ms() };
+        let text = message!(
+            "site-resource-ordered",
+            "{by} has ordered a move to {to}",
+            by = self.0.plans.author()
+        );
+        states::change(&self.0.store, name, &[(SiteEvent::Order, text)], |it| {
+            (it.order, it.failure) = (Some(order.clone()), None);
+        })
+        .await?;
+        self.show(name).await
+    }
+
+    /// Each resource as a user of a plugin, after the name of that.
+    pub async fn plugin_users(&self) -> Result<Vec<(String, Message)>, SitesError> {
+        let all = self.0.store.list::<SealedResource>(SealedResource::KEYS, Stale).await?;
+        Ok(all
+            .into_iter()
+            .map(|it| it.document.resource)
+            .map(|it| (it.plugin, user(&it.name)))
+            .collect())
+    }
+
+    /// Tries a version of a plugin for all of its resources, without any request. Returns those for which it does not work,
+    /// and why.
+    pub async fn try_plugin(
+        &self,
+        version: &Plugin,
+    ) -> Result<Vec<(Message, Message)>, SitesError> {
+        let all = self.0.store.list::<SealedResource>(SealedResource::KEYS, Stale).await?;
+        let users = all.iter().filter_map(|it| it.document.open(&self.0.store).ok());
+        let users = users.filter(|it| it.plugin == version.manifest().name);
+        Ok(users
+            .filter_map(|it| Some((user(&it.name), bind(version, &it).err()?.to_message())))
+            .collect())
+    }
+}
+
+/// Puts the stored secrets in place of [`SET`]. One that was given for one plugin is not kept for another.
+fn with_kept_secrets(
+    mut given: SiteResource,
+    known: Option<SiteResource>,
+) -> Result<SiteResource, SitesError> {
+    let mut known = known.filter(|it| it.plugin == given.plugin).unwrap_or_default();
+    let mut stored = SecretValues::from_iter(known.secrets().map(|(at, it)| (at, it.clone())));
+    for (at, place) in given.secrets().filter(|it| it.1.as_str() == SET) {
+        let none = || {
+            message!(
+                "webhook-none-stored-plugin-keep",
+                "there is none stored for this plugin to keep; give its value"
+            )
+        };
+        *place = stored.remove(&at).ok_or_else(|| SitesError::invalid(at, none()))?;
+    }
+    Ok(given)
+}

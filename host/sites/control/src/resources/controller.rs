@@ -1,0 +1,232 @@
+//! The leader observes each resource, and carries out its orders and its rule.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use portolan_consensus::Consistency::Stale;
+use portolan_consensus::documents::LostRace as _;
+use portolan_consensus::{Revision, Worker};
+use portolan_site_model::{
+    Instance, InstanceRole, LossRule, MoveOrder, ResourceState, SiteEvent, SitesError, Trial,
+};
+use portolan_types::{Message, ToMessage as _, message, now_ms};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::mover::{Move, Progress, Terms};
+use super::states;
+use crate::catalogue::{NamedDocument as _, SealedResource};
+use crate::progress::millis;
+use crate::sites::Sites;
+use crate::store::SPACE;
+
+/// The pause between two observations: as a rule, and while another instance is about to be active.
+const CALM: Duration = Duration::from_secs(1);
+const ALERT: Duration = Duration::from_millis(200);
+/// An outage that lasts longer is watched at the usual pace. Milliseconds.
+const ALERT_FOR_MS: u64 = 120_000;
+/// Figures and wording that have changed are stored so rarely. Milliseconds.
+const FIGURES_EVERY_MS: u64 = 30_000;
+/// How long no instance has been active before the rule `automatic` acts, and how long it rests after a failure.
+pub(super) const AUTOMATIC_AFTER: Duration = Duration::from_secs(10);
+/// How long an order is tried: until the plugin is asked to move, and in all. Milliseconds.
+const ADMITTED_WITHIN_MS: u64 = 10_000;
+const MOVED_WITHIN_MS: u64 = 120_000;
+
+pub(crate) async fn run(sites: &Sites, worker: Worker) {
+    let mut changes = sites.store.member.watch(SPACE, SealedResource::KEYS, Revision::LATEST);
+    let (mut tended, mut tasks) = (BTreeSet::new(), FuturesUnordered::new());
+    loop {
+        let names = sites.store.documents.names(SealedResource::KEYS, Stale).await;
+        worker.report(&names);
+        let pause = if names.is_ok() { Duration::from_secs(30) } else { CALM };
+        for name in names.map(|it| it.0).unwrap_or_default() {
+            if tended.insert(name.clone()) {
+                tasks.push(Box::pin(tend(sites, name, &worker)));
+            }
+        }
+        tokio::select! {
+            _ = timeout(pause, changes.changed()) => {}
+            Some(name) = tasks.next() => drop(tended.remove(&name)),
+        }
+    }
+}
+
+/// Returns the name once the resource is deleted.
+async fn tend(sites: &Sites, name: String, worker: &Worker) -> String {
+    let turn = sites.forecaster.fleet.turn(&name);
+    let report = |result: &Result<_, SitesError>| match result {
+        Err(error) if !error.is_lost_race() && !matches!(error, SitesError::NotFound(_)) => {
+            worker.failed(error)
+        }
+        _ => worker.succeeded(),
+    };
+    let observes = async {
+        loop {
+            let pause = observe(sites, &name).await;
+            report(&pause);
+            let pause = match pause {
+                Err(SitesError::NotFound(_)) => return,
+                Err(error) if error.is_lost_race() => ALERT,
+                pause => pause.unwrap_or(CALM),
+            };
+            let _ = timeout(pause, turn.look.notified()).await;
+        }
+    };
+    let acts = async {
+        let mut changes = sites.store.member.watch(SPACE, states::key(&name), Revision::LATEST);
+        let mut rested = Instant::now();
+        loop {
+            report(&Box::pin(act(sites, &name, &mut rested)).await.map(|()| CALM));
+            let _ = timeout(CALM, changes.changed()).await;
+        }
+    };
+    tokio::select! {
+        () = observes => {}
+        () = acts => {}
+    }
+    name
+}
+
+/// Stores an observation if it is news, and returns the pause before the next. The state is read before the plugin is
+/// called, so a former leader cannot store what it has seen long ago.
+async fn observe(sites: &Sites, name: &str) -> Result<Duration, SitesError> {
+    let (store, forecaster) = (&sites.store, &sites.forecaster);
+    let resource_read = states::revision(store, name, Stale).await?;
+    let ((state_read, before), book) =
+        (states::load(&store.member, name).await?, forecaster.traffic.addresses().await?);
+    let observation =
+        async { forecaster.fleet.existing(store, name).await?.observe(&before, &book).await };
+    let after = before.observed(observation.await.map_err(|it| it.to_message()), now_ms());
+    let now_ms = after.observed_ms;
+    let has_new_figures = now_ms.abs_diff(before.observed_ms) >= FIGURES_EVERY_MS
+        && (&after.instances, &after.error) != (&before.instances, &before.error);
+    if has_new_figures || after.is_news_after(&before) {
+        let events = after.events_after(&before);
+        states::save(store, name, (resource_read, state_read), &after, &events).await?;
+        for (kind, text) in &events {
+            tracing::info!(resource = name, %kind, text = text.as_str(), "a site resource has changed");
+        }
+    }
+    let is_alert = after.is_moving(now_ms)
+        || after.inactive_since_ms.is_some_and(|it| now_ms < it + ALERT_FOR_MS);
+    Ok(if is_alert && after.error.is_none() { ALERT } else { CALM })
+}
+
+async fn act(sites: &Sites, name: &str, rested: &mut Instant) -> Result<(), SitesError> {
+    let store = &sites.store;
+    let (_, state) = states::load(&store.member, name).await?;
+    if let Some(order) = &state.order {
+        let result = carry_out(sites, name, order).await;
+        *rested = Instant::now() + AUTOMATIC_AFTER;
+        return conclude(sites, name, order, result).await;
+    }
+    let has_lasted =
+        state.inactive_since_ms.is_some_and(|it| now_ms() >= it + millis(AUTOMATIC_AFTER));
+    let lost = state
+        .last_active()
+        .filter(|it| has_lasted && it.role == InstanceRole::Unknown && state.error.is_none());
+    let Some(lost) = lost.filter(|_| Instant::now() >= *rested) else {
+        return Ok(());
+    };
+    let Ok(handle) = sites.forecaster.fleet.existing(store, name).await else {
+        return Ok(());
+    };
+    let trial = Trial::Resource {
+        name: name.to_owned(),
+        revision: handle.revision.0,
+        instance: lost.name.clone(),
+    };
+    if handle.resource.on_loss != LossRule::Automatic
+        || !sites.forecaster.witness.fails_for_most(trial).await
+    {
+        return Ok(());
+    }
+    let text = message!(
+        "site-resource-lost",
+        "a majority of the voters does not reach {instance}",
+        instance = lost.label()
+    );
+    let events = Vec::from_iter(state.failure.is_none().then_some((SiteEvent::Order, text)));
+    let order = MoveOrder { to: None, force: false, at_ms: now_ms() };
+    states::change(store, name, &events, |it| it.order = it.order.take().or(Some(order.clone())))
+        .await
+        .map(drop)
+}
+
+/// Those that an order can make active. None if it is fulfilled.
+fn successors<'a>(state: &'a ResourceState, to: Option<&str>) -> Option<Vec<&'a Instance>> {
+    let is_wanted = |it: &Instance| {
+        to.is_none_or(|to| it.name == to || state.instance(to).is_none() && it.is_at(to))
+    };
+    let all = state.standbys().into_iter().chain(state.claimants());
+    (!state.sole_active().is_some_and(is_wanted)).then(|| all.filter(|it| is_wanted(it)).collect())
+}
+
+/// Returns whether data may have been lost. A later order ends this one.
+async fn carry_out(sites: &Sites, name: &str, order: &MoveOrder) -> Result<bool, SitesError> {
+    let terms = match (&order.to, order.force) {
+        (None, _) => Terms::AfterLoss,
+        (_, true) => Terms::Forced,
+        (_, false) => Terms::Lossless,
+    };
+    let (moved, mut progress) = (Move { sites, name, terms, leaves: None }, Progress::default());
+    loop {
+        let (_, state) = states::load(&sites.store.member, name).await?;
+        let is_under_way = progress.target.is_some() || state.moved_ms >= Some(order.at_ms);
+        let is_late = |within_ms| now_ms() > order.at_ms + within_ms;
+        if state.order.as_ref() != Some(order) || is_late(MOVED_WITHIN_MS + millis(AUTOMATIC_AFTER))
+        {
+            return Err(SitesError::Unavailable(message!(
+                "site-resource-order-old",
+                "the order is too old; give it again"
+            )));
+        }
+        match moved.attempt(|it| successors(it, order.to.as_deref()), &mut progress).await {
+            Err(error)
+                if error.is_transient()
+                    && !is_late(if is_under_way || progress.target.is_some() {
+                        MOVED_WITHIN_MS
+                    } else {
+                        ADMITTED_WITHIN_MS
+                    }) =>
+            {
+                sleep(CALM).await;
+            }
+            result => return result.map(|()| progress.may_have_lost),
+        }
+    }
+}
+
+async fn conclude(
+    sites: &Sites,
+    name: &str,
+    order: &MoveOrder,
+    result: Result<bool, SitesError>,
+) -> Result<(), SitesError> {
+    let store = &sites.store;
+    // A leader that is cut off fails at everything, and the next one may not.
+    store.member.confirm_leadership().await?;
+    let (_, state) = states::load(&store.member, name).await?;
+    if state.order.as_ref() != Some(order) {
+        return Ok(());
+    }
+    let failure: Option<Message> = result.as_ref().err().map(|it| it.to_message());
+    let text = match (&failure, result.is_ok_and(|may_have_lost| may_have_lost)) {
+        (Some(error), _) => (state.failure != failure)
+            .then(|| message!("site-resource-move-failed", "the move has failed: {error}")),
+        (None, true) => Some(message!(
+            "site-resource-may-have-lost",
+            "the plugin of {name} says that its move may have lost data"
+        )),
+        (None, false) => None,
+    };
+    let events = Vec::from_iter(text.map(|it| (SiteEvent::Order, it)));
+    let end = |it: &mut ResourceState| {
+        if it.order.take_if(|it| it == order).is_some() {
+            it.failure.clone_from(&failure);
+        }
+    };
+    states::change(store, name, &events, end).await.map(drop)
+}

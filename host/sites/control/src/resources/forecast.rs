@@ -1,0 +1,335 @@
+//! What a scenario does to each resource, and what that depends on.
+
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, stream};
+use portolan_sandbox::resource::{self as wit, Assessment};
+use portolan_site_model::{
+    AddressBook, DataForecast, Dependency, DependencyKind, Effort, Evidence, Instance, LossRule,
+    MasterMove, Need, Proof, QuorumForecast, ResourceMove, ResourceState, ResourceView, Scenario,
+    SiteChange, SitesError, Trial, is_same_site,
+};
+use portolan_types::{Message, ToMessage as _, message};
+use tokio::time::{Instant, timeout_at};
+
+use super::controller::AUTOMATIC_AFTER;
+use super::states::{self, node_address};
+use super::{Fleet, Handle};
+use crate::progress::millis;
+use crate::store::SiteStore;
+
+/// Plugins that hang must not keep the forecast from being made.
+const WITHIN: Duration = Duration::from_secs(12);
+const AT_ONCE: usize = 8;
+/// How many standbys are assessed, until one is ready.
+const CANDIDATES: usize = 4;
+
+/// What a forecast assumes.
+#[derive(Clone, Copy)]
+pub(crate) struct Assumed<'a> {
+    pub(crate) scenario: &'a Scenario,
+    pub(crate) quorum: &'a QuorumForecast,
+    pub(crate) book: &'a AddressBook,
+    pub(crate) effort: Effort,
+}
+
+/// The forecast for one resource.
+#[derive(Default)]
+struct Outlook {
+    evidence: Evidence,
+    moved: Option<ResourceMove>,
+    /// The site of the active instance afterwards.
+    site: Option<String>,
+}
+
+/// Adds the resources to the forecast of the clusters. To steering, each is a cluster with one shard.
+pub(crate) async fn add(
+    fleet: &Fleet,
+    store: &SiteStore,
+    assumed: Assumed<'_>,
+    data: &mut DataForecast,
+) -> Result<Vec<ResourceMove>, SitesError> {
+    let (all, deadline) = (states::all(&store.member).await?, Instant::now() + WITHIN);
+    let each = all.iter().map(|view| async move {
+        let (name, mut outlook) = (&view.resource.name, Outlook::default());
+        outlook.site = view.state.last_active().and_then(|it| it.site.clone());
+        let late = |_| {
+            Err(SitesError::Unavailable(message!(
+                "site-plugin-late",
+                "its plugin has not answered in time"
+            )))
+        };
+        let made = timeout_at(deadline, outlook.make(fleet, store, view, assumed))
+            .await
+            .unwrap_or_else(late);
+        if let Err(error) = made {
+            let state = if error.is_transient() { Proof::Unproven } else { Proof::Failed };
+            outlook.note(name, state, error.to_message());
+        }
+        (name, outlook)
+    });
+    let outlooks: Vec<_> = stream::iter(Vec::from_iter(each)).buffered(AT_ONCE).collect().await;
+    let mut moves = Vec::new();
+    for (name, Outlook { evidence, moved, site }) in outlooks {
+        data.evidence.decided.extend(evidence.decided);
+        data.evidence.needs.extend(evidence.needs);
+        data.sites.extend(site.map(|site| (name.clone(), [site].into())));
+        data.masters.extend(moved.iter().map(|it| MasterMove {
+            cluster: name.clone(),
+            shard: 0,
+            from: node_address(&it.from),
+            to: node_address(&it.to),
+            to_site: it.to.site.clone(),
+            // Without a bound on it, a loss of data cannot be within an objective of none.
+            lag: if it.may_lose_data { it.to.lag.unwrap_or(0).max(1) } else { 0 },
+            lag_unit: "bytes".to_owned(),
+            detection_ms: it.detection_ms,
+        }));
+        moves.extend(moved);
+    }
+    Ok(moves)
+}
+
+/// The standbys that a planned move can make active, the best first. None if the resource stays where it is.
+pub(super) fn successors<'a>(
+    state: &'a ResourceState,
+    scenario: &Scenario,
+) -> Option<Vec<&'a Instance>> {
+    let (site, mut standbys) = (&scenario.site, state.standbys());
+    let is_here = state.last_active().is_some_and(|it| it.is_at(site));
+    if scenario.change == SiteChange::Return {
+        let home = state.home.as_ref().filter(|it| is_same_site(&it.site, site) && !is_here)?;
+        standbys.retain(|it| it.is_at(site));
+        standbys.sort_by_key(|it| it.name != home.instance);
+    } else {
+        standbys.retain(|it| !it.is_at(site));
+        standbys.sort_by_key(|it| !scenario.to.as_ref().is_some_and(|to| it.is_at(to)));
+        is_here.then_some(())?;
+    }
+    Some(standbys)
+}
+
+/// The first of the candidates against which the plugin finds nothing, or else the first. None if there is no candidate.
+pub(super) async fn choose<'a>(
+    handle: &Handle,
+    candidates: &[&'a Instance],
+    lost: (Option<&str>, &[String]),
+    effort: Effort,
+) -> Result<Option<(&'a Instance, Assessment)>, SitesError> {
+    let mut first = None;
+    for candidate in candidates.iter().take(CANDIDATES) {
+        let assessment = handle.assess(&candidate.name, lost, effort).await?;
+        if assessment.findings.iter().all(|it| it.state != wit::Proof::Failed) {
+            return Ok(Some((candidate, assessment)));
+        }
+        first.get_or_insert((*candidate, assessment));
+    }
+    Ok(first)
+}
+
+pub(super) fn no_successor() -> Message {
+    message!("site-resource-no-successor", "no instance that could take over answers")
+}
+
+pub(super) fn may_lose_data(target: &Instance) -> Message {
+    message!(
+        "site-resource-may-lose-data",
+        "its plugin says that a move to {target} may lose data",
+        target = target.label()
+    )
+}
+
+pub(super) fn cannot_fence() -> Message {
+    message!(
+        "site-resource-cannot-fence",
+        "its plugin cannot fence a lost instance, so it is not moved automatically"
+    )
+}
+
+impl Outlook {
+    fn note(&mut self, subject: &str, state: Proof, message: Message) {
+        self.evidence.decided.push(Dependency::new(
+            DependencyKind::Resource,
+            Message::verbatim(subject),
+            state,
+            message,
+        ));
+    }
+
+    async fn make(
+        &mut self,
+        fleet: &Fleet,
+        store: &SiteStore,
+        view: &ResourceView,
+        assumed: Assumed<'_>,
+    ) -> Result<(), SitesError> {
+        let (Assumed { scenario, book, effort, .. }, name) = (assumed, &view.resource.name);
+        let (site, is_loss) = (scenario.site.as_str(), scenario.change == SiteChange::Loss);
+        let is_untouched = scenario.change == SiteChange::Return && view.state.home.is_none();
+        if is_untouched || scenario.change == SiteChange::Drain {
+            return Ok(());
+        }
+        let handle = fleet.existing(store, name).await?;
+        let state = &match (effort, &view.state.error) {
+            (Effort::Routine, Some(error)) => return Err(SitesError::Unavailable(error.clone())),
+            (Effort::Routine, None) => view.state.clone(),
+            _ => handle.refreshed(&view.state, book).await?,
+        };
+        let Some(active) = state.sole_active() else {
+            let count = state.claimants().count();
+            let message = message!(
+                "site-resource-active-count",
+                "it has {count} active instances, and needs one"
+            );
+            self.note(name, Proof::Failed, message);
+            return Ok(());
+        };
+        self.site.clone_from(&active.site);
+        let lost = Vec::from_iter(
+            state.instances.iter().filter(|it| is_loss && it.is_at(site)).map(|it| it.name.clone()),
+        );
+        let candidates = successors(state, scenario);
+        let stays = candidates.is_none();
+        self.check_place(name, active, (book, site), stays);
+        if stays && !is_loss {
+            return Ok(());
+        }
+        let chosen = choose(
+            &handle,
+            &candidates.unwrap_or(vec![active]),
+            (is_loss.then_some(site), &lost),
+            effort,
+        )
+        .await?;
+        let Some((target, assessment)) = chosen else {
+            self.note(name, Proof::Failed, no_successor());
+            return Ok(());
+        };
+        for finding in &assessment.findings {
+            let state = match finding.state {
+                wit::Proof::Proven => Proof::Proven,
+                wit::Proof::Failed => Proof::Failed,
+                wit::Proof::Unproven => Proof::Unproven,
+            };
+            self.note(
+                &format!("{name}: {}", finding.topic),
+                state,
+                Message::verbatim(&finding.reason),
+            );
+        }
+        if stays {
+            return Ok(());
+        }
+        self.check_place(name, target, (book, site), scenario.change != SiteChange::Return);
+        self.evidence.needs.push(Need {
+            kind: DependencyKind::Resource,
+            subject: Message::verbatim(name),
+            claim: message!(
+                "site-resource-reached",
+                "the members that are left run its plugin, and reach {target}",
+                target = target.label()
+            ),
+            trial: Trial::Resource {
+                name: name.clone(),
+                revision: handle.revision.0,
+                instance: target.name.clone(),
+            },
+        });
+        let detection_ms = match is_loss {
+            true => self.recovery_ms(name, view.resource.on_loss, &assessment, assumed.quorum),
+            false if assessment.may_lose_data => {
+                self.note(name, Proof::Failed, may_lose_data(target));
+                None
+            }
+            false => Some(0),
+        };
+        if let Some(detection_ms) = detection_ms {
+            self.site.clone_from(&target.site);
+            self.moved = Some(ResourceMove {
+                resource: name.clone(),
+                from: active.clone(),
+                to: target.clone(),
+                may_lose_data: assessment.may_lose_data,
+                detection_ms,
+            });
+        }
+        Ok(())
+    }
+
+    /// Doubts an instance that `must_be_elsewhere`, and has no site or an address of this one.
+    fn check_place(
+        &mut self,
+        name: &str,
+        instance: &Instance,
+        (book, site): (&AddressBook, &str),
+        must_be_elsewhere: bool,
+    ) {
+        if !must_be_elsewhere || instance.is_at(site) {
+            return;
+        }
+        if instance.site.is_none() {
+            let message = message!(
+                "site-instance-no-site",
+                "the site of its instance {instance} is not known; name it with `portolan site resource set {name} --site INSTANCE=SITE`",
+                instance = instance.name
+            );
+            return self.note(name, Proof::Unproven, message);
+        }
+        let doubt = instance
+            .address
+            .and_then(|it| book.contradiction(&Message::verbatim(name), &it.to_string(), site));
+        self.evidence.decided.extend(doubt);
+    }
+
+    /// How long its rule takes to replace a lost instance. None if it does not.
+    fn recovery_ms(
+        &mut self,
+        name: &str,
+        rule: LossRule,
+        assessment: &Assessment,
+        quorum: &QuorumForecast,
+    ) -> Option<u64> {
+        let own_ms = assessment.recovery_ms.map(u64::from);
+        let (state, message, takes_ms) = match (rule, own_ms) {
+            (LossRule::Automatic, _) if !assessment.fences => (Proof::Failed, cannot_fence(), None),
+            (LossRule::Automatic, None) => {
+                let takes_ms = quorum.election_ms + millis(AUTOMATIC_AFTER + WITHIN);
+                let seconds = takes_ms.div_ceil(1_000);
+                let message = message!(
+                    "site-resource-moved-within",
+                    "Portolan would order a move within {seconds} s"
+                );
+                (Proof::Proven, message, quorum.is_kept.then_some(takes_ms))
+            }
+            (_, Some(ms)) => {
+                let seconds = ms.div_ceil(1_000);
+                (
+                    Proof::Proven,
+                    message!(
+                        "site-resource-replaced-within",
+                        "its own manager would replace the lost instance within {seconds} s"
+                    ),
+                    own_ms,
+                )
+            }
+            (LossRule::Ask, None) => (
+                Proof::Unproven,
+                message!(
+                    "site-resource-needs-person",
+                    "it would wait until a person orders a move"
+                ),
+                None,
+            ),
+            (LossRule::Follow, None) => (
+                Proof::Failed,
+                message!(
+                    "site-resource-nobody-replaces",
+                    "nothing would replace the lost instance: its own manager does not, and its rule is `follow`"
+                ),
+                None,
+            ),
+        };
+        self.note(name, state, message);
+        takes_ms
+    }
+}

@@ -1,0 +1,157 @@
+//! One attempt to make another instance of a resource active.
+
+use std::time::Duration;
+
+use portolan_sandbox::resource as wit;
+use portolan_site_model::{Effort, Home, Instance, InstanceRole, ResourceState, SitesError};
+use portolan_types::{Message, message, now_ms};
+use tokio::time::{Instant, sleep};
+
+use super::forecast::{cannot_fence, choose, may_lose_data, no_successor};
+use super::states;
+use crate::sites::Sites;
+
+/// How long an attempt waits for the result, and how often it looks.
+const RESULT_WITHIN: Duration = Duration::from_secs(5);
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// What a move may cost.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Terms {
+    /// Nothing: the active instance hands over.
+    Lossless,
+    /// What the lost instance alone had, if that is fenced.
+    AfterLoss,
+    /// Whatever it takes, on a person's word.
+    Forced,
+}
+
+/// What has become of a move.
+#[derive(Default)]
+pub(super) struct Progress {
+    /// The instance that the plugin was last asked for.
+    pub(super) target: Option<Instance>,
+    /// Whether the plugin has said that the move may lose data.
+    pub(super) may_have_lost: bool,
+}
+
+/// A move.
+pub(super) struct Move<'a> {
+    pub(super) sites: &'a Sites,
+    pub(super) name: &'a str,
+    pub(super) terms: Terms,
+    /// The site that is evacuated. The instance that is active there is stored for its return.
+    pub(super) leaves: Option<&'a str>,
+}
+
+impl Move<'_> {
+    /// `successors` names those that may take over, the best first, or none if the resource is where it should be. It
+    /// succeeds once that holds for an observation of its own, and the stored state has the same active instance.
+    pub(super) async fn attempt(
+        &self,
+        successors: impl for<'s> Fn(&'s ResourceState) -> Option<Vec<&'s Instance>> + Send + Sync,
+        progress: &mut Progress,
+    ) -> Result<(), SitesError> {
+        let (sites, name, fleet) = (self.sites, self.name, &self.sites.forecaster.fleet);
+        let (store, turn) = (&sites.store, fleet.turn(name));
+        let _alone = turn.moving.lock().await;
+        let (handle, book) =
+            (fleet.existing(store, name).await?, sites.forecaster.traffic.addresses().await?);
+        let now = handle.refreshed(&states::load(&store.member, name).await?.1, &book).await?;
+        if let Some(candidates) = successors(&now) {
+            let target = self.admit(&handle, &now, &candidates).await?;
+            let home = self
+                .leaves
+                .zip(now.active.clone())
+                .map(|(site, instance)| Home { site: site.to_owned(), instance });
+            // The write is refused to a former leader, and its revision is higher than that of any earlier order.
+            let fence = states::change(store, name, &[], |it| {
+                it.moved_ms = Some(now_ms());
+                it.home = home.clone().or(it.home.take());
+            })
+            .await?;
+            store.member.confirm_leadership().await?;
+            progress.target = Some(target.clone());
+            turn.look.notify_one();
+            tracing::info!(
+                resource = name,
+                target = target.name,
+                "a plugin is asked to move a site resource"
+            );
+            let order = wit::Order {
+                fence: fence.0,
+                target: target.name.clone(),
+                may_lose_data: self.terms != Terms::Lossless,
+            };
+            progress.may_have_lost |= handle.send(order).await?;
+        }
+        let deadline = Instant::now() + RESULT_WITHIN;
+        loop {
+            let (_, stored) = states::load(&store.member, name).await?;
+            let now = handle.refreshed(&stored, &book).await?;
+            let is_there = now.sole_active().is_some() && successors(&now).is_none();
+            if is_there && stored.active == now.active {
+                return Ok(());
+            }
+            if Instant::now() > deadline {
+                return Err(SitesError::Unavailable(match (&progress.target, now.sole_active()) {
+                    (Some(target), Some(active)) if !is_there => message!(
+                        "site-resource-not-observed",
+                        "its plugin was asked for {target}, and {active} is still active",
+                        target = target.label(),
+                        active = active.label()
+                    ),
+                    _ => not_one(&now),
+                }));
+            }
+            turn.look.notify_one();
+            sleep(LOOK_EVERY).await;
+        }
+    }
+
+    /// The candidate that may be made active now.
+    async fn admit<'s>(
+        &self,
+        handle: &super::Handle,
+        now: &ResourceState,
+        candidates: &[&'s Instance],
+    ) -> Result<&'s Instance, SitesError> {
+        let wait = |reason| Err(SitesError::Unavailable(reason));
+        let mut lost = Vec::new();
+        match self.terms {
+            Terms::Forced => {
+                return candidates.first().copied().map_or_else(|| wait(no_successor()), Ok);
+            }
+            Terms::Lossless if now.sole_active().is_none() => return wait(not_one(now)),
+            Terms::Lossless => {}
+            Terms::AfterLoss => {
+                let silent = now.instances.iter().filter(|it| it.role == InstanceRole::Unknown);
+                lost.extend(silent.map(|it| it.name.clone()));
+                if lost.is_empty() || now.claimants().next().is_some() {
+                    return wait(message!("site-resource-not-lost", "no active instance is lost"));
+                }
+            }
+        }
+        let Some((target, assessment)) =
+            choose(handle, candidates, (None, &lost), Effort::Afresh).await?
+        else {
+            return wait(no_successor());
+        };
+        match (assessment.findings.iter().find(|it| it.state == wit::Proof::Failed), self.terms) {
+            (_, Terms::AfterLoss) if !assessment.fences => {
+                Err(SitesError::Conflict(cannot_fence()))
+            }
+            (Some(failed), _) => wait(Message::verbatim(&failed.reason)),
+            (None, Terms::Lossless) if assessment.may_lose_data => wait(may_lose_data(target)),
+            _ => Ok(target),
+        }
+    }
+}
+
+fn not_one(state: &ResourceState) -> Message {
+    message!(
+        "site-resource-active-count",
+        "it has {count} active instances, and needs one",
+        count = state.claimants().count()
+    )
+}

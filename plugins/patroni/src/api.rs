@@ -1,0 +1,219 @@
+//! Patroni's REST API.
+
+use portolan_plugin::Host;
+use portolan_plugin::credentials::{Part, Word};
+use portolan_plugin::http::{Method, PartsRequest, Request, SendError};
+use portolan_plugin::resource::{Failure, authority, silence};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value};
+
+const DAY_SECONDS: u64 = 86_400;
+
+/// A member, as the settings name it, with its answer to `GET /patroni` or the reason why there is none.
+pub(crate) struct Node<'a> {
+    pub(crate) url: &'a str,
+    pub(crate) status: Result<Status, String>,
+}
+
+/// The live state of one member.
+#[derive(Deserialize)]
+pub(crate) struct Status {
+    pub(crate) state: String,
+    #[serde(default)]
+    role: String,
+    pub(crate) patroni: Identity,
+    #[serde(default)]
+    pub(crate) xlog: Xlog,
+    #[serde(default)]
+    replication_state: String,
+    #[serde(default)]
+    pub(crate) replication: Vec<Sender>,
+    #[serde(default)]
+    pub(crate) tags: Map<String, Value>,
+    #[serde(default)]
+    pub(crate) pause: bool,
+    #[serde(default)]
+    pub(crate) sync_standby: bool,
+    #[serde(default)]
+    pub(crate) quorum_standby: bool,
+    pub(crate) database_system_identifier: Option<String>,
+    /// Seconds since 1970, by the member's clock.
+    dcs_last_seen: Option<u64>,
+    /// Seconds since midnight when it answered, by the same clock.
+    #[serde(skip)]
+    time_of_day: Option<u64>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Identity {
+    pub(crate) name: String,
+}
+
+#[derive(Default, Deserialize)]
+pub(crate) struct Xlog {
+    location: Option<u64>,
+    received_location: Option<u64>,
+    replayed_location: Option<u64>,
+    pub(crate) paused: Option<bool>,
+}
+
+/// A replica, as its primary sees it.
+#[derive(Deserialize)]
+pub(crate) struct Sender {
+    pub(crate) application_name: String,
+    pub(crate) state: Option<String>,
+}
+
+/// The answer to `GET /cluster`. It is stale, so only names and addresses are taken from it.
+#[derive(Deserialize)]
+pub(crate) struct Cluster {
+    pub(crate) members: Vec<Member>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Member {
+    pub(crate) name: String,
+    pub(crate) host: Option<String>,
+    #[serde(default)]
+    pub(crate) api_url: String,
+}
+
+/// The answer to `GET /config`.
+#[derive(Deserialize)]
+pub(crate) struct Config(Map<String, Value>);
+
+impl Config {
+    /// Patroni takes numbers as texts, too.
+    pub(crate) fn seconds(&self, name: &str, default: u64) -> u64 {
+        self.0.get(name).and_then(number).unwrap_or(default)
+    }
+
+    pub(crate) fn is_on(&self, name: &str) -> bool {
+        self.0.get(name).is_some_and(is_on)
+    }
+}
+
+fn number(value: &Value) -> Option<u64> {
+    value.as_u64().or_else(|| value.as_str()?.trim().parse().ok())
+}
+
+fn is_on(value: &Value) -> bool {
+    let is_off =
+        |text: &str| ["", "off", "false", "no", "0"].iter().any(|it| it.eq_ignore_ascii_case(text));
+    match value {
+        Value::Bool(it) => *it,
+        Value::String(text) => !is_off(text),
+        other => other.as_u64().is_some_and(|it| it > 0),
+    }
+}
+
+impl Status {
+    pub(crate) fn is_primary(&self) -> bool {
+        // Releases before 4.0 say `master`.
+        self.state == "running" && matches!(self.role.as_str(), "primary" | "master")
+    }
+
+    pub(crate) fn is_replica(&self) -> bool {
+        self.state == "running" && matches!(self.role.as_str(), "replica" | "standby_leader")
+    }
+
+    pub(crate) fn is_streaming(&self) -> bool {
+        self.replication_state == "streaming"
+    }
+
+    /// How much of the log it has.
+    pub(crate) fn position(&self) -> Option<u64> {
+        self.xlog.location.or(self.xlog.received_location.max(self.xlog.replayed_location))
+    }
+
+    /// The tag that keeps Patroni from promoting it.
+    pub(crate) fn barring_tag(&self) -> Option<&'static str> {
+        let priority = self.tags.get("failover_priority");
+        let is_last = priority
+            .is_some_and(|it| number(it) == Some(0) || it.as_i64().is_some_and(|it| it < 0));
+        match self.tags.get("nofailover") {
+            Some(tag) => is_on(tag).then_some("nofailover"),
+            None => is_last.then_some("failover_priority: 0"),
+        }
+    }
+
+    /// How long ago it has read its store. Seconds.
+    pub(crate) fn store_age(&self) -> Option<u64> {
+        let age =
+            (self.time_of_day? + DAY_SECONDS - self.dcs_last_seen? % DAY_SECONDS) % DAY_SECONDS;
+        // It may have read the store after it has written the header.
+        Some(if age + 2 >= DAY_SECONDS { 0 } else { age })
+    }
+}
+
+impl<'a> Node<'a> {
+    pub(crate) fn ask(host: &dyn Host, url: &'a str) -> Result<Self, Failure> {
+        let answer = get::<Status>(host, url, "patroni")?;
+        let status = answer.map(|(status, time_of_day)| Status { time_of_day, ..status });
+        Ok(Self { url, status })
+    }
+
+    /// Its name as an instance. Patroni's own is not known while it does not answer.
+    pub(crate) fn name(&self) -> &'a str {
+        authority(self.url)
+    }
+
+    pub(crate) fn get<T: DeserializeOwned>(
+        &self,
+        host: &dyn Host,
+        path: &str,
+    ) -> Result<Result<T, String>, Failure> {
+        Ok(get(host, self.url, path)?.map(|it| it.0))
+    }
+
+    /// Returns the status and the text of the answer.
+    pub(crate) fn post(
+        &self,
+        host: &dyn Host,
+        user: &str,
+        path: &str,
+        body: &Value,
+    ) -> Result<(u16, String), SendError> {
+        let mut headers = vec![("content-type".to_owned(), vec!["application/json".into()])];
+        if host.holds("password") {
+            let pair = (Word::Text(user.to_owned()), Word::Credential("password".to_owned()));
+            headers
+                .push(("authorization".to_owned(), vec!["Basic ".into(), Part::BasicPair(pair)]));
+        }
+        let (url, body) =
+            (vec![Part::Text(at(self.url, path))], vec![Part::Text(body.to_string())]);
+        let response =
+            host.send_parts(&PartsRequest { method: Method::Post, url, headers, body })?;
+        Ok((response.status, String::from_utf8_lossy(&response.body).trim().to_owned()))
+    }
+}
+
+fn at(url: &str, path: &str) -> String {
+    format!("{}/{path}", url.trim_end_matches('/'))
+}
+
+/// A document, and the time of day in the header `Date`.
+type Dated<T> = (T, Option<u64>);
+
+fn get<T: DeserializeOwned>(
+    host: &dyn Host,
+    url: &str,
+    path: &str,
+) -> Result<Result<Dated<T>, String>, Failure> {
+    let response = match Request::new(Method::Get, at(url, path)).exchange(host) {
+        Ok(response) => response,
+        Err(error) => return silence(error).map(Err),
+    };
+    let time_of_day = response.header("date").and_then(|date| {
+        let mut parts = date.split(' ').find(|it| it.contains(':'))?.split(':');
+        parts.try_fold(0_u64, |sum, part| {
+            sum.checked_mul(60)?.checked_add(part.parse::<u8>().ok()?.into())
+        })
+    });
+    Ok(match response.json::<T>(&format!("GET /{path}")) {
+        Ok(document) => Ok((document, time_of_day.map(|it| it % DAY_SECONDS))),
+        Err(error) if response.is_success() => Err(error.text().to_owned()),
+        Err(_) => Err(format!("it answers GET /{path} with the status {}", response.status())),
+    })
+}

@@ -1,0 +1,281 @@
+//! Portolan site resource for PostgreSQL under Patroni.
+//!
+//! Patroni stays in charge of promotion. This plugin asks it for a switchover, after `checks` of its own.
+
+mod api;
+mod checks;
+
+use portolan_plugin::Host;
+use portolan_plugin::http::SendError;
+use portolan_plugin::resource::{
+    Assessment, Failure, Finding, Instance, Order, Outcome, Proof, Role, Scenario, SiteResource,
+    authority, host_of,
+};
+use serde::Deserialize;
+use serde_json::json;
+
+use self::api::{Cluster, Config, Node, Status};
+
+portolan_plugin::manifest!("manifest.json");
+portolan_plugin::export_resource!(Patroni);
+
+/// A member that has kept a request waiting for so long is not observed for a while, so that it does not delay the news of
+/// the others each time. Seconds.
+const SLOW: u64 = 3;
+const SKIPPED_FOR: u32 = 15;
+/// How long the address of a member's database is kept. Seconds.
+const ADDRESS_KEPT: u32 = 60;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Patroni {
+    nodes: Vec<String>,
+    user: String,
+    #[serde(default)]
+    store_sites: Vec<String>,
+}
+
+fn silence_key(url: &str) -> String {
+    format!("silent {url}")
+}
+
+/// Asks a member, unless it has been silent lately and is not `wanted`.
+fn look_at<'a>(host: &dyn Host, url: &'a str, is_wanted: bool) -> Result<Node<'a>, Failure> {
+    if let Some(reason) = host.cached(&silence_key(url)).filter(|_| !is_wanted) {
+        return Ok(Node { url, status: Err(reason) });
+    }
+    let began = host.now().seconds;
+    let node = Node::ask(host, url)?;
+    match &node.status {
+        Err(reason) if host.now().seconds >= began + SLOW => {
+            host.cache(&silence_key(url), reason, SKIPPED_FOR)
+        }
+        _ => host.cache(&silence_key(url), "", 0),
+    }
+    Ok(node)
+}
+
+fn primaries<'a>(nodes: &'a [Node]) -> Vec<(&'a Node<'a>, &'a Status)> {
+    let answered = nodes.iter().filter_map(|node| Some((node, node.status.as_ref().ok()?)));
+    answered.filter(|(_, status)| status.is_primary()).collect()
+}
+
+fn find<'a>(nodes: &'a [Node], name: &str) -> Result<&'a Node<'a>, Failure> {
+    let found = nodes.iter().find(|it| it.name() == name);
+    found.ok_or_else(|| Failure::Permanent(format!("{name} is not in the setting `nodes`")))
+}
+
+/// The host at which Patroni announces a member's database, which need not be that of its API.
+fn address(host: &dyn Host, node: &Node, status: &Status) -> Result<Option<String>, Failure> {
+    let key = format!("address {}", node.url);
+    if let Some(kept) = host.cached(&key) {
+        return Ok(Some(kept));
+    }
+    // Without its store, a member lets this request wait.
+    if status.store_age().is_some_and(|age| age > ADDRESS_KEPT.into())
+        || host.cached("no cluster").is_some()
+    {
+        return Ok(None);
+    }
+    let Ok(cluster) = node.get::<Cluster>(host, "cluster")? else {
+        host.cache("no cluster", "", SKIPPED_FOR);
+        return Ok(None);
+    };
+    let found = cluster
+        .members
+        .into_iter()
+        .find(|it| it.name == status.patroni.name)
+        .and_then(|it| it.host);
+    Ok(found.inspect(|it| host.cache(&key, it, ADDRESS_KEPT)))
+}
+
+fn instance(host: &dyn Host, node: &Node, primary: Option<&Status>) -> Result<Instance, Failure> {
+    let status = match &node.status {
+        Ok(status) => status,
+        Err(reason) => return Ok(Instance::unknown(node.name(), None, reason.clone())),
+    };
+    let (role, note) = match status {
+        it if it.is_primary() => (Role::Active, String::new()),
+        it if it.is_replica() && it.is_streaming() => (Role::Standby, String::new()),
+        it if it.is_replica() => (Role::Standby, "it has no replication link".to_owned()),
+        it => (Role::Unknown, format!("its state is {}", it.state)),
+    };
+    let positions = primary.and_then(Status::position).zip(status.position());
+    Ok(Instance {
+        name: node.name().to_owned(),
+        address: address(host, node, status)?
+            .map(|it| if it.starts_with('/') { host_of(node.url).to_owned() } else { it }),
+        site: status
+            .tags
+            .get("site")
+            .and_then(|it| it.as_str())
+            .filter(|it| !it.is_empty())
+            .map(str::to_owned),
+        role,
+        healthy: note.is_empty(),
+        lag: positions
+            .filter(|_| role == Role::Standby)
+            .map(|(written, has)| written.saturating_sub(has)),
+        note,
+    })
+}
+
+impl Patroni {
+    fn ask_all(&self, host: &dyn Host, wanted: &str) -> Result<Vec<Node<'_>>, Failure> {
+        self.nodes.iter().map(|url| look_at(host, url, authority(url) == wanted)).collect()
+    }
+
+    /// Orders a switchover or a failover. Patroni answers only when it has finished.
+    fn order(
+        &self,
+        host: &dyn Host,
+        node: &Node,
+        path: &str,
+        body: &serde_json::Value,
+    ) -> Result<(), Failure> {
+        let name = node.name();
+        match node.post(host, &self.user, path, body) {
+            Ok((200, _)) | Err(SendError::Interrupted(_)) => Ok(()),
+            Ok((status @ (401 | 403), text)) => {
+                Err(Failure::Permanent(checks::refused(name, status, &text)))
+            }
+            Ok((status, text)) => {
+                Err(Failure::Transient(format!("{name} answers the {path} with {status}: {text}")))
+            }
+            Err(error) => Err(Failure::NoResponse(error)),
+        }
+    }
+}
+
+impl SiteResource for Patroni {
+    fn observe(&self, host: &dyn Host) -> Result<Vec<Instance>, Failure> {
+        let nodes = self.ask_all(host, "")?;
+        let primary = primaries(&nodes).first().map(|it| it.1);
+        nodes.iter().map(|node| instance(host, node, primary)).collect()
+    }
+
+    fn readiness(&self, host: &dyn Host, scenario: &Scenario) -> Result<Assessment, Failure> {
+        let nodes = self.ask_all(host, &scenario.target)?;
+        let node = find(&nodes, &scenario.target)?;
+        let answered = match &node.status {
+            Ok(status) => node.get::<Config>(host, "config")?.map(|config| (status, config)),
+            Err(reason) => Err(reason.clone()),
+        };
+        let (target, config) = match answered {
+            Ok(answered) => answered,
+            Err(reason) => {
+                let findings = vec![Finding::new(
+                    "candidate",
+                    Proof::Failed,
+                    format!("{}: {reason}", node.name()),
+                )];
+                return Ok(Assessment {
+                    findings,
+                    may_lose_data: true,
+                    fences: false,
+                    recovery_ms: None,
+                });
+            }
+        };
+        let is_loss = scenario.lost_site.is_some() || !scenario.lost.is_empty();
+        let is_synchronous = config.is_on("synchronous_mode");
+        let (primaries, mut findings) =
+            (primaries(&nodes), vec![checks::store_link(target, &config)]);
+        findings
+            .extend(scenario.lost_site.iter().map(|site| checks::store(&self.store_sites, site)));
+        if target.is_primary() {
+            let is_left = |it: &Node| {
+                !scenario.lost.iter().any(|lost| lost == it.name())
+                    && it.status.as_ref().is_ok_and(|it| it.is_replica() && it.is_streaming())
+            };
+            if is_loss
+                && is_synchronous
+                && config.is_on("synchronous_mode_strict")
+                && !nodes.iter().any(is_left)
+            {
+                let reason = "no standby would be left, and with `synchronous_mode_strict` the primary then takes no writes";
+                findings.push(Finding::new("synchronous mode", Proof::Failed, reason));
+            }
+        } else {
+            findings.push(Finding::of("candidate", checks::candidate(target)));
+            findings.extend(
+                is_synchronous
+                    .then(|| Finding::of("synchronous mode", checks::synchronous(target))),
+            );
+            findings.push(match primaries[..] {
+                [(_, primary)] => Finding::of(
+                    "replication",
+                    checks::replication(host, primary, node.url, target)?,
+                ),
+                [] if is_loss => Finding::new(
+                    "replication",
+                    Proof::Unproven,
+                    "no primary answers, so it is not known what it had",
+                ),
+                _ => Finding::new(
+                    "replication",
+                    Proof::Failed,
+                    format!("{} members say that they are the primary", primaries.len()),
+                ),
+            });
+            let ordered = primaries.first().filter(|_| !is_loss).map_or(node, |it| it.0);
+            findings.push(checks::commands(host, &self.user, ordered)?);
+            findings.extend(
+                node.get::<Cluster>(host, "cluster")?
+                    .ok()
+                    .and_then(|it| checks::members(&it, &nodes)),
+            );
+        }
+        // The lease runs out, and the replicas notice that in their next loop.
+        let lease_ms = (config.seconds("ttl", 30).saturating_add(config.seconds("loop_wait", 10)))
+            .saturating_mul(1_000);
+        Ok(Assessment {
+            findings,
+            may_lose_data: is_loss
+                && !target.is_primary()
+                && !(is_synchronous && checks::is_synchronous(target)),
+            // A primary that cannot renew its lease steps down, unless Patroni is paused.
+            fences: !target.pause,
+            recovery_ms: (!target.pause).then(|| u32::try_from(lease_ms).unwrap_or(u32::MAX)),
+        })
+    }
+
+    fn move_to(&self, host: &dyn Host, order: &Order) -> Result<Outcome, Failure> {
+        let nodes = self.ask_all(host, &order.target)?;
+        let node = find(&nodes, &order.target)?;
+        let target = node
+            .status
+            .as_ref()
+            .map_err(|reason| Failure::Transient(format!("{}: {reason}", node.name())))?;
+        if target.is_primary() {
+            return Ok(Outcome { may_lose_data: false });
+        }
+        checks::candidate(target).map_err(Failure::Transient)?;
+        let candidate = &target.patroni.name;
+        match primaries(&nodes)[..] {
+            [(leader, primary)] => {
+                let linked = checks::replication(host, primary, node.url, target)?;
+                let may_lose_data = match linked {
+                    Err(reason) if !order.may_lose_data => return Err(Failure::Transient(reason)),
+                    linked => linked.is_err(),
+                };
+                // A replica would take the order, too, but the primary would hear of it only in its next loop.
+                self.order(
+                    host,
+                    leader,
+                    "switchover",
+                    &json!({"leader": primary.patroni.name, "candidate": candidate}),
+                )?;
+                Ok(Outcome { may_lose_data })
+            }
+            [] if order.may_lose_data => {
+                self.order(host, node, "failover", &json!({"candidate": candidate}))?;
+                Ok(Outcome { may_lose_data: !checks::is_synchronous(target) })
+            }
+            ref all => Err(Failure::Transient(format!(
+                "{} members say that they are the primary",
+                all.len()
+            ))),
+        }
+    }
+}
