@@ -31,6 +31,12 @@ impl Ran {
         self.stdout
     }
 
+    /// Its error, whatever the code with which it has failed.
+    pub(crate) fn complaint(self) -> String {
+        assert_ne!(self.code, Some(0), "{}", self.stdout);
+        self.stderr
+    }
+
     /// Its error; it must have been refused.
     pub(crate) fn refused(self) -> String {
         assert_eq!(self.code, Some(1), "{}{}", self.stdout, self.stderr);

@@ -286,3 +286,26 @@ async fn new_site_resources_pass_the_suite() {
         assert!(said.contains("passes the conformance suite"), "{language}: {said}");
     }
 }
+
+#[tokio::test]
+#[ignore = "compiling it takes a minute: `make examples`"]
+async fn the_example_for_haproxy_moves_the_clients_of_a_real_one() {
+    let home = TempDir::new().unwrap();
+    let folder = home.path().join("haproxy");
+    ran(&format!("plugin new --world site-resource --lang python {}", folder.display()), &[])
+        .await
+        .done();
+    for file in portolan_tests::files(
+        &Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/plugins/haproxy"),
+    ) {
+        fs::copy(&file, folder.join(file.file_name().unwrap())).unwrap();
+    }
+    let mut make = make(home.path(), &folder, "test");
+    let output = make
+        .env("PIP_CACHE_DIR", portolan_tests::target().join("tmp/authors/pip"))
+        .output()
+        .await
+        .unwrap();
+    let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(output.status.success() && said.contains("passes the conformance suite"), "{said}");
+}

@@ -8,13 +8,13 @@ mod wayward;
 use portolan_tests::TwoSites;
 use serde_json::Value;
 
-use crate::access::Ran;
-use crate::plugin_trust::ask;
+use crate::access::{Ran, ran};
 use crate::sites::items;
 
 /// Runs a command at the last member, which stands at neither site.
 async fn portolan(sites: &TwoSites, line: &str) -> Ran {
-    ask(sites.portolan.group.members.last().unwrap(), line).await
+    let server = format!("http://{}", sites.portolan.group.members.last().unwrap().address());
+    ran(line, &[("PORTOLAN_SERVER", &server)]).await
 }
 
 /// Waits until the forecast for the loss of the east has a dependency in this state that says these words.

@@ -91,10 +91,76 @@ pub struct Daemon {
     pub(crate) zone_handle: Option<String>,
 }
 
+/// The methods that are the same in all worlds.
+macro_rules! shared_methods {
+    () => {
+        fn send(&self, request: &http::Request) -> Result<http::Response, http::Error> {
+            http::send(request)
+        }
+
+        fn hmac(&self, chain: &HmacChain) -> Result<Vec<u8>, CredentialError> {
+            credentials::hmac(chain)
+        }
+
+        fn send_parts(&self, request: &http::PartsRequest) -> Result<http::Response, http::Error> {
+            http::send_parts(request)
+        }
+
+        fn digest(&self, hash: Hash, message: &[Part]) -> Result<Vec<u8>, CredentialError> {
+            credentials::digest(hash, message)
+        }
+
+        fn md5(&self, message: &[Part]) -> Result<Vec<u8>, CredentialError> {
+            credentials::md5(message)
+        }
+
+        fn hmac_md5(&self, key: &[Part], steps: &[HmacStep]) -> Result<Vec<u8>, CredentialError> {
+            credentials::hmac_md5(key, steps)
+        }
+
+        fn sign(
+            &self,
+            credential: &str,
+            algorithm: Algorithm,
+            data: &[u8],
+        ) -> Result<Vec<u8>, CredentialError> {
+            credentials::sign(credential, algorithm, data)
+        }
+
+        fn holds(&self, credential: &str) -> bool {
+            credentials::names().iter().any(|name| name == credential)
+        }
+
+        fn forget(&self, token: &str) {
+            credentials::forget(token);
+        }
+
+        fn cached(&self, key: &str) -> Option<String> {
+            cache::get(key)
+        }
+
+        fn cache(&self, key: &str, value: &str, ttl_seconds: u32) {
+            cache::put(key, value, ttl_seconds);
+        }
+
+        fn now(&self) -> Clock {
+            clock::now()
+        }
+
+        fn sleep(&self, pause: Duration) {
+            clock::sleep(u32::try_from(pause.as_millis()).unwrap_or(u32::MAX));
+        }
+
+        fn log(&self, level: Level, message: &str, fields: &[(&str, &str)]) {
+            let fields: Vec<(String, String)> =
+                fields.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
+            log::write(level, message, &fields);
+        }
+    };
+}
+
 impl Host for Daemon {
-    fn send(&self, request: &http::Request) -> Result<http::Response, http::Error> {
-        http::send(request)
-    }
+    shared_methods!();
 
     fn exchange(&self, request: &dns_message::Request) -> Result<Vec<u8>, dns_message::Error> {
         dns_message::exchange(request)
@@ -104,66 +170,26 @@ impl Host for Daemon {
         dns_message::transfer(request)
     }
 
-    fn hmac(&self, chain: &HmacChain) -> Result<Vec<u8>, CredentialError> {
-        credentials::hmac(chain)
-    }
-
-    fn send_parts(&self, request: &http::PartsRequest) -> Result<http::Response, http::Error> {
-        http::send_parts(request)
-    }
-
-    fn digest(&self, hash: Hash, message: &[Part]) -> Result<Vec<u8>, CredentialError> {
-        credentials::digest(hash, message)
-    }
-
-    fn md5(&self, message: &[Part]) -> Result<Vec<u8>, CredentialError> {
-        credentials::md5(message)
-    }
-
-    fn hmac_md5(&self, key: &[Part], steps: &[HmacStep]) -> Result<Vec<u8>, CredentialError> {
-        credentials::hmac_md5(key, steps)
-    }
-
-    fn sign(
-        &self,
-        credential: &str,
-        algorithm: Algorithm,
-        data: &[u8],
-    ) -> Result<Vec<u8>, CredentialError> {
-        credentials::sign(credential, algorithm, data)
-    }
-
-    fn holds(&self, credential: &str) -> bool {
-        credentials::names().iter().any(|name| name == credential)
-    }
-
-    fn forget(&self, token: &str) {
-        credentials::forget(token);
-    }
-
-    fn cached(&self, key: &str) -> Option<String> {
-        cache::get(key)
-    }
-
-    fn cache(&self, key: &str, value: &str, ttl_seconds: u32) {
-        cache::put(key, value, ttl_seconds);
-    }
-
     fn zone_handle(&self) -> Option<&str> {
         self.zone_handle.as_deref()
     }
+}
 
-    fn now(&self) -> Clock {
-        clock::now()
+/// The daemon in a world without DNS messages. With [`Daemon`], a component would import them even if it sends none.
+pub(crate) struct HttpDaemon;
+
+impl Host for HttpDaemon {
+    shared_methods!();
+
+    fn exchange(&self, _: &dns_message::Request) -> Result<Vec<u8>, dns_message::Error> {
+        Err(no_messages())
     }
 
-    fn sleep(&self, pause: Duration) {
-        clock::sleep(u32::try_from(pause.as_millis()).unwrap_or(u32::MAX));
+    fn transfer(&self, _: &dns_message::Request) -> Result<Vec<Vec<u8>>, dns_message::Error> {
+        Err(no_messages())
     }
+}
 
-    fn log(&self, level: Level, message: &str, fields: &[(&str, &str)]) {
-        let fields: Vec<(String, String)> =
-            fields.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
-        log::write(level, message, &fields);
-    }
+fn no_messages() -> dns_message::Error {
+    dns_message::Error::Invalid("this kind of plugin sends no DNS messages".to_owned())
 }

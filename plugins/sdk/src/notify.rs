@@ -10,8 +10,9 @@ pub use self::bindings::exports::portolan::notify::notify::{
     Alarm, Failure, Notification, Pace, Service, State, Throttle,
 };
 use crate::credentials::Part;
+use crate::host::HttpDaemon;
 use crate::http::{Effect, Method, PartsRequest, Request, Response};
-use crate::{Daemon, Host, dns};
+use crate::{Host, dns};
 
 #[doc(hidden)]
 #[allow(
@@ -124,7 +125,7 @@ impl<N: Notifier + 'static> Guest for Exported<N> {
     }
 
     fn deliver(notification: Notification) -> Result<(), Failure> {
-        bound::<N>()?.deliver(&Daemon::default(), &notification)
+        bound::<N>()?.deliver(&HttpDaemon, &notification)
     }
 }
 

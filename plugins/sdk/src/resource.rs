@@ -8,8 +8,9 @@ use self::bindings::exports::portolan::site::control::Guest;
 pub use self::bindings::exports::portolan::site::control::{
     Assessment, Failure, Finding, Instance, Order, Outcome, Proof, Role, Scenario,
 };
+use crate::host::HttpDaemon;
 use crate::http::SendError;
-use crate::{Daemon, Host, dns};
+use crate::{Host, dns};
 
 #[doc(hidden)]
 #[allow(
@@ -138,15 +139,15 @@ fn bound<R: SiteResource>() -> Result<R, Failure> {
 
 impl<R: SiteResource + 'static> Guest for Exported<R> {
     fn observe() -> Result<Vec<Instance>, Failure> {
-        bound::<R>()?.observe(&Daemon::default())
+        bound::<R>()?.observe(&HttpDaemon)
     }
 
     fn readiness(scenario: Scenario) -> Result<Assessment, Failure> {
-        bound::<R>()?.readiness(&Daemon::default(), &scenario)
+        bound::<R>()?.readiness(&HttpDaemon, &scenario)
     }
 
     fn move_to(order: Order) -> Result<Outcome, Failure> {
-        bound::<R>()?.move_to(&Daemon::default(), &order)
+        bound::<R>()?.move_to(&HttpDaemon, &order)
     }
 }
 

@@ -43,7 +43,7 @@ async fn a_check_is_a_dependency_and_a_hook_runs_once_for_each_loss() {
         &format!("site hook set well --on check --before data --method POST {url}/well"),
     )
     .await
-    .refused();
+    .complaint();
     assert!(refused.contains("so it is a GET"), "{refused}");
     portolan(&sites, &format!("site hook set well --on check --before data {url}/well"))
         .await
@@ -52,7 +52,7 @@ async fn a_check_is_a_dependency_and_a_hook_runs_once_for_each_loss() {
     assert!(
         portolan(&sites, "site evacuate east --apply")
             .await
-            .refused()
+            .complaint()
             .contains("the check well fails")
     );
     is_well.store(true, Ordering::Relaxed);

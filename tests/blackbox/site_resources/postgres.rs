@@ -78,7 +78,7 @@ impl Shop {
     /// The forecast names the cause, and so does the refusal of an evacuation.
     async fn is_warned(&self, words: &str) {
         forecast_has(&self.sites, "failed", words).await;
-        let refused = portolan(&self.sites, "site evacuate east --apply").await.refused();
+        let refused = portolan(&self.sites, "site evacuate east --apply").await.complaint();
         assert!(refused.contains("nothing was changed"), "{refused}");
     }
 }
@@ -198,7 +198,7 @@ async fn what_would_keep_patroni_from_a_safe_promotion_is_reported_beforehand() 
         .unwrap();
     shop.is_warned("has no replication link").await;
 
-    let refused = portolan(sites, "site resource move db --to west").await.refused();
+    let refused = portolan(sites, "site resource move db --to west").await.complaint();
     assert!(
         refused.contains("was not moved") && refused.contains("no replication link"),
         "{refused}"

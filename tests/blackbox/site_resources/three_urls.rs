@@ -120,7 +120,7 @@ async fn resources_move_in_their_order_and_return() {
         pair.manage(&sites, dns, &pair.resource(true, "automatic")).await;
     }
     portolan(&sites, "site resource set app --after queue").await.done();
-    let circle = portolan(&sites, "site resource set queue --after app").await.refused();
+    let circle = portolan(&sites, "site resource set queue --after app").await.complaint();
     assert!(circle.contains("would wait for one another: app, queue"), "{circle}");
 
     for (line, to) in [("site evacuate east --apply", West), ("site return east --apply", East)] {
@@ -140,7 +140,7 @@ async fn resources_move_in_their_order_and_return() {
     assert!(sent.windows(2).all(|it| it[0].1["fence"].as_u64() < it[1].1["fence"].as_u64()));
 
     portolan(&sites, "site resource set queue --setting lossless=false").await.done();
-    let refused = portolan(&sites, "site evacuate east --apply").await.refused();
+    let refused = portolan(&sites, "site evacuate east --apply").await.complaint();
     assert!(refused.contains("may lose data"), "{refused}");
     queue.shared.lock().is_active = [true, true];
     has_trouble(&sites, "resource-degraded", "several active instances").await;
@@ -180,12 +180,12 @@ async fn after_a_loss_each_resource_goes_by_its_rule_and_none_moves_by_itself_wi
         "run `portolan site resource move asks --to SITE --force`",
     )
     .await;
-    let refused = portolan(&sites, "site resource move asks --to west").await.refused();
+    let refused = portolan(&sites, "site resource move asks --to west").await.complaint();
     assert!(refused.contains("0 active instances"), "{refused}");
     assert!(
         portolan(&sites, "site resource move asks --to north")
             .await
-            .refused()
+            .complaint()
             .contains("has no instance north")
     );
     portolan(&sites, "site resource move asks --to west --force").await.done();
@@ -217,7 +217,7 @@ async fn a_resource_is_checked_when_it_is_set_and_goes_through_files_without_its
         wrong[field] = value;
         let reply = sites.portolan.client().put("/api/v1/site-resources/queue", &wrong).await;
         assert!(
-            reply.status == 400 && reply.body.contains(words) && !reply.body.contains("123456789"),
+            reply.status == 422 && reply.body.contains(words) && !reply.body.contains("123456789"),
             "{field}: {}",
             reply.body
         );
@@ -273,7 +273,7 @@ async fn the_plugin_http_passes_the_conformance_suite_and_one_that_lies_does_not
     );
     let line =
         format!("plugin test {} {flags} --credential-env authorization=TOKEN", plugin.display());
-    assert!(ran(&line, &shell).await.refused().contains("--may-move"));
+    assert!(ran(&line, &shell).await.complaint().contains("--may-move"));
     assert!(
         ran(&format!("{line} --may-move"), &shell)
             .await
@@ -281,11 +281,14 @@ async fn the_plugin_http_passes_the_conformance_suite_and_one_that_lies_does_not
             .contains("passes the conformance suite")
     );
     assert_eq!(orders.lock().len(), 2);
+    let found =
+        ran(&format!("plugin run {} readiness {flags}", plugin.display()), &shell).await.done();
+    assert!(found.contains("readiness is failed") && found.contains("status 401"), "{found}");
 
     let line = format!(
         "plugin test {} --setting fault=lies --may-move",
         super::wayward::plugin().display()
     );
-    let refused = ran(&line, &shell).await.refused();
+    let refused = ran(&line, &shell).await.complaint();
     assert!(refused.contains("an instance that does not exist"), "{refused}");
 }

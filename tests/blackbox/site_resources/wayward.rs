@@ -18,9 +18,11 @@ async fn it_stops_only_its_own_step_and_the_plan_can_be_taken_back() {
     let (sites, dns) = on_loopback(1).await;
     let valkey = replica_set(&sites, [East, West]).await;
     portolan(&sites, &format!("plugin install {}", plugin().display())).await.done();
-    for (fault, words) in
-        [("hangs", "3 s"), ("crashes", "unreachable"), ("lies", "east at east is still active")]
-    {
+    for (fault, words) in [
+        ("hangs", "deadline of 3s"),
+        ("crashes", "unreachable"),
+        ("lies", "east at east is still active"),
+    ] {
         sites
             .put("site-resources/odd", &json!({"plugin": "wayward", "settings": {"fault": fault}}))
             .await;

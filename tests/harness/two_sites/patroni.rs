@@ -154,7 +154,7 @@ impl Patroni {
             // The shortest lease that Patroni allows.
             "bootstrap": {
                 "dcs": {"ttl": 20, "loop_wait": 2, "retry_timeout": 8, "postgresql": {"use_pg_rewind": true}},
-                "initdb": ["no-sync", "data-checksums", {"locale": "C"}, {"wal-segsize": 1}],
+                "initdb": ["no-sync", "data-checksums", {"locale": "C"}, {"wal-segsize": "1"}],
             },
             "postgresql": {
                 "listen": self.database(site), "connect_address": self.database(site), "bin_dir": programs(),

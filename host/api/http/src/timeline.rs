@@ -176,7 +176,11 @@ fn checked_limit(limit: Option<usize>) -> Result<usize, ApiError> {
 /// The description of the API says that no integer is larger.
 fn check_int64(field: &str, number: Option<impl TryInto<i64>>) -> Result<(), ApiError> {
     match number.is_some_and(|it| it.try_into().is_err()) {
-        true => Err(ApiError::invalid(message!("timeline-too-large", "is larger than a signed integer of 64 bits")).at(field)),
+        true => Err(ApiError::invalid(message!(
+            "timeline-too-large",
+            "is larger than a signed integer of 64 bits"
+        ))
+        .at(field)),
         false => Ok(()),
     }
 }

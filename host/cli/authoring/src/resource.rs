@@ -67,6 +67,36 @@ pub(crate) async fn observe(
     account.with_account(sandbox, tape, work).await
 }
 
+/// Lists the findings for a planned move to each standby.
+pub(crate) async fn readiness(
+    account: AccountFlags,
+    sandbox: &Arc<Sandbox>,
+    tape: TapeFlags,
+) -> Result<Items, AuthorError> {
+    let work = async |plugin: &Plugin, account| {
+        let (resource, mut items) = (bind(plugin, &webhook(account))?, Items::new());
+        let failed = |error| AuthorError::Argument(with_flags(&error));
+        for target in
+            resource.observe().await.map_err(failed)?.iter().filter(|it| it.role == Role::Standby)
+        {
+            for finding in resource.readiness(planned(&target.name)).await.map_err(failed)?.findings
+            {
+                let (target, topic, reason) = (&target.name, finding.topic, finding.reason);
+                let state = match finding.state {
+                    Proof::Proven => "proven",
+                    Proof::Failed => "failed",
+                    Proof::Unproven => "unproven",
+                };
+                let json =
+                    json!({"target": target, "topic": topic, "state": state, "reason": reason});
+                items.push((format!("{target}: {topic} is {state}: {reason}"), json));
+            }
+        }
+        Ok(items)
+    };
+    account.with_account(sandbox, tape, work).await
+}
+
 fn planned(target: &str) -> Scenario {
     Scenario { target: target.to_owned(), lost_site: None, lost: Vec::new() }
 }

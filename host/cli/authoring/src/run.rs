@@ -57,6 +57,8 @@ enum Function {
     Steer,
     /// The instances of a site resource
     Observe,
+    /// What a site resource finds for a planned move to each of its standbys
+    Readiness,
 }
 
 /// The items of a result, each for people and as JSON.
@@ -88,6 +90,7 @@ impl Run {
                 return Ok(self.output.choose(text, &json!({"delivered": true})));
             }
             Function::Observe => crate::resource::observe(account, &sandbox, tape).await?,
+            Function::Readiness => crate::resource::readiness(account, &sandbox, tape).await?,
             Function::Steer => {
                 let (text, json) = crate::steering::steer(&account, &self.snapshot).await?;
                 return Ok(self.output.choose(text, &json));

@@ -239,7 +239,7 @@ impl Outlook {
             true => self.recovery_ms(name, view.resource.on_loss, &assessment, assumed.quorum),
             false if assessment.may_lose_data => {
                 self.note(name, Proof::Failed, may_lose_data(target));
-                None
+                Some(0)
             }
             false => Some(0),
         };
