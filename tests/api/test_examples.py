@@ -48,6 +48,10 @@ def sites(api):
     reaches(api.send("evacuate_site", body={"apply": True})["id"], "awaiting-approval")
     reaches(api.send("return_site")["id"], "done")
     api.all("list_site_plans delete_hook")
+    placed = api.send("put_resource")["resource"] | {"placement": {"127.0.0.2:8008": {"site": "bj"}}}
+    api.send("put_resource", body=placed)
+    api.soon("move_resource")
+    api.all("get_resource list_resources delete_resource")
     api.send("delete_site", code="bj")
     api.send("put_service")
 
