@@ -23,19 +23,17 @@ async fn it_stops_only_its_own_step_and_the_plan_can_be_taken_back() {
         ("crashes", "unreachable"),
         ("lies", "east at east is still active"),
     ] {
-        sites
-            .put("site-resources/odd", &json!({"plugin": "wayward", "settings": {"fault": fault}}))
-            .await;
-        sites
-            .until("it is observed", "site-resources/odd", |it| it["state"]["active"] == "east")
-            .await;
+        // A name of its own, because the breaker of the one before is still open.
+        let path = format!("site-resources/{fault}");
+        sites.put(&path, &json!({"plugin": "wayward", "settings": {"fault": fault}})).await;
+        sites.until("it is observed", &path, |it| it["state"]["active"] == "east").await;
         let id = sites.propose(East, "evacuate", &json!({"step_timeout_ms": 6_000})).await;
         sites.act(id, "apply").await;
         let plan = sites
             .until("the plan fails", &format!("site-plans/{id}"), |it| it["state"] == "failed")
             .await;
         let open = items(&plan["steps"]).find(|it| it["state"] != "done").unwrap();
-        assert_eq!((&open["kind"], &open["resource"]), (&json!("move-resource"), &json!("odd")));
+        assert_eq!((&open["kind"], &open["resource"]), (&json!("move-resource"), &json!(fault)));
         let note = open["note"].as_str().unwrap();
         assert!(note.contains(words), "{fault}: {note}");
         assert_eq!(resolve(dns, WWW).await, Ok(sites.address(West)));
@@ -45,6 +43,7 @@ async fn it_stops_only_its_own_step_and_the_plan_can_be_taken_back() {
         assert_eq!(resolve(dns, WWW).await, Ok(sites.address(East)));
         valkey.is_at(East).await;
         assert_eq!(sites.get("sites/east").await["evacuation"], Value::Null);
+        portolan(&sites, &format!("site resource delete {fault}")).await.done();
     }
 }
 

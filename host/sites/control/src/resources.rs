@@ -128,9 +128,11 @@ fn gone(name: &str) -> SitesError {
 
 /// Checks a resource against a version of its plugin. It sends nothing.
 pub(crate) fn bind(plugin: &Plugin, resource: &SiteResource) -> Result<ResourcePlugin, SitesError> {
-    let asked = &plugin.manifest().credentials;
-    if let Some(name) =
-        resource.credentials.keys().find(|name| asked.iter().all(|it| it.name != **name))
+    let (asked, is_of_kind) =
+        (&plugin.manifest().credentials, plugin.kind() == PluginKind::SiteResource);
+    if is_of_kind
+        && let Some(name) =
+            resource.credentials.keys().find(|name| asked.iter().all(|it| it.name != **name))
     {
         let message = message!(
             "site-credential-not-asked",
@@ -142,7 +144,7 @@ pub(crate) fn bind(plugin: &Plugin, resource: &SiteResource) -> Result<ResourceP
     let grants = Arc::new(resource.grants());
     plugin.check_access(&grants).map_err(|it| SitesError::invalid(it.at, it.reason))?;
     plugin.resource(grants).map_err(|error| match error {
-        BindingError::Settings { reason, .. } if plugin.kind() != PluginKind::SiteResource => {
+        BindingError::Settings { reason, .. } if !is_of_kind => {
             SitesError::invalid("plugin", reason)
         }
         BindingError::Settings { path, reason } => {
