@@ -237,7 +237,7 @@ async fn a_resource_is_checked_when_it_is_set_and_goes_through_files_without_its
         "site resource list --json",
         "site show east",
         "audit --json",
-        "plugin list",
+        "plugin show http --json",
     ] {
         shown += &portolan(&sites, line).await.done();
     }
