@@ -148,8 +148,9 @@ async fn put_services(client: &Client, count: usize, port: u16) {
     writers.join_all().await;
 }
 
+/// Without a `host`, each service would ask for its own name, and none would share a check.
 fn check(port: u16, path: &str) -> Value {
-    json!({"type": "http", "port": port, "path": path, "interval_ms": 2_000, "stable_ms": 0, "up_after": 1})
+    json!({"type": "http", "port": port, "host": LARGE, "path": path, "interval_ms": 2_000, "stable_ms": 0, "up_after": 1})
 }
 
 pub(super) async fn put(client: &Client, path: &str, body: &Value) {

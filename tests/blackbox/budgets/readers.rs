@@ -307,7 +307,8 @@ async fn each_reader_refuses_its_most_expansive_input_within_the_cap() {
 async fn ten_times_the_usual_size_still_works() {
     let home = TempDir::new().unwrap();
     let member = with_zone(&home).await;
-    let client = member.client();
+    // Each request computes for seconds in a debug build, and for many times as long beside other tests.
+    let client = member.client().waiting(Duration::from_secs(300));
     let set = |number| json!({"name": format!("h{number}"), "type": "A", "ttl": 60, "values": ["192.0.2.1"]});
     let reply = want(&client, "example.com", (0..10_000).map(set).collect()).await;
     assert_eq!(reply.status, 200, "{}", reply.complaint());

@@ -15,8 +15,8 @@ use portolan_dns::{Family, LineCode, SiteCode};
 use portolan_health::Verdict;
 use portolan_lines::targets::{self, Target, TargetId};
 use portolan_lines::{
-    EvacuatedSite, Figures, HealthView, LineVerdicts, MasterSites, Owners, PolicyStatus, Service,
-    Site, SiteAddresses, why_unserved,
+    EvacuatedSite, Figures, LineVerdicts, MasterSites, Owners, PolicyStatus, Service, Site,
+    SiteAddresses,
 };
 use portolan_types::{Document, Message, Revision, ToMessage as _, message, now_ms};
 
@@ -136,6 +136,16 @@ impl SteeringSnapshot {
         let record =
             value.map(|value| Record { value, created: self.revision, modified: self.revision });
         self.apply(key, record.as_ref());
+    }
+
+    /// All services, by name. Fails if one cannot be read.
+    pub fn all_services(&self) -> Result<impl Iterator<Item = &Stored<Service>>, SteeringError> {
+        match self.unreadable.iter().find(|(key, _)| key.starts_with(keys::SERVICES)) {
+            Some((key, reason)) => {
+                Err(SteeringError::Document { key: key.clone(), message: reason.clone() })
+            }
+            None => Ok(self.services.values()),
+        }
     }
 
     /// Fails if a document cannot be read.
@@ -285,19 +295,6 @@ impl SteeringSnapshot {
     pub fn weights(&self) -> BTreeMap<SiteCode, u32> {
         let sites = self.sites.values().map(|it| &it.document);
         sites.filter_map(|site| Some((site.code.clone(), site.weight?))).collect()
-    }
-
-    /// Why no site serves a service, or some of its lines.
-    pub fn why_unserved(
-        &self,
-        service: &Service,
-        sites: &[Site],
-        view: &impl HealthView,
-    ) -> Option<Message> {
-        let owners = self.owners.get(service.name.as_str());
-        let nobody = Owners::default();
-        let owners = owners.map_or(&nobody, |stored| &stored.document);
-        why_unserved(service, owners, sites, view)
     }
 
     /// The verdict on a target, if there is one yet.

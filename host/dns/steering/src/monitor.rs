@@ -46,4 +46,4 @@ pub use observations::OwnObservations;
 pub use probes::Probes;
 pub use reports::MemberReports;
 pub use site_reports::SiteReport;
-pub use troubles::{site_outages, site_troubles};
+pub use troubles::site_outages;

@@ -8,7 +8,6 @@ use portolan_steering_store::{SteeringError, SteeringEvent, keys};
 use portolan_types::{Trouble, TroubleKind, now_ms};
 
 use crate::catalogue::SiteView;
-use crate::monitor::site_troubles;
 use crate::reconciler::{ZoneStatus, by_zone, zone_troubles};
 use crate::steering::Steering;
 use crate::verify::verification_troubles;
@@ -53,7 +52,7 @@ impl Steering {
         &self,
         zones: &[ZoneStatus],
     ) -> Result<Vec<Trouble>, SteeringError> {
-        let mut open = site_troubles(&self.store.snapshot(), now_ms());
+        let mut open = self.health.troubles.of(&self.store.snapshot(), now_ms());
         open.extend(crate::policies::troubles(&self.store.snapshot()));
         let copies = self.store.copies(Stale).await?;
         open.extend(zones.iter().flat_map(|it| zone_troubles(it, &copies)));

@@ -1,5 +1,7 @@
 //! For how long a site, a service, a line or a shard was up. Only changes are stored. Pure.
 
+use std::fmt::Write as _;
+
 use portolan_types::Document;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -69,39 +71,55 @@ pub(crate) struct History {
     /// What people call it, if that is not the name in its key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) label: Option<String>,
-    /// Each is four times the milliseconds since the one before, or since 1970, plus the number of the condition. The last
-    /// may lie ahead: an outage ends when its answers expire.
-    changes: Vec<u64>,
+    /// Numbers, with spaces between them and the last change first, so that the last days are read without the rest. Each
+    /// is the number of the condition plus four times a count of milliseconds: for the first since 1970, and for the others
+    /// until the next change. The last change may lie ahead: an outage ends when its answers expire.
+    changes: String,
 }
 
 impl Document for History {}
 
 impl History {
+    /// The last first.
     pub(crate) fn changes(&self) -> impl Iterator<Item = (u64, Condition)> {
-        self.changes.iter().scan(0, |at_ms: &mut u64, change| {
-            *at_ms = at_ms.saturating_add(change / 4);
-            Some((*at_ms, Condition::ALL[(change % 4) as usize]))
+        let numbers = self.changes.split_ascii_whitespace().map_while(|it| it.parse::<u64>().ok());
+        numbers.scan(None, |next_ms: &mut Option<u64>, change| {
+            let at_ms = next_ms.map_or(change / 4, |it| it.saturating_sub(change / 4));
+            Some((*next_ms.insert(at_ms), Condition::ALL[(change % 4) as usize]))
         })
     }
 
     /// It has this condition from `at_ms` on, whatever was recorded for later times.
     pub(crate) fn set(&mut self, at_ms: u64, condition: Condition) {
-        let mut changes = Vec::from_iter(self.changes().take_while(|it| it.0 < at_ms));
-        if changes.last().is_none_or(|it| it.1 != condition) {
-            changes.push((at_ms, condition));
+        let mut changes = Vec::from_iter(self.changes().skip_while(|it| it.0 >= at_ms));
+        if changes.first().is_none_or(|it| it.1 != condition) {
+            changes.insert(0, (at_ms, condition));
         }
         // A day more, because the time may lie ahead.
         let oldest_ms = at_ms.saturating_sub((KEPT_DAYS + 1) * DAY_MS);
-        let outdated = changes.partition_point(|it| it.0 <= oldest_ms).saturating_sub(1);
-        let kept = &changes[outdated.max(changes.len().saturating_sub(MAX_CHANGES))..];
-        let before = [0].into_iter().chain(kept.iter().map(|it| it.0));
-        self.changes =
-            kept.iter().zip(before).map(|(it, before)| (it.0 - before) * 4 + it.1 as u64).collect();
+        changes.truncate(MAX_CHANGES.min(changes.partition_point(|it| it.0 > oldest_ms) + 1));
+        self.changes.clear();
+        for (index, (at_ms, condition)) in changes.iter().enumerate() {
+            let (space, count) = match index.checked_sub(1) {
+                Some(next) => (" ", changes[next].0 - at_ms),
+                None => ("", *at_ms),
+            };
+            // A string takes all that is written to it.
+            let _ = write!(self.changes, "{space}{}", count * 4 + *condition as u64);
+        }
     }
 
-    /// The times up to now in which it had a known condition, in order.
-    pub(crate) fn spans(&self, gaps: &Gaps, now_ms: u64) -> Vec<Span> {
-        let (mut spans, mut changes) = (Vec::new(), self.changes().peekable());
+    /// The times up to now in which it had a known condition, in order, as far as they reach into the last `days`.
+    pub(crate) fn spans(&self, gaps: &Gaps, days: u64, now_ms: u64) -> Vec<Span> {
+        let (oldest_ms, mut recent) = (now_ms.saturating_sub(days * DAY_MS), Vec::new());
+        for change in self.changes() {
+            recent.push(change);
+            if change.0 < oldest_ms {
+                break;
+            }
+        }
+        let (mut spans, mut changes) =
+            (Vec::with_capacity(recent.len()), recent.into_iter().rev().peekable());
         let mut gaps = &gaps.spans[..];
         while let Some((mut from_ms, condition)) = changes.next() {
             let until_ms = changes.peek().map_or(now_ms, |next| next.0.min(now_ms));

@@ -10,6 +10,7 @@ use portolan_types::{TroubleKind, now_ms};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::KEPT_DAYS;
 use crate::availability::{
     Availability, Condition, Gaps, History, Shares, Subject, SubjectKind, condition_at,
 };
@@ -18,6 +19,9 @@ use crate::entry::{Entry, EntryKind};
 use crate::incident::Incident;
 use crate::keys::{self, SPACE};
 use crate::ledger::{OpenTrouble, load};
+
+/// Subjects are listed by their time down in so many days.
+const RANKED_DAYS: u64 = 30;
 
 /// Which entries are wanted.
 pub struct EntryFilter {
@@ -35,12 +39,12 @@ impl EntryFilter {
     fn read(&self, key: &str, record: &Record) -> Option<Entry> {
         // Decoding takes most of the time of a filter that matches little.
         let text = str::from_utf8(&record.value).ok()?;
-        let plain = self.subject.as_deref().filter(|it| !it.contains(['"', '\\']));
-        if plain.is_some_and(|it| !text.to_ascii_lowercase().contains(&it.to_ascii_lowercase())) {
-            return None;
-        }
         let has_kind = |kind: &EntryKind| text.contains(&format!(r#""kind":"{kind}""#));
         if !self.kinds.is_empty() && !self.kinds.iter().any(has_kind) {
+            return None;
+        }
+        let plain = self.subject.as_deref().filter(|it| !it.contains(['"', '\\']));
+        if plain.is_some_and(|it| !text.to_ascii_lowercase().contains(&it.to_ascii_lowercase())) {
             return None;
         }
         let entry: Entry = decode(key, &record.value).ok()?;
@@ -196,17 +200,16 @@ impl Timeline {
             filter.name.is_none_or(|it| it.eq_ignore_ascii_case(name))
                 && (find.is_empty() || name.to_lowercase().contains(&find))
         };
-        let ranked = self.0.range(SPACE, &prefix, "").filter_map(|(key, record)| {
+        let ranked = self.0.list(SPACE, &prefix).map(|it| it.key).filter_map(|key| {
             let subject = keys::subject(&key)?;
             let is_wanted = subject.0 == SubjectKind::Shard || is_named(&subject.1);
             let history = (is_wanted && (filter.may_read)(&subject))
-                .then(|| decode::<History>(&key, &record.value))?
-                .ok()?;
-            let spans = history.spans(&gaps, now_ms);
+                .then(|| load::<History>(&self.0, &key))??;
+            let spans = history.spans(&gaps, RANKED_DAYS, now_ms);
             let name = Some(history.label.unwrap_or(subject.1)).filter(|it| is_named(it))?;
             let is_down = condition_at(&spans, now_ms) == Condition::Down;
             Some((
-                Reverse((is_down, Shares::of_last(&spans, 30, now_ms).down_ms)),
+                Reverse((is_down, Shares::of_last(&spans, RANKED_DAYS, now_ms).down_ms)),
                 subject.0,
                 name,
                 key,
@@ -217,7 +220,7 @@ impl Timeline {
         let (total, down) = (ranked.len(), ranked.partition_point(|it| it.0.0.0));
         let shown = ranked.into_iter().skip(filter.offset).take(filter.limit);
         let subjects = shown.filter_map(|(_, kind, name, key)| {
-            let spans = load::<History>(&self.0, &key)?.spans(&gaps, now_ms);
+            let spans = load::<History>(&self.0, &key)?.spans(&gaps, KEPT_DAYS, now_ms);
             Some(Availability::new(kind, name, &spans, now_ms))
         });
         AvailabilityPage { subjects: subjects.collect(), total, down }

@@ -197,7 +197,7 @@ proptest! {
             samples[at..at + length].fill(Condition::Unknown);
         }
         let count = |condition| samples[from..200].iter().filter(|it| **it == condition).count() as u64;
-        let shares = Shares::of(&history.spans(&gaps, 200), from as u64, 200);
+        let shares = Shares::of(&history.spans(&gaps, 1, 200), from as u64, 200);
         let expected = [Condition::Up, Condition::Down, Condition::Planned, Condition::Unknown].map(count);
         prop_assert_eq!([shares.up_ms, shares.down_ms, shares.planned_ms, shares.unknown_ms], expected);
         prop_assert_eq!(shares.percent == Some(100.0), shares.up_ms > 0 && shares.down_ms == 0);
@@ -217,10 +217,12 @@ fn a_subject_that_flaps_keeps_a_bounded_history_and_the_time_before_it_is_unknow
     let shown = Availability::new(
         SubjectKind::Site,
         String::new(),
-        &history.spans(&Gaps::default(), now_ms),
+        &history.spans(&Gaps::default(), 90, now_ms),
         now_ms,
     );
     assert!(encode(&history).len() < 3_000);
+    let last_day = Shares::of_last(&history.spans(&Gaps::default(), 1, now_ms), 1, now_ms);
+    assert_eq!(last_day, shown.day);
     assert_eq!(shown.days, "?".repeat(79) + &"D".repeat(11));
     assert_eq!((shown.quarter.percent, shown.quarter.down_ms), (Some(50.0), 125 * DAY_MS / 24));
 }

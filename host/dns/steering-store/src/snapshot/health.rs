@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use portolan_dns::{Family, LineCode, SiteCode};
@@ -26,6 +27,7 @@ pub struct SnapshotHealth<'a> {
     pub now_ms: u64,
     /// The health of each site, computed once for all services.
     sites: Mutex<BTreeMap<SiteOnLine, Arc<SiteHealth>>>,
+    holds_until_ms: AtomicU64,
 }
 
 /// A site as a line sees it, or without one as the voters do.
@@ -34,7 +36,22 @@ type SiteOnLine = (SiteCode, Option<LineCode>);
 impl<'a> SnapshotHealth<'a> {
     /// The health at `now_ms`.
     pub fn new(snapshot: &'a SteeringSnapshot, addresses: &'a SiteAddresses, now_ms: u64) -> Self {
-        Self { snapshot, addresses, now_ms, sites: Mutex::default() }
+        Self {
+            snapshot,
+            addresses,
+            now_ms,
+            sites: Mutex::default(),
+            holds_until_ms: u64::MAX.into(),
+        }
+    }
+
+    /// When the first of the answers that it has given changes, unless the snapshot does before.
+    pub fn holds_until_ms(&self) -> u64 {
+        self.holds_until_ms.load(Ordering::Relaxed)
+    }
+
+    fn changes_at(&self, at_ms: u64) {
+        self.holds_until_ms.fetch_min(at_ms, Ordering::Relaxed);
     }
 
     /// The health of a site as a whole.
@@ -114,7 +131,11 @@ impl<'a> SnapshotHealth<'a> {
         service: Option<&Service>,
     ) -> Health {
         if let Some(verdict) = self.snapshot.verdict_on(line, id) {
-            return targets::health(target, verdict, self.now_ms);
+            let health = targets::health(target, verdict, self.now_ms);
+            if let Health::Returning { at_ms } = health {
+                self.changes_at(at_ms);
+            }
+            return health;
         }
         let keys = [keys::site(&site.code), keys::detected_addresses(&site.code)].into_iter();
         let keys = keys.chain(service.map(|service| keys::service(&service.name)));
@@ -124,7 +145,11 @@ impl<'a> SnapshotHealth<'a> {
             let known = self.snapshot.services.get(service.name.as_str());
             known.is_none_or(|known| known.document.check != service.check)
         });
-        match is_new || self.now_ms < arrivals.max().unwrap_or(0) + target.first_verdict_ms() {
+        let awaited_ms = arrivals.max().unwrap_or(0) + target.first_verdict_ms();
+        if self.now_ms < awaited_ms {
+            self.changes_at(awaited_ms);
+        }
+        match is_new || self.now_ms < awaited_ms {
             true => Health::Pending,
             false => Health::Unknown,
         }

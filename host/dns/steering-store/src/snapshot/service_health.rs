@@ -1,5 +1,5 @@
-//! The decision on the lines of one service. It asks for the same health many times, and the id of a target is a digest,
-//! so both are computed once.
+//! What follows for the lines of one service. That asks for the same health many times, and the id of a target is a
+//! digest, so both are computed once.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -9,8 +9,9 @@ use portolan_dns::{Family, LineCode, SiteCode};
 use portolan_lines::targets::{Target, TargetId};
 use portolan_lines::{
     Advice, EvacuatedSite, Health, HealthView, MasterSites, Owners, Service, Site, SiteHealth,
-    assign_with,
+    assign_with, why_unserved,
 };
+use portolan_types::Message;
 
 use super::SnapshotHealth;
 
@@ -23,8 +24,18 @@ impl SnapshotHealth<'_> {
         before: &Owners,
         advice: &Advice,
     ) -> Owners {
-        let view = ServiceHealth { all: self, ids: RefCell::default(), known: RefCell::default() };
-        assign_with(service, sites, &view, before, advice, self.now_ms)
+        assign_with(service, sites, &self.of_one_service(), before, advice, self.now_ms)
+    }
+
+    /// Why no site serves a service, or some of its lines.
+    pub fn why_unserved(&self, service: &Service, sites: &[Site]) -> Option<Message> {
+        let (owners, nobody) = (self.snapshot.owners.get(service.name.as_str()), Owners::default());
+        let owners = owners.map_or(&nobody, |stored| &stored.document);
+        why_unserved(service, owners, sites, &self.of_one_service())
+    }
+
+    fn of_one_service(&self) -> ServiceHealth<'_> {
+        ServiceHealth { all: self, ids: RefCell::default(), known: RefCell::default() }
     }
 }
 

@@ -20,6 +20,7 @@ use crate::monitor::polling::MemberViews;
 use crate::monitor::probes::Probes;
 use crate::monitor::reports::MemberReports;
 use crate::monitor::target_watch::{Failures, TargetWatch};
+use crate::monitor::troubles::KnownTroubles;
 use crate::monitor::vantage::Vantage;
 
 /// The question for what a member sees.
@@ -55,6 +56,7 @@ pub struct HealthMonitor {
     pub(crate) target_changed: Notify,
     /// What the evaluator has heard last, while this member leads.
     pub(crate) reports: Mutex<Option<MemberReports>>,
+    pub(crate) troubles: KnownTroubles,
 }
 
 impl HealthMonitor {
@@ -73,6 +75,7 @@ impl HealthMonitor {
             vantage: options.line.is_some().then(Vantage::default),
             target_changed: Notify::new(),
             reports: Mutex::default(),
+            troubles: KnownTroubles::default(),
         });
         peers::answer(member, &monitor, OBSERVATIONS, |it, question| {
             it.observations.report(question)

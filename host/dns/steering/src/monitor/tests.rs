@@ -17,7 +17,7 @@ use crate::monitor::evaluator::Writes;
 use crate::monitor::line_verdicts::LineJudge;
 use crate::monitor::matrix::SiteChecks;
 use crate::monitor::observations::{Observations, TargetObservation};
-use crate::monitor::site_troubles;
+use crate::monitor::troubles::KnownTroubles;
 
 fn put(snapshot: &mut SteeringSnapshot, key: &str, value: Option<bytes::Bytes>) {
     snapshot.revision = Revision(snapshot.revision.0 + 1);
@@ -125,7 +125,7 @@ impl Leader {
     }
 
     fn troubles(&self) -> String {
-        let troubles = site_troubles(&self.snapshot, self.now_ms).into_iter();
+        let troubles = KnownTroubles::default().of(&self.snapshot, self.now_ms).into_iter();
         troubles.map(|it| format!("{}: {}\n", it.subject, it.message)).collect()
     }
 
@@ -237,4 +237,27 @@ fn every_stored_field_is_read_and_written_again() {
     assert_kept::<LineHistory>(json!({"latencies": {"600000": 30}, "outages": [
         {"from_ms": 1, "until_ms": 2, "partial": true}, {"from_ms": 2, "partial": false},
     ]}));
+}
+
+#[test]
+fn known_troubles_last_until_a_verdict_changes_or_is_overdue() {
+    let (mut snapshot, known, began_ms) =
+        (snapshot(), KnownTroubles::default(), portolan_types::now_ms());
+    let kinds = |snapshot: &SteeringSnapshot, after_ms| {
+        Vec::from_iter(
+            known.of(snapshot, began_ms + after_ms).iter().map(|it| it.kind.name().to_owned()),
+        )
+    };
+    let ids = Vec::from_iter(snapshot.purposes().into_keys());
+    let store = |snapshot: &mut SteeringSnapshot, verdict: Option<Verdict>| {
+        for id in &ids {
+            put(snapshot, &keys::verdict(&id.0), verdict.as_ref().map(encode));
+        }
+    };
+    assert_eq!(kinds(&snapshot, 0), [""; 0]);
+    store(&mut snapshot, Some(Verdict { up: false, ..Verdict::presumed_up(0) }));
+    assert!(kinds(&snapshot, 0).contains(&"site-down".to_owned()));
+    store(&mut snapshot, None);
+    assert_eq!(kinds(&snapshot, 0), [""; 0]);
+    assert_eq!(kinds(&snapshot, 60_000), ["service-unserved"; 2]);
 }

@@ -1,7 +1,9 @@
 //! The troubles of sites and services.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use portolan_lines::{Health, HealthView as _, Site, targets};
 use portolan_steering_store::{SnapshotHealth, SteeringSnapshot};
 use portolan_types::{Joined as _, Message, ToMessage as _, Trouble, TroubleKind, message};
@@ -40,6 +42,10 @@ pub fn site_outages(health_view: &SnapshotHealth<'_>) -> Vec<Trouble> {
             add(TroubleKind::SiteDown, subject, message, since_ms);
         }
     }
+    // The list of all targets takes long to make.
+    if snapshot.verdicts.values().all(|it| it.document.up) {
+        return open;
+    }
     // A service may be down at several addresses of a site, which is one trouble.
     let mut down = BTreeMap::<Message, (Vec<Message>, u64)>::new();
     let services = snapshot.services.values().map(|it| &it.document);
@@ -65,16 +71,45 @@ pub fn site_outages(health_view: &SnapshotHealth<'_>) -> Vec<Trouble> {
     open
 }
 
-/// Those outages, the services that are unserved, and the addresses that cannot be confirmed.
-pub fn site_troubles(snapshot: &SteeringSnapshot, now_ms: u64) -> Vec<Trouble> {
-    let (addresses, sites) = (snapshot.addresses(), snapshot.all_sites());
-    let health_view = SnapshotHealth::new(snapshot, &addresses, now_ms);
-    let mut open = site_outages(&health_view);
+/// The troubles that were found last. The status and the notifier ask every few seconds, and to look at thousands of
+/// services takes most of a second.
+#[derive(Default)]
+pub(crate) struct KnownTroubles(Mutex<Option<Arc<Finding>>>);
+
+struct Finding {
+    snapshot: SteeringSnapshot,
+    holds_until_ms: u64,
+    troubles: Vec<Trouble>,
+}
+
+impl KnownTroubles {
+    /// The outages, the services that are unserved, and the addresses that cannot be confirmed.
+    pub(crate) fn of(&self, snapshot: &SteeringSnapshot, now_ms: u64) -> Vec<Trouble> {
+        let known = self.0.lock().clone();
+        let holds = |it: &Arc<Finding>| {
+            now_ms < it.holds_until_ms && it.snapshot.has_same_decisions(snapshot)
+        };
+        let finding = known.filter(holds).unwrap_or_else(|| {
+            let addresses = snapshot.addresses();
+            let health_view = SnapshotHealth::new(snapshot, &addresses, now_ms);
+            let troubles = site_troubles(&health_view);
+            let holds_until_ms = health_view.holds_until_ms();
+            let found = Arc::new(Finding { snapshot: snapshot.clone(), holds_until_ms, troubles });
+            *self.0.lock() = Some(Arc::clone(&found));
+            found
+        });
+        finding.troubles.clone()
+    }
+}
+
+fn site_troubles(health_view: &SnapshotHealth<'_>) -> Vec<Trouble> {
+    let (snapshot, now_ms) = (health_view.snapshot, health_view.now_ms);
+    let (sites, mut open) = (snapshot.all_sites(), site_outages(health_view));
     let mut add = |kind: TroubleKind, subject: Message, message: Message, since_ms: u64| {
         open.push(Trouble::new(kind, subject, message).since(since_ms));
     };
     for (name, stored) in &snapshot.services {
-        if let Some(reason) = snapshot.why_unserved(&stored.document, &sites, &health_view) {
+        if let Some(reason) = health_view.why_unserved(&stored.document, &sites) {
             let message = message!("dns-the-service", "the service {name}: {reason}");
             add(TroubleKind::ServiceUnserved, Message::verbatim(name.clone()), message, now_ms);
         }

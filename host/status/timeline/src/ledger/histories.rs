@@ -13,7 +13,7 @@ pub(super) fn last_changes(state: &State) -> BTreeMap<Subject, (u64, Condition)>
     let rows = state.range(SPACE, keys::AVAILABILITY, "");
     let each = rows.filter_map(|(key, record)| {
         let history: History = decode(&key, &record.value).ok()?;
-        Some((keys::subject(&key)?, history.changes().last()?))
+        Some((keys::subject(&key)?, history.changes().next()?))
     });
     each.collect()
 }
@@ -33,7 +33,7 @@ impl Ledger {
         };
         let history = self.history(subject);
         history.set(at_ms, condition);
-        let last = history.changes().last().unwrap_or((at_ms, condition));
+        let last = history.changes().next().unwrap_or((at_ms, condition));
         self.conditions.insert(subject.clone(), last);
     }
 

@@ -56,22 +56,20 @@ impl Services {
         may_read: &(dyn Fn(&ZoneName) -> bool + Sync),
     ) -> Result<ServicePage, SteeringError> {
         let filter = TextFilter::new(&query.find);
-        let mut found = self.store.load_services(Linearizable).await?;
+        self.store.member.state(Linearizable).await?;
+        let snapshot = self.store.current_snapshot().await?;
+        let mut found = Vec::from_iter(snapshot.all_services()?);
         found.retain(|it| may_read(&it.document.zone) && query.selects(&it.document, &filter));
         if query.troubled_first {
-            let snapshot = self.store.snapshot();
             let (sites, addresses) = (snapshot.all_sites(), snapshot.addresses());
             let health = SnapshotHealth::new(&snapshot, &addresses, now_ms());
-            found.sort_by_cached_key(|it| {
-                let trouble = snapshot.why_unserved(&it.document, &sites, &health);
-                trouble.is_none()
-            });
+            found.sort_by_cached_key(|it| health.why_unserved(&it.document, &sites).is_none());
         }
         let total = query.limit.map(|_| found.len());
         let shown = found.into_iter().skip(query.offset);
         let mut services = Vec::new();
         for stored in shown.take(query.limit.unwrap_or(usize::MAX)) {
-            services.push(self.view(stored).await?);
+            services.push(self.view(stored.clone()).await?);
         }
         Ok(ServicePage { services, total })
     }

@@ -102,7 +102,7 @@ impl Services {
             (line, families)
         });
         Ok(ServiceView {
-            trouble: snapshot.why_unserved(&service, &sites, &health_view),
+            trouble: health_view.why_unserved(&service, &sites),
             away_from_data,
             health: health_at_sites(&service, &sites, &health_view),
             policy_status: crate::policies::status(&snapshot, &service).cloned(),
