@@ -89,6 +89,8 @@ def dns(api):
     api.send("release_records", query={"dry_run": "true"})
     api.send("adopt_records", query={"dry_run": "true"}, body={})
     api.send("accept_proposal", query={"dry_run": "true"})
+    failover = {"name": "new.example.test", "servers": [{"address": "127.0.0.2"}, {"address": "127.0.0.3"}]}
+    api.send("delete_service", name=api.send("fail_name_over", body=failover)["service"])
     api.all("sign_zone get_signing_of_zone list_signed_zones")
     # The key of a zone that was only just signed cannot be replaced yet.
     api.send("roll_key_of_zone", status=409)
@@ -177,6 +179,7 @@ def members(api):
 def the_rest(api):
     api.all("compare_desired_state apply_desired_state export_desired_state")
     api.all("identify_client list_tokens revoke_token list_roles get_role delete_role read_audit invite_member")
+    api.all("put_settings_of_group get_settings_of_group")
     assert api.send("search", query={"find": "admin"})["groups"]
     assert eventually("an entry", lambda: api.send("read_timeline", query={"kind": "change"})["entries"])
     api.all("list_incidents list_availability")

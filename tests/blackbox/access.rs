@@ -5,6 +5,7 @@ mod audit;
 mod connections;
 mod other_clusters;
 mod revocation;
+mod settings;
 
 use std::fs;
 use std::path::Path;
@@ -29,6 +30,10 @@ impl Ran {
     pub(crate) fn done(self) -> String {
         assert_eq!(self.code, Some(0), "{}{}", self.stdout, self.stderr);
         self.stdout
+    }
+
+    pub(crate) fn json(self) -> serde_json::Value {
+        serde_json::from_str(&self.done()).unwrap()
     }
 
     /// Its error, whatever the code with which it has failed.

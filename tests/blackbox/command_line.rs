@@ -7,6 +7,7 @@ mod dns;
 mod dns_import;
 mod escapes;
 mod everyday;
+mod failover;
 mod grammar;
 mod history;
 mod keys;

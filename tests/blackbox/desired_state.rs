@@ -5,7 +5,8 @@ use std::path::Path;
 
 use axum::Router;
 use portolan_tests::{
-    AliStub, Cluster, Flavour, RedisOptions, Setup, binary, built_plugins, dig_from, eventually,
+    AliStub, Cluster, Flavour, RedisOptions, RedisServer, Setup, binary, built_plugins, dig_from,
+    eventually,
 };
 use portolan_vendors::Vendor as _;
 use serde_json::{Value, json};
@@ -306,6 +307,44 @@ async fn rights_are_checked_first(git: &mut Repository, group: &Cluster) {
             && !exported.contains("example.org")
             && note.contains("providers")
     );
+}
+
+#[tokio::test]
+async fn a_new_group_imports_the_databases_of_an_export_or_says_why_not() {
+    let sharded = RedisOptions::new(Flavour::Valkey9).with_password(SECRET);
+    let mut old = RealStage::small(&sharded, 1, 2).await;
+    let single = RedisServer::start_many(1, &RedisOptions::standalone(Flavour::Valkey9)).await;
+    let mut git = Repository { home: TempDir::new().unwrap(), variables: Vec::new() };
+    git.run(&old.group, "cluster import typo/cache --nodes 127.0.0.1:1", 1).await;
+    git.run(&old.group, &format!("cluster import prod/cache --nodes {}", single[0].addr()), 0)
+        .await;
+    assert_eq!(git.run(&old.group, "namespace list", 0).await.0, "ns\nprod\n");
+    git.run(&old.group, "cluster set prod/cache --failover-after 7", 0).await;
+    git.write("all.yaml", &git.run(&old.group, "export", 0).await.0);
+    for node in [&old.nodes[0], &single[0]] {
+        crate::stage::takes_write(node, "kept", "yes").await;
+    }
+    old.group.kill9_all();
+
+    let new = group(1).await;
+    git.write("bare.yaml", "clusters: {prod/cache: {}}");
+    assert!(git.run(&new, "apply bare.yaml", 2).await.1.contains("add `import`"));
+    git.set("CLUSTER_NS_C_IMPORT_PASSWORD", "wrong");
+    assert!(git.run(&new, "apply all.yaml", 2).await.1.contains("cannot import it"));
+    git.set("CLUSTER_NS_C_IMPORT_PASSWORD", SECRET);
+    git.run(&new, "diff all.yaml", 6).await;
+    assert_eq!(git.run(&new, "namespace list", 0).await.0, "");
+
+    git.run(&new, "apply all.yaml", 0).await;
+    git.run(&new, "diff all.yaml", 0).await;
+    let nodes = git.run(&new, "node list", 0).await.0;
+    assert!(old.nodes.iter().chain(&single).all(|it| nodes.contains(&it.addr())), "{nodes}");
+    // Other nodes in a file reshape nothing.
+    git.replace("all.yaml", &single[0].addr(), "127.0.0.1:1");
+    git.run(&new, "diff all.yaml", 0).await;
+    for node in [&old.nodes[0], &single[0]] {
+        assert_eq!(node.call(&["GET", "kept"]).await.text(), "yes");
+    }
 }
 
 #[tokio::test]

@@ -121,7 +121,7 @@ async fn what_the_nodes_know_better_is_adopted_or_overwritten_as_the_operator_sa
     tell("7").await;
     let event = stage.event("conflict").await;
     let text = event["text"].as_str().unwrap();
-    assert!(text.contains("adopt=true"), "{text}");
+    assert!(text.contains("cluster sync --adopt"), "{text}");
 
     let client = stage.client();
     let sync = async |query: &str| {

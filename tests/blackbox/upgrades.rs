@@ -257,6 +257,27 @@ async fn the_data_of_every_release_is_read() {
     }
 }
 
+/// Their operators rely on the members' files to keep clients from private networks.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_of_an_earlier_release_takes_settings_only_once_its_file_permits_them() {
+    for release in ["0.1.0-aca07ea", "0.2.0-6b3b7ed"] {
+        for (config, status) in [("", 409), ("[access]\ngroup_settings = true", 200)] {
+            let home = TempDir::new().unwrap();
+            let mut daemon = Daemon::new(home.path(), 1).config(config);
+            unpack(&Path::new(FIXTURES).join(release), daemon.data());
+            daemon.start_ready().await;
+            let (client, wanted) = (daemon.client(), json!({"private_networks": ["10.0.0.0/8"]}));
+            let reply = eventually("the upgrade is finished", async || {
+                let reply = client.put("/api/v1/settings", &wanted).await;
+                if reply.body.contains("finish the upgrade") { Err(reply.body) } else { Ok(reply) }
+            })
+            .await;
+            assert_eq!(reply.status, status, "{release}: {}", reply.body);
+            assert_eq!(reply.body.contains("group_settings = true"), status == 409);
+        }
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn this_release_has_fixtures_of_its_data() {
     let release = Path::new(FIXTURES).join(RELEASE);

@@ -33,6 +33,22 @@ def test_a_newcomer_gets_from_an_empty_daemon_to_a_line_that_moves(tmp_path, kee
     eventually("the second site", lambda: dig(dns, "www.lines.test") == "127.0.0.3")
 
 
+def test_one_form_makes_a_name_fail_over(tmp_path, keep, visit):
+    dns, web = free_port(), free_port()
+    first, _ = [keep(Web(tmp_path, address, web)) for address in ["127.0.0.2", "127.0.0.3"]]
+    page = visit(keep(Daemon(tmp_path, "--dns-listen", f"127.0.0.1:{dns}")), "/ui")
+    follow(card(page, "What to do next"), "Fail a name over")
+    fill(page, {"Domain name": "www.one.test", "Check by": "tcp", "Port": web})
+    for number, address in [(1, "127.0.0.2"), (2, "127.0.0.3")]:
+        fill(page.get_by_role("group", name=f"first {number}"), {"Address": address})
+    press(page, "Create")
+    expect(page.locator("main")).to_contain_text("Answers for www.one.test")
+    expect(page.locator("main")).to_contain_text("ip-127-0-0-3")
+    eventually("the first server", lambda: dig(dns, "www.one.test") == "127.0.0.2")
+    first.kill()
+    eventually("the second server", lambda: dig(dns, "www.one.test") == "127.0.0.3")
+
+
 def test_each_member_tells_what_it_sees(world, visit):
     checks = card(visit(world, "/ui/dns"), "Health from each member")
     for site, state in [("sh", "up"), ("gz", "down")]:

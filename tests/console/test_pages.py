@@ -34,6 +34,7 @@ PAGES = [
     ("dnssec", "/ui/dns/dnssec?zone=example.org", "is not signed"),
     ("provider", "/ui/dns/provider?name=office", "api-key"),
     ("new-provider", "/ui/dns/new-provider?plugin=powerdns", "api-key"),
+    ("name-failover", "/ui/dns/failover", "the preferred one first"),
     ("new-site", "/ui/dns/new-site", "China Unicom"),
     ("new-service", "/ui/dns/new-service", "example.com"),
     ("clusters", "/ui/clusters", "of 7 up"),

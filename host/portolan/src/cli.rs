@@ -1,9 +1,10 @@
 //! The command line.
 //!
 //! * `tree`: the commands as help shows them, and how a line is read.
-//! * `examples`: the examples in that help.
+//! * `examples`: the examples in that help. `overview`: the help of the program itself.
 
 mod examples;
+mod overview;
 mod tree;
 
 use std::path::PathBuf;
@@ -75,7 +76,7 @@ const LOCAL: &[&str] = &[
     "man",
 ];
 
-/// Portolan: a replicated control plane for DNS lines and sharded clusters.
+/// Portolan: DNS failover, managed Redis and Kvrocks, and replicated keys.
 #[derive(Debug, Parser)]
 #[command(name = "portolan", version = VERSION, after_help = EXIT_CODES)]
 pub struct Cli {
@@ -113,7 +114,7 @@ pub enum Command {
     /// Name groups with their addresses, authority and token, and choose among them
     #[command(subcommand)]
     Context(ContextCommand),
-    /// See what the loss of a site would do; move its traffic and its data away, and back
+    /// Manage sites, see what the loss of one would do, and move its traffic and its data away and back
     #[command(subcommand)]
     Site(portolan_commands::sites::SiteCommand),
     #[command(flatten)]

@@ -3,6 +3,7 @@
 mod descriptors;
 mod error;
 mod sentinel;
+mod settings;
 mod sites;
 mod transfer_keys;
 
@@ -12,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use portolan_access::Access;
+use portolan_access::{Access, Settings};
 use portolan_alerts::{AlarmOptions, Sender};
 use portolan_api::{
     ApiState, Certificates, Hosts, HttpMetrics, Security, StartupGate, register_process, router,
@@ -42,6 +43,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 pub use self::error::DaemonError;
 use self::sentinel::SentinelPort;
+use self::settings::SettingsFollower;
 use crate::cli::COMMIT;
 use crate::cluster_nodes::ClusterNodes;
 use crate::config::Config;
@@ -96,7 +98,8 @@ impl Daemon {
     }
 
     async fn run_until(self, mut shutdown: BoxFuture<'static, ()>) -> Result<(), DaemonError> {
-        let Self { config, registry, listener, address, store } = self;
+        let Self { mut config, registry, listener, address, store } = self;
+        let follower = SettingsFollower::new(&mut config);
         let is_open = config.is_open();
         // The first steps show no token.
         let is_greeted = config.log.is_at_terminal() && config.lets_all_in();
@@ -132,6 +135,7 @@ impl Daemon {
         let access = Arc::clone(&state.access);
         let dns = nameserver.as_ref().map(Nameserver::address);
         let _sentinel_runtime = sentinel.start(&state, &mut parts, &stop)?;
+        parts.spawn(follower.run(state.settings.clone(), Arc::clone(&state.backups), stop.clone()));
         parts.spawn(Arc::clone(&access).run(stop.clone()));
         parts.spawn_on(Arc::clone(&state.kv).run(stop.clone()), &store);
         parts.spawn(Arc::clone(&state.steering).run(stop.clone()));
@@ -213,7 +217,6 @@ async fn start(
     let start = config.start_mode()?;
     refuse_to_lock_everybody_out(&config, &start)?;
     let lets_all_in = config.lets_all_in();
-    keep_callers_from_private_networks(&mut config);
     register_process(&registry)?;
     let contract = config.contract.read()?;
     let names = config.host_names()?;
@@ -234,6 +237,7 @@ async fn start(
     };
     // Loading blocks this thread, while those of the store answer that the daemon is starting.
     let member = within(store, Member::start_as(options, versions)).await?;
+    let settings = Settings::new(member.clone(), config.access.group_settings);
     let access = Access::new(member.clone(), config.access, lets_all_in, own_data.clone())?;
     let sandbox = Sandbox::with_compiler(sandbox, &registry, plugins::compiler())?;
     let signers =
@@ -319,6 +323,7 @@ async fn start(
         hosts: Arc::new(Hosts::new(member.clone(), names)),
         member,
         access,
+        settings,
         shards,
         steering,
         sites,
@@ -340,22 +345,6 @@ fn refuse_to_lock_everybody_out(config: &Config, start: &StartMode) -> Result<()
         return Ok(());
     }
     Err(DaemonError::NobodyCouldAdminister { data: config.data.clone() })
-}
-
-/// Where clients need credentials, they are not administrators of this machine. Then health checks, webhooks
-/// and sources of addresses reach only those private networks that this member's configuration names.
-fn keep_callers_from_private_networks(config: &mut Config) {
-    if config.lets_all_in() {
-        return;
-    }
-    for networks in [
-        &mut config.checks.private_networks,
-        &mut config.addresses.private_networks,
-        &mut config.notify.private_networks,
-        &mut config.downloads.private_networks,
-    ] {
-        networks.get_or_insert_default();
-    }
 }
 
 /// The sandbox's options, with the defaults that only the daemon knows.

@@ -66,7 +66,7 @@ Or try in another terminal:
 Serve a DNS record:
   {program} dns provider set hello --plugin local --zone hello.test{server}
   echo 'www 60 A 192.0.2.1' | {program} dns zone import hello.test -{server}
-  {program} dns apply hello.test --wait{server}
+  {program} dns sync hello.test --wait{server}
   dig @{} -p {} www.hello.test +short
 "#,
             dns.ip(),

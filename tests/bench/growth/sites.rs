@@ -126,7 +126,12 @@ fn steering(member: &Member, data: &Path, sites: &Sites) -> Arc<Steering> {
         clusters: Arc::new(NoClusters),
         prober: Box::new(sites.clone()),
         detector: Detector::new(DetectOptions::default()).unwrap(),
-        verifier: Verifier::on_network(member.clone(), None, VerifyOptions::default(), None),
+        verifier: Verifier::on_network(
+            member.clone(),
+            None,
+            VerifyOptions::default(),
+            Default::default(),
+        ),
         data: data.to_owned(),
     };
     Steering::new(member.clone(), ports, SteeringOptions::default(), &Registry::new()).unwrap()

@@ -26,7 +26,7 @@ async fn a_plan_is_made_looked_at_applied_and_explained() {
     let rebalance = "rebalance ns/c --trigger scale-out --max-moves 1 --max-slots 1000";
     let shown = stage.portolan(rebalance).await.done();
     assert!(shown.contains("even-slots"), "{shown}");
-    let (_, hint) = shown.split_once("portolan plan apply ns/c ").unwrap();
+    let (_, hint) = shown.split_once("portolan slot-plan run ns/c ").unwrap();
     let id = hint.trim();
     let show = format!("plan show ns/c {id}");
     let plan = stage.portolan(&format!("{show} --json")).await.json()["plan"].clone();

@@ -215,7 +215,7 @@ async fn a_rejected_change_is_trouble_with_the_providers_words() {
     bind(&client, "bind", &at_bind(&server)).await;
     shop(&client, ZONE, server.locked()).await;
     assert!(!trouble(&client, "change-failed", &[server.locked(), "refuses this one"]).await);
-    trouble(&client, "wrong-answer", &["get no address", "portolan dns plan"]).await;
+    trouble(&client, "wrong-answer", &["get no address", "portolan dns preview"]).await;
     let (plan, _) = portolan(&cluster, "dns plan").await;
     assert!(plan.contains("refuses this one"), "{plan}");
     let (said, code) = portolan(&cluster, "dns apply --wait").await;

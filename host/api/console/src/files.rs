@@ -18,6 +18,7 @@ pub(crate) static TEMPLATES: &[(&str, &str)] = templates![
     "clusters/plan.html",
     "clusters/settings.html",
     "confirm.html",
+    "dns/failover.html",
     "dns/health.html",
     "dns/dnssec.html",
     "dns/line-data.html",

@@ -3,7 +3,7 @@
 
 use portolan_access::Scope;
 use portolan_api_types::resource::Resource;
-use portolan_types::Revision;
+use portolan_types::{Message, Revision};
 use serde_json::Value;
 
 use crate::error::DesiredError;
@@ -49,6 +49,14 @@ pub trait Managed: Resource {
         expected: Option<Revision>,
         options: Self::DeleteOptions,
     ) -> impl Outcome<()>;
+
+    /// Why one that is stored cannot work as this member is set up, and what to do.
+    fn warning(
+        _state: &DesiredState,
+        _view: &Self::View,
+    ) -> impl Future<Output = Option<Message>> + Send {
+        std::future::ready(None)
+    }
 }
 
 /// A resource that also takes JSON merge patches.

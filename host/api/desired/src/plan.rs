@@ -227,7 +227,7 @@ impl Planner<'_> {
         }
         let is_same = match &before {
             Some(before) => before.fields == after.fields && secrets.is_empty(),
-            None => info.is_settings && after.fields.is_empty(),
+            None => info.is_implied && after.fields.is_empty(),
         };
         (!is_same).then_some(EntryChange {
             section,
@@ -340,7 +340,7 @@ fn shown(change: &EntryChange) -> StateChange {
     StateChange {
         kind: info.noun.to_owned(),
         name: change.name.clone(),
-        before: before.or_else(|| info.is_settings.then(Default::default)),
+        before: before.or_else(|| info.is_implied.then(Default::default)),
         after: change.after.as_ref().map(|it| it.fields.clone()),
         secrets: change.secrets.clone(),
     }

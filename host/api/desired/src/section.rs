@@ -33,9 +33,10 @@ pub(crate) struct SectionInfo {
     pub(crate) secrets: &'static [&'static str],
     /// Whether a stored secret stays when other fields of its entry change.
     pub(crate) keeps_secrets: bool,
-    /// Whether an entry only has the settings of something that is created and deleted in another way. Then no entry is
-    /// the same as an empty one.
+    /// Whether an entry only has the settings of something that is deleted in another way, and so is never pruned.
     pub(crate) is_settings: bool,
+    /// Whether no entry is the same as an empty one.
+    pub(crate) is_implied: bool,
     /// Whether a change does nothing but write to the store, so that several can be committed together.
     pub(crate) is_batched: bool,
     /// Whether an apply tells the audit the fields of a change, which it cannot read from the stored documents.
@@ -63,6 +64,7 @@ impl SectionInfo {
             secrets: &[],
             keeps_secrets: true,
             is_settings: false,
+            is_implied: false,
             is_batched: false,
             is_reported: false,
         }

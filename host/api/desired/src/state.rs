@@ -210,7 +210,7 @@ impl DesiredState {
             let status = self.steering.reconciler.status_of(&zone).await;
             if let Some(count @ 1..) = status.ok().flatten().map(|it| it.refused) {
                 notes.push(format!(
-                    "desired record sets of {zone} that are not written at its provider: {count}; see `portolan dns plan {zone}`"
+                    "desired record sets of {zone} that are not written at its provider: {count}; see `portolan dns preview {zone}`"
                 ));
             }
         }

@@ -12,11 +12,12 @@ use serde_json::Value;
 
 /// The documents whose changes the audit shows, those that say most first. It shows no others: not the users' keys,
 /// and no journals or indexes.
-const DOCUMENTS: [(Space, &str); 15] = [
+const DOCUMENTS: [(Space, &str); 16] = [
     (Space::System, "access/tokens/"),
     (Space::System, "access/roles/"),
     (Space::System, "tls/invitations/"),
     (Space::System, "cluster-key"),
+    (Space::System, "settings"),
     (Space::Plugins, "trusted/"),
     (Space::Steering, "provider/"),
     (Space::Steering, "site/"),

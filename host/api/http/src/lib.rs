@@ -48,6 +48,7 @@ mod router;
 mod routes;
 mod search;
 mod serve;
+mod settings;
 mod shards;
 mod sites;
 mod snapshot;

@@ -85,7 +85,7 @@ pub(crate) async fn log(
 fn unknown(name: &str) -> ApiError {
     ApiError::not_found(message!(
         "api-member-no-plugin-get-v1",
-        "this member has no plugin {name}; GET /api/v1/plugins lists its plugins"
+        "this member has no plugin {name}; `portolan plugin list` shows its plugins"
     ))
 }
 

@@ -1,10 +1,12 @@
 //! Answers whose types say their status and their headers.
 
 use axum::response::{IntoResponse, Response};
-use http::StatusCode;
+use http::{HeaderValue, StatusCode, header};
 use portolan_consensus::Revision;
+use portolan_types::Message;
 use schemars::JsonSchema;
 use serde::Serialize;
+use serde_json::json;
 
 use crate::ApiError;
 use crate::answer::answer;
@@ -59,5 +61,26 @@ impl<T: JsonSchema> Reply for Document<T> {
     fn describe(operation: &mut Operation<'_>) {
         operation.answers::<T>(200);
         operation.tags_its_answer();
+    }
+}
+
+/// A document that is stored, and perhaps why it cannot work yet. The reason goes into the header `Warning`, as
+/// Kubernetes sends it: `299 - "TEXT"`.
+pub(crate) struct Warned<T>(pub(crate) Document<T>, pub(crate) Option<Message>);
+
+impl<T: Serialize> IntoResponse for Warned<T> {
+    fn into_response(self) -> Response {
+        let mut response = self.0.into_response();
+        let value = self
+            .1
+            .and_then(|it| HeaderValue::try_from(format!("299 - {}", json!(it.as_str()))).ok());
+        response.headers_mut().extend(value.map(|it| (header::WARNING, it)));
+        response
+    }
+}
+
+impl<T: JsonSchema> Reply for Warned<T> {
+    fn describe(operation: &mut Operation<'_>) {
+        Document::<T>::describe(operation);
     }
 }

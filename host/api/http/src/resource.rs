@@ -17,7 +17,7 @@ use crate::json::Json;
 use crate::openapi::{Argument, Operation};
 use crate::params::{Names, Params};
 use crate::preconditions::{Preconditions, revision};
-use crate::replies::{Document, Found};
+use crate::replies::{Document, Found, Warned};
 use crate::route::{Route, route};
 use crate::{ApiError, ApiState, Shared};
 
@@ -153,7 +153,7 @@ async fn put<R: Managed, G: Rights<R>>(
     Params(options): Params<R::PutOptions>,
     conditions: Preconditions,
     Unparsed(body, _): Unparsed<R::Spec>,
-) -> Found<R::View> {
+) -> Result<Warned<R::View>, ApiError> {
     let (write, domains, body) =
         (WriteRequest::new(&state, &client, &name), &state.desired(), &body);
     let store = |revision| async move {
@@ -164,7 +164,9 @@ async fn put<R: Managed, G: Rights<R>>(
         write.tell_audit::<R>(before, Some(&view));
         Ok::<_, ApiError>(Document(view, revision))
     };
-    conditions.apply(|| write.current::<R>(), store).await
+    let stored = conditions.apply(|| write.current::<R>(), store).await?;
+    let warning = R::warning(domains, &stored.0).await;
+    Ok(Warned(stored, warning))
 }
 
 async fn patch<R: Patchable, G: Rights<R>>(
@@ -174,7 +176,7 @@ async fn patch<R: Patchable, G: Rights<R>>(
     Params(options): Params<R::PutOptions>,
     conditions: Preconditions,
     Unparsed(patch, _): Unparsed<Patch<R::Spec>>,
-) -> Found<R::View> {
+) -> Result<Warned<R::View>, ApiError> {
     let (write, domains, patch) =
         (WriteRequest::new(&state, &client, &name), &state.desired(), &patch);
     let merge = |revision| async move {
@@ -185,7 +187,9 @@ async fn patch<R: Patchable, G: Rights<R>>(
         write.tell_audit::<R>(before, Some(&view));
         Ok::<_, ApiError>(Document(view, revision))
     };
-    conditions.apply(|| write.current::<R>(), merge).await
+    let stored = conditions.apply(|| write.current::<R>(), merge).await?;
+    let warning = R::warning(domains, &stored.0).await;
+    Ok(Warned(stored, warning))
 }
 
 async fn delete<R: Managed, G: Rights<R>>(

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::extract::State;
-use portolan_access::{Access, Scope};
+use portolan_access::{Access, Scope, Settings};
 use portolan_adoption::Adoption;
 use portolan_backup::Backups;
 use portolan_consensus::{Limits, Member};
@@ -32,6 +32,8 @@ pub struct ApiState {
     pub member: Member,
     /// Who may do what.
     pub access: Arc<Access>,
+    /// What administrators set for all members.
+    pub settings: Settings,
     /// The users' keys.
     pub kv: Arc<Kv>,
     /// Sharded clusters.
@@ -80,6 +82,7 @@ impl ApiState {
             self.desired().through(&member);
         Self {
             adoption: self.adoption.over(&steering),
+            settings: self.settings.through(&member),
             keyring: Arc::new(self.keyring.through(&member)),
             member,
             kv,

@@ -2,16 +2,16 @@
 
 use http::Method;
 pub use portolan_adoption::{
-    AccountFilter, AccountListing, AdoptionReport, AdoptionSpec, ExistingFilter, ExistingSet,
-    ExistingSets, ProposalFilter, Proposals, ReleaseReport, ReleaseSpec, ServiceChoices,
-    ServiceConversion, SetState,
+    AccountFilter, AccountListing, AdoptionReport, AdoptionSpec, CheckedServer, ExistingFilter,
+    ExistingSet, ExistingSets, FailoverServer, NameFailover, NameFailoverSpec, ProposalFilter,
+    Proposals, ReleaseReport, ReleaseSpec, ServiceChoices, ServiceConversion, SetState,
 };
 use portolan_dns::{BindingName, ZoneName};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Call;
-use crate::dns::{ProviderResource, zone_path};
+use crate::dns::{ProviderResource, ROOT, zone_path};
 use crate::resource::{Resource as _, segment, with_query};
 
 /// The query of a request that adopts or releases record sets, or turns them into a service.
@@ -61,6 +61,11 @@ pub fn convert(
     dry_run: bool,
 ) -> Call<ServiceConversion> {
     post(zone, &format!("/proposals/{}", segment(name)), dry_run).with(choices)
+}
+
+/// Makes a name fail over between servers. `spec` is a [`NameFailoverSpec`], or JSON that is meant to be one.
+pub fn fail_over(spec: &impl Serialize) -> Call<NameFailover> {
+    Call::new(Method::POST, format!("{ROOT}/failover")).with(spec)
 }
 
 fn post<A>(zone: &ZoneName, below: &str, dry_run: bool) -> Call<A> {

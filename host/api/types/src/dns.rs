@@ -91,7 +91,7 @@ list! {
 }
 
 /// The health checks.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Checks")]
 pub struct CheckList {
     /// Each as every voter and every observer sees it now.
@@ -288,6 +288,14 @@ pub fn apply(which: &OneZone) -> Call<ZonePlans> {
 /// Compares what the name servers answer with the desired records.
 pub fn verify(filter: &ServiceFilter) -> Call<Verifications> {
     Call::new(Method::GET, with_query(&format!("{ROOT}/verify"), filter))
+}
+
+/// Reads what each member sees of the health checks that have a text in their target or their purposes.
+pub fn checks(find: &str) -> Call<CheckList> {
+    Call::new(
+        Method::GET,
+        with_query(&format!("{ROOT}/checks"), &serde_json::json!({"find": find})),
+    )
 }
 
 /// Reads how each site is for the clients of each line, now and during the last day.

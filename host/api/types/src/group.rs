@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use http::Method;
+pub use portolan_access::{BackupSchedule, GroupSettings};
 use portolan_consensus::TlsView;
 use portolan_keyring::KeyStatus;
 use portolan_troubles::{MemberRole, MemberStatus, Status};
@@ -162,4 +163,14 @@ pub fn certificates() -> Call<TlsView> {
 /// Begins a rotation of the certificate authority.
 pub fn rotate_authority() -> Call<Rotating> {
     Call::new(Method::POST, "/api/v1/tls/rotate")
+}
+
+/// Reads the settings of the group.
+pub fn settings() -> Call<GroupSettings> {
+    Call::new(Method::GET, "/api/v1/settings")
+}
+
+/// Replaces them. `settings` is a [`GroupSettings`], or JSON that is meant to be one.
+pub fn set_settings(settings: &impl Serialize) -> Call<GroupSettings> {
+    Call::new(Method::PUT, "/api/v1/settings").with(settings)
 }

@@ -6,7 +6,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ipnet::IpNet;
 use portolan_tls::public_https;
 use portolan_types::address::{Family, is_global};
 use portolan_types::{Message, ToMessage, message};
@@ -15,7 +14,11 @@ use reqwest::redirect::Policy;
 use rustls::ClientConfig;
 use url::{Host, Url};
 
+use crate::{PrivateNetworks, not_allowed};
+
 const USER_AGENT: &str = concat!("portolan/", env!("CARGO_PKG_VERSION"));
+/// How long a warning may wait for the addresses of a host.
+const QUICK_LOOKUP: Duration = Duration::from_secs(1);
 
 /// Which addresses a client may dial.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,16 +27,8 @@ pub struct Reach {
     pub family: Option<Family>,
     /// Also addresses that are not global.
     pub private: bool,
-    /// The networks of those, as this member's configuration allows them; all if there is no list.
-    pub networks: Option<Arc<[IpNet]>>,
-}
-
-/// Whether this member's configuration allows connections to an address that a request names. Global addresses
-/// always are; others must be in one of the networks, or there must be no list.
-pub fn is_allowed(address: IpAddr, networks: Option<&[IpNet]>) -> bool {
-    let address = address.to_canonical();
-    let is_listed = |networks: &[IpNet]| networks.iter().any(|it| it.contains(&address));
-    is_global(address) || networks.is_none_or(is_listed)
+    /// The networks of those, as this member allows them.
+    pub networks: PrivateNetworks,
 }
 
 /// A host that a client may not dial.
@@ -44,11 +39,7 @@ pub enum OutOfReach {
     #[message("dial-not-global-address", ip_addr)]
     Private(IpAddr),
     /// It has a private address that this member's configuration does not allow.
-    #[error(
-        "{0} is in no private network that this member allows: its operator can add one to private_networks \
-         in the configuration"
-    )]
-    #[message("dial-no-private-network-member-allows", ip_addr)]
+    #[error("{text}", text = not_allowed(.0, "private_networks"))]
     NotAllowed(IpAddr),
     /// It has no address of the family that is wanted.
     #[error("{host} has no {family} address")]
@@ -99,8 +90,7 @@ impl Reach {
         if let Some(private) = admitted.iter().find(|it| !self.private && !is_global(**it)) {
             return Err(OutOfReach::Private(*private));
         }
-        let networks = self.networks.as_deref();
-        if let Some(private) = admitted.iter().find(|it| !is_allowed(**it, networks)) {
+        if let Some(private) = admitted.iter().find(|it| !self.networks.allows(**it)) {
             return Err(OutOfReach::NotAllowed(*private));
         }
         match self.family {
@@ -122,6 +112,17 @@ impl Reach {
             Some(Host::Domain(_)) | None => return Ok(()),
         };
         self.admit(&literal.to_string(), vec![literal]).map(drop)
+    }
+
+    /// Why this member would refuse to dial the host of a URL, as far as it can tell at once.
+    pub async fn obstacle(&self, url: &Url) -> Option<Message> {
+        if let Err(refusal) = self.admit_url(url) {
+            return Some(refusal.to_message());
+        }
+        let host = url.domain().filter(|_| self.private && !self.networks.allows_all())?;
+        let found = tokio::time::timeout(QUICK_LOOKUP, tokio::net::lookup_host((host, 0))).await;
+        let found = found.ok()?.ok()?.map(|address| address.ip()).collect();
+        self.admit(host, found).err().map(|refusal| refusal.to_message())
     }
 }
 
@@ -208,7 +209,7 @@ mod tests {
 
     #[test]
     fn a_name_with_one_private_address_is_not_dialled() {
-        let public = Reach { family: None, private: false, networks: None };
+        let public = Reach { family: None, private: false, networks: PrivateNetworks::default() };
         let both = addresses(&["8.8.8.8", "10.0.0.1"]);
         let refused = public.admit("x.example.com", both.clone()).unwrap_err();
         assert_eq!(refused, OutOfReach::Private("10.0.0.1".parse().unwrap()));
@@ -218,20 +219,23 @@ mod tests {
 
     #[test]
     fn a_private_address_must_be_in_a_network_that_the_member_allows() {
-        let networks: [IpNet; 1] = ["10.0.0.0/8".parse().unwrap()];
-        let reach = Reach { family: None, private: true, networks: Some(networks.into()) };
+        let networks = PrivateNetworks::only(vec!["10.0.0.0/8".parse().unwrap()]);
+        let reach = Reach { family: None, private: true, networks };
         let admit = |address: &str| reach.admit("x.example.com", addresses(&[address]));
         assert!(admit("10.1.2.3").is_ok() && admit("8.8.8.8").is_ok());
         for outside in ["192.168.0.1", "127.0.0.1", "169.254.169.254", "::1"] {
             let error = admit(outside).unwrap_err().to_string();
             assert!(error.contains("private_networks"), "{error}");
         }
-        assert!(!is_allowed("::ffff:127.0.0.1".parse().unwrap(), Some(&[])));
     }
 
     #[test]
     fn only_the_wanted_family_is_dialled() {
-        let reach = Reach { family: Some(Family::Ipv6), private: false, networks: None };
+        let reach = Reach {
+            family: Some(Family::Ipv6),
+            private: false,
+            networks: PrivateNetworks::default(),
+        };
         let found = addresses(&["8.8.8.8", "2400:3200::1"]);
         let admitted = reach.admit("x.example.com", found).unwrap();
         assert_eq!(admitted, addresses(&["2400:3200::1"]));
@@ -241,7 +245,7 @@ mod tests {
 
     #[test]
     fn an_address_in_a_url_is_checked_too() {
-        let reach = Reach { family: None, private: false, networks: None };
+        let reach = Reach { family: None, private: false, networks: PrivateNetworks::default() };
         let url = |text: &str| Url::parse(text).unwrap();
         assert!(reach.admit_url(&url("http://169.254.169.254/")).is_err());
         assert!(reach.admit_url(&url("http://[::1]:80/")).is_err());

@@ -30,6 +30,11 @@ fn collect(path: &Path, ids: &mut BTreeMap<String, Names>) {
             if !id.contains('{') {
                 let call = &after[..end_of_call(after)];
                 let error = before.rsplit_once("#[error(").filter(|_| start.starts_with('#'));
+                // The command line prints these texts, so a remedy is a command. Only programs get the refusals of `/v1`.
+                let has_route = [call, error.unwrap_or_default().1]
+                    .iter()
+                    .any(|it| it.contains("/api/v1") || it.contains("…/"));
+                assert!(!has_route || id.starts_with("cocoa-"), "{id} names a route");
                 let names = words(call).chain(words(error.unwrap_or_default().1));
                 let names = Names::from_iter(names.map(str::to_lowercase));
                 let known = ids.entry(id.to_owned()).or_insert_with(|| names.clone());

@@ -9,6 +9,7 @@ use crate::clusters::{
     NodeCommand, PlanCommand, Rebalance, ShardCommand,
 };
 use crate::dns::DnsCommand;
+use crate::group::GroupCommand;
 use crate::key::{KeyState, Rotate};
 use crate::kv::{KvCommand, Supervisor};
 use crate::member::MemberCommand;
@@ -50,18 +51,21 @@ pub enum ClientCommand {
     Failover(Failover),
     /// Ask a policy which slots to move, and move them with --apply
     Rebalance(Rebalance),
-    /// Show and apply the plans of policies
-    #[command(subcommand)]
-    Plan(PlanCommand),
+    /// Show and run the plans with which policies move slots
+    #[command(subcommand, alias = "plan")]
+    SlotPlan(PlanCommand),
     /// Show what has happened in clusters
     #[command(subcommand)]
     Event(EventCommand),
     /// The same as `portolan event list`
     #[command(hide = true)]
     Events(Events),
-    /// Manage DNS: sites and their lines, services, providers, zones and records
+    /// Manage DNS: names that fail over, services, providers, zones and records
     #[command(subcommand)]
     Dns(DnsCommand),
+    /// Allow private networks and schedule backups for the whole group
+    #[command(subcommand)]
+    Group(GroupCommand),
     /// Manage the members of the group: their roles, their addresses, and which one leads
     #[command(subcommand)]
     Member(MemberCommand),
@@ -113,10 +117,11 @@ impl ClientCommand {
             Self::Migration(command) => run(connection, command),
             Self::Failover(command) => run(connection, command),
             Self::Rebalance(command) => run(connection, command),
-            Self::Plan(command) => run(connection, command),
+            Self::SlotPlan(command) => run(connection, command),
             Self::Event(command) => run(connection, command),
             Self::Events(command) => run(connection, command),
             Self::Dns(command) => run(connection, command),
+            Self::Group(command) => run(connection, command),
             Self::Member(command) => run(connection, command),
             Self::Backup(command) => run(connection, command),
             Self::Token(command) => run(connection, command),

@@ -5,6 +5,7 @@ pub(crate) mod changes;
 mod check;
 mod dnssec;
 mod events;
+mod failover;
 mod health;
 mod history;
 mod import;
@@ -24,9 +25,10 @@ mod service_choice;
 mod service_policy;
 mod services;
 mod site_changes;
-mod sites;
+pub(crate) mod sites;
 mod survivor;
 mod verify;
+mod votes;
 mod zone_file;
 mod zone_filter;
 mod zones;
@@ -53,8 +55,10 @@ use crate::{ClientError, Run, Session};
 /// What to do with DNS steering.
 #[derive(Debug, Subcommand)]
 pub enum DnsCommand {
-    /// Manage sites: places with public addresses, which serve lines
-    #[command(subcommand, alias = "sites")]
+    /// Make a name fail over between servers, with a health check, and show what the name servers answer
+    Failover(Box<failover::Failover>),
+    /// See `portolan site`
+    #[command(subcommand, hide = true, alias = "sites")]
     Site(SiteCommand),
     /// Manage services: names whose records follow sites or a sharded cluster
     #[command(subcommand, alias = "services")]
@@ -81,11 +85,15 @@ pub enum DnsCommand {
     #[command(subcommand, alias = "lines")]
     Line(LineCommand),
     /// Show the pending changes of a zone, or of all; changes nothing
-    Plan(ZoneFilter),
-    /// Apply the plan of a zone, or of all, now, without waiting for the next retry
-    Apply(Apply),
+    #[command(alias = "plan")]
+    Preview(ZoneFilter),
+    /// Make the pending changes of a zone, or of all, now, without waiting for the next retry
+    #[command(alias = "apply")]
+    Sync(Apply),
     /// Ask the name servers what clients get, and compare that with the desired records; the exit code is 1 if it differs
     Verify(Verify),
+    /// Show what each member sees of each health check, and why
+    Check(votes::Votes),
     /// Show which sites the clients of each line reach, how fast, and the outages of the last day
     Health(LineHealth),
     /// Show the last writes to the providers of a zone, or of all, oldest first
@@ -119,8 +127,10 @@ impl Run for DnsCommand {
             Self::Record(command) => command.run(session).await,
             Self::Dnssec(command) => command.run(session).await,
             Self::Line(command) => command.run(session).await,
-            Self::Plan(zone) => plan::show(session, &zone).await,
-            Self::Apply(apply) => apply.run(session).await,
+            Self::Preview(zone) => plan::show(session, &zone).await,
+            Self::Sync(apply) => apply.run(session).await,
+            Self::Check(votes) => votes.run(session).await,
+            Self::Failover(failover) => failover.run(session).await,
             Self::Verify(verify) => verify.run(session).await,
             Self::Health(health) => health.run(session).await,
             Self::History(zone) => history::show(session, &zone).await,

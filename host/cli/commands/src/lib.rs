@@ -24,6 +24,7 @@ pub mod demo;
 mod dns;
 mod follow;
 mod gateways;
+mod group;
 mod invite;
 mod key;
 mod key_value;

@@ -115,7 +115,7 @@ impl Adoption {
         }
     }
 
-    async fn zones_of(
+    pub(crate) async fn zones_of(
         &self,
         name: &BindingName,
         stored: &Stored<Binding>,

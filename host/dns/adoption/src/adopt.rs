@@ -183,7 +183,7 @@ impl Adoption {
     }
 
     /// Refuses a zone with state from an earlier provider. Its rounds would begin to write as soon as it has one again.
-    async fn check_unused(&self, zone: &ZoneName) -> Result<(), SteeringError> {
+    pub(crate) async fn check_unused(&self, zone: &ZoneName) -> Result<(), SteeringError> {
         let store = self.store();
         let services = store.at_names::<ServicesAt>(zone, &Scope::Zone, Stale).await?;
         let mut is_used = store.count_sets(zone).await? > 0 || services.iter().next().is_some();

@@ -135,7 +135,7 @@ impl Adoption {
             Some(stored) => Ok((name, stored)),
             None => Err(SteeringError::NotFound(message!(
                 "adopt-no-provider-called-get-api",
-                "no provider is called {name}; GET /api/v1/dns/providers lists them"
+                "no provider is called {name}; `portolan dns provider list` shows them"
             ))),
         }
     }

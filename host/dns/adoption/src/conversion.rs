@@ -17,7 +17,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::existing::proposer;
-use crate::proposals::{ServiceChoices, ServiceProposal};
+use crate::proposals::{ProposedSite, ServiceChoices, ServiceProposal};
 use crate::{Adoption, AdoptionError, ClientRight};
 
 /// A proposal for a name, and what follows from it at the providers.
@@ -69,13 +69,8 @@ impl Adoption {
             let mut drafts = self.drafts(holders, &scope).await?;
             let before = self.snapshot().await?;
             let proposal = proposal_for(&zone, &drafts, &before, choices)?;
-            let after = Arc::new(with_sites(&before, &proposal));
-            let fixed = proposal.replaces.iter().filter(|key| drafts[0].records.contains_key(*key));
-            let edits = Vec::from_iter(fixed.map(|key| SetEdit {
-                key: key.clone(),
-                expected: None,
-                after: None,
-            }));
+            let after = Arc::new(with_sites(&before, &proposal.sites));
+            let fixed = fixed_records(&drafts, &proposal);
             let conversion = preview(&mut drafts, &after, proposal).await?;
             if dry_run {
                 return Ok(conversion);
@@ -85,13 +80,27 @@ impl Adoption {
             }
             check_changes(&conversion, choices)?;
             check_other_services(&before, &after)?;
-            let beside = BTreeMap::from([(name.clone(), self.writes(&drafts, &after, &conversion.proposal).await?)]);
-            let records = &self.steering.catalogue.records;
-            records.edit_with(&zone, &edits, EditOptions::default(), &beside, &recorder).await?;
+            self.store_service(&drafts, &after, (&conversion.proposal, &fixed), &recorder).await?;
             tracing::info!(%name, service = %conversion.proposal.service.name, "name turned into a service");
             Ok(conversion)
         })
         .await
+    }
+
+    /// Creates the proposed sites and service in one transaction, with these edits of the fixed records.
+    pub(crate) async fn store_service(
+        &self,
+        drafts: &[ZoneDraft],
+        snapshot: &SteeringSnapshot,
+        (proposal, edits): (&ServiceProposal, &[SetEdit]),
+        recorder: &Recorder,
+    ) -> Result<(), SteeringError> {
+        let beside = BTreeMap::from([(
+            proposal.name.clone(),
+            self.writes(drafts, snapshot, proposal).await?,
+        )]);
+        let (records, zone) = (&self.steering.catalogue.records, &proposal.service.zone);
+        records.edit_with(zone, edits, EditOptions::default(), &beside, recorder).await.map(drop)
     }
 
     /// Everything but the deletes of the fixed records.
@@ -128,6 +137,25 @@ impl Adoption {
     }
 }
 
+/// The deletes of the fixed records that a proposal replaces.
+pub(crate) fn fixed_records(drafts: &[ZoneDraft], proposal: &ServiceProposal) -> Vec<SetEdit> {
+    let fixed = proposal.replaces.iter().filter(|key| drafts[0].records.contains_key(*key));
+    fixed.map(|key| SetEdit { key: key.clone(), expected: None, after: None }).collect()
+}
+
+/// The fixed record sets in the drafts, and the unmanaged ones.
+pub(crate) fn present_sets(drafts: &[ZoneDraft]) -> BTreeMap<RecordKey, RecordData> {
+    let fixed = drafts[0].records.iter();
+    let mut sets: BTreeMap<RecordKey, RecordData> =
+        fixed.map(|(key, it)| (key.clone(), it.to_set().data)).collect();
+    for draft in drafts {
+        for set in draft.observed.sets.values().filter(|set| !draft.owns(set)) {
+            sets.entry(draft.desired_key(set)).or_insert_with(|| set.data.clone());
+        }
+    }
+    sets
+}
+
 /// The proposal for the fixed records of a name, and for its unmanaged ones.
 fn proposal_for(
     zone: &ZoneName,
@@ -143,23 +171,16 @@ fn proposal_for(
         );
         return Err(SteeringError::Conflict(reason));
     }
-    let fixed = drafts[0].records.iter();
-    let mut sets: BTreeMap<RecordKey, RecordData> =
-        fixed.map(|(key, it)| (key.clone(), it.to_set().data)).collect();
-    for draft in drafts {
-        for set in draft.observed.sets.values().filter(|set| !draft.owns(set)) {
-            sets.entry(draft.desired_key(set)).or_insert_with(|| set.data.clone());
-        }
-    }
+    let sets = present_sets(drafts);
     let mut proposal = proposer(snapshot).of_name(zone, &Vec::from_iter(&sets), choices)?;
     let owners = proposal.owners.lines_mut().values_mut().flat_map(BTreeMap::values_mut);
     owners.for_each(|owner| owner.since_ms = now_ms());
     Ok(proposal)
 }
 
-fn with_sites(snapshot: &SteeringSnapshot, proposal: &ServiceProposal) -> SteeringSnapshot {
+pub(crate) fn with_sites(snapshot: &SteeringSnapshot, sites: &[ProposedSite]) -> SteeringSnapshot {
     let mut snapshot = snapshot.clone();
-    for site in proposal.sites.iter().filter_map(|it| it.new.as_ref()) {
+    for site in sites.iter().filter_map(|it| it.new.as_ref()) {
         let stored =
             Stored { document: site.clone(), created: Revision::ZERO, modified: Revision::ZERO };
         snapshot.sites.insert(site.code.as_str().to_ascii_lowercase(), stored);
@@ -168,7 +189,7 @@ fn with_sites(snapshot: &SteeringSnapshot, proposal: &ServiceProposal) -> Steeri
 }
 
 /// Asks the planner of each provider what it would do after the leader's first decision on the service.
-async fn preview(
+pub(crate) async fn preview(
     drafts: &mut [ZoneDraft],
     snapshot: &Arc<SteeringSnapshot>,
     mut proposal: ServiceProposal,
@@ -252,7 +273,7 @@ fn check_changes(
 
 /// New sites offer no lines to the services that run at all sites. But those get records in each family in which one of
 /// their sites has addresses.
-fn check_other_services(
+pub(crate) fn check_other_services(
     before: &SteeringSnapshot,
     after: &SteeringSnapshot,
 ) -> Result<(), SteeringError> {

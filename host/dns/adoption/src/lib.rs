@@ -6,6 +6,7 @@
 //! * `adopt`: makes existing record sets desired and owned. `candidates` says which may be (pure), and the planner
 //!   proves that no write follows.
 //! * `conversion`: turns a name into the service that `proposals` proposes.
+//! * `failover`: makes a name fail over between given addresses. This alone changes what the provider has.
 
 #![forbid(unsafe_code)]
 
@@ -16,6 +17,7 @@ mod candidates;
 mod conversion;
 mod error;
 mod existing;
+mod failover;
 mod managed;
 mod paging;
 mod proposals;
@@ -27,5 +29,6 @@ pub use adoption::{Adoption, ClientRight};
 pub use conversion::{ProviderChange, ServiceConversion};
 pub use error::AdoptionError;
 pub use existing::{ExistingFilter, ExistingSet, ExistingSets, ProposalFilter, SetState};
+pub use failover::{CheckedServer, FailoverServer, NameFailover, NameFailoverSpec};
 
 pub use self::proposals::{Proposals, ServiceChoices};

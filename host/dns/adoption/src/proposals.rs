@@ -9,9 +9,10 @@ mod proposal;
 mod proposer;
 mod sites;
 
-pub(crate) use proposal::ServiceProposal;
 pub use proposal::{Proposals, ServiceChoices};
-pub(crate) use proposer::Proposer;
+pub(crate) use proposal::{ProposedSite, ServiceProposal};
+pub(crate) use proposer::{Proposer, service_name};
+pub(crate) use sites::SitePool;
 
 #[cfg(test)]
 mod tests;

@@ -96,7 +96,12 @@ impl Rig {
             clusters: Arc::new(NoClusters),
             prober: Box::new(Prober::new(ProbeOptions::default()).unwrap()),
             detector: Detector::new(DetectOptions::default()).unwrap(),
-            verifier: Verifier::on_network(member.clone(), None, VerifyOptions::default(), None),
+            verifier: Verifier::on_network(
+                member.clone(),
+                None,
+                VerifyOptions::default(),
+                Default::default(),
+            ),
             data: data.path().to_owned(),
         };
         let options = SteeringOptions::default();

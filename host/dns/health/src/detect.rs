@@ -31,9 +31,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ipnet::IpNet;
 use portolan_dns::Family;
-use portolan_outbound::{Egress, Outbound, Reach, SetupError};
+use portolan_outbound::{Egress, Outbound, PrivateNetworks, Reach, SetupError};
 use portolan_types::{Message, ToMessage as _, message};
 use serde::{Deserialize, Serialize};
 
@@ -59,7 +58,7 @@ pub struct DetectOptions {
     /// A PEM file with certificates that are trusted in addition to the operating system's.
     pub extra_ca_file: Option<PathBuf>,
     /// The private networks that sources and resolvers with `allow_private` may be in; all if there is no list.
-    pub private_networks: Option<Vec<IpNet>>,
+    pub private_networks: PrivateNetworks,
 }
 
 impl Default for DetectOptions {
@@ -68,7 +67,7 @@ impl Default for DetectOptions {
             commands: BTreeMap::new(),
             timeout_ms: 5_000,
             extra_ca_file: None,
-            private_networks: None,
+            private_networks: PrivateNetworks::default(),
         }
     }
 }
@@ -83,7 +82,7 @@ struct Inner {
     outbound: Outbound,
     lookups: Lookups,
     /// The private networks that may be asked.
-    networks: Option<Arc<[IpNet]>>,
+    networks: PrivateNetworks,
 }
 
 /// How one method asks its sources or reflectors.
@@ -136,7 +135,7 @@ impl Detector {
         }
         let timeout = Duration::from_millis(options.timeout_ms);
         let outbound = Outbound::new(options.extra_ca_file.as_deref())?;
-        let networks: Option<Arc<[IpNet]>> = options.private_networks.map(Into::into);
+        let networks = options.private_networks;
         let inner = Inner {
             commands: options.commands,
             timeout,

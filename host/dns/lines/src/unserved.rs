@@ -12,7 +12,7 @@ use crate::service::{Service, Tier};
 use crate::site::{Intent, Site};
 
 fn see_checks() -> Message {
-    message!("line-get-api-v1-dns-checks", "GET /api/v1/dns/checks says why")
+    message!("line-get-api-v1-dns-checks", "`portolan dns check` says why")
 }
 
 /// What is wrong for the clients of a service. None if all lines are served, or are about to be.

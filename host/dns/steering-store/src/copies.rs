@@ -186,7 +186,7 @@ impl CopyIndex {
         let what = zone.map_or(message!("dns-zone", "a zone"), Message::verbatim);
         Err(SteeringError::NotFound(message!(
             "dns-no-provider-called-serves-get",
-            "no provider called {name} serves {what}; GET /api/v1/dns/providers lists them with their zones"
+            "no provider called {name} serves {what}; `portolan dns provider list` shows them with their zones"
         )))
     }
 

@@ -72,7 +72,7 @@ impl SteeringError {
     pub fn not_served(zone: &ZoneName) -> Self {
         Self::NotFound(message!(
             "dns-no-provider-serves-zone-name",
-            "no provider serves the zone {zone}; name it in \"zones\" of PUT /api/v1/dns/providers/<name>"
+            "no provider serves the zone {zone}; give it one with `portolan dns zone bind {zone} PROVIDER`"
         ))
     }
 
@@ -80,7 +80,7 @@ impl SteeringError {
     pub fn no_service(name: &ServiceName) -> Self {
         Self::NotFound(message!(
             "dns-no-service-called-get-api",
-            "no service is called {name}; GET /api/v1/dns/services lists them"
+            "no service is called {name}; `portolan dns service list` shows them"
         ))
     }
 

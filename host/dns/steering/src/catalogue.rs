@@ -28,6 +28,7 @@ pub use self::records::{
 pub use self::services::{OwnerView, ReleasedLines, ServiceSpec, ServiceView, Services};
 pub use self::services::{ServicePage, ServiceQuery};
 pub use self::sites::{SiteOrder, SiteSpec, SiteView, Sites};
+use crate::HealthMonitor;
 use crate::connections::Connections;
 use crate::policies::Policies;
 
@@ -49,6 +50,7 @@ impl Catalogue {
         connections: &Arc<Connections>,
         policies: &Policies,
         adopter: &Adopter,
+        health: &Arc<HealthMonitor>,
     ) -> Self {
         Self {
             bindings: Bindings {
@@ -57,9 +59,14 @@ impl Catalogue {
                 connections: Arc::clone(connections),
             },
             records: Records { store: store.clone(), connections: Arc::clone(connections) },
-            sites: Sites { store: store.clone(), connections: Arc::clone(connections) },
+            sites: Sites {
+                health: Arc::clone(health),
+                store: store.clone(),
+                connections: Arc::clone(connections),
+            },
             services: Services {
                 policies: policies.clone(),
+                health: Arc::clone(health),
                 adopter: adopter.clone(),
                 store: store.clone(),
                 connections: Arc::clone(connections),

@@ -120,7 +120,7 @@ impl Steering {
         let policies = Policies::new(&store);
         Ok(Arc::new(Self {
             line_data: ports.line_data,
-            catalogue: Catalogue::new(&store, &connections, &policies, &ports.adopter),
+            catalogue: Catalogue::new(&store, &connections, &policies, &ports.adopter, &health),
             adopter: ports.adopter,
             policies,
             store,
@@ -163,7 +163,7 @@ impl Steering {
         let (policies, adopter) = (self.policies.through(member), self.adopter.through(member));
         let reconciler = Reconciler { store: store.clone(), ..Reconciler::clone(&self.reconciler) };
         Self {
-            catalogue: Catalogue::new(&store, &connections, &policies, &adopter),
+            catalogue: Catalogue::new(&store, &connections, &policies, &adopter, &self.health),
             addresses: AddressTracker { store: store.clone(), ..self.addresses.clone() },
             reconciler: Arc::new(reconciler),
             line_data: Arc::new(self.line_data.through(member)),

@@ -364,13 +364,13 @@ fn unmanaged() -> Message {
 fn not_asked() -> Message {
     message!(
         "verify-provider-cannot-asked-what",
-        "the provider cannot be asked what it has; `portolan dns plan` says why"
+        "the provider cannot be asked what it has; `portolan dns preview` says why"
     )
 }
 fn not_stored() -> Message {
     message!(
         "verify-provider-not-desired-records",
-        "the provider does not have the desired records; `portolan dns plan` says why"
+        "the provider does not have the desired records; `portolan dns preview` says why"
     )
 }
 

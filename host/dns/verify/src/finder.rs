@@ -1,10 +1,8 @@
 //! Finds the addresses of name servers, as far as this member may dial them.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::sync::Arc;
 
-use ipnet::IpNet;
-use portolan_outbound::{OutOfReach, Reach};
+use portolan_outbound::{OutOfReach, PrivateNetworks, Reach, not_allowed};
 use portolan_types::{Message, ToMessage as _, message};
 
 use crate::options::VerifyOptions;
@@ -14,16 +12,13 @@ use crate::settings::host_and_port;
 /// Finds the addresses of name servers. It is also the way to the [parents](portolan_dnssec::Parents) of zones.
 pub struct ServerFinder {
     pub(crate) resolvers: Option<Vec<SocketAddr>>,
-    pub(crate) private_networks: Option<Arc<[IpNet]>>,
+    pub(crate) private_networks: PrivateNetworks,
 }
 
 impl ServerFinder {
     /// `private_networks` are those that the member's checks may reach; all if there is no list.
-    pub fn new(options: &VerifyOptions, private_networks: Option<Vec<IpNet>>) -> Self {
-        Self {
-            resolvers: options.resolvers.clone(),
-            private_networks: private_networks.map(Into::into),
-        }
+    pub fn new(options: &VerifyOptions, private_networks: PrivateNetworks) -> Self {
+        Self { resolvers: options.resolvers.clone(), private_networks }
     }
 
     /// A server that an operator names.
@@ -60,10 +55,9 @@ impl ServerFinder {
                 "verify-not-global-address",
                 "{address} is not a global address; set the provider's `verify.allow_private` to permit it"
             )),
-            Err(OutOfReach::NotAllowed(address)) => Err(message!(
-                "verify-no-private-network-member-allows",
-                "{address} is in no private network that this member allows; add one to `checks.private_networks`"
-            )),
+            Err(OutOfReach::NotAllowed(address)) => {
+                Err(not_allowed(&address, "checks.private_networks"))
+            }
             Err(error) => Err(error.to_message()),
         }
     }

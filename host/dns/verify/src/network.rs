@@ -5,10 +5,9 @@ use std::net::SocketAddr;
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
-use ipnet::IpNet;
 use portolan_consensus::Member;
 use portolan_dns::{DomainName, Family};
-use portolan_outbound::{OutOfReach, Reach};
+use portolan_outbound::{OutOfReach, PrivateNetworks, Reach};
 use portolan_types::{Message, message};
 use serde_json::Value;
 
@@ -35,7 +34,7 @@ impl Network {
         member: Member,
         own: Option<OwnServer>,
         options: &VerifyOptions,
-        private_networks: Option<Vec<IpNet>>,
+        private_networks: PrivateNetworks,
     ) -> Self {
         Self {
             members: Members::new(member, own),
@@ -144,7 +143,8 @@ impl NameServers for Network {
             // Without the address, which the caller is not meant to learn.
             Err(OutOfReach::NotAllowed(_)) => Err(NoReply(message!(
                 "verify-no-private-network-leader-allows",
-                "it is in no private network that the leader allows; add one to `checks.private_networks`"
+                "it is in a private network that the leader may not reach; allow that with `portolan group set --allow-network`, \
+                 or add it to `checks.private_networks` in the configuration of each member"
             ))),
             Err(_) => Err(NoReply(message!(
                 "verify-private-address",

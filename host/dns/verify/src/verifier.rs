@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use ipnet::IpNet;
 use parking_lot::Mutex;
 use portolan_consensus::Member;
 use portolan_dns::{DomainName, Family, LineCode};
 use portolan_networks::LineTable;
+use portolan_outbound::PrivateNetworks;
 use portolan_types::Message;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
@@ -59,7 +59,7 @@ impl Verifier {
         member: Member,
         own: Option<OwnServer>,
         options: VerifyOptions,
-        private_networks: Option<Vec<IpNet>>,
+        private_networks: PrivateNetworks,
     ) -> Self {
         let network = Network::new(member, own, &options, private_networks);
         Self::new(Arc::new(network), options)

@@ -11,6 +11,7 @@
 //! * `clearance`: a change is checked against the store itself, because the copy may be old.
 //! * `first`: the first administrator's token, between `portolan init` and the first leader.
 //! * `limits`, `logins`: how much one client may have running, and how slowly wrong tokens are refused.
+//! * `settings`: what administrators set for all members, where each member's configuration permits it.
 //! * `audit`, `audit_log`, `summary`: who changed what.
 
 #![forbid(unsafe_code)]
@@ -35,6 +36,7 @@ mod options;
 mod remedy;
 mod role;
 mod scope;
+mod settings;
 mod summary;
 #[cfg(test)]
 mod tests;
@@ -56,5 +58,6 @@ pub use memory::{MemoryUse, RequestMemory};
 pub use options::{AccessOptions, LimitOptions, OptionError};
 pub use role::{BUILT_IN, Pattern, Role, Rule, SITE_ROLE, built_in};
 pub use scope::{Scope, Verb};
+pub use settings::{BackupSchedule, GroupSettings, Settings};
 pub use summary::AuditChange;
 pub use token::{PREFIX as TOKEN_PREFIX, Token};

@@ -21,6 +21,9 @@ pub struct AccessOptions {
     pub public_status: bool,
     /// A file with a token of an administrator, for this member alone.
     pub admin_token_file: Option<PathBuf>,
+    /// Whether this member follows the settings that administrators make for the group. If left out, it does unless a
+    /// release before 0.3.0 has founded the group.
+    pub group_settings: Option<bool>,
     /// How many changes the audit keeps, and as many each of refused requests, downloads and exports.
     pub audit_keep: usize,
     /// What one client may have running.
@@ -33,6 +36,7 @@ impl Default for AccessOptions {
             required: false,
             public_status: false,
             admin_token_file: None,
+            group_settings: None,
             audit_keep: 10_000,
             limits: LimitOptions::default(),
         }

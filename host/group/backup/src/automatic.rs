@@ -12,6 +12,7 @@ use portolan_consensus::{Member, MemberId, Revision};
 use portolan_types::{Message, ToMessage as _, message, now_ms, unix_ms};
 use prometheus::{IntGauge, Registry};
 use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -52,7 +53,7 @@ impl Default for BackupOptions {
 /// Writes this member's automatic backups.
 pub struct Backups {
     member: Member,
-    options: BackupOptions,
+    options: watch::Sender<BackupOptions>,
     state: Mutex<State>,
     last_success: IntGauge,
 }
@@ -88,7 +89,12 @@ impl Backups {
             "When this member made its newest automatic backup; 0 without one.",
         )?;
         registry.register(Box::new(last_success.clone()))?;
-        Ok(Arc::new(Self { member, options, state: Mutex::default(), last_success }))
+        Ok(Arc::new(Self {
+            member,
+            options: watch::Sender::new(options),
+            state: Mutex::default(),
+            last_success,
+        }))
     }
 
     /// When the newest good backup was made, in milliseconds since 1970.
@@ -101,27 +107,40 @@ impl Backups {
         self.state.lock().failure.clone()
     }
 
-    /// Writes backups until `stop`, if this member has a directory for them.
-    pub async fn run(self: Arc<Self>, stop: CancellationToken) {
-        let Some(directory) = self.options.directory.clone() else {
-            return;
-        };
-        let backups = BackupDirectory { directory, member: self.member.id() };
-        stop.run_until_cancelled(self.repeat(&backups)).await;
+    /// Goes on with other options.
+    pub fn reconfigure(&self, options: BackupOptions) {
+        self.options.send_if_modified(|present| std::mem::replace(present, options) != *present);
     }
 
-    async fn repeat(&self, backups: &BackupDirectory) {
+    /// Writes backups until `stop`, while this member has a directory for them.
+    pub async fn run(self: Arc<Self>, stop: CancellationToken) {
+        let mut changes = self.options.subscribe();
+        while !stop.is_cancelled() {
+            let options = changes.borrow_and_update().clone();
+            tokio::select! {
+                () = self.repeat(options) => {}
+                _ = changes.changed() => self.state.lock().failure = None,
+                () = stop.cancelled() => {}
+            }
+        }
+    }
+
+    async fn repeat(&self, BackupOptions { directory, every_ms, keep }: BackupOptions) {
+        let Some(directory) = directory else {
+            return std::future::pending().await;
+        };
+        let backups = &BackupDirectory { directory, member: self.member.id() };
         // If the directory cannot be read, the first backup will say so.
         let known = backups.list().unwrap_or_default();
         if let Some(newest) = known.last() {
             self.succeeded(newest.at_ms);
         }
         loop {
-            sleep(self.pause()).await;
+            sleep(self.pause(every_ms.get())).await;
             while self.member.lifecycle().ready().await.is_err() {
                 sleep(NOT_READY).await;
             }
-            match self.make(backups).await {
+            match self.make(backups, keep).await {
                 Ok(at_ms) => self.succeeded(at_ms),
                 Err(reason) => {
                     self.failed(reason);
@@ -132,18 +151,17 @@ impl Backups {
     }
 
     /// The time until the next backup. A clock that was turned back does not put it off for long.
-    fn pause(&self) -> Duration {
-        let every_ms = self.options.every_ms.get();
+    fn pause(&self, every_ms: u64) -> Duration {
         let due_ms = self.last_ms().map_or(0, |made| made.saturating_add(every_ms));
         Duration::from_millis(due_ms.saturating_sub(now_ms()).min(every_ms))
     }
 
     /// Writes a backup, and returns when it was made.
-    async fn make(&self, backups: &BackupDirectory) -> Result<u64, Message> {
+    async fn make(&self, backups: &BackupDirectory, keep: NonZeroUsize) -> Result<u64, Message> {
         let backup = Backup::of(&self.member).await;
         let backup = backup.map_err(|error| error.to_message())?;
         let at_ms = backup.header().at_ms;
-        let (backups, keep) = (backups.clone(), self.options.keep);
+        let backups = backups.clone();
         let written = tokio::task::spawn_blocking(move || backups.add(backup, keep)).await;
         written.map_err(Message::verbatim)??;
         Ok(at_ms)

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 pub enum Error {
     /// A standby that no group has added yet.
     #[error(
-        "member {id} belongs to no group yet: add it with POST /add-learner [{id}, \"{addr}\"] on a \
+        "member {id} belongs to no group yet: add it with `portolan member add {id} {addr}` (`/add-learner`) on a \
          member of the group"
     )]
     #[message("group-member-belongs-no-yet")]

@@ -83,7 +83,7 @@ pub use portolan_store::{
     Consistency, Event, Guard, Key, MemberId, Op, Page, Record, Revision, Scan, Space, State, Txn,
     Watch, WatchError, files,
 };
-pub use upgrade::features::{Feature, FeatureLevel};
+pub use upgrade::features::{FOUNDED, Feature, FeatureLevel};
 pub use upgrade::versions::{FEATURES, Versions};
 
 pub use self::transport::dial::{PEER_PATH, PEER_PROTOCOL, TLS_REQUIRED};

@@ -12,9 +12,7 @@ pub enum KeyringError {
     #[message("cluster-member-no-key-yet")]
     NoKey,
     /// Another rotation is in progress.
-    #[error(
-        "the key is being rotated already; GET /api/v1/key and `portolan key status` show what that waits for"
-    )]
+    #[error("the key is being rotated already; `portolan key status` shows what that waits for")]
     #[message("key-rotation-in-progress")]
     InProgress,
     /// A member to go on without that is not in the group.

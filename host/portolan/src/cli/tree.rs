@@ -8,14 +8,15 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command, CommandFactory as _, Error, FromArgMatches as _};
 use portolan_commands::session::{EXIT_CODES, SERVER_HEADING};
 
-use super::{Cli, LOCAL, examples};
+use super::{Cli, LOCAL, examples, overview};
 
 /// All commands, each with an example at the end of its help.
 pub fn tree() -> Command {
     let root = Cli::command();
     let hidden = Vec::from_iter(server_flags(&root).map(|flag| flag.clone().hide(true)));
     let examples = examples::all();
-    root.mut_subcommands(|command| complete(command, "", &hidden, &examples))
+    let help = overview::help(&root.get_about().map(ToString::to_string).unwrap_or_default());
+    root.override_help(help).mut_subcommands(|command| complete(command, "", &hidden, &examples))
 }
 
 /// A copy without the old spellings, for completions: their generator offers hidden commands, too.

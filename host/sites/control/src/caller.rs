@@ -3,14 +3,13 @@
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 use std::time::Duration;
 
-use ipnet::IpNet;
 use portolan_consensus::Revision;
-use portolan_outbound::{Outbound, Reach, SetupError, why};
+use portolan_outbound::{Outbound, PrivateNetworks, Reach, SetupError, why};
 use portolan_site_model::{Credential, HookCall, SitesError};
-use portolan_types::{ToMessage as _, message, now_ms};
+use portolan_types::{Message, ToMessage as _, message, now_ms};
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Method, StatusCode};
 use serde_json::Value;
@@ -25,7 +24,7 @@ const CONNECT_WITHIN: Duration = Duration::from_secs(3);
 pub struct HookCaller {
     /// Made at the first call, unless a file has to be checked: most groups have no hook.
     outbound: OnceLock<Result<Outbound, SetupError>>,
-    networks: Option<Arc<[IpNet]>>,
+    networks: PrivateNetworks,
 }
 
 /// One attempt of a call.
@@ -42,16 +41,16 @@ pub(crate) struct Attempt {
 
 impl HookCaller {
     /// Trusts the system's authorities and those in the file. Hooks with `allow_private` may be in the
-    /// `private_networks`, or in any if there is no list.
+    /// `private_networks`.
     pub fn new(
         extra_ca_file: Option<&Path>,
-        private_networks: Option<Vec<IpNet>>,
+        private_networks: PrivateNetworks,
     ) -> Result<Self, SetupError> {
         let outbound = match extra_ca_file {
             Some(file) => OnceLock::from(Ok(Outbound::new(Some(file))?)),
             None => OnceLock::new(),
         };
-        Ok(Self { outbound, networks: private_networks.map(Arc::from) })
+        Ok(Self { outbound, networks: private_networks })
     }
 
     /// Where a call may connect to. It is an error if its URL names another address.
@@ -62,6 +61,14 @@ impl HookCaller {
             .admit_url(&call.url()?)
             .map_err(|error| SitesError::invalid("call.url", error.to_message()))?;
         Ok(reach)
+    }
+
+    /// Why this member would not connect to the server of a call.
+    pub(crate) async fn obstacle(&self, call: &HookCall) -> Option<Message> {
+        match self.reach(call) {
+            Ok(reach) => reach.obstacle(&call.url().ok()?).await,
+            Err(refusal) => Some(refusal.to_message()),
+        }
     }
 
     /// Connects to the server of a call, as the call would. It sends nothing, because any request may have effects.

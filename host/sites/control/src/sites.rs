@@ -164,6 +164,14 @@ impl Sites {
         });
     }
 
+    /// Why this member would not connect to the server of a hook.
+    pub async fn obstacle(
+        &self,
+        hook: &portolan_site_model::Hook,
+    ) -> Option<portolan_types::Message> {
+        self.forecaster.witness.caller.obstacle(hook.call.as_ref()?).await
+    }
+
     /// All sites, by name.
     pub async fn list(&self) -> Result<Vec<SiteView>, SitesError> {
         let (_, state) = self.store.state(Linearizable).await?;

@@ -54,7 +54,7 @@ impl Stage {
         let ports = Ports {
             traffic: twin.clone(),
             data: twin.clone(),
-            caller: HookCaller::new(None, None).unwrap(),
+            caller: HookCaller::new(None, Default::default()).unwrap(),
             sentinel_port: None,
             plugins: None,
             adopter: Default::default(),

@@ -4,8 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use ipnet::IpNet;
-use portolan_outbound::{Outbound, Reach, SetupError, why};
+use portolan_outbound::{Outbound, PrivateNetworks, Reach, SetupError, why};
 use portolan_sandbox::notify::NotifyError;
 use portolan_sandbox::{Plugin, Plugins};
 use portolan_types::{Message, ToMessage, message, now_ms};
@@ -47,7 +46,7 @@ pub struct SendOptions {
     /// A PEM file with certificates to trust, in addition to those of the operating system.
     pub extra_ca_file: Option<PathBuf>,
     /// The private networks that webhooks with `allow_private` may be in; all if there is no list.
-    pub private_networks: Option<Vec<IpNet>>,
+    pub private_networks: PrivateNetworks,
     /// What messages call the group; by default `portolan-` and the beginning of its id.
     pub group_name: Option<String>,
     /// Where people open the console, for the links in messages; by default the address of the leader.
@@ -62,7 +61,7 @@ impl Default for SendOptions {
             backoff_min_ms: 500,
             backoff_max_ms: 15_000,
             extra_ca_file: None,
-            private_networks: None,
+            private_networks: PrivateNetworks::default(),
             group_name: None,
             console_url: None,
         }
@@ -150,7 +149,7 @@ impl Sender {
         }
         let outbound = Outbound::new(options.extra_ca_file.as_deref())?;
         let timeout = Duration::from_millis(options.timeout_ms);
-        let networks: Option<Arc<[IpNet]>> = options.private_networks.clone().map(Into::into);
+        let networks = options.private_networks.clone();
         let client = |private| {
             let reach = Reach { family: None, private, networks: networks.clone() };
             let client = outbound.client(reach.clone(), timeout)?;
@@ -163,6 +162,13 @@ impl Sender {
             options,
         };
         Ok(Self { inner: Arc::new(inner), notifiers: Arc::default() })
+    }
+
+    /// Why this member would not connect to the host of a webhook.
+    pub async fn obstacle(&self, webhook: &crate::WebhookView) -> Option<Message> {
+        let (reach, _) =
+            if webhook.allow_private { &self.inner.private } else { &self.inner.public };
+        reach.obstacle(&Url::parse(&webhook.url).ok()?).await
     }
 
     /// The same, for webhooks that may have one of these plugins.

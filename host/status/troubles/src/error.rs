@@ -12,7 +12,7 @@ pub enum WebhooksError {
     #[error(transparent)]
     Invalid(#[from] WebhookError),
     /// There is no webhook with this name.
-    #[error("no webhook is called {value}; GET /api/v1/webhooks lists them", value = .0.escape_debug())]
+    #[error("no webhook is called {value}; `portolan webhook list` shows them", value = .0.escape_debug())]
     #[message("status-no-webhook-called-get-api", name)]
     NotFound(String),
     /// The cluster key does not open the webhook with this name.

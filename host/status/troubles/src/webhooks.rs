@@ -15,7 +15,7 @@ use portolan_keyring::{Sealed, SealedDocuments, Secrets};
 use portolan_plugins::Adopter;
 use portolan_sandbox::Plugin;
 use portolan_steering::SteeringError;
-use portolan_types::{Document, Revision, TroubleKind, message, now_ms};
+use portolan_types::{Document, Message, Revision, TroubleKind, message, now_ms};
 use secrecy::ExposeSecret as _;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -75,6 +75,11 @@ impl Webhooks {
     pub async fn list(&self) -> Result<Vec<WebhookView>, WebhooksError> {
         let webhooks = self.load_all(Consistency::Linearizable).await?;
         Ok(webhooks.iter().map(Webhook::view).collect())
+    }
+
+    /// Why this member would not connect to the host of a webhook.
+    pub async fn obstacle(&self, webhook: &WebhookView) -> Option<Message> {
+        self.sender.obstacle(webhook).await
     }
 
     /// One webhook and its revision.

@@ -11,6 +11,7 @@ pub(super) static PAGES: &[Page] = &[
     page("/ui/dns/provider", "dns/provider.html", &[PROVIDER, PLUGINS]),
     page("/ui/dns/new-provider", "edit/provider.html", &[PROVIDERS, PLUGINS]),
     page("/ui/dns/edit-provider", "edit/provider.html", &[PROVIDER, PLUGINS]),
+    page("/ui/dns/failover", "dns/failover.html", &[PROVIDERS]),
     page("/ui/dns/site", "dns/site.html", &[SITE]),
     page("/ui/dns/new-site", "edit/site.html", &[SITES]),
     page("/ui/dns/edit-site", "edit/site.html", &[SITE]),

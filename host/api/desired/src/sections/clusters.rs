@@ -1,21 +1,24 @@
-//! The settings of clusters. Which nodes and slots they have is no part of the desired state.
+//! The settings of clusters, and where to import one that the group lacks. Which nodes and slots they have is no part of
+//! the desired state.
 
+mod import;
 mod placement;
 mod tls;
 
 use portolan_access::Scope;
 use portolan_dns::InvalidField;
 use portolan_shards::{Automatic, ClusterRef, ClusterSettings, ShardsError};
-use portolan_types::{Message, ToMessage as _};
+use portolan_types::{Message, ToMessage as _, message};
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use self::import::Seeds;
 use self::placement::Placements;
 pub(crate) use self::tls::TLS_KEY;
 use crate::error::DesiredError;
 use crate::fields::{Fields, defaults_of, parse_with, without};
-use crate::schema::entry_schema;
+use crate::schema::{entry_schema, secret};
 use crate::section::{
     Entries, EntryChange, Rights, Section, SectionEntry, SectionFuture, SectionInfo,
 };
@@ -26,15 +29,18 @@ pub(super) struct Clusters;
 static INFO: SectionInfo = SectionInfo {
     scope: Scope::Shards,
     rights: Rights::ByName,
-    secrets: &[TLS_KEY],
+    secrets: &[TLS_KEY, import::PASSWORD],
     is_settings: true,
     ..SectionInfo::new("clusters", "cluster")
 };
 
-/// A cluster that exists, as `namespace/cluster`.
+/// A cluster, as `namespace/cluster`.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 struct ClusterEntry {
+    /// Where it runs. A group that lacks it imports it from there.
+    #[schemars(with = "Option<Value>")]
+    import: Option<Seeds>,
     /// Where it differs from the options of the members.
     settings: ClusterSettings,
     /// How it balances itself. Without the field, it does not.
@@ -52,8 +58,8 @@ fn normal(cluster: &ClusterEntry) -> Fields {
     });
     let placement = cluster.placement.as_ref().map(placement::normal);
     without(
-        &json!({"settings": settings, "balancing": balancing, "placement": placement, "tls": cluster.tls}),
-        &json!({"settings": {}, "balancing": null, "placement": null, "tls": null}),
+        &json!({"import": cluster.import, "settings": settings, "balancing": balancing, "placement": placement, "tls": cluster.tls}),
+        &json!({"import": null, "settings": {}, "balancing": null, "placement": null, "tls": null}),
     )
 }
 
@@ -74,6 +80,9 @@ impl Section for Clusters {
         let mut schema = entry_schema::<ClusterEntry>(generator, &[]);
         schema["properties"]["balancing"]["x-plugin"] = "policy".into();
         schema["properties"]["tls"] = tls::schema(generator);
+        let mut seeds = entry_schema::<Seeds>(generator, &[]);
+        seeds["properties"]["password"] = secret();
+        schema["properties"]["import"]["anyOf"] = json!([{"type": "null"}, seeds]);
         schema
     }
 
@@ -92,6 +101,7 @@ impl Section for Clusters {
     /// These are given when a cluster is created, which files do not do. A file that is silent about TLS must not
     /// have passwords sent in clear.
     fn inherit(&self, wanted: &mut Fields, stored: &Fields) {
+        import::inherit(wanted, stored);
         for (field, none) in [("placement", json!({})), ("tls", json!(false))] {
             let value = wanted.remove(field).or_else(|| stored.get(field).cloned());
             let value = value.filter(|it| *it != none);
@@ -109,6 +119,7 @@ impl Section for Clusters {
                     let view = shards.inventory.cluster(&namespace, &name, false).await?;
                     let tls = shards.configurator.tls_settings(&namespace, &name).await?;
                     let cluster = ClusterEntry {
+                        import: Some(shards.provisioner.seeds(&namespace, &name).await?.into()),
                         settings,
                         balancing,
                         placement: Some(placement::of(&view)).filter(|it| !it.is_empty()),
@@ -130,15 +141,32 @@ impl Section for Clusters {
         Box::pin(async move {
             let shards = &context.state.shards;
             let (namespace, name) = change.name.split_once('/').unwrap_or_default();
-            let (Some(before), Some(after)) = (&change.before, &change.after) else {
-                let message = "the group has no such cluster, and `apply` creates none; use `portolan cluster create` \
-                           or `portolan cluster import` first";
-                return Err(InvalidField::new("", message).into());
+            // A cluster is never pruned.
+            let Some(after) = &change.after else { return Ok(()) };
+            let mut cluster: ClusterEntry = parse_with(&after.fields, &Value::Null)?;
+            let Some(seeds) = cluster.import.take() else {
+                let reason = message!(
+                    "apply-cluster-without-import",
+                    "the group has no such cluster, and the files do not say where its nodes are; add `import` with their \
+                     `nodes`, or run `portolan cluster import` or `portolan cluster create` first"
+                );
+                return Err(InvalidField::new("", reason).into());
             };
-            let cluster: ClusterEntry = parse_with(&after.fields, &Value::Null)?;
+            let nothing = SectionEntry::default();
+            let before = change.before.as_ref().unwrap_or(&nothing);
             let differs = |field: &str| before.fields.get(field) != after.fields.get(field);
-            // First, because the nodes may refuse it. A rehearsal does not ask them.
-            if differs("tls") || !change.secrets.is_empty() {
+            let has_new = |secret: &str| change.secrets.iter().any(|it| it == secret);
+            if change.before.is_none() {
+                if !import::may_ask(context, change) {
+                    return Ok(());
+                }
+                let tls = tls::wanted(before, after, false)?;
+                import::run(context, (namespace, name), (seeds, after), tls).await?;
+            } else if differs("import") || has_new(import::PASSWORD) {
+                import::set_login(context, (namespace, name), &seeds, [before, after]).await?;
+            }
+            // Before the rest, because the nodes may refuse it. A rehearsal does not ask them.
+            if change.before.is_some() && (differs("tls") || has_new(TLS_KEY)) {
                 let tls = tls::wanted(before, after, context.is_rehearsal)?;
                 let set = shards.configurator.set_tls(namespace, name, tls, context.is_rehearsal);
                 set.await.map_err(|error| match error {

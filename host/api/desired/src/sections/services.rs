@@ -109,6 +109,13 @@ impl Managed for ServiceResource {
         json!({"zone": "example.test", "record": "shop", "ttl": 60})
     }
 
+    async fn warning(state: &DesiredState, view: &Self::View) -> Option<Message> {
+        state
+            .steering
+            .health
+            .obstacle_of(&view.service, &state.steering.store.snapshot().all_sites())
+    }
+
     async fn all(state: &DesiredState) -> Result<Vec<Self::View>, DesiredError> {
         Ok(state.steering.catalogue.services.list().await?)
     }

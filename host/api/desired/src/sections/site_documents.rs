@@ -27,6 +27,7 @@ macro_rules! declare {
         $resource:ident in $collection:ident {
             given: |$view:ident| $given:expr,
             example: $example:tt,
+            $(warning: $warning:ident,)?
             $(section: $key:literal of $spec:ty, revision: $revision:expr,)?
         }
     )*) => {
@@ -46,6 +47,10 @@ macro_rules! declare {
                 fn example() -> Value {
                     json!($example)
                 }
+
+                $(async fn warning(state: &DesiredState, view: &Self::View) -> Option<portolan_types::Message> {
+                    state.sites.$warning(view).await
+                })?
 
                 async fn all(state: &DesiredState) -> Result<Vec<Self::View>, DesiredError> {
                     let all = state.sites.$collection().list().await?;
@@ -142,6 +147,7 @@ declare! {
     HookResource in hooks {
         given: |hook| hook,
         example: {"when": "before", "phase": "traffic", "on": "evacuate", "approval": "Is the other site warm?"},
+        warning: obstacle,
         section: "site_hooks" of Hook, revision: Some,
     }
     WindowResource in windows {

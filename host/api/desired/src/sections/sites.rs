@@ -96,6 +96,10 @@ impl Managed for SiteResource {
         })
     }
 
+    async fn warning(state: &DesiredState, view: &Self::View) -> Option<Message> {
+        state.steering.health.obstacle(&view.site, None)
+    }
+
     async fn all(state: &DesiredState) -> Result<Vec<Self::View>, DesiredError> {
         Ok(state.steering.catalogue.sites.list().await?)
     }
@@ -165,7 +169,7 @@ impl Section for SiteResource {
         refuse_name(given, "code")?;
         if given.contains_key("intent") {
             let message =
-                "is no part of the desired state; leave it out, and use `portolan dns site drain`";
+                "is no part of the desired state; leave it out, and use `portolan site drain`";
             return Err(InvalidField::new("intent", message));
         }
         read_never(given);

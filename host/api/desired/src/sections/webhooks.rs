@@ -48,6 +48,10 @@ impl Managed for WebhookResource {
         json!({"url": "http://127.0.0.1:9000/alerts", "allow_private": true})
     }
 
+    async fn warning(state: &DesiredState, view: &Self::View) -> Option<portolan_types::Message> {
+        state.webhooks.obstacle(view).await
+    }
+
     async fn all(state: &DesiredState) -> Result<Vec<Self::View>, DesiredError> {
         Ok(state.webhooks.list().await?)
     }

@@ -27,8 +27,12 @@ const POLL: Duration = Duration::from_millis(50);
 
 pub(super) struct Zones;
 
-static INFO: SectionInfo =
-    SectionInfo { rights: Rights::ByName, is_settings: true, ..SectionInfo::new(ZONES, "zone") };
+static INFO: SectionInfo = SectionInfo {
+    rights: Rights::ByName,
+    is_settings: true,
+    is_implied: true,
+    ..SectionInfo::new(ZONES, "zone")
+};
 
 /// A zone. A provider must have it among its `zones`.
 #[derive(Deserialize, JsonSchema)]

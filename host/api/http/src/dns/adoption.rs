@@ -1,4 +1,4 @@
-//! Taking over what a provider has. None of these requests writes there.
+//! Taking over what a provider has. Only a failover changes anything there.
 
 use axum::extract::State;
 use http::StatusCode;
@@ -6,8 +6,8 @@ use portolan_access::{Scope, Target, Verb};
 use portolan_adoption::{AdoptionError, ClientRight};
 use portolan_api_types::adoption::{
     AccountFilter, AccountListing, AdoptionOptions, AdoptionReport, AdoptionSpec, ExistingFilter,
-    ExistingSets, ProposalFilter, Proposals, ReleaseReport, ReleaseSpec, ServiceChoices,
-    ServiceConversion,
+    ExistingSets, NameFailover, NameFailoverSpec, ProposalFilter, Proposals, ReleaseReport,
+    ReleaseSpec, ServiceChoices, ServiceConversion,
 };
 use portolan_api_types::dns::ROOT;
 use portolan_types::message;
@@ -35,6 +35,10 @@ pub(crate) fn routes() -> Vec<Route> {
             .also(|it| it.fails(&[409]))
             .post(convert, "Accept a proposal")
             .example(json!({"service": "web", "check": {"type": "tcp", "port": 443}})),
+        at("/failover")
+            .post(fail_over, "Fail a name over")
+            .also(|it| it.fails(&[404, 409, 502]))
+            .example(json!({"name": "www.example.test", "servers": [{"address": "127.0.0.2"}, {"address": "127.0.0.3"}]})),
     ]
 }
 
@@ -134,4 +138,13 @@ async fn convert(
     let all_zones = AllZones::of(&client, Verb::Write);
     let done = state.adoption.convert(&zone, &name, &choices, dry_run, all_zones.right()).await;
     all_zones.answer(done)
+}
+
+async fn fail_over(
+    State(state): Shared,
+    client: Client,
+    Json(spec): Json<NameFailoverSpec>,
+) -> Result<Json<NameFailover>, ApiError> {
+    let done = Box::pin(state.adoption.fail_over(&spec)).await;
+    AllZones::of(&client, Verb::Write).answer(done)
 }

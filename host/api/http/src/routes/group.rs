@@ -111,6 +111,11 @@ pub(super) fn access() -> Vec<Route> {
             .put(access::set_role, "Put a role")
             .example(json!({"rules": [{"scope": "keys", "verbs": ["read"], "only": ["shop/*"]}]}))
             .delete(access::delete_role, "Delete a role"),
+        route("/api/v1/settings", Scope::Access)
+            .get(crate::settings::show, "Get the settings of the group")
+            .put(crate::settings::set, "Put the settings of the group")
+            .also(|it| it.fails(&[409]))
+            .example(json!({"private_networks": ["10.0.0.0/8"], "backup": {"every_ms": 86_400_000, "keep": 7}})),
         route("/api/v1/audit", Scope::Audit).get(access::audit::list, "Read the audit"),
     ]
 }

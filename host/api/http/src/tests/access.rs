@@ -89,6 +89,8 @@ GET    /api/v1/access/roles                                   admin
 GET    /api/v1/access/roles/{name}                            admin
 PUT    /api/v1/access/roles/{name}                            admin
 DELETE /api/v1/access/roles/{name}                            admin
+GET    /api/v1/settings                                       admin
+PUT    /api/v1/settings                                       admin
 GET    /api/v1/audit                                          reader operator admin
 GET    /api/v1/dns/providers                                  reader operator admin
 GET    /api/v1/dns/providers/{name}                           reader operator admin
@@ -120,6 +122,7 @@ POST   /api/v1/dns/zones/{zone}/release                       operator admin
 GET    /api/v1/dns/zones/{zone}/proposals                     reader operator admin
 GET    /api/v1/dns/zones/{zone}/proposals/{name}              reader operator admin
 POST   /api/v1/dns/zones/{zone}/proposals/{name}              operator admin
+POST   /api/v1/dns/failover                                   operator admin
 GET    /api/v1/dns/zones/{zone}/changes                       reader operator admin
 GET    /api/v1/dns/zones/{zone}/changes/{id}                  reader operator admin
 GET    /api/v1/dns/zones/{zone}/revert                        reader operator admin

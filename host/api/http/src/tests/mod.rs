@@ -112,7 +112,12 @@ impl Daemon {
             clusters: Arc::new(NoClusters),
             prober: Box::new(Prober::new(ProbeOptions::default()).unwrap()),
             detector: Detector::new(DetectOptions::default()).unwrap(),
-            verifier: Verifier::on_network(member.clone(), None, VerifyOptions::default(), None),
+            verifier: Verifier::on_network(
+                member.clone(),
+                None,
+                VerifyOptions::default(),
+                Default::default(),
+            ),
             data: data.path().to_owned(),
         };
         let options = SteeringOptions::default();
@@ -131,7 +136,7 @@ impl Daemon {
         let ports = portolan_sites::Ports {
             traffic: Arc::new(SiteTraffic::new(Arc::clone(&steering))),
             data: Arc::new(SiteData::new(member.clone(), Arc::clone(&shards))),
-            caller: HookCaller::new(None, None).unwrap(),
+            caller: HookCaller::new(None, Default::default()).unwrap(),
             sentinel_port: None,
             plugins: None,
             adopter: Default::default(),
@@ -152,9 +157,11 @@ impl Daemon {
             Default::default(),
         );
         let alarms = AlarmOptions { hold_ms: 0, repeat_ms: 0 };
-        let parents = portolan_steering::ServerFinder::new(&VerifyOptions::default(), None);
+        let parents =
+            portolan_steering::ServerFinder::new(&VerifyOptions::default(), Default::default());
         let state = ApiState {
             adoption: portolan_adoption::Adoption::new(&steering),
+            settings: portolan_access::Settings::new(member.clone(), None),
             lines: None,
             signing: portolan_nameserver::ZoneSigning::new(
                 member.clone(),

@@ -16,6 +16,7 @@ use crate::client::error::CallError;
 pub struct Reply<A> {
     json: Value,
     tag: Option<String>,
+    warning: Option<String>,
     answer: PhantomData<fn() -> A>,
 }
 
@@ -26,14 +27,17 @@ impl Reply<()> {
             [] => Value::Null,
             body => serde_json::from_slice(body)?,
         };
-        Ok(Self { json, tag: tag.map(str::to_owned), answer: PhantomData })
+        let warning =
+            headers.get(http::header::WARNING).and_then(|it| it.as_bytes().strip_prefix(b"299 - "));
+        let warning = warning.and_then(|text| serde_json::from_slice(text).ok());
+        Ok(Self { json, tag: tag.map(str::to_owned), warning, answer: PhantomData })
     }
 }
 
 impl<A> Reply<A> {
     /// The same JSON as the answer of another call.
     pub(crate) fn cast<B>(self) -> Reply<B> {
-        Reply { json: self.json, tag: self.tag, answer: PhantomData }
+        Reply { json: self.json, tag: self.tag, warning: self.warning, answer: PhantomData }
     }
 
     /// The answer as the server has sent it; null if its body is empty.
@@ -44,6 +48,11 @@ impl<A> Reply<A> {
     /// The document's `ETag`, if it has one.
     pub fn tag(&self) -> Option<&str> {
         self.tag.as_deref()
+    }
+
+    /// Why the change that was stored cannot work yet.
+    pub fn warning(&self) -> Option<&str> {
+        self.warning.as_deref()
     }
 
     /// The same answer with other JSON, such as the same texts made safe for a terminal.
@@ -57,7 +66,7 @@ impl<A> Reply<A> {
 impl<A> From<Value> for Reply<A> {
     /// An answer without an `ETag`.
     fn from(json: Value) -> Self {
-        Self { json, tag: None, answer: PhantomData }
+        Self { json, tag: None, warning: None, answer: PhantomData }
     }
 }
 

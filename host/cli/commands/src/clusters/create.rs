@@ -15,7 +15,7 @@ use crate::{ClientError, Run, Session};
 /// A new cluster, and its empty nodes.
 #[derive(Debug, Args)]
 pub struct CreateCluster {
-    /// The cluster
+    /// The cluster; its namespace is created if it is missing
     #[arg(value_name = "NS/NAME")]
     cluster: ClusterRef,
     /// The nodes, shard by shard, with each shard's master first
@@ -64,6 +64,7 @@ impl Run for CreateCluster {
             spread: self.spread,
         };
         let call = api::create_cluster(&cluster.namespace, &body);
-        done(session, call, format!("cluster {cluster} is created")).await
+        let create = done(session, call, format!("cluster {cluster} is created"));
+        super::namespace::within(session, &cluster.namespace, create).await
     }
 }

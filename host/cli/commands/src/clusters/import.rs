@@ -20,7 +20,7 @@ pub const SENTINEL_PASSWORD_VARIABLE: &str = "PORTOLAN_SENTINEL_PASSWORD";
 /// A running cluster, and where to find its nodes.
 #[derive(Debug, Args)]
 pub struct ImportCluster {
-    /// The cluster
+    /// The cluster; its namespace is created if it is missing
     #[arg(value_name = "NS/NAME")]
     cluster: ClusterRef,
     /// One or more of its nodes
@@ -76,6 +76,7 @@ impl Run for ImportCluster {
             placement: self.placement.by_address()?,
         };
         let sentence = format!("cluster {} is imported", self.cluster);
-        done(session, api::import_cluster(&self.cluster, &body), sentence).await
+        let import = done(session, api::import_cluster(&self.cluster, &body), sentence);
+        super::namespace::within(session, &self.cluster.namespace, import).await
     }
 }

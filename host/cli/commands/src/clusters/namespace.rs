@@ -49,3 +49,26 @@ impl Run for NamespaceCommand {
         }
     }
 }
+
+/// Runs a command that adds a cluster, in a namespace that is created if it is missing. A command that is refused leaves no
+/// namespace behind.
+pub(super) async fn within(
+    session: &Session,
+    namespace: &Name,
+    add: impl Future<Output = Result<(), ClientError>>,
+) -> Result<(), ClientError> {
+    let listed = session.api.call(api::clusters(namespace)).await;
+    if listed.err().and_then(|error| error.status()) != Some(404) {
+        return add.await;
+    }
+    let is_own = match session.api.call(api::create_namespace(namespace)).await {
+        Err(error) if error.status() == Some(409) => false,
+        created => created.map(|_| true)?,
+    };
+    let added = add.await;
+    if added.is_err() && is_own {
+        // It is refused if the namespace has got a cluster after all.
+        let _ = session.api.call(api::delete_namespace(namespace)).await;
+    }
+    added
+}

@@ -1,4 +1,4 @@
-//! `portolan plan`: what policies would move, and why.
+//! `portolan slot-plan`: what policies would move, and why.
 
 use clap::{Args, Subcommand};
 use indicatif::HumanBytes;
@@ -21,8 +21,9 @@ pub enum PlanCommand {
     List(ClusterFilter),
     /// Show the moves of a plan
     Show(PlanRef),
-    /// Apply a plan: queue its moves as migrations
-    Apply {
+    /// Carry out a plan: queue its moves as migrations
+    #[command(alias = "apply")]
+    Run {
         #[command(flatten)]
         plan_ref: PlanRef,
         /// Wait until the migrations have ended
@@ -56,7 +57,7 @@ impl Run for PlanCommand {
                 let call = api::plan(&cluster, id);
                 show(session, call, |one| plan_text(&one.plan, width)).await
             }
-            Self::Apply { plan_ref, wait } => {
+            Self::Run { plan_ref, wait } => {
                 let PlanRef { cluster, id } = plan_ref;
                 apply(session, &cluster, api::apply_plan(&cluster, id), wait).await
             }

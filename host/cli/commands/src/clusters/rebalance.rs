@@ -67,8 +67,9 @@ impl Run for Rebalance {
             let plan = reply.read()?.data.plan;
             let (id, mut text) = (plan.id, plan_text(&plan, session.width()));
             if plan.moves.iter().any(|step| step.planned.refused.is_none()) {
-                text +=
-                    &format!("\n\nNothing was moved. To do it: portolan plan apply {cluster} {id}");
+                text += &format!(
+                    "\n\nNothing was moved. To do it: portolan slot-plan run {cluster} {id}"
+                );
             }
             Ok(text)
         })

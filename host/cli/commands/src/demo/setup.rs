@@ -73,7 +73,7 @@ async fn create_service(ports: Ports, group: &Group) -> anyhow::Result<()> {
         let site = line.home;
         let default = if site == EAST { "--line default" } else { "" };
         let words = format!(
-            "dns site set {site} --member {} --ipv4 {} --line {} {default} --check {check}",
+            "site set {site} --member {} --ipv4 {} --line {} {default} --check {check}",
             site.member, site.ip, line.code
         );
         group.run(&words).await?;

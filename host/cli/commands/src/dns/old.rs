@@ -7,7 +7,7 @@ use portolan_dns::SiteCode;
 use super::events::DnsEvents;
 use super::of_gateway;
 use super::records::RecordsCommand;
-use super::sites::SiteCommand;
+use super::sites::SiteChange;
 use super::zones::ZoneCommand;
 use crate::gateways::WebhookProvider;
 use crate::webhook::WebhookCommand;
@@ -25,7 +25,7 @@ pub enum OldCommand {
     /// See `portolan dns record` and `portolan dns zone`
     #[command(hide = true)]
     Records(RecordsCommand),
-    /// The same as `portolan dns site drain`
+    /// The same as `portolan site drain`
     #[command(hide = true)]
     Drain {
         /// The site
@@ -53,7 +53,7 @@ impl Run for OldCommand {
         match self {
             Self::Zones { command } => command.unwrap_or(ZoneCommand::List).run(session).await,
             Self::Records(records) => records.run(session).await,
-            Self::Drain { code } => SiteCommand::Drain { code }.run(session).await,
+            Self::Drain { code } => SiteChange::Drain { code }.run(session).await,
             Self::Events(events) => events.run(session).await,
             Self::Webhooks(command) | Self::Webhook { command: Some(command), .. } => {
                 command.run(session).await

@@ -1,4 +1,4 @@
-//! `portolan dns plan` and `portolan dns apply`.
+//! `portolan dns preview` and `portolan dns sync`.
 
 use std::time::{Duration, Instant};
 
@@ -57,7 +57,7 @@ impl Run for Apply {
         }
         let changes = plans.iter().map(changes_left).sum::<usize>();
         if !session.json() && changes > 0 {
-            session.note("requested; `portolan dns plan` shows what is left to do");
+            session.note("requested; `portolan dns preview` shows what is left to do");
         }
         Ok(())
     }
@@ -109,8 +109,9 @@ async fn wait(
         0 => session.line("done"),
         refused => {
             let sets = count(refused, "record set");
-            let sentence =
-                format!("all other changes are made, but {sets} refused; see `portolan dns plan`");
+            let sentence = format!(
+                "all other changes are made, but {sets} refused; see `portolan dns preview`"
+            );
             Err(ClientError::Failed(sentence))
         }
     }

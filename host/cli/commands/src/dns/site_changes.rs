@@ -1,4 +1,4 @@
-//! What `portolan dns site set` changes, and how its flags say it.
+//! What `portolan site set` changes, and how its flags say it.
 
 use std::net::IpAddr;
 

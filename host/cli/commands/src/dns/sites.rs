@@ -1,4 +1,4 @@
-//! `portolan dns site`.
+//! The commands of `portolan site` that steering answers, and their old spelling `portolan dns site`.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -27,7 +27,14 @@ pub enum SiteCommand {
         #[arg(value_name = "CODE", value_parser = SiteCode::parse)]
         code: SiteCode,
     },
-    /// Create or change a site; what is not given stays the same
+    #[command(flatten)]
+    Change(SiteChange),
+}
+
+/// How to change a site.
+#[derive(Debug, Subcommand)]
+pub enum SiteChange {
+    /// Create or change a site, with its addresses, its lines and its check; what is not given stays the same
     Set {
         /// The site
         #[arg(value_name = "CODE", value_parser = SiteCode::parse)]
@@ -85,11 +92,17 @@ pub enum ForcedState {
 
 impl Run for SiteCommand {
     async fn run(self, session: &Session) -> Result<(), ClientError> {
+        match self {
+            Self::List => resource::list::<SiteResource>(session, sites_table).await,
+            Self::Show { code } => resource::show::<SiteResource>(session, code.as_str()).await,
+            Self::Change(change) => change.run(session).await,
+        }
+    }
+}
+
+impl Run for SiteChange {
+    async fn run(self, session: &Session) -> Result<(), ClientError> {
         let (call, code, sentence) = match self {
-            Self::List => return resource::list::<SiteResource>(session, sites_table).await,
-            Self::Show { code } => {
-                return resource::show::<SiteResource>(session, code.as_str()).await;
-            }
             Self::Set { code, changes, check, file } => {
                 let given =
                     SetArguments { file, changes: changes.fields(check), flags: "--line, --ipv4" };
@@ -126,7 +139,7 @@ fn line_text(SiteLine { line, priority }: &SiteLine) -> String {
     }
 }
 
-fn sites_table(list: &SiteList, width: Option<u16>) -> String {
+pub(crate) fn sites_table(list: &SiteList, width: Option<u16>) -> String {
     let rows = list.sites.iter().map(|view| {
         let marked = |address: &IpAddr| match view.down_addresses.contains(address) {
             true => format!("{address} (down)"),

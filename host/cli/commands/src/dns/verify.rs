@@ -43,7 +43,7 @@ impl Run for Verify {
 }
 
 /// A row for each line, and then the reasons.
-fn text(zones: &[Verification], width: Option<u16>) -> String {
+pub(super) fn text(zones: &[Verification], width: Option<u16>) -> String {
     // Providers are named only if a zone has several.
     let is_mirrored = zones.windows(2).any(|pair| pair[0].zone == pair[1].zone);
     let provider = |zone: &Verification| zone.provider.clone().filter(|_| is_mirrored);

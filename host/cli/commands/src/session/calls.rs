@@ -69,6 +69,7 @@ impl Session {
         reply: &Reply<A>,
         text: impl FnOnce(A) -> String,
     ) -> Result<(), ClientError> {
+        self.warn(reply);
         match self.json {
             true => self.show_json(reply.json()),
             false => self.print_text(for_people(reply, |shown| Ok(text(shown.read()?)))?),
@@ -81,9 +82,16 @@ impl Session {
         reply: &Reply<A>,
         sentence: &str,
     ) -> Result<(), ClientError> {
+        self.warn(reply);
         match self.json {
             true => self.show_json(reply.json()),
             false => self.print_text(sentence.trim_end().into()),
+        }
+    }
+
+    fn warn<A>(&self, reply: &Reply<A>) {
+        if let Some(warning) = reply.warning() {
+            self.note(&format!("warning: {warning}"));
         }
     }
 

@@ -3,6 +3,8 @@
 use clap::Subcommand;
 use portolan_site_model::{Direction, PlanRequest};
 
+use crate::Run as _;
+use crate::dns::sites::SiteChange;
 use crate::session::{ClientError, Connection, Session};
 use crate::sites::check::Check;
 use crate::sites::credential::CredentialCommand;
@@ -15,13 +17,15 @@ use crate::sites::window::WindowCommand;
 /// What to do with whole sites.
 #[derive(Debug, Subcommand)]
 pub enum SiteCommand {
-    /// Show all sites, and whether each can be lost
+    /// Show all sites, their addresses and their health, and whether each can be lost
     List,
-    /// Show the lines, nodes and members of a site
+    /// Show the lines, nodes, members and settings of a site
     Show {
         /// The site
         site: String,
     },
+    #[command(flatten)]
+    Change(SiteChange),
     /// Say what would happen if a site died now; exit with 1 if something would not recover
     Check(Check),
     /// Plan to move the lines, the masters and the leadership away from a site
@@ -37,7 +41,7 @@ pub enum SiteCommand {
     },
     /// Plan to give an evacuated site its lines and masters back
     Return(NewPlan),
-    /// Show, apply, pause and take back evacuations and returns
+    /// Show, start, pause and take back evacuations and returns
     #[command(subcommand)]
     Plan(PlanCommand),
     /// Have a plugin move something with its site, such as PostgreSQL under Patroni
@@ -64,6 +68,7 @@ impl SiteCommand {
         match self {
             Self::List => listing::list(session).await,
             Self::Show { site } => listing::show(session, &site).await,
+            Self::Change(change) => change.run(session).await,
             Self::Check(check) => check.run(session).await,
             Self::Evacuate { to, traffic_only, plan } => {
                 let request = PlanRequest { to, traffic_only, ..plan.request() };

@@ -1,25 +1,81 @@
 //! `portolan site list` and `show`.
 
-use portolan_api_types::sites::{self, WholeSiteList};
+use portolan_api_types::client::Reply;
+use portolan_api_types::dns::SiteResource;
+use portolan_api_types::resource::Resource as _;
+use portolan_api_types::sites;
 use portolan_site_model::{SiteNode, SiteView};
+use serde::Deserialize;
+use serde_json::Value;
 
+use crate::dns::sites::sites_table;
+use crate::outline::outline;
+use crate::resource;
 use crate::session::table::{labelled_table, or_empty, time};
 use crate::session::{ClientError, Session};
 use crate::sites::forecast_text::{risks, verdict};
 use crate::sites::layout::{Layout, joined, paragraphs};
 use crate::sites::resource::instance_row;
 
+/// A site, with the fields that steering has of it. Those are null for a site that only clusters name, and for a role that
+/// may not read them.
+#[derive(Deserialize)]
+struct Listed {
+    #[serde(flatten)]
+    site: SiteView,
+    #[serde(default)]
+    dns: Value,
+}
+
+#[derive(Deserialize)]
+struct Listing {
+    sites: Vec<Listed>,
+}
+
 pub(crate) async fn list(session: &Session) -> Result<(), ClientError> {
-    let table = |list: WholeSiteList| labelled_table(list.sites.iter().map(row), session.width());
-    session.query(sites::list(), table).await
+    let mut list = match session.api.call(sites::list()).await {
+        Err(error) if error.status() == Some(403) => {
+            let steered = session.api.call(SiteResource::list()).await.map_err(|_| error)?;
+            return session.print(&steered, |it| sites_table(&it, session.width()));
+        }
+        reply => reply?.json().clone(),
+    };
+    add_dns(session, list["sites"].as_array_mut().into_iter().flatten().collect()).await?;
+    session.print(&Reply::from(list), |it: Listing| {
+        labelled_table(it.sites.iter().map(row), session.width())
+    })
 }
 
-pub(crate) async fn show(session: &Session, site: &str) -> Result<(), ClientError> {
-    let layout = Layout::new(session, true);
-    session.query(sites::get(site), |it| details(&it, layout)).await
+pub(crate) async fn show(session: &Session, name: &str) -> Result<(), ClientError> {
+    let mut site = match session.api.call(sites::get(name)).await {
+        Err(error) if error.status() == Some(403) => {
+            let steered = session.api.call(SiteResource::get(name)).await.map_err(|_| error)?;
+            return resource::show_fields(session, steered.json());
+        }
+        reply => reply?.json().clone(),
+    };
+    add_dns(session, vec![&mut site]).await?;
+    session.print(&Reply::from(site), |it| details(&it, Layout::new(session, true)))
 }
 
-fn row(site: &SiteView) -> [(&'static str, String); 8] {
+/// Gives each site the field `dns`, if steering knows it.
+async fn add_dns(session: &Session, sites: Vec<&mut Value>) -> Result<(), ClientError> {
+    let steered = match session.api.call(SiteResource::list()).await {
+        Err(error) if error.status() == Some(403) => return Ok(()),
+        reply => reply?,
+    };
+    for site in sites {
+        let mut all = steered.json()["sites"].as_array().into_iter().flatten();
+        if let Some(found) = all.find(|it| it["code"] == site["name"]) {
+            site["dns"] = found.clone();
+        }
+    }
+    Ok(())
+}
+
+fn row(Listed { site, dns }: &Listed) -> [(&'static str, String); 11] {
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let addresses = dns["known_addresses"].as_array().into_iter().flatten();
     let masters = site.nodes.iter().filter(|it| it.is_master).count();
     [
         ("SITE", site.name.clone()),
@@ -30,6 +86,9 @@ fn row(site: &SiteView) -> [(&'static str, String); 8] {
         ("MEMBER IDS", joined(&site.members)),
         ("CAN BE LOST", or_empty(site.readiness.as_ref().map(|it| verdict(it.count)))),
         ("OPEN PLAN", or_empty(site.plan)),
+        ("ADDRESSES", joined(addresses.map(text))),
+        ("HEALTH", text(&dns["state"])),
+        ("REASON", text(&dns["reason"])),
     ]
 }
 
@@ -43,7 +102,8 @@ fn state(site: &SiteView) -> &'static str {
     }
 }
 
-fn details(site: &SiteView, layout: Layout) -> String {
+fn details(listed: &Listed, layout: Layout) -> String {
+    let (site, dns) = (&listed.site, Some(&listed.dns).filter(|it| !it.is_null()));
     let evacuation = site
         .evacuation
         .as_ref()
@@ -57,7 +117,7 @@ fn details(site: &SiteView, layout: Layout) -> String {
         risks(&heading, &it.risks, layout)
     });
     paragraphs([
-        labelled_table([row(site)], layout.width),
+        labelled_table([row(listed)], layout.width),
         or_empty(evacuation),
         layout.section("Lines:", lines),
         layout.section("Nodes:", site.nodes.iter().map(node_row)),
@@ -69,6 +129,7 @@ fn details(site: &SiteView, layout: Layout) -> String {
             }),
         ),
         or_empty(at_risk),
+        or_empty(dns.map(|it| format!("Settings:\n{}", outline(it).trim_end()))),
     ])
 }
 

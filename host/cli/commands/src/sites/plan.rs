@@ -80,7 +80,8 @@ pub enum PlanCommand {
         all: bool,
     },
     /// Carry out a proposed plan
-    Apply(Followed),
+    #[command(alias = "apply")]
+    Start(Followed),
     /// Stop a plan once the handovers and the call that are under way have ended
     Pause(Selected),
     /// Continue a paused plan, or try its failed step again
@@ -125,7 +126,7 @@ impl PlanCommand {
             Self::Show { id, follow, all } => {
                 return show(session, id, follow, Layout::new(session, all)).await;
             }
-            Self::Apply(it) => (PlanAction::Apply, it),
+            Self::Start(it) => (PlanAction::Apply, it),
             Self::Pause(it) => (PlanAction::Pause, stopping(it)),
             Self::Resume(it) => (PlanAction::Resume, it),
             Self::Skip(it) => (PlanAction::Skip, it),

@@ -307,6 +307,6 @@ fn replaced_by(master: &NodeAddr) -> NodeError {
     NodeError::Refused(message!(
         "node-nodes-made-master-instead-next",
         "the nodes have made {master} the master instead, and the next probe adopts that; to make this node \
-         the master again, fail over to it with POST …/failover"
+         the master again, fail over to it with `portolan failover`"
     ))
 }

@@ -152,8 +152,8 @@ impl Redis {
         }
         Err(NodeError::Refused(message!(
             "node-knows-nodes-nobody-added-here",
-            "it knows nodes that nobody added here: {strangers}; adopt them with POST …/sync?adopt=true, or have \
-             them forgotten with POST …/sync?force=true",
+            "it knows nodes that nobody added here: {strangers}; adopt them with `portolan cluster sync --adopt`, or have \
+             them forgotten with `portolan cluster sync --force`",
             strangers = strangers.join(", ")
         )))
     }
@@ -239,7 +239,7 @@ impl Redis {
         let owner = elsewhere.iter().next().and_then(|slot| view.owner(slot));
         Err(NodeError::Refused(message!(
             "node-nodes-given-slots-adopt-post",
-            "the nodes have given its slots {elsewhere} to {owner}: adopt that with POST …/sync?adopt=true, \
+            "the nodes have given its slots {elsewhere} to {owner}: adopt that with `portolan cluster sync --adopt`, \
              then migrate them back if you want them here",
             owner = owner.map_or(message!("node-another", "another node"), Message::verbatim)
         )))
@@ -269,8 +269,8 @@ impl Redis {
         if let Some(stranger) = followed.filter(|id| !force && !is_known(topology, id)) {
             return Err(NodeError::Refused(message!(
                 "node-follows-nobody-added-here",
-                "it follows {stranger}, a node that nobody added here: adopt that with POST \
-                 …/sync?adopt=true, or undo it with POST …/sync?force=true"
+                "it follows {stranger}, a node that nobody added here: adopt that with \
+                 `portolan cluster sync --adopt`, or undo it with `portolan cluster sync --force`"
             )));
         }
         self.execute(node, &["CLUSTER", "RESET"]).await?;

@@ -228,20 +228,7 @@ impl Provisioner {
         if cluster.needs_upgrade() {
             self.store.check_upgraded()?;
         }
-        let prepare = || async {
-            let mut holder = self.store.namespace(&cluster_ref.namespace).await?;
-            if !holder.document.clusters.insert(cluster_ref.cluster.clone()) {
-                return Err(exists(cluster_ref));
-            }
-            let holder_key = keys::namespace(&cluster_ref.namespace);
-            let mut txn = Txn::new()
-                .put_if(Space::Shards, &keys::cluster(cluster_ref), Revision::ZERO, cluster)
-                .put_if(Space::Shards, &holder_key, holder.modified, &holder.document);
-            for (key, addr) in keys::owned_keys(cluster) {
-                txn = self.inspector.claim(txn, cluster_ref, &key, addr).await?;
-            }
-            Ok(txn)
-        };
+        let prepare = || self.creation(cluster_ref, cluster);
         if !cluster.mode.is_sharded() {
             // A dry run, so that a request that is refused changes no server.
             prepare().await.map(drop)?;
@@ -250,6 +237,26 @@ impl Provisioner {
         }
         let commit = || async { Ok(self.store.commit(prepare().await?).await?) };
         self.namespaces.change_namespace(commit).await.map(drop)
+    }
+
+    /// The writes that store a new cluster, and claim its nodes.
+    pub(super) async fn creation(
+        &self,
+        cluster_ref: &ClusterRef,
+        cluster: &Cluster,
+    ) -> Result<Txn, ShardsError> {
+        let mut holder = self.store.namespace(&cluster_ref.namespace).await?;
+        if !holder.document.clusters.insert(cluster_ref.cluster.clone()) {
+            return Err(exists(cluster_ref));
+        }
+        let holder_key = keys::namespace(&cluster_ref.namespace);
+        let mut txn = Txn::new()
+            .put_if(Space::Shards, &keys::cluster(cluster_ref), Revision::ZERO, cluster)
+            .put_if(Space::Shards, &holder_key, holder.modified, &holder.document);
+        for (key, addr) in keys::owned_keys(cluster) {
+            txn = self.inspector.claim(txn, cluster_ref, &key, addr).await?;
+        }
+        Ok(txn)
     }
 }
 

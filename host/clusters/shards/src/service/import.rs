@@ -79,6 +79,43 @@ impl Provisioner {
         Ok(push)
     }
 
+    /// Stores a cluster as its nodes know it, and sends them nothing that changes them. It is for a draft of the store.
+    pub async fn rehearse_import(
+        &self,
+        namespace: &str,
+        name: &str,
+        request: ImportRequest,
+    ) -> Result<(), ShardsError> {
+        let cluster_ref = parse_cluster(namespace, name, "cluster")?;
+        let sealed_tls = self.nodes.secrets.seal_tls(request.tls.as_ref())?;
+        let (from, tls) = (&request.nodes, self.nodes.secrets.tls(sealed_tls.as_ref())?);
+        let (mut cluster, _) = self.known_by_any(&from.nodes, from, tls.as_ref()).await?;
+        cluster.sealed_tls = sealed_tls;
+        if cluster.mode.is_sharded() {
+            reached(&cluster, &self.nodes.probe_all(&cluster).await)?;
+            self.nothing_open(&cluster).await?;
+        }
+        self.store.commit(self.creation(&cluster_ref, &cluster).await?).await?;
+        Ok(())
+    }
+
+    /// The addresses of a cluster's nodes in order, and the credentials of the first in clear: what another group needs to
+    /// import it.
+    pub async fn seeds(&self, namespace: &str, name: &str) -> Result<NewNodes, ShardsError> {
+        let cluster = self.store.find(namespace, name).await?.1.document;
+        let mut nodes = Vec::from_iter(cluster.nodes().map(|(_, node)| node));
+        nodes.sort_by_cached_key(|node| node.addr.to_string());
+        let first =
+            nodes.first().map(|node| self.nodes.secrets.access(&cluster, node)).transpose()?;
+        let (username, password) = first.map(|it| (it.username, it.password)).unwrap_or_default();
+        Ok(NewNodes {
+            nodes: nodes.iter().map(|node| node.addr.to_string()).collect(),
+            username: username.unwrap_or_default(),
+            password: password.unwrap_or_default(),
+            ..NewNodes::default()
+        })
+    }
+
     /// The cluster whose topology a seed has sent.
     fn described(
         &self,

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use portolan_dns::{
-    DomainName, Family, InvalidField, LineCode, RecordData, RecordKey, ServiceName, Ttl, ZoneName,
+    DomainName, Family, InvalidField, InvalidValue, LineCode, RecordData, RecordKey, ServiceName,
+    Ttl, ZoneName,
 };
 use portolan_health::{Check, CheckKind, Pace};
 use portolan_lines::{
@@ -36,6 +37,15 @@ pub(crate) struct Proposer {
     steered: BTreeSet<DomainName>,
     /// Whether a service would use any new site that offers to serve lines.
     has_open_service: bool,
+}
+
+/// A free name for the service of a domain name.
+pub(crate) fn service_name(
+    name: &DomainName,
+    is_taken: &dyn Fn(&str) -> bool,
+) -> Result<ServiceName, InvalidValue> {
+    let stem = name.as_str().replace('*', "any").replace('/', "-");
+    ServiceName::parse(&unused(&stem[..stem.len().min(NAME_STEM)], is_taken))
 }
 
 /// What a site does for a name.
@@ -189,10 +199,7 @@ impl Proposer {
             )
             .into()),
             Some(chosen) => Ok(chosen.clone()),
-            None => {
-                let stem = name.as_str().replace('*', "any").replace('/', "-");
-                ServiceName::parse(&unused(&stem[..stem.len().min(NAME_STEM)], &is_taken))
-            }
+            None => service_name(name, &is_taken),
         };
         let usual_check = (!choices.no_default_check)
             .then(|| Check { kind: CheckKind::Tcp { port: USUAL_PORT }, pace: Pace::default() });

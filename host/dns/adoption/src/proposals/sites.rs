@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 use portolan_dns::{Family, InvalidField, SiteCode};
 use portolan_lines::{Addresses, Intent, Site, SiteAddresses};
-use portolan_types::message;
+use portolan_types::{Message, message};
 
 use crate::proposals::answers::Weighted;
 
@@ -75,6 +75,54 @@ impl SitePool {
         fitting.min().map(|(_, index)| index)
     }
 
+    /// The site that has this one address in its family, with this code if one is given. It is added if there is none, and
+    /// a new one gets its second family.
+    pub(crate) fn with_address(
+        &mut self,
+        address: IpAddr,
+        code: Option<&SiteCode>,
+    ) -> Result<usize, Message> {
+        let family = Family::of(address);
+        let has_it = |index: usize| {
+            self.sites[index].host.is_none() && self.addresses(index, &[family]) == [address]
+        };
+        let found = match code {
+            Some(code) => self.position(code.as_str()),
+            None => (0..self.sites.len()).find(|index| has_it(*index)),
+        };
+        let index = match (found, code) {
+            (Some(index), _) if has_it(index) => return Ok(index),
+            (Some(index), _)
+                if index >= self.existing && self.addresses(index, &[family]).is_empty() =>
+            {
+                index
+            }
+            (Some(index), _) => {
+                return Err(message!(
+                    "adopt-site-has-other-addresses",
+                    "the site {code} has other addresses than {address}; choose another code, or change the site with \
+                     `portolan site set {code}`",
+                    code = self.sites[index].code
+                ));
+            }
+            (None, Some(code)) => self.push(code.clone()),
+            (None, None) => self.push(self.code_for(address)?),
+        };
+        self.give(index, address);
+        Ok(index)
+    }
+
+    fn position(&self, code: &str) -> Option<usize> {
+        self.sites.iter().position(|site| site.code.as_str().eq_ignore_ascii_case(code))
+    }
+
+    fn code_for(&self, address: IpAddr) -> Result<SiteCode, Message> {
+        let words = address.to_string().replace(['.', ':'], "-");
+        let code =
+            unused(&format!("ip-{}", words.trim_matches('-')), &|it| self.position(it).is_some());
+        Ok(SiteCode::parse(&code)?)
+    }
+
     /// Adds a site that serves nothing yet.
     fn add(
         &mut self,
@@ -82,27 +130,29 @@ impl SitePool {
         partner: Option<IpAddr>,
         codes: &BTreeMap<SiteCode, SiteCode>,
     ) -> Result<usize, InvalidField> {
-        let is_taken = |code: &str| {
-            let mut sites = self.sites.iter();
-            sites.any(|site| site.code.as_str().eq_ignore_ascii_case(code))
-        };
-        let words = address.to_string().replace(['.', ':'], "-");
-        let proposed = unused(&format!("ip-{}", words.trim_matches('-')), &is_taken);
-        let proposed = SiteCode::parse(&proposed).map_err(|why| InvalidField::new("sites", why))?;
+        let proposed = self.code_for(address).map_err(|why| InvalidField::new("sites", why))?;
         let code = codes.get(&proposed).unwrap_or(&proposed).clone();
-        if is_taken(code.as_str()) {
+        if self.position(code.as_str()).is_some() {
             let sentence = message!(
                 "adopt-another-site-code-choose-new",
                 "another site has the code {code}; choose a new one"
             );
             return Err(InvalidField::new(format!("sites.{proposed}"), sentence));
         }
-        let mut addresses = BTreeMap::new();
+        let index = self.push(code);
         for address in partner.into_iter().chain([address]) {
-            let family = Family::of(address);
-            self.known.insert((code.clone(), family), vec![address]);
-            addresses.insert(family, Addresses::Fixed(vec![address]));
+            self.give(index, address);
         }
+        Ok(index)
+    }
+
+    fn give(&mut self, index: usize, address: IpAddr) {
+        let (site, family) = (&mut self.sites[index], Family::of(address));
+        self.known.insert((site.code.clone(), family), vec![address]);
+        site.addresses.insert(family, Addresses::Fixed(vec![address]));
+    }
+
+    fn push(&mut self, code: SiteCode) -> usize {
         self.sites.push(Site {
             code,
             name: String::new(),
@@ -111,7 +161,7 @@ impl SitePool {
             own_names: Default::default(),
             lines: Vec::new(),
             fallback: None,
-            addresses,
+            addresses: BTreeMap::new(),
             host: None,
             check_address: None,
             check: None,
@@ -119,7 +169,7 @@ impl SitePool {
             weight: None,
             intent: Intent::Auto,
         });
-        Ok(self.sites.len() - 1)
+        self.sites.len() - 1
     }
 }
 

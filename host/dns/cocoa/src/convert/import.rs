@@ -147,7 +147,7 @@ impl Conversion {
         let initial = address.map(|it| json!({"addresses": {Family::of(it).to_string(): [it]}}));
         let without_address = format!(
             "the site {code} has no address yet, because its node is only known as {}; set one with \
-             `portolan dns site set {code} --ipv4 …`, or let its member detect it: until then, no other \
+             `portolan site set {code} --ipv4 …`, or let its member detect it: until then, no other \
              site takes over its lines",
             node.node_address
         );

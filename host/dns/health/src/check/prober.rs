@@ -6,8 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ipnet::IpNet;
-use portolan_outbound::is_allowed;
+use portolan_outbound::{PrivateNetworks, not_allowed};
 use portolan_types::{Message, message};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
@@ -37,7 +36,7 @@ pub struct ProbeOptions {
     /// How many probes may run at the same time. Further ones wait, and their timeouts start after the wait.
     pub probes_at_once: usize,
     /// The private networks that checks may reach; all if there is no list.
-    pub private_networks: Option<Vec<IpNet>>,
+    pub private_networks: PrivateNetworks,
 }
 
 impl Default for ProbeOptions {
@@ -46,7 +45,7 @@ impl Default for ProbeOptions {
             commands: BTreeMap::new(),
             extra_ca_file: None,
             probes_at_once: 256,
-            private_networks: None,
+            private_networks: PrivateNetworks::default(),
         }
     }
 }
@@ -59,7 +58,7 @@ struct Shared {
     commands: BTreeMap<String, Vec<String>>,
     trust: Trust,
     permits: Semaphore,
-    private_networks: Option<Vec<IpNet>>,
+    private_networks: PrivateNetworks,
 }
 
 impl Prober {
@@ -77,6 +76,18 @@ impl Prober {
         })))
     }
 
+    /// Why this member's configuration does not let it run a check.
+    pub fn obstacle(&self, address: IpAddr, check: &Check) -> Option<Message> {
+        match &check.kind {
+            // A command was enabled by this member's operator, whatever it dials.
+            CheckKind::Command { name } => {
+                (!self.0.commands.contains_key(name)).then(|| not_enabled(name))
+            }
+            _ if self.0.private_networks.allows(address) => None,
+            _ => Some(not_allowed(&address, "checks.private_networks")),
+        }
+    }
+
     /// Probes `address`, never a name, over a new connection, and asks what `check` says. All of it may take
     /// `timeout` (see [`Pace::timeout`](super::Pace::timeout)). Dropping the future ends the probe as well.
     pub async fn probe(
@@ -85,14 +96,8 @@ impl Prober {
         check: &Check,
         timeout: Duration,
     ) -> Result<Probed, ProbeFailure> {
-        // A command was enabled by this member's operator, whatever it dials.
-        let is_command = matches!(check.kind, CheckKind::Command { .. });
-        if !is_command && !is_allowed(address, self.0.private_networks.as_deref()) {
-            return Err(ProbeFailure::Unable(message!(
-                "check-no-private-network-member-checks",
-                "{address} is in no private network that this member checks: its operator can add one to \
-                 checks.private_networks in the configuration"
-            )));
+        if let Some(obstacle) = self.obstacle(address, check) {
+            return Err(ProbeFailure::Unable(obstacle));
         }
         // The semaphore is never closed, so this never fails.
         let _permit = self.0.permits.acquire().await;
@@ -121,13 +126,14 @@ impl Prober {
                 Some([program, arguments @ ..]) => {
                     command::run(name, program, arguments, address).await
                 }
-                _ => Err(ProbeFailure::Unable(message!(
-                    "check-member-not-enable-command",
-                    "this member does not enable the command {name}"
-                ))),
+                _ => Err(ProbeFailure::Unable(not_enabled(name))),
             },
         }
     }
+}
+
+fn not_enabled(name: &str) -> Message {
+    message!("check-member-not-enable-command", "this member does not enable the command {name}")
 }
 
 fn check_command(name: &str, line: &[String]) -> Result<(), Message> {

@@ -397,6 +397,6 @@ impl Bindings {
 fn no_binding(name: &BindingName) -> SteeringError {
     SteeringError::NotFound(message!(
         "adopt-no-provider-called-get-api",
-        "no provider is called {name}; GET /api/v1/dns/providers lists them"
+        "no provider is called {name}; `portolan dns provider list` shows them"
     ))
 }

@@ -149,7 +149,7 @@ impl Records {
                 message!(
                     "dns-empty-delete-every-owned-record",
                     "is empty, which would delete every owned record set in the zone; repeat with \
-                 ?allow_empty=true if that is meant"
+                 `--allow-empty` (`?allow_empty=true`) if that is meant"
                 ),
             ));
         }

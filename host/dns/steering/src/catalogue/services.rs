@@ -30,6 +30,7 @@ pub use self::view::{OwnerView, ServiceView};
 use super::conflicts::{check_hosts_of, leave_the_line, may_write, record_of};
 use super::lines::check_lines;
 use super::{check_level, input};
+use crate::HealthMonitor;
 use crate::changes::record;
 use crate::connections::Connections;
 use crate::policies::Policies;
@@ -68,6 +69,7 @@ pub struct Services {
     pub policies: Policies,
     pub(super) store: SteeringStore,
     pub(super) connections: Arc<Connections>,
+    pub(super) health: Arc<HealthMonitor>,
     pub(super) adopter: Adopter,
 }
 

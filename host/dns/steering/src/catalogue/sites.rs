@@ -20,6 +20,7 @@ use serde_json::Value;
 use super::conflicts::check_host;
 use super::lines::check_lines;
 use super::{check_level, input};
+use crate::HealthMonitor;
 use crate::connections::Connections;
 
 /// A site, as answers show it. Its JSON can be sent back unchanged.
@@ -111,6 +112,7 @@ impl SiteOrder {
 pub struct Sites {
     pub(super) store: SteeringStore,
     pub(super) connections: Arc<Connections>,
+    pub(super) health: Arc<HealthMonitor>,
 }
 
 impl Sites {
@@ -228,7 +230,7 @@ impl Sites {
         Err(SteeringError::Conflict(message!(
             "dns-site-serves-name-run-nowhere",
             "the site {code} serves {needs}, which name it or run nowhere else: let them run at others first, or \
-             repeat with ?force=true",
+             repeat with `--force` (`?force=true`)",
             needs = needs.join(", ")
         )))
     }
@@ -334,6 +336,10 @@ impl Sites {
         };
         if view.evacuated {
             view.reason = message!("dns-it-is-evacuated", "it is evacuated");
+        } else if state == SiteState::Unknown
+            && let Some(obstacle) = self.health.obstacle(&view.site, None)
+        {
+            view.reason = obstacle;
         } else if state == SiteState::Down && snapshot.dead_uplinks(&view.site).next().is_some() {
             view.reason = message!(
                 "dns-uplink-down",
@@ -412,6 +418,6 @@ fn site_code(text: &str) -> Result<SiteCode, SteeringError> {
 fn no_site(code: &SiteCode) -> SteeringError {
     SteeringError::NotFound(message!(
         "dns-no-site-code-get-api",
-        "no site has the code {code}; GET /api/v1/dns/sites lists them"
+        "no site has the code {code}; `portolan site list` shows them"
     ))
 }

@@ -2,12 +2,10 @@
 //! URL in its answer.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
-use ipnet::IpNet;
 use portolan_networks::{MAX_FILE_BYTES, PackedNetworks, ReadOptions};
-use portolan_outbound::{Outbound, Reach, SetupError, why};
+use portolan_outbound::{Outbound, PrivateNetworks, Reach, SetupError, why};
 use portolan_types::{Message, ToMessage as _, message};
 use reqwest::Response;
 use reqwest::header::LOCATION;
@@ -25,12 +23,16 @@ pub struct DownloadOptions {
     /// A PEM file of certificates to trust in addition to the operating system's.
     pub extra_ca_file: Option<PathBuf>,
     /// The private networks that sources with `allow_private` may reach. All if there is no list.
-    pub private_networks: Option<Vec<IpNet>>,
+    pub private_networks: PrivateNetworks,
 }
 
 impl Default for DownloadOptions {
     fn default() -> Self {
-        Self { timeout_ms: 300_000, extra_ca_file: None, private_networks: None }
+        Self {
+            timeout_ms: 300_000,
+            extra_ca_file: None,
+            private_networks: PrivateNetworks::default(),
+        }
     }
 }
 
@@ -38,7 +40,7 @@ impl Default for DownloadOptions {
 pub struct Downloader {
     outbound: Outbound,
     timeout: Duration,
-    private_networks: Option<Arc<[IpNet]>>,
+    private_networks: PrivateNetworks,
 }
 
 impl Downloader {
@@ -53,7 +55,7 @@ impl Downloader {
         Ok(Self {
             outbound: Outbound::new(options.extra_ca_file.as_deref())?,
             timeout: Duration::from_millis(options.timeout_ms),
-            private_networks: options.private_networks.map(Into::into),
+            private_networks: options.private_networks,
         })
     }
 

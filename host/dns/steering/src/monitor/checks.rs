@@ -5,21 +5,21 @@ use portolan_health::TargetState;
 use portolan_lines::targets::TargetId;
 use portolan_types::{MemberId, Message, ToMessage as _};
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::monitor::HealthMonitor;
 use crate::monitor::observations::MemberView;
 use crate::monitor::polling::MemberViews;
 
 /// One health check.
-#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct CheckView {
     /// What is checked, and how.
-    target: Message,
+    pub target: Message,
     /// The sites and services that depend on it.
-    purposes: Vec<Message>,
+    pub purposes: Vec<Message>,
     /// All voters, and the learners that answer and are on a line, by id.
-    members: Vec<CheckVote>,
+    pub members: Vec<CheckVote>,
 }
 
 impl CheckView {
@@ -36,20 +36,20 @@ impl CheckView {
 }
 
 /// What one member sees.
-#[derive(Debug, Clone, Serialize, JsonSchema)]
-struct CheckVote {
-    member: MemberId,
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct CheckVote {
+    pub member: MemberId,
     /// The line that it observes.
     #[serde(skip_serializing_if = "Option::is_none")]
     line: Option<LineCode>,
-    state: CheckState,
+    pub state: CheckState,
     /// Why it is not up; can be empty.
-    reason: Message,
+    pub reason: Message,
 }
 
-#[derive(Debug, Clone, Copy, Serialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
-enum CheckState {
+pub enum CheckState {
     Up,
     Down,
     /// The member has no result yet, or cannot run the check.

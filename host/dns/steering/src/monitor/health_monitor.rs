@@ -7,6 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use portolan_health::{Check, ProbeFailure, ProbeOutcome, Probed, TargetState};
 use portolan_lines::targets::{Target, TargetId};
+use portolan_lines::{Service, Site, checks_at};
 use portolan_steering_store::{SteeringOptions, SteeringSnapshot, SteeringStore};
 use portolan_types::{Message, ToMessage as _, now_ms};
 use tokio::sync::Notify;
@@ -109,6 +110,23 @@ impl HealthMonitor {
     /// Probes a target once, beside its routine, and with all the time that its check allows.
     pub async fn try_now(&self, target: &Target) -> Result<Probed, ProbeFailure> {
         self.probe(target, TargetState::Up).await
+    }
+
+    /// Why this member cannot run the check of a site, or of a service there, if the group has no verdict on it.
+    pub fn obstacle(&self, site: &Site, service: Option<&Service>) -> Option<Message> {
+        let snapshot = self.store.snapshot();
+        checks_at(site, service, &snapshot.addresses_at([site])).iter().find_map(|target| {
+            let Target::Server { address, check } = target else { return None };
+            let obstacle = self.prober.obstacle(*address, check)?;
+            snapshot.verdict(&target.id()).is_none().then_some(obstacle)
+        })
+    }
+
+    /// The same for a service at any of its sites.
+    pub fn obstacle_of(&self, service: &Service, sites: &[Site]) -> Option<Message> {
+        service.check.as_ref()?;
+        let mut own = sites.iter().filter(|it| service.runs_at(&it.code));
+        own.find_map(|site| self.obstacle(site, Some(service)))
     }
 
     /// What this member's routine has last found at a target: when it was up, or why it is down. None without a verdict.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use portolan_health::{Check, ProbeFailure, Probed, Prober};
+use portolan_types::Message;
 
 /// Runs probes: over the network, or in a simulation.
 #[async_trait]
@@ -16,6 +17,11 @@ pub trait Probes: Send + Sync {
         check: &Check,
         timeout: Duration,
     ) -> Result<Probed, ProbeFailure>;
+
+    /// As [`Prober::obstacle`].
+    fn obstacle(&self, _address: IpAddr, _check: &Check) -> Option<Message> {
+        None
+    }
 }
 
 #[async_trait]
@@ -27,5 +33,9 @@ impl Probes for Prober {
         timeout: Duration,
     ) -> Result<Probed, ProbeFailure> {
         Prober::probe(self, address, check, timeout).await
+    }
+
+    fn obstacle(&self, address: IpAddr, check: &Check) -> Option<Message> {
+        Prober::obstacle(self, address, check)
     }
 }

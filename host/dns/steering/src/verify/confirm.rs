@@ -127,7 +127,10 @@ fn missing(survey: &Survey, names: &BTreeSet<DomainName>, force: bool) -> Option
         .chain(open.map(|it| {
             (
                 &it.key,
-                message!("dns-portolan-plan-shows-change", "`portolan dns plan` shows the change"),
+                message!(
+                    "dns-portolan-plan-shows-change",
+                    "`portolan dns preview` shows the change"
+                ),
             )
         }))
         .find(|(key, _)| names.contains(&key.name) && holds_addresses(key))?;

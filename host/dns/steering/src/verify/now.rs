@@ -72,7 +72,7 @@ impl ZoneVerifier {
         if let Some(name) = name.filter(|_| zones.is_empty()) {
             return Err(SteeringError::NotFound(message!(
                 "dns-no-service-name-domain-name",
-                "no service has {name:?} as its name, domain name or zone; GET /api/v1/dns/services lists them"
+                "no service has {name:?} as its name, domain name or zone; `portolan dns service list` shows them"
             )));
         }
         let copies = self.store.copies(Stale).await?;

@@ -18,6 +18,8 @@ use crate::documents::{DocumentError, Stored, decode, guarded_put};
 use crate::error::StartError;
 use crate::member::{Member, WeakMember};
 use crate::membership::invitation;
+use crate::offline::refounding::AHEAD;
+use crate::upgrade::features::{FOUNDED, FeatureLevel};
 
 /// Where members report their certificates, by id.
 const REPORTS: &str = "tls/members/";
@@ -161,6 +163,9 @@ impl Renewal {
             _ => self.found(member, cluster),
         };
         if let Some(next) = next {
+            if expected == Revision::ZERO {
+                note_founding(member).await?;
+            }
             member.certificates().replace_authorities(expected, &next).await?;
             tracing::info!(
                 authority = %next.signing,
@@ -196,6 +201,18 @@ impl Renewal {
             self.logged = problem;
         }
     }
+}
+
+/// Records with which release a new group begins, before its first authority is stored. A group of the first release has
+/// no authority either, but no founder that keeps one. A restored group has one, and is far ahead.
+async fn note_founding(member: &Member) -> Result<(), DocumentError> {
+    let is_new = member.core().group.founded().is_ok_and(|it| it.is_some())
+        && member.state(Consistency::Stale).await?.revision().0 < AHEAD;
+    if is_new && member.peek(Space::System, FOUNDED).is_none() {
+        let level = FeatureLevel::new(member.versions().features, member.versions());
+        member.commit_own(guarded_put(FOUNDED, Revision::ZERO, &level)).await?;
+    }
+    Ok(())
 }
 
 impl CertificateManager<'_> {

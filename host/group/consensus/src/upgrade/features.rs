@@ -60,6 +60,10 @@ impl FeatureLevel {
     }
 }
 
+/// The feature level that the founder of a group had, in the space `system`. Groups that releases before 0.3.0 have
+/// founded lack it.
+pub const FOUNDED: &str = "founded";
+
 /// What may be written only once every member can read it, with its feature level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Feature {
@@ -106,6 +110,8 @@ pub enum Feature {
     Timeline,
     /// Site resources, their plugins, their steps in plans and the services that follow them; hooks for losses and checks.
     SiteResources,
+    /// The private networks and the backup schedule that administrators set for all members.
+    GroupSettings,
 }
 
 impl Feature {
@@ -136,7 +142,8 @@ impl Feature {
             | Self::ZoneContents
             | Self::MessageIds
             | Self::Timeline
-            | Self::SiteResources => 3,
+            | Self::SiteResources
+            | Self::GroupSettings => 3,
         }
     }
 }
@@ -164,6 +171,14 @@ impl Member {
             Some(raised) => raised.document,
             None => FeatureLevel::new(1, self.versions()),
         }
+    }
+
+    /// Whether the release that has founded the group had a feature.
+    pub fn was_founded_with(&self, feature: Feature) -> bool {
+        let founder = self
+            .peek(Space::System, FOUNDED)
+            .and_then(|it| decode::<FeatureLevel>(FOUNDED, &it.value).ok());
+        founder.is_some_and(|it| it.level >= feature.level())
     }
 
     /// What this member tells others about its version.

@@ -10,7 +10,7 @@ pub enum LogError {
     /// The log is damaged before its end: acknowledged entries may be lost on this member.
     #[error(
         "the Raft log is damaged in {}: {reason}. It is not served. In a group: remove this member with \
-         POST /change-membership on another one, empty {} and start it with --join <another member>. \
+         `portolan member delete` on another one, empty {} and start it with --join <another member>. \
          Alone: restore {} from a backup",
         file.display(), data.display(), data.display()
     )]

@@ -110,8 +110,12 @@ fn what_breaks_the_grammar_is_noticed() {
         assert!(broken.iter().any(|it| it.contains(rule)), "{rule}: {broken:?}");
     }
     let root = tree();
-    for (line, is_old) in [("dns sites list", true), ("dns zones", true), ("dns site list", false)]
-    {
+    for (line, is_old) in [
+        ("dns sites list", true),
+        ("dns zones", true),
+        ("dns site list", true),
+        ("site list", false),
+    ] {
         let words = Vec::from_iter(line.split(' ').map(str::to_owned));
         assert_eq!(is_old_spelling(&root, &words), is_old, "{line}");
     }

@@ -53,7 +53,7 @@ pub(super) fn wanted(
     after: &SectionEntry,
     is_rehearsal: bool,
 ) -> Result<Option<TlsSettings>, InvalidField> {
-    let Some(fields) = after.fields.get("tls") else {
+    let Some(fields) = after.fields.get("tls").filter(|it| **it != false) else {
         return Ok(None);
     };
     let mut tls: TlsSettings = parse(fields)?;

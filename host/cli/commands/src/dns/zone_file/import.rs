@@ -129,7 +129,7 @@ impl ImportFlags {
             return Ok(());
         }
         let changes = count(report.diff.changes.len(), "record set");
-        session.line(&format!("{changes} changed; see `portolan dns plan {zone}`"))?;
+        session.line(&format!("{changes} changed; see `portolan dns preview {zone}`"))?;
         // The import has succeeded, also if the server is too old to propose anything.
         match session.fetch(adoption::proposals(zone, &Default::default())).await {
             Ok(proposals) if !proposals.is_empty() => session.line(&proposals.to_string()),

@@ -82,8 +82,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             let text = message!(
                 "cluster-copied-server-runs-master-place",
                 "{addr} has copied the server that runs in its master's place, and its own data is gone: \
-                 restore the shard from a backup, or make this node the master as it is with POST \
-                 …/failover, its id as \"preferred_node_id\" and \"force\": true",
+                 restore the shard from a backup, or make this node the master as it is with \
+                 `portolan failover --force`, giving its id as `--to`",
                 addr = node.addr
             );
             plan.events.push((EventKind::NeedsResync, text));

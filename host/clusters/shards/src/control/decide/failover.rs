@@ -21,7 +21,7 @@ const NOTHING: u64 = 1;
 pub(super) fn switched_off() -> Message {
     message!(
         "cluster-automatic-failover-switched-off",
-        "automatic failover is switched off; replace it with POST …/failover"
+        "automatic failover is switched off; replace it with `portolan failover`"
     )
 }
 
@@ -123,7 +123,7 @@ fn replace_absent(
     let unit = cluster.engine.unit_of_lag();
     let accept = message!(
         "cluster-bring-old-master-back-accept",
-        "bring the old master back, or accept the loss with POST …/failover {{\"force\": true}}"
+        "bring the old master back, or accept the loss with `portolan failover --force`"
     );
     if let Some(most) = options.failover_max_lag.of(cluster.engine).filter(|most| lag > *most) {
         return Err(message!(

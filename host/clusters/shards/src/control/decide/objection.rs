@@ -118,8 +118,8 @@ fn objection(
     if let Some(successor) = successor {
         return Some(message!(
             "cluster-nodes-made-master-nobody-added",
-            "the nodes have made {addr} the master, which nobody added here: adopt that with POST \
-             …/sync?adopt=true",
+            "the nodes have made {addr} the master, which nobody added here: adopt that with \
+             `portolan cluster sync --adopt`",
             addr = successor.addr.as_ref().unwrap_or(&master.addr)
         ));
     }
@@ -128,7 +128,7 @@ fn objection(
     if is_elsewhere(&master.addr, addr) {
         return Some(message!(
             "cluster-moved-record-patch-nodes",
-            "it has moved to {addr}: record that with PATCH …/nodes/{id}",
+            "it has moved to {addr}: record that with `portolan node move`, for the node {id}",
             id = master.id
         ));
     }

@@ -214,7 +214,7 @@ fn ahead(cluster: &Cluster, node: &Node) -> Message {
     message!(
         "cluster-version-ahead-version-here",
         "{addr} is at version {version_ahead}, ahead of the version {version} here: its topology came from elsewhere; adopt that with \
-         POST …/sync?adopt=true, or overwrite it with POST …/sync?force=true",
+         `portolan cluster sync --adopt`, or overwrite it with `portolan cluster sync --force`",
         addr = node.addr,
         version_ahead = node.version_ahead.unwrap_or_default(),
         version = cluster.version

@@ -64,7 +64,7 @@ fn the_contracts_example_becomes_an_account_sites_and_services() {
     assert_eq!(Value::from(two.initial.clone()), first);
     assert!(conversion.notes.is_empty(), "{:?}", conversion.notes);
     let note = bj.without_address.as_ref().unwrap();
-    assert!(note.contains("dns site set bj --ipv4"), "{note}");
+    assert!(note.contains("site set bj --ipv4"), "{note}");
 }
 
 #[test]

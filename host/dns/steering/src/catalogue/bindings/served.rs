@@ -154,7 +154,7 @@ pub(super) async fn release_zone(
                 return Err(SteeringError::Conflict(message!(
                     "dns-zone-provider-desired-record-sets",
                     "the zone {zone} of the provider {name} has {desired} desired record sets, and \
-                     Portolan owns {ours} there; remove the records first, or repeat with ?force=true to \
+                     Portolan owns {ours} there; remove the records first, or repeat with `--force` (`?force=true`) to \
                      leave them in the zone as they are"
                 )));
             }
@@ -187,8 +187,8 @@ async fn check_complete(
     }
     Err(SteeringError::Conflict(message!(
         "dns-without-no-provider-all-records",
-        "without {leaving}, no provider would have all records of {zone}: {reasons}; see `portolan dns plan {zone}`, or \
-         repeat with ?force=true",
+        "without {leaving}, no provider would have all records of {zone}: {reasons}; see `portolan dns preview {zone}`, or \
+         repeat with `--force` (`?force=true`)",
         reasons = reasons.joined(", ")
     )))
 }

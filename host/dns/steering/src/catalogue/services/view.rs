@@ -102,7 +102,10 @@ impl Services {
             (line, families)
         });
         Ok(ServiceView {
-            trouble: health_view.why_unserved(&service, &sites),
+            trouble: self
+                .health
+                .obstacle_of(&service, &sites)
+                .or_else(|| health_view.why_unserved(&service, &sites)),
             away_from_data,
             health: health_at_sites(&service, &sites, &health_view),
             policy_status: crate::policies::status(&snapshot, &service).cloned(),

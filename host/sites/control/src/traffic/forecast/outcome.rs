@@ -85,7 +85,7 @@ impl Obstacle {
                 RiskKind::Undetected,
                 stays(&message!(
                     "site-too-few-other-voters-can",
-                    "too few of the other voters can run its check; GET /api/v1/dns/checks says why"
+                    "too few of the other voters can run its check; `portolan dns check` says why"
                 )),
             ),
             Self::NoSpare => (

@@ -27,7 +27,7 @@ pub(super) async fn dependencies(
             let message = message!(
                 "site-fixed-record-leads-not-move",
                 "the fixed record {name} leads to {code}, and would not move: make it a service, or list it with \
-                 `portolan dns site set {code} --own-name` if it may go down with the site"
+                 `portolan site set {code} --own-name` if it may go down with the site"
             );
             all.push(Dependency::new(
                 DependencyKind::Records,

@@ -232,8 +232,10 @@ async fn a_private_address_is_checked_only_if_the_member_allows_its_network() {
     let server = Server::start(Manner::say(OK)).await;
     let probe = async |networks: &[&str]| {
         let networks = networks.iter().map(|network| network.parse().unwrap());
-        let options =
-            ProbeOptions { private_networks: Some(networks.collect()), ..ProbeOptions::default() };
+        let options = ProbeOptions {
+            private_networks: portolan_outbound::PrivateNetworks::only(networks.collect()),
+            ..ProbeOptions::default()
+        };
         let prober = Prober::new(options).unwrap();
         let check = check(http(server.port, json!({})));
         prober.probe(HERE, &check, PATIENCE).await

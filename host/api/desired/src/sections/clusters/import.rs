@@ -1,0 +1,122 @@
+//! The field `import` of a cluster: where a group that lacks it finds it.
+
+use portolan_access::{Scope, Target, Verb};
+use portolan_dns::InvalidField;
+use portolan_shards::{ImportRequest, NewNodes, ShardsError, TlsSettings};
+use portolan_types::{ErrorKind, ToMessage as _, message};
+use schemars::JsonSchema;
+use secrecy::ExposeSecret as _;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::error::DesiredError;
+use crate::fields::Fields;
+use crate::section::{EntryChange, SectionEntry};
+use crate::state::Context;
+
+/// The path of its secret.
+pub(super) const PASSWORD: &str = "import.password";
+/// The most nodes that an import is tried at. Each that is gone costs a timeout.
+const MOST_SEEDS: usize = 16;
+
+/// The running nodes of a cluster.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Seeds {
+    /// Some or all of them, as `host:port`. They only count while the group lacks the cluster.
+    nodes: Vec<String>,
+    /// The user name, if it is not the default user.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    username: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    password: Option<String>,
+}
+
+impl From<NewNodes> for Seeds {
+    fn from(mut from: NewNodes) -> Self {
+        let given = |text: &str| (!text.is_empty()).then(|| text.to_owned());
+        from.nodes.truncate(MOST_SEEDS);
+        Self { username: given(&from.username), password: given(&from.password), nodes: from.nodes }
+    }
+}
+
+/// A cluster that exists has the nodes that it has, and keeps the credentials that a file leaves out.
+pub(super) fn inherit(wanted: &mut Fields, stored: &Fields) {
+    let mut seeds = stored.get("import").and_then(Value::as_object).cloned().unwrap_or_default();
+    if let Some(Value::Object(mut given)) = wanted.remove("import") {
+        given.remove("nodes");
+        seeds.extend(given);
+    }
+    wanted.insert("import".to_owned(), seeds.into());
+}
+
+fn password(entry: &SectionEntry) -> Option<&str> {
+    entry.secrets.get(PASSWORD).map(|it| it.expose_secret())
+}
+
+/// Whether the nodes may be asked. A review has no secrets, and a client that may not import must not make the daemon
+/// connect to addresses of its choice.
+pub(super) fn may_ask(context: &Context<'_>, change: &EntryChange) -> bool {
+    change.missing_secrets().is_empty()
+        && context.may(Scope::Shards, Verb::Write, Target::One(&change.name))
+}
+
+/// Imports a cluster that the group lacks, with its namespace. No node changes its role, its slots or its data.
+pub(super) async fn run(
+    context: &Context<'_>,
+    (namespace, name): (&str, &str),
+    (seeds, entry): (Seeds, &SectionEntry),
+    tls: Option<TlsSettings>,
+) -> Result<(), DesiredError> {
+    if seeds.nodes.len() > MOST_SEEDS {
+        let reason = message!(
+            "apply-too-many-seeds",
+            "has more than {MOST_SEEDS} nodes; a few of them are enough"
+        );
+        return Err(InvalidField::new("import.nodes", reason).into());
+    }
+    let shards = &context.state.shards;
+    match shards.namespaces.create_namespace(namespace).await {
+        Ok(()) | Err(ShardsError::Exists(_)) => {}
+        Err(error) => return Err(error.into()),
+    }
+    let nodes = NewNodes {
+        nodes: seeds.nodes,
+        username: seeds.username.unwrap_or_default(),
+        password: password(entry).unwrap_or_default().to_owned().into(),
+        ..NewNodes::default()
+    };
+    let request = ImportRequest { nodes, tls, sentinel: None };
+    let imported = match context.is_rehearsal {
+        true => Box::pin(shards.provisioner.rehearse_import(namespace, name, request)).await,
+        false => {
+            Box::pin(shards.provisioner.import_cluster(namespace, name, request)).await.map(drop)
+        }
+    };
+    imported.map_err(|error| match error.kind() {
+        ErrorKind::Store => error.into(),
+        _ => {
+            let why = error.to_message();
+            let reason = message!(
+                "apply-cannot-import-cluster",
+                "the group lacks this cluster, and cannot import it: {why}"
+            );
+            InvalidField::new("import", reason).into()
+        }
+    })
+}
+
+/// Stores other credentials for a cluster that exists, if its nodes accept them. A rehearsal does not ask them.
+pub(super) async fn set_login(
+    context: &Context<'_>,
+    (namespace, name): (&str, &str),
+    seeds: &Seeds,
+    [before, after]: [&SectionEntry; 2],
+) -> Result<(), DesiredError> {
+    if !context.is_rehearsal {
+        let password = password(after).or(password(before)).unwrap_or_default();
+        let configurator = &context.state.shards.configurator;
+        configurator.set_password(namespace, name, seeds.username.as_deref(), password).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,94 @@
+//! `portolan dns failover`.
+
+use clap::Args;
+use portolan_api_types::adoption::{self, FailoverServer, NameFailover};
+use portolan_dns::{BindingName, DomainName, SiteCode, ZoneName};
+use serde_json::{Value, json};
+
+use super::check::CheckFlags;
+use super::verify;
+use crate::table::labelled_table;
+use crate::{ClientError, Run, Session, resource};
+
+/// A name, and the servers that it shall point to.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "The check is a TCP connection to port 443, or to port 80 if more servers accept that, unless a flag \
+names another. Run the command again to change the servers or the check."
+)]
+pub struct Failover {
+    /// The whole domain name, such as www.example.com
+    #[arg(value_parser = DomainName::parse)]
+    name: DomainName,
+    /// The addresses of the servers, the preferred one first; each can have a code for its site, as in web1=192.0.2.1
+    #[arg(value_name = "[SITE=]ADDRESS", value_parser = server, value_delimiter = ',', required = true)]
+    servers: Vec<FailoverServer>,
+    /// The zone of the name [default: the one that a provider has, or else the name's parent]
+    #[arg(long, value_name = "NAME", value_parser = ZoneName::parse)]
+    zone: Option<ZoneName>,
+    /// The provider of the zone [default: the account that has it; without any account, the embedded DNS server]
+    #[arg(long, value_name = "NAME", value_parser = BindingName::parse)]
+    provider: Option<BindingName>,
+    /// For how long resolvers may keep an answer
+    #[arg(long, value_name = "SECONDS")]
+    ttl: Option<u32>,
+    #[command(flatten)]
+    check: CheckFlags,
+    /// Replace the name's other addresses, its records on other lines, or its CNAME
+    #[arg(long)]
+    replace: bool,
+}
+
+fn server(text: &str) -> Result<FailoverServer, String> {
+    let (site, address) =
+        text.split_once('=').map_or((None, text), |(site, address)| (Some(site), address));
+    let advice = "write an IP address without a port, such as 192.0.2.1 or web1=192.0.2.1; --check-tcp names the port";
+    Ok(FailoverServer {
+        address: address.parse().map_err(|_| advice)?,
+        site: site.map(SiteCode::parse).transpose().map_err(|why| why.to_string())?,
+    })
+}
+
+impl Run for Failover {
+    async fn run(self, session: &Session) -> Result<(), ClientError> {
+        let mut spec = resource::given([
+            ("name", Some(json!(self.name))),
+            ("servers", Some(json!(self.servers))),
+            ("zone", self.zone.map(|it| json!(it))),
+            ("provider", self.provider.map(|it| json!(it))),
+            ("ttl", self.ttl.map(Value::from)),
+            ("replace", Some(self.replace.into())),
+        ]);
+        self.check.add_to(&mut spec);
+        let is_unchecked = spec.get("check").is_some_and(Value::is_null);
+        spec.insert("no_default_check".to_owned(), is_unchecked.into());
+        session.query(adoption::fail_over(&spec), |it| text(&it, session.width())).await
+    }
+}
+
+fn text(done: &NameFailover, width: Option<u16>) -> String {
+    let NameFailover { name, zone, provider, service, .. } = done;
+    let servers = done.servers.iter().map(|server| {
+        let state = match (&done.check, &server.failure) {
+            (None, _) => "not checked".to_owned(),
+            (_, None) => "up".to_owned(),
+            (_, Some(failure)) => format!("down: {failure}"),
+        };
+        [
+            ("SITE", server.site.to_string()),
+            ("ADDRESS", server.address.to_string()),
+            ("STATE", state),
+        ]
+    });
+    let check = done.check.as_deref().unwrap_or("none");
+    let mut parts = vec![
+        format!(
+            "{name} points to the first of these servers that is healthy.\n\
+             Zone: {zone} at the provider {provider}. Service: {service}. Check: {check}."
+        ),
+        labelled_table(servers, width),
+        format!("The name servers answer:\n{}", verify::text(&done.answers, width)),
+    ];
+    parts.extend(done.notes.iter().map(|it| format!("Note: {it}")));
+    parts.join("\n\n")
+}

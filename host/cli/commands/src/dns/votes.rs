@@ -1,0 +1,37 @@
+//! `portolan dns check`.
+
+use clap::Args;
+use portolan_api_types::dns::{self, CheckList};
+use portolan_types::Joined as _;
+
+use crate::table::{labelled_table, word};
+use crate::{ClientError, Run, Session};
+
+/// Which health checks to show.
+#[derive(Debug, Args)]
+pub struct Votes {
+    /// Only those with this text in their site, service or address
+    text: Option<String>,
+}
+
+impl Run for Votes {
+    async fn run(self, session: &Session) -> Result<(), ClientError> {
+        let table = |list: CheckList| {
+            let votes = list
+                .checks
+                .iter()
+                .flat_map(|check| check.members.iter().map(move |vote| (check, vote)));
+            let rows = votes.map(|(check, vote)| {
+                [
+                    ("FOR", check.purposes.first_few(3, ", ").to_string()),
+                    ("CHECK", check.target.to_string()),
+                    ("MEMBER", vote.member.to_string()),
+                    ("STATE", word(&vote.state)),
+                    ("REASON", vote.reason.to_string()),
+                ]
+            });
+            labelled_table(rows, session.width())
+        };
+        session.query(dns::checks(&self.text.unwrap_or_default()), table).await
+    }
+}

@@ -1,0 +1,328 @@
+//! Makes a name fail over between addresses: its zone, its sites, and a service with a check. All that can be refused is
+//! refused before anything is stored.
+
+mod spec;
+mod zone;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use portolan_consensus::Revision;
+use portolan_consensus::documents::until_settled;
+use portolan_dns::{BindingName, Family, LineCode, RecordData, RecordKey, RecordType};
+use portolan_health::ProbeFailure;
+use portolan_lines::{Owners, Service, targets};
+use portolan_steering::changes::Recorder;
+use portolan_steering::{Services, Verification};
+use portolan_steering_store::{Scope, SteeringError, SteeringSnapshot};
+use portolan_types::{Message, message, now_ms};
+use portolan_verify::Verdict;
+use serde_json::{Value, json};
+
+pub use self::spec::{CheckedServer, FailoverServer, NameFailover, NameFailoverSpec};
+use self::zone::{Home, LOCAL};
+use crate::conversion::{check_other_services, fixed_records, present_sets, preview, with_sites};
+use crate::proposals::{ProposedSite, ServiceProposal, SitePool, service_name};
+use crate::{Adoption, AdoptionError, ClientRight};
+
+const MAX_SERVERS: usize = 16;
+/// The pauses between the looks at the name servers, each of which also reads the provider. Milliseconds.
+const PAUSES: [u64; 6] = [100, 200, 500, 1_000, 2_000, 4_000];
+
+/// The service that a request asks for, with what one run of its check has found.
+struct Candidate {
+    service: Service,
+    servers: Vec<CheckedServer>,
+}
+
+impl Candidate {
+    fn healthy(&self) -> impl Iterator<Item = &CheckedServer> {
+        self.servers.iter().filter(|it| it.failure.is_none())
+    }
+
+    /// Without owners, the name would have no records until the first verdicts.
+    fn owners(&self) -> Owners {
+        let mut owners = Owners::default();
+        for family in Family::ALL {
+            let first =
+                self.healthy().chain(&self.servers).find(|it| Family::of(it.address) == family);
+            if let Some(server) = first {
+                let line = owners.lines_mut().entry(LineCode::default_line()).or_default();
+                let owner = line.entry(family).or_default();
+                (owner.sites, owner.since_ms) = (vec![server.site.clone()], now_ms());
+                owner.why = message!(
+                    "adopt-first-of-the-servers",
+                    "it was chosen when the failover was set up"
+                );
+            }
+        }
+        owners
+    }
+}
+
+impl Adoption {
+    /// Has a name point to the first healthy of some servers. A name that does so already gets these in place of its own.
+    pub async fn fail_over(&self, spec: &NameFailoverSpec) -> Result<NameFailover, AdoptionError> {
+        let before = self.snapshot().await?;
+        let sites = sites_for(spec, &before)?;
+        let (after, home) = (Arc::new(with_sites(&before, &sites)), self.home_of(spec).await?);
+        check_other_services(&before, &after)?;
+        let mut services = before.services.values();
+        let present = services.find(|it| it.document.domain().is_ok_and(|it| it == spec.name));
+        let fields = match present {
+            Some(stored) if stored.document.primary.is_some() => json!(stored.document),
+            Some(stored) => {
+                let reason = message!(
+                    "adopt-name-steered-otherwise",
+                    "the service {service} steers this name in another way; change it with `portolan dns service set {service}`, \
+                     or delete it first",
+                    service = stored.document.name
+                );
+                return Err(SteeringError::Conflict(reason).into());
+            }
+            None => {
+                let name = service_name(&spec.name, &|it| before.services.contains_key(it));
+                let name = name.map_err(|why| SteeringError::invalid("name", why))?;
+                json!({"name": name, "zone": home.zone, "record": spec.name, "lines": ["default"]})
+            }
+        };
+        let candidate = self.best_candidate(spec, fields, &sites, &after).await?;
+        let (provider, mut notes) = match present {
+            None => self.create(spec, &home, &candidate, sites, &after).await?,
+            Some(stored) => {
+                (self.update(&candidate.service, stored.modified, sites).await?, Vec::new())
+            }
+        };
+        if candidate.healthy().next().is_none() {
+            notes.push(message!(
+                "adopt-no-server-passes",
+                "no server passes the check, so the name cannot fail over; if the check is wrong, repeat this with another one"
+            ));
+        }
+        let Candidate { service, servers } = candidate;
+        Ok(NameFailover {
+            answers: self.answers(&service).await?,
+            name: spec.name.clone(),
+            check: service.check.as_ref().map(ToString::to_string),
+            zone: service.zone,
+            service: service.name,
+            provider,
+            servers,
+            notes,
+        })
+    }
+
+    /// Completes the `fields` of the service, and tries its check. A default check is the one that most servers pass.
+    async fn best_candidate(
+        &self,
+        spec: &NameFailoverSpec,
+        mut fields: Value,
+        sites: &[ProposedSite],
+        snapshot: &SteeringSnapshot,
+    ) -> Result<Candidate, SteeringError> {
+        let codes = Vec::from_iter(sites.iter().map(|it| &it.code));
+        let types = spec.servers.iter().map(|it| Family::of(it.address).record_type());
+        fields["types"] = json!(BTreeSet::from_iter(types));
+        fields["target"] = json!({"sites": codes});
+        (fields["primary"], fields["spares"]) = (json!(codes[0]), json!(codes[1..]));
+        if let Some(ttl) = spec.ttl {
+            fields["ttl"] = json!(ttl);
+        }
+        let (kept, tcp) =
+            (fields["check"].take(), |port: u16| json!({"type": "tcp", "port": port}));
+        let with_check = |check: Value| {
+            let mut fields = fields.clone();
+            async move {
+                fields["check"] = check;
+                let name = fields["name"].as_str().unwrap_or_default();
+                let service = Services::parse(name, &fields, None)?.with_named_check(None);
+                let servers = self.try_check(&service, sites, snapshot).await?;
+                Ok::<_, SteeringError>(Candidate { service, servers })
+            }
+        };
+        if spec.check.is_some() || spec.no_default_check {
+            return with_check(json!(spec.check)).await;
+        } else if !kept.is_null() {
+            return with_check(kept).await;
+        }
+        let (https, http) = tokio::try_join!(with_check(tcp(443)), with_check(tcp(80)))?;
+        Ok(if http.healthy().count() > https.healthy().count() { http } else { https })
+    }
+
+    /// Runs the check of a service once at each address. It fails if this member may not.
+    async fn try_check(
+        &self,
+        service: &Service,
+        sites: &[ProposedSite],
+        snapshot: &SteeringSnapshot,
+    ) -> Result<Vec<CheckedServer>, SteeringError> {
+        let servers = sites
+            .iter()
+            .flat_map(|site| site.addresses.iter().map(|address| (site.code.clone(), *address)));
+        let tried = servers.map(|(site, address)| async move {
+            let target = snapshot
+                .site(site.as_str())
+                .and_then(|it| targets::of_service_at(service, it, address));
+            let result = match &target {
+                Some(target) => self.steering.health.try_now(target).await.err(),
+                None => None,
+            };
+            match result {
+                Some(ProbeFailure::Unable(why)) => Err(SteeringError::invalid("servers", why)),
+                Some(ProbeFailure::Down(why)) => {
+                    Ok(CheckedServer { site, address, failure: Some(why) })
+                }
+                None => Ok(CheckedServer { site, address, failure: None }),
+            }
+        });
+        join_all(tried).await.into_iter().collect()
+    }
+
+    /// Returns the provider, and what it refuses.
+    async fn create(
+        &self,
+        spec: &NameFailoverSpec,
+        home: &Home,
+        candidate: &Candidate,
+        sites: Vec<ProposedSite>,
+        snapshot: &Arc<SteeringSnapshot>,
+    ) -> Result<(BindingName, Vec<Message>), AdoptionError> {
+        let (bindings, zone) = (&self.steering.catalogue.bindings, &home.zone);
+        if home.is_new {
+            bindings.put(LOCAL, json!({"plugin": LOCAL}), Some(Revision::ZERO), false).await?;
+        }
+        let (scope, recorder) =
+            (Scope::Names([spec.name.clone()].into()), Recorder::new(self.store()));
+        until_settled(|| async {
+            let named = home.provider.as_ref().map(BindingName::as_str);
+            let holders = self.holders(zone, named, ClientRight::AllZones).await?;
+            let (provider, is_served) = (holders.all[0].1.name.clone(), holders.is_served);
+            let mut drafts = self.drafts(holders.all, &scope).await?;
+            let proposal = ServiceProposal {
+                name: spec.name.clone(),
+                service: candidate.service.clone(),
+                check: None,
+                sites: sites.clone(),
+                replaces: replaced(spec, present_sets(&drafts))?,
+                notes: Vec::new(),
+                owners: candidate.owners(),
+            };
+            let fixed = fixed_records(&drafts, &proposal);
+            let proposal = preview(&mut drafts, snapshot, proposal).await?.proposal;
+            if !is_served {
+                self.check_unused(zone).await?;
+                bindings.add_zone(&provider, zone).await?;
+            }
+            let current = with_sites(&self.snapshot().await?, &sites);
+            self.store_service(&drafts, &current, (&proposal, &fixed), &recorder).await?;
+            tracing::info!(name = %spec.name, service = %proposal.service.name, "name fails over");
+            Ok((provider, proposal.notes))
+        })
+        .await
+    }
+
+    /// Returns the provider.
+    async fn update(
+        &self,
+        service: &Service,
+        read: Revision,
+        sites: Vec<ProposedSite>,
+    ) -> Result<BindingName, SteeringError> {
+        let catalogue = &self.steering.catalogue;
+        for site in sites.into_iter().filter_map(|it| it.new) {
+            catalogue.sites.replace(None, site).await?;
+        }
+        let view =
+            catalogue.services.put(service.name.as_str(), json!(service), Some(read)).await?;
+        view.provider.ok_or_else(|| SteeringError::not_served(&service.zone))
+    }
+
+    /// What the name servers answer once they have the records, or after some seconds.
+    async fn answers(&self, service: &Service) -> Result<Vec<Verification>, SteeringError> {
+        let is_settled = |zone: &Verification| {
+            let mut lines = zone.names.iter().flat_map(|name| &name.lines);
+            let is_unasked = lines
+                .all(|it| it.answered.is_empty() && it.at_provider.as_ref() == Some(&it.desired));
+            zone.error.is_some()
+                || is_unasked
+                || zone.names.iter().all(|it| it.verdict == Verdict::Right)
+        };
+        let mut answers = Vec::new();
+        for pause in PAUSES {
+            tokio::time::sleep(Duration::from_millis(pause)).await;
+            answers =
+                self.steering.verifier.verify(None, Some(service.name.as_str()), None).await?;
+            if answers.iter().all(is_settled) {
+                break;
+            }
+        }
+        Ok(answers)
+    }
+}
+
+/// The sites of the servers, in their order.
+fn sites_for(
+    spec: &NameFailoverSpec,
+    snapshot: &SteeringSnapshot,
+) -> Result<Vec<ProposedSite>, SteeringError> {
+    let count = spec.servers.len();
+    let addresses = BTreeSet::from_iter(spec.servers.iter().map(|it| it.address));
+    if !(2..=MAX_SERVERS).contains(&count) || addresses.len() < count {
+        let reason = message!(
+            "adopt-servers-needed",
+            "a failover needs from 2 to {MAX_SERVERS} different addresses"
+        );
+        return Err(SteeringError::invalid("servers", reason));
+    }
+    let (mut pool, mut found) =
+        (SitePool::new(snapshot.all_sites(), snapshot.addresses()), Vec::new());
+    for (place, server) in spec.servers.iter().enumerate() {
+        let index = pool.with_address(server.address, server.site.as_ref());
+        found.push(
+            index.map_err(|why| SteeringError::invalid(format!("servers[{place}].site"), why))?,
+        );
+    }
+    let firsts = found.iter().enumerate().filter(|(place, index)| !found[..*place].contains(index));
+    let sites = firsts.map(|(_, &index)| {
+        let site = &pool.sites[index];
+        let own = spec.servers.iter().zip(&found).filter(|(_, its)| **its == index);
+        let new =
+            (index >= pool.existing).then(|| site.check().map(|()| site.clone())).transpose()?;
+        Ok(ProposedSite {
+            code: site.code.clone(),
+            addresses: own.map(|it| it.0.address).collect(),
+            lines: Vec::new(),
+            new,
+        })
+    });
+    sites.collect()
+}
+
+/// The record sets that the service takes over. It fails if clients would lose an answer that the request does not name.
+fn replaced(
+    spec: &NameFailoverSpec,
+    mut sets: BTreeMap<RecordKey, RecordData>,
+) -> Result<Vec<RecordKey>, SteeringError> {
+    let is_steered = |rtype: &RecordType| {
+        spec.servers.iter().any(|it| *rtype == RecordType::of_family(Family::of(it.address)))
+    };
+    sets.retain(|key, _| is_steered(&key.rtype) || key.rtype == RecordType::cname());
+    let is_given = |value: &str| {
+        value.parse().is_ok_and(|address: std::net::IpAddr| {
+            spec.servers.iter().any(|it| it.address == address)
+        })
+    };
+    let other = sets.iter().find(|(key, data)| {
+        !key.line.is_default() || !data.values.iter().all(|it| is_given(&it.content))
+    });
+    match other.filter(|_| !spec.replace) {
+        Some((key, data)) => Err(SteeringError::Conflict(message!(
+            "adopt-name-has-other-records",
+            "{key} is {data} now; nothing was changed: to replace that, repeat this with `--replace`",
+            data = data.to_string()
+        ))),
+        None => Ok(sets.into_keys().collect()),
+    }
+}

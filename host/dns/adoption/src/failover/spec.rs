@@ -1,0 +1,83 @@
+//! The request that makes a name fail over, and its answer.
+
+use std::net::IpAddr;
+
+use portolan_dns::{BindingName, DomainName, ServiceName, SiteCode, Ttl, ZoneName};
+use portolan_health::Check;
+use portolan_steering::Verification;
+use portolan_types::Message;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// A name, and the servers that it shall point to.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NameFailoverSpec {
+    /// The whole domain name.
+    pub name: DomainName,
+    /// From 2 to 16 servers. The name points to the first that is healthy.
+    pub servers: Vec<FailoverServer>,
+    /// Its zone. Defaults to one that a provider serves or an account lists, or else to the name's parent.
+    #[serde(default)]
+    pub zone: Option<ZoneName>,
+    /// The provider of that zone. Without any, the provider `local` is created for the embedded DNS server.
+    #[serde(default)]
+    pub provider: Option<BindingName>,
+    /// The TTL of its records. Defaults to that of any service.
+    #[serde(default)]
+    pub ttl: Option<Ttl>,
+    /// The health check. Defaults to a TCP connection to port 443, or to port 80 if more servers accept that.
+    #[serde(default)]
+    pub check: Option<Check>,
+    /// Whether there is no check if `check` is left out.
+    #[serde(default)]
+    pub no_default_check: bool,
+    /// Whether to replace other addresses of the name, its records on other lines, or its CNAME.
+    #[serde(default)]
+    pub replace: bool,
+}
+
+/// One of those servers.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct FailoverServer {
+    /// Its address.
+    pub address: IpAddr,
+    /// The code of its site. Defaults to the site that has the address, or else to one such as `ip-192-0-2-1`.
+    #[serde(default)]
+    pub site: Option<SiteCode>,
+}
+
+/// A name that fails over.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct NameFailover {
+    /// The domain name.
+    pub name: DomainName,
+    /// Its zone.
+    pub zone: ZoneName,
+    /// The provider that serves the zone.
+    pub provider: BindingName,
+    /// The service that keeps its records.
+    pub service: ServiceName,
+    /// The health check in words, if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check: Option<String>,
+    /// The servers, the preferred one first.
+    pub servers: Vec<CheckedServer>,
+    /// What still needs attention.
+    pub notes: Vec<Message>,
+    /// What the name servers answer now.
+    pub answers: Vec<Verification>,
+}
+
+/// A server, as the answering member has just found it.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct CheckedServer {
+    /// Its site.
+    pub site: SiteCode,
+    /// Its address.
+    pub address: IpAddr,
+    /// Why it has failed the check.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<Message>,
+}

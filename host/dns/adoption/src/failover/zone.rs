@@ -1,0 +1,92 @@
+//! Finds the zone of a name, and the provider for it.
+
+use portolan_consensus::Consistency::Linearizable;
+use portolan_dns::{BindingName, DomainName, ZoneName};
+use portolan_steering_store::{SteeringError, binding_name, zone_name};
+use portolan_types::message;
+
+use super::NameFailoverSpec;
+use crate::Adoption;
+
+/// The plugin of the embedded DNS server, and the name of the provider that is created for it.
+pub(super) const LOCAL: &str = "local";
+
+/// Where the records of a name go.
+pub(super) struct Home {
+    pub(super) zone: ZoneName,
+    /// None for whichever serves the zone already.
+    pub(super) provider: Option<BindingName>,
+    /// Whether that is the provider `local`, and has to be created.
+    pub(super) is_new: bool,
+}
+
+impl Adoption {
+    /// A zone that is served comes first, then one that an account lists, and last the embedded DNS server.
+    pub(super) async fn home_of(&self, spec: &NameFailoverSpec) -> Result<Home, SteeringError> {
+        let name = &spec.name;
+        if let Some(zone) = spec.zone.as_ref().filter(|it| !name.is_within(it)) {
+            let reason = message!("adopt-name-outside-zone", "{name} is not in the zone {zone}");
+            return Err(SteeringError::invalid("zone", reason));
+        }
+        let longest = |zones: &[ZoneName]| {
+            let fitting = zones.iter().filter(|it| {
+                name.is_within(it) && spec.zone.as_ref().is_none_or(|zone| zone == *it)
+            });
+            fitting.max_by_key(|it| it.as_str().len()).cloned()
+        };
+        let mut bindings = self.store().load_bindings(Linearizable).await?;
+        if let Some(zone) =
+            longest(&Vec::from_iter(bindings.values().flat_map(|it| it.document.zones.clone())))
+        {
+            return Ok(Home { zone, provider: spec.provider.clone(), is_new: false });
+        }
+        if let Some(named) = &spec.provider {
+            bindings.retain(|it, _| it == named);
+            if bindings.is_empty() && named.as_str() != LOCAL {
+                self.binding(named.clone()).await?;
+            }
+        }
+        let (mut listed, mut unlisted, mut failure) = (Vec::new(), Vec::new(), None);
+        for (provider, stored) in &bindings {
+            if stored.document.plugin == LOCAL {
+                unlisted.push(provider);
+                continue;
+            }
+            match self.zones_of(provider, stored, true).await {
+                // Some protocols cannot list zones.
+                Ok(zones) if zones.content.is_empty() => unlisted.push(provider),
+                Ok(zones) => listed.extend(longest(&zones.content).map(|zone| (zone, provider))),
+                Err(error) => failure = failure.or(Some(error)),
+            }
+        }
+        let guessed = || spec.zone.clone().map_or_else(|| parent(name), Ok);
+        let (zone, provider) = match (&listed[..], failure, &unlisted[..]) {
+            ([(zone, only)], ..) => (zone.clone(), BindingName::clone(only)),
+            // The account that cannot be asked may have the zone.
+            ([], Some(error), _) => return Err(error),
+            ([], None, [only]) => (guessed()?, BindingName::clone(only)),
+            ([], None, []) if bindings.is_empty() => (guessed()?, binding_name(LOCAL)?),
+            ([], None, []) => {
+                return Err(SteeringError::NotFound(message!(
+                    "adopt-no-account-has-zone-of-name",
+                    "no account has a zone for {name}; create the zone at your provider first, or choose the provider `local` \
+                     for the embedded DNS server"
+                )));
+            }
+            _ => {
+                let reason = message!(
+                    "adopt-several-providers-for-name",
+                    "several providers could serve {name}; choose one"
+                );
+                return Err(SteeringError::invalid("provider", reason));
+            }
+        };
+        Ok(Home { zone, provider: Some(provider), is_new: bindings.is_empty() })
+    }
+}
+
+/// `example.com` for `www.example.com`, and for itself.
+fn parent(name: &DomainName) -> Result<ZoneName, SteeringError> {
+    let above = name.as_str().split_once('.').map(|it| it.1).filter(|it| it.contains('.'));
+    zone_name(above.unwrap_or(name.as_str()))
+}

@@ -1,0 +1,234 @@
+//! What administrators set for all members at once. Each member decides by its own configuration whether it follows.
+
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use ipnet::IpNet;
+use portolan_consensus::documents::{Document, Documents, Stored, guarded_put, revision_of};
+use portolan_consensus::{Consistency, FOUNDED, Feature, Member, MemberId, Revision, Space};
+use portolan_outbound::is_of_the_machine;
+use portolan_types::{Message, message};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::AccessError;
+
+/// The only document of this kind, in the space `system`.
+const KEY: &str = "settings";
+/// The question whether a member follows the settings.
+const TOPIC: &str = "settings/followed";
+const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
+const MAX_NETWORKS: usize = 100;
+/// From a minute to a year. Milliseconds.
+const BACKUP_INTERVALS: RangeInclusive<u64> = 60_000..=366 * 86_400_000;
+const KEPT_BACKUPS: RangeInclusive<usize> = 1..=1_000;
+
+/// What administrators have set for all members.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct GroupSettings {
+    /// The private networks that checks, verification, webhooks, hooks and downloads may reach, such as `10.0.0.0/8`, in
+    /// addition to those in a member's configuration. At most 100. Link-local addresses and those of the clouds' metadata
+    /// services stay closed.
+    #[schemars(with = "Vec<String>")]
+    pub private_networks: BTreeSet<IpNet>,
+    /// When each member writes a backup, in place of the schedule in its configuration. They go to its
+    /// `backup.directory`, or else to `backups` in its data directory.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backup: Option<BackupSchedule>,
+    /// Only in answers: the members whose configuration does not let them follow these settings.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub ignored_by: Vec<MemberId>,
+}
+
+impl Document for GroupSettings {}
+
+/// The schedule of automatic backups.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct BackupSchedule {
+    /// The time from one backup to the next: from a minute to a year, in milliseconds.
+    pub every_ms: u64,
+    /// How many backups each member keeps: 1 to 1000.
+    pub keep: usize,
+}
+
+impl GroupSettings {
+    fn check(&self) -> Result<(), AccessError> {
+        let refuse = |at: &str, message: Message| Err(AccessError::invalid(at, message));
+        if self.private_networks.len() > MAX_NETWORKS {
+            return refuse(
+                "private_networks",
+                message!("settings-too-many-networks", "has more than {MAX_NETWORKS} networks"),
+            );
+        }
+        let is_closed =
+            |it: &&IpNet| [it.network(), it.broadcast()].into_iter().all(is_of_the_machine);
+        if let Some(network) = self.private_networks.iter().find(is_closed).map(IpNet::to_string) {
+            return refuse(
+                "private_networks",
+                message!(
+                    "settings-network-of-the-machine",
+                    "{network} is link-local, or a cloud's metadata service; only `private_networks` in a member's configuration can allow it"
+                ),
+            );
+        }
+        match self.backup {
+            Some(it) if !BACKUP_INTERVALS.contains(&it.every_ms) => refuse(
+                "backup.every_ms",
+                message!("settings-backup-interval", "must be from one minute to one year"),
+            ),
+            Some(it) if !KEPT_BACKUPS.contains(&it.keep) => {
+                refuse("backup.keep", message!("settings-backups-kept", "must be from 1 to 1000"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether they ask for anything that the present ones do not.
+    fn go_beyond(&self, present: &Self) -> bool {
+        !self.private_networks.is_subset(&present.private_networks)
+            || self.backup.is_some() && self.backup != present.backup
+    }
+
+    /// Which members ignore them, and what to do; none if all follow.
+    pub fn warning(&self) -> Option<Message> {
+        let members = Vec::from_iter(self.ignored_by.iter().map(MemberId::to_string)).join(", ");
+        (!members.is_empty()).then(|| message!(
+            "settings-ignored",
+            "these members do not follow the settings of the group: {members}; set `group_settings = true` below `[access]` in \
+             the configuration of each, and restart them one at a time"
+        ))
+    }
+}
+
+/// The settings of the group, on this member.
+#[derive(Clone)]
+pub struct Settings {
+    member: Member,
+    /// The option `access.group_settings`.
+    is_permitted: Option<bool>,
+}
+
+impl Settings {
+    /// `is_permitted` is the option `access.group_settings`.
+    pub fn new(member: Member, is_permitted: Option<bool>) -> Self {
+        Self { member, is_permitted }
+    }
+
+    /// The same, read and written through another handle.
+    #[must_use]
+    pub fn through(&self, member: &Member) -> Self {
+        Self::new(member.clone(), self.is_permitted)
+    }
+
+    /// An older group has relied on its members' files to keep clients from private networks, so it stays closed.
+    fn follows(&self) -> bool {
+        self.is_permitted.unwrap_or_else(|| self.member.was_founded_with(Feature::GroupSettings))
+    }
+
+    fn documents(&self) -> Documents {
+        Documents::new(self.member.clone(), Space::System)
+    }
+
+    /// The settings with the members that ignore them, and their revision.
+    pub async fn get(&self) -> Result<(GroupSettings, Revision), AccessError> {
+        let stored = self.documents().load(KEY, Consistency::Linearizable).await?;
+        let (revision, (_, ignored_by)) = (revision_of(&stored), self.ask_members().await);
+        let settings: GroupSettings = stored.map(|it| it.document).unwrap_or_default();
+        Ok((GroupSettings { ignored_by, ..settings }, revision))
+    }
+
+    /// Replaces them. It refuses what no member would follow.
+    pub async fn set(
+        &self,
+        wanted: &GroupSettings,
+        expected: Option<Revision>,
+    ) -> Result<(GroupSettings, Revision), AccessError> {
+        wanted.check()?;
+        if !self.member.has_feature(Feature::GroupSettings) {
+            return Err(AccessError::Conflict(message!(
+                "settings-need-upgrade",
+                "the settings of the group need this release on all members; finish the upgrade, and try again"
+            )));
+        }
+        let private_networks = wanted.private_networks.iter().map(IpNet::trunc).collect();
+        let stored =
+            &GroupSettings { private_networks, backup: wanted.backup, ignored_by: Vec::new() };
+        let (followers, ignored_by) = self.ask_members().await;
+        let shown = GroupSettings { ignored_by, ..stored.clone() };
+        let refusal = &shown.warning().filter(|_| followers == 0);
+        let store = |present: Option<Stored<GroupSettings>>| async move {
+            let read = revision_of(&present);
+            match refusal {
+                Some(refusal)
+                    if stored.go_beyond(&present.map(|it| it.document).unwrap_or_default()) =>
+                {
+                    Err(AccessError::Conflict(refusal.clone()))
+                }
+                _ => Ok(self.documents().commit(guarded_put(KEY, read, stored)).await?),
+            }
+        };
+        let what = message!("settings-of-the-group", "the settings of the group");
+        Ok((shown, self.documents().change(KEY, &what, expected, store).await?))
+    }
+
+    /// How many of the members that answer follow the settings, and which do not.
+    async fn ask_members(&self) -> (usize, Vec<MemberId>) {
+        let asked = self.member.addresses().into_keys().map(|id| async move {
+            if id == self.member.id() {
+                return Some((id, self.follows()));
+            }
+            let answer = self.member.ask(id, TOPIC, Vec::new(), ANSWERS_WITHIN).await.ok()?;
+            Some((id, serde_json::from_slice(&answer).ok()?))
+        });
+        let (following, ignoring): (Vec<_>, Vec<_>) =
+            join_all(asked).await.into_iter().flatten().partition(|it| it.1);
+        (following.len(), ignoring.into_iter().map(|it| it.0).collect())
+    }
+
+    /// Answers other members, and passes on the settings that hold for this one whenever they may have changed. It never
+    /// returns.
+    pub async fn follow(&self, apply: impl Fn(GroupSettings)) {
+        let answering = Arc::new(self.clone());
+        let settings = Arc::downgrade(&answering);
+        self.member.on_ask(TOPIC, move |_| {
+            let follows = settings.upgrade().map(|it| it.follows());
+            std::future::ready(serde_json::to_vec(&follows).unwrap_or_default())
+        });
+        let [mut settings, mut founding] =
+            [KEY, FOUNDED].map(|key| self.member.watch(Space::System, key, Revision::LATEST));
+        loop {
+            let stored = self.documents().load(KEY, Consistency::Stale).await.unwrap_or_default();
+            apply(stored.filter(|_| self.follows()).map(|it| it.document).unwrap_or_default());
+            tokio::select! {
+                () = settings.changed() => {}
+                () = founding.changed() => {}
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_consensus::documents::{decode, encode};
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// What feature level 3 stores. Every later release must read it without a loss.
+    #[test]
+    fn every_field_of_level_3_is_read_and_written_again() {
+        let document =
+            json!({"private_networks": ["10.0.0.0/8"], "backup": {"every_ms": 60_000, "keep": 2}});
+        let stored = json!({"version": 1, "written_by": "0.3.0", "document": document});
+        let settings: GroupSettings = decode(KEY, stored.to_string().as_bytes()).unwrap();
+        assert_eq!(
+            serde_json::from_slice::<Value>(&encode(&settings)).unwrap()["document"],
+            document
+        );
+    }
+}
