@@ -4,6 +4,7 @@
 //! above it print; `…` in it stands for any text.
 
 mod examples;
+mod guides;
 mod machine;
 mod three_machines;
 
