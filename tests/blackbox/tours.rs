@@ -17,11 +17,10 @@ use portolan_tests::PATIENCE;
 use self::machine::{FAILED, Machine, ROOT};
 
 /// Commands that no tour runs, and why.
-const NOT_RUN: [(&str, &str); 4] = [
+const NOT_RUN: [(&str, &str); 3] = [
     ("make run", "the tours begin with it"),
     ("make targets", "they are installed already"),
     ("make test", "it runs the tours"),
-    ("portolan webhook test", "the chat service is not on this machine"),
 ];
 
 /// A section that another test runs on several machines.
@@ -32,12 +31,12 @@ const PAUSE: Duration = Duration::from_millis(500);
 
 /// An account at a DNS service, as the pages name its files.
 const ACCOUNT: &str = "make run; echo an-id >ID; echo a-key >KEY
-portolan dns providers set ali --plugin alidns --zone example.com \
+portolan dns provider set ali --plugin alidns --zone example.com \
   --credential-file access-key-id=ID --credential-file access-key-secret=KEY
 echo 'mail 600 A 192.0.2.25' >example.com.zone";
 
 /// Four shards with a replica each, which have copied their masters. Masters vote only for a replica that they know.
-const CLUSTER: &str = "make run; make valkey; portolan namespace create shop
+const CLUSTER: &str = "make run; make valkey
 portolan cluster create shop/cart --replicas 2 --nodes $(echo 127.0.0.1:700{1..8} | tr ' ' ,)
 sleep 5; portolan cluster show shop/cart --status | grep -c ' up$' | grep 8
 for port in 700{1..8}; do redis-cli -p $port cluster nodes; done | grep -c slave | grep 32";
@@ -47,7 +46,7 @@ const OTHER_TOOLS: &str =
     "make run; ip address add 192.0.2.7 dev lo; ip address add 10.0.0.1 dev lo; echo a-secret >F
 PORTOLAN_CONTRACT_SECRET_FILE=F portolan serve --data node --listen 192.0.2.7:44443 --insecure &>node.log &
 redis-server --bind 10.0.0.1 --port 6666 --cluster-enabled yes --protected-mode no &>redis.log &
-sleep 5; portolan dns sites set sh --line CT --server http://192.0.2.7:44443
+sleep 5; portolan site set sh --line CT --server http://192.0.2.7:44443
 redis-cli -h 10.0.0.1 -p 6666 cluster addslotsrange 0 16383";
 
 /// Defines a test for each row, which calls [`follow`] with it.
@@ -64,11 +63,10 @@ macro_rules! tours {
 }
 
 tours! {
-    the_tour_of_the_readme("README.md", ["A tour in five minutes"], "make run");
-    the_tour_of_lines("docs/dns-steering.md", ["A tour of lines", "The embedded DNS server"], "make run");
-    the_tour_of_clusters("docs/clusters.md", ["A tour of clusters"], "make run");
+    the_tour_of_the_readme("README.md", ["Quick start"], "");
     the_tour_of_keys(
-        "docs/keys.md", ["One key", "Lists", "Transactions", "Watches", "Leases and locks"], "make run"
+        "docs/keys.md",
+        ["One key", "Lists", "Transactions", "Watches", "Leases and locks", "The KV contract"], "make run"
     );
 
     clusters_every_day("docs/clusters.md", ["Everyday tasks"], CLUSTER);
@@ -77,14 +75,15 @@ tours! {
     zones_sites_and_services("docs/dns-steering.md", [
         "Set up a zone, a site and a service",
         "Take a site out of service",
-        "Import and export a zone file",
-        "Follow a sharded cluster",
+        "Point a name at a database",
         "Two sites and no third: survivor mode",
     ], ACCOUNT);
-    a_grant("docs/plugins.md", ["Bind a provider and grant hosts"], ACCOUNT);
+    a_zone_file("docs/dns-records.md", ["Import and export"], ACCOUNT);
+    a_grant("docs/dns-providers.md", ["Grant hosts"], ACCOUNT);
+    the_embedded_dns_server("docs/dns-server.md", ["Serve a zone"], "make run");
 
     trouble_and_webhooks(
-        "docs/trouble.md", ["When something is wrong", "Webhooks"],
+        "docs/monitoring.md", ["Status", "Webhooks"],
         "make run; echo https://chat.example/hook >F"
     );
     tokens_and_roles("docs/access.md", ["Tokens and roles"], "make run");

@@ -26,7 +26,7 @@ fn pages_in(directory: &Path) -> Vec<PathBuf> {
 
 /// The pages of the book, and its summary.
 fn book() -> Vec<PathBuf> {
-    let folders = ["docs", "docs/reference"];
+    let folders = ["docs", "docs/guides", "docs/reference", "docs/zh/guides"];
     folders.map(|it| pages_in(&root().join(it))).concat()
 }
 
