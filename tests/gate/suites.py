@@ -149,7 +149,9 @@ OTHERS = [
     stories(
         "commands",
         "command_line dashboard desired_state search timeline tours",
-        "host/cli host/api host/status host/portolan Makefile README.md docs/*.md examples/*.* examples/two-sites",
+        """host/cli host/api host/status host/portolan Makefile README*.md docs/*.md docs/guides docs/zh examples/*.*
+           examples/two-sites plugins/patroni""",
+        needs=(PATRONI,),
     ),
     stories(
         "sandbox",

@@ -4,6 +4,8 @@
 use std::fs;
 use std::path::Path;
 
+use portolan_tests::lacks_kvrocks;
+
 use super::machine::{Machine, ROOT};
 use super::{Step, read, steps};
 
@@ -32,6 +34,9 @@ guides! {
 }
 
 fn follow(name: &str) {
+    if name == "kvrocks" && lacks_kvrocks() {
+        return;
+    }
     let mut machine = Machine::start();
     let before = read(&format!("tests/blackbox/tours/guides/{name}.sh"));
     let commands = format!("ROOT='{ROOT}'\n{before}");

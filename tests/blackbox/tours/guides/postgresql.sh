@@ -1,6 +1,5 @@
 # shellcheck shell=bash
 # The group and the sites of "Two sites and a witness", and PostgreSQL under Patroni with one etcd at the witness.
-# Installs: tests/python.sh tests/patroni
 # shellcheck source=/dev/null
 source "$ROOT/tests/blackbox/tours/guides/common.sh"
 
