@@ -3,7 +3,7 @@
 # shellcheck source=/dev/null
 source "$ROOT/tests/blackbox/tours/guides/common.sh"
 
-password=password-of-the-guide
+password='password-of-the-guide'
 echo $password >redis.password
 addresses 10.0.1.{1,2,3}
 redis 10.0.1.1 "requirepass $password" "masterauth $password"
