@@ -19,7 +19,7 @@ SUITES    := format licences linters console api clients gateways monitoring sen
 export PROPTEST_RNG_SEED ?= 1
 test suite: export PORTOLAN_FAULTS_SEED ?= $(PROPTEST_RNG_SEED)
 
-.PHONY: $(SUITES) run check test test-all suite gate lint daemon screenshots openapi package packaged package-test
+.PHONY: $(SUITES) run check test test-all suite gate lint daemon screenshots openapi release package packaged package-test
 .PHONY: upgrade-test install-test conformance fuzz doc sdk fixtures simulate faults bench plugins guests
 .PHONY: lint-components go-plugins targets packages powerdns valkey fmt clean
 
@@ -53,7 +53,7 @@ suite:
 $(SUITES):
 	@$(GATE) run $@
 
-## The packages under a real systemd, and the commands of the manifests. Needs root.
+## The packages under a real systemd, the image under runc, and the chart at a real API server. Needs root.
 package-test:
 	@$(GATE) run package
 
@@ -175,7 +175,13 @@ guests: plugins
 lint-components: targets
 	$(FOR_WASM) clippy $(AS_PLUGIN) $(patsubst %,-p portolan-%,$(PLUGINS) $(GUESTS)) -- -D warnings
 
-## A .deb, an .rpm and an SBOM, in target/dist. `make package FORMATS=deb` needs no rpmbuild.
+## What a release page needs for this machine's architecture, in target/release-files: a tarball, a .deb, an .rpm, an OCI
+## image, the Helm chart, the compose file, the SBOM and checksums. It publishes nothing.
+release: packaged
+	rm -rf target/release-files
+	host/portolan/package/build.sh target/release-files all
+
+## A .deb, an .rpm and an SBOM, in target/dist. `FORMATS` chooses among deb, rpm, tar, image, chart and compose.
 package: packaged
 	host/portolan/package/build.sh target/dist $(or $(FORMATS),deb rpm)
 

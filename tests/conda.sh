@@ -6,9 +6,15 @@ cd "$(dirname "$0")/.."
 
 program=${1:?usage: conda.sh PROGRAM}
 case $program in
+  actionlint) package=actionlint=1.7.12 ;;
   cargo-deny) package=cargo-deny=0.19.0 ;;
   cargo-nextest) package=cargo-nextest=0.9.132 ;;
+  docker-compose) package=docker-compose=5.5.1 ;;
   go) package=go-nocgo=1.26.3 ;;
+  helm) package=kubernetes-helm=4.2.0 ;;
+  # With kube-controller-manager beside it.
+  kube-apiserver) package=kubernetes-server=1.34.3 ;;
+  kubectl) package=kubernetes-client=1.34.3 ;;
   kvrocks) package=kvrocks=2.14.0 ;;
   redis-server) package=redis-server=8.8.0 ;;
   shellcheck) package=shellcheck=0.11.0 ;;

@@ -198,7 +198,7 @@ OTHERS = [
         install="tests/npm.sh sentinel; tests/python.sh tests/sentinel",
         within=OWN_NETWORK,
     ),
-    python("package", "host/portolan/package host/portolan/src host/portolan/Cargo.toml"),
+    python("package", "host/portolan/package host/portolan/src host/portolan/Cargo.toml .github tests/conda.sh"),
     # After the build, because both take cargo's lock.
     Stage("wit", f"{WHEN_IDLE} tests/wit/check.sh", "lint", (READY,), ("wit", "tests/wit", *INSTALLERS)),
     python("gate", ".ci .cargo Cargo.toml */Cargo.toml"),

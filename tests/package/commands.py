@@ -1,23 +1,30 @@
 """Running programs, on this machine and in the namespaces of another process."""
 
 import subprocess
+import tomllib
 from pathlib import Path
 
 from harness import ROOT, environment
 
 PACKAGE = ROOT / "host/portolan/package"
 PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
+VERSION = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
 
 
-def run(*command, **variables):
+def run(*command, stdin="", **variables):
     """The output of a command. A failure raises `OSError`, which `eventually` takes for "not yet"."""
     words = [str(word) for word in command]
     result = subprocess.run(
-        words, env=environment(**variables), stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=600
+        words, env=environment(**variables), input=stdin, capture_output=True, text=True, timeout=600
     )
     if result.returncode != 0:
         raise OSError(f"{' '.join(words)}: exit code {result.returncode}\n{result.stdout}{result.stderr}")
     return result.stdout.strip()
+
+
+def conda(program):
+    """The path of a program of conda-forge, which is installed if it is missing."""
+    return Path(run(ROOT / "tests/conda.sh", program))
 
 
 def curl(pid, *arguments):

@@ -2,9 +2,11 @@
 
 import os
 import shutil
+from contextlib import ExitStack
 
 import pytest
-from commands import PACKAGE, run
+from commands import PACKAGE, VERSION, run
+from containers import Host
 from harness import PORTOLAN
 
 
@@ -19,8 +21,8 @@ def build(tmp_path_factory):
     folder = tmp_path_factory.mktemp("packages")
     options = {"PORTOLAN": str(PORTOLAN), "PACKAGE_COMPRESSION": "none"}
 
-    def build(revision):
-        run(PACKAGE / "build.sh", folder / revision, "deb", "rpm", PACKAGE_REVISION=revision, **options)
+    def build(revision, *formats):
+        run(PACKAGE / "build.sh", folder / revision, *formats, PACKAGE_REVISION=revision, **options)
         return folder / revision
 
     yield build
@@ -29,12 +31,13 @@ def build(tmp_path_factory):
 
 @pytest.fixture(scope="session")
 def packages(build):
-    return build("1")
+    """What `make release` writes."""
+    return build("1", "all")
 
 
 @pytest.fixture(scope="session")
 def upgrades(build):
-    return build("2")
+    return build("2", "deb", "rpm")
 
 
 @pytest.fixture(scope="session")
@@ -42,3 +45,19 @@ def unpacked(packages):
     """The files of the .deb."""
     run("dpkg-deb", "--extract", *packages.glob("*.deb"), packages / "unpacked")
     return packages / "unpacked"
+
+
+@pytest.fixture(scope="session")
+def image(packages):
+    """The image as a bundle for a runtime."""
+    layout, bundle = packages.parent / "layout", packages.parent / "bundle"
+    layout.mkdir()
+    run("tar", "--extract", "--file", *packages.glob("*.oci.tar"), "--directory", layout)
+    run("umoci", "unpack", "--image", f"{layout}:localhost/portolan:{VERSION}", bundle)
+    return bundle
+
+
+@pytest.fixture
+def host(image, tmp_path):
+    with ExitStack() as stack:
+        yield Host(stack, tmp_path, image)

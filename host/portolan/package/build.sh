@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Packs a daemon that is already built as a .deb and an .rpm with an SBOM.
+# Packs a daemon that is already built in the given formats, and adds an SBOM and checksums. The formats are deb, rpm,
+# tar (the program alone), image (an OCI archive), chart (for Helm) and compose. `all` stands for all of them.
 #
 #   PORTOLAN               the daemon, which must run on this machine [target/packaged/portolan]
 #   PORTOLAN_PLUGIN_FILES  a directory of plugins to pack beside those that the daemon includes [none]
 #   PACKAGE_REVISION       the number behind the version [1]
 #   PACKAGE_MAINTAINER     NAME <ADDRESS> [a placeholder]
-#   PACKAGE_COMPRESSION    xz, or none for tests [xz]
+#   PACKAGE_COMPRESSION    xz, or none for tests, which also makes gzip fast [xz]
 #   SOURCE_DATE_EPOCH      the time of all files [that of the last commit]
 set -euo pipefail
 umask 022
@@ -15,11 +16,12 @@ fail() {
   exit 2
 }
 
-[ $# -ge 2 ] || fail "usage: $0 DIRECTORY deb|rpm..."
+[ $# -ge 2 ] || fail "usage: $0 DIRECTORY all|deb|rpm|tar|image|chart|compose..."
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(realpath "$here/../../..")
 output=$(realpath -m "$1")
 formats=("${@:2}")
+[ "${formats[*]}" != all ] || formats=(deb rpm tar image chart compose)
 daemon=${PORTOLAN:-$root/target/packaged/portolan}
 revision=${PACKAGE_REVISION:-1}
 compression=${PACKAGE_COMPRESSION:-xz}
@@ -30,17 +32,25 @@ for format in "${formats[@]}"; do
   case $format in
     deb) command -v dpkg-shlibdeps >/dev/null || fail "a .deb needs the package dpkg-dev" ;;
     rpm) command -v rpmbuild >/dev/null || fail "an .rpm needs rpmbuild: the package rpm, or rpm-build on Fedora" ;;
-    *) fail "there is no format $format, only deb and rpm" ;;
+    image)
+      for tool in umoci busybox dpkg-query; do
+        command -v $tool >/dev/null || fail "an image needs $tool: build it on Debian, with the packages umoci and busybox"
+      done
+      ;;
+    tar | chart | compose) ;;
+    *) fail "there is no format $format, only deb, rpm, tar, image, chart and compose" ;;
   esac
 done
 case $compression in
-  xz) rpm_payload=w6.xzdio ;;
-  none) rpm_payload=w.ufdio ;;
+  xz) rpm_payload=w6.xzdio gzip_level=9 ;;
+  none) rpm_payload=w.ufdio gzip_level=1 ;;
   *) fail "PACKAGE_COMPRESSION is xz or none, not $compression" ;;
 esac
 
+release=$("$daemon" --version | cut -d' ' -f2)
+platform=linux-$(uname -m)
 # With a tilde, both package managers sort a pre-release before its release.
-version=$("$daemon" --version | cut -d' ' -f2 | tr - '~')
+version=$(tr - '~' <<<"$release")
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 tree=$work/tree
@@ -111,6 +121,34 @@ pack_rpm() {
   mv "$work"/rpm/RPMS/*/*.rpm "$output"
 }
 
+# Packs a directory of $work. The same files give the same bytes on every machine.
+archive() {
+  tar --create --sort=name --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX "--mtime=@$SOURCE_DATE_EPOCH" \
+    --directory "$work/$(dirname "$1")" "$(basename "$1")" | gzip "-${gzip_level}n" >"$output/$2"
+}
+
+pack_tar() {
+  local name=portolan-$release-$platform
+  mkdir "$work/$name"
+  ln "$tree"/usr/{bin/portolan,share/portolan/sbom.cdx.json,share/doc/portolan/{LICENSE,README.md}} "$work/$name"
+  archive "$name" "$name.tar.gz"
+}
+
+pack_image() {
+  "$here/image/build.sh" "$tree" "$release" "$output/portolan-$release-$platform.oci.tar"
+}
+
+pack_chart() {
+  mkdir "$work/chart"
+  cp -r "$here/chart" "$work/chart/portolan"
+  sed -i -E "s/^(version|appVersion): .*/\1: $release/" "$work/chart/portolan/Chart.yaml"
+  archive chart/portolan "portolan-$release.tgz"
+}
+
+pack_compose() {
+  sed -E "s|(localhost/portolan:)[^}]*|\1$release|" "$here/compose.yaml" >"$output/portolan-$release.compose.yaml"
+}
+
 mkdir -p "$output"
 stage
 for format in "${formats[@]}"; do
@@ -118,4 +156,5 @@ for format in "${formats[@]}"; do
 done
 cp "$tree/usr/share/portolan/sbom.cdx.json" "$output/portolan-$version.cdx.json"
 cd "$output"
-sha256sum portolan[-_]"$version"* | tee SHA256SUMS
+find . -maxdepth 1 \( -name "portolan[-_]$version*" -o -name "portolan-$release*" \) -printf '%P\0' |
+  sort -z | xargs -0 sha256sum | tee SHA256SUMS

@@ -8,7 +8,7 @@ images:
   # Where you have pushed the image of the Containerfile.
   - name: portolan
     newName: registry.example/portolan
-    newTag: 0.3.0-dev
+    newTag: 0.1.0
 # A change to one of these files restarts the members, one after another.
 configMapGenerator:
   - name: portolan
