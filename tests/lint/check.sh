@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Lints shell, Python, JavaScript and Go: every file but those in exempt.txt. Installs a linter below target when there
-# is a file for it. All linters run, whatever the first one finds.
+# Lints shell, Python, JavaScript, Go and GitHub's workflows: every file but those in exempt.txt. Installs a linter below
+# target when there is a file for it. All linters run, whatever the first one finds.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -68,8 +68,15 @@ lint_go() {
   done
 }
 
+lint_workflows() {
+  local actionlint shellcheck
+  actionlint=$(tests/conda.sh actionlint)
+  shellcheck=$(tests/conda.sh shellcheck)
+  run "$actionlint" -shellcheck "$shellcheck" "$@"
+}
+
 files=$(sources)
-shell=() python=() javascript=() go=()
+shell=() python=() javascript=() go=() workflows=()
 while IFS= read -r file; do
   kind_of "$file"
   case $kind in
@@ -77,6 +84,7 @@ while IFS= read -r file; do
     py | python) python+=("$file") ;;
     js | mjs | cjs | node) javascript+=("$file") ;;
     go) go+=("$file") ;;
+    yml | yaml) [[ $file != .github/workflows/* ]] || workflows+=("$file") ;;
   esac
 done <<<"$files"
 
@@ -84,5 +92,6 @@ done <<<"$files"
 [ ${#python[@]} -eq 0 ] || lint_python "${python[@]}"
 [ ${#javascript[@]} -eq 0 ] || lint_javascript "${javascript[@]}"
 [ ${#go[@]} -eq 0 ] || lint_go "${go[@]}"
-echo "linted: ${#shell[@]} shell, ${#python[@]} Python, ${#javascript[@]} JavaScript and ${#go[@]} Go files"
+[ ${#workflows[@]} -eq 0 ] || lint_workflows "${workflows[@]}"
+echo "linted: ${#shell[@]} shell, ${#python[@]} Python, ${#javascript[@]} JavaScript, ${#go[@]} Go and ${#workflows[@]} workflow files"
 exit "$status"
