@@ -9,7 +9,7 @@ PATH=${releases[-1]}:$PATH
 echo password-of-the-guide >patroni.password
 addresses 10.{1,2,3}.0.5
 
-# patroni NAME ADDRESS
+# patroni NAME ADDRESS [MORE CONFIGURATION]
 patroni() {
   cat >"$1.yml" <<END
 scope: shop
@@ -20,9 +20,7 @@ restapi:
   listen: $2:8008
   connect_address: $2:8008
   authentication: {username: patroni, password: $(<patroni.password)}
-bootstrap:
-  dcs: {ttl: 20, loop_wait: 2, retry_timeout: 8}
-  initdb: [no-sync, {locale: C}, {wal-segsize: "1"}]
+${3:-}
 postgresql:
   listen: $2:5432
   connect_address: $2:5432
@@ -39,10 +37,12 @@ END
 
 etcd --listen-client-urls http://10.3.0.5:2379 --advertise-client-urls http://10.3.0.5:2379 &>etcd.log &
 eventually curl -s 10.3.0.5:2379/health
-patroni east 10.1.0.5
-two_sites
-eventually curl -s 10.1.0.5:8008/primary
+# Only the east may create the database, so it becomes the primary.
+patroni east 10.1.0.5 'bootstrap:
+  dcs: {ttl: 20, loop_wait: 2, retry_timeout: 8}
+  initdb: [no-sync, {locale: C}, {wal-segsize: "1"}]'
 patroni west 10.2.0.5
+two_sites
 
 portolan group set --allow-network 10.0.0.0/8
 portolan dns failover www.shop.test east=10.1.0.10 west=10.2.0.10 --check-tcp 80 --ttl 2
