@@ -38,6 +38,7 @@ VENDOR_SDKS = Stage(
     INSTALLERS,
 )
 PATRONI = Stage("patroni", "tests/python.sh tests/patroni", "install", (TOOLS,), ("tests/patroni", *INSTALLERS))
+HELM = Stage("helm", "tests/conda.sh helm", "install", (SERVERS,), ("tests/conda.sh",))
 PYTEST = Stage(
     "pytest",
     "tests/python.sh tests/python",
@@ -149,7 +150,9 @@ OTHERS = [
     stories(
         "commands",
         "command_line dashboard desired_state search timeline tours",
-        "host/cli host/api host/status host/portolan Makefile README.md docs/*.md examples/*.* examples/two-sites",
+        """host/cli host/api host/status host/portolan Makefile README*.md docs/*.md docs/guides docs/zh examples/*.*
+           examples/two-sites plugins/patroni""",
+        needs=(PATRONI, HELM),
     ),
     stories(
         "sandbox",
@@ -198,7 +201,7 @@ OTHERS = [
         install="tests/npm.sh sentinel; tests/python.sh tests/sentinel",
         within=OWN_NETWORK,
     ),
-    python("package", "host/portolan/package host/portolan/src host/portolan/Cargo.toml"),
+    python("package", "host/portolan/package host/portolan/src host/portolan/Cargo.toml .github tests/conda.sh"),
     # After the build, because both take cargo's lock.
     Stage("wit", f"{WHEN_IDLE} tests/wit/check.sh", "lint", (READY,), ("wit", "tests/wit", *INSTALLERS)),
     python("gate", ".ci .cargo Cargo.toml */Cargo.toml"),
