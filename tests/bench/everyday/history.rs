@@ -3,6 +3,7 @@
 //! Nobody waits for 90 days. The member is stopped, and the leader's own ledger writes them into its store.
 
 use std::path::Path;
+use std::time::Duration;
 
 use portolan_consensus::{Consistency, Member, Options, StartMode, testing};
 use portolan_tests::Daemon;
@@ -12,6 +13,7 @@ use tempfile::TempDir;
 
 use super::installation::{Installation, SMALL_SETS};
 use super::{REQUEST_GOAL_MS, crawl};
+use crate::median;
 use crate::progress;
 use crate::verdict::{Verdict, at_most, number};
 
@@ -19,6 +21,9 @@ const DAY_MS: u64 = 86_400_000;
 const OUTAGE_MS: u64 = 300_000;
 /// They fill the timeline to its bound.
 const ENTRIES_A_DAY: u64 = 230;
+
+/// The leader forecasts and verifies in bursts of about a second, which must not decide all rounds of a page.
+const PASSES: usize = 5;
 
 const PAGES: [&str; 9] = [
     "/ui/",
@@ -46,12 +51,17 @@ pub(crate) async fn measure(directory: &Path, is_quick: bool) -> Vec<Verdict> {
     let (client, mut verdicts) = (installation.daemon.client(), Vec::new());
     let shop = client.get("/api/v1/availability?name=shop-7").await.json();
     assert!(shop["subjects"][0]["quarter"]["down_ms"].as_u64() >= Some(89 * OUTAGE_MS), "{shop}");
-    for address in PAGES {
-        let (page, _) = crawl::open(&client, address, "en").await;
-        println!("history: {:>6} ms  {address}", number(page.ms));
-        let verdict =
-            at_most(format!("the page `{address}` after 90 days, ms"), REQUEST_GOAL_MS, page.ms);
-        verdicts.push(verdict.of_rounds(&page.rounds));
+    let mut times = PAGES.map(|_| Vec::new());
+    for _ in 0..PASSES {
+        for (address, rounds) in PAGES.iter().zip(&mut times) {
+            rounds.extend(crawl::open(&client, address, "en").await.0.rounds);
+        }
+        tokio::time::sleep(Duration::from_secs(if is_quick { 0 } else { 2 })).await;
+    }
+    for (address, rounds) in PAGES.iter().zip(times) {
+        let (work, ms) = (format!("the page `{address}` after 90 days, ms"), median(rounds.clone()));
+        println!("history: {:>6} ms  {address}", number(ms));
+        verdicts.push(at_most(work, REQUEST_GOAL_MS, ms).of_rounds(&rounds));
     }
     verdicts
 }

@@ -64,7 +64,8 @@ fn every_guide_is_run() {
 
 #[test]
 fn the_chinese_pages_have_the_commands_of_the_english_ones() {
-    let guides = GUIDES.iter().map(|it| [format!("docs/guides/{it}.md"), format!("docs/zh/guides/{it}.md")]);
+    let guides =
+        GUIDES.iter().map(|it| [format!("docs/guides/{it}.md"), format!("docs/zh/guides/{it}.md")]);
     for [english, chinese] in guides.chain([["README.md", "README.zh.md"].map(str::to_owned)]) {
         assert_eq!(commands(&read(&chinese)), commands(&read(&english)), "{chinese}");
     }
