@@ -260,7 +260,7 @@ async fn the_data_of_every_release_is_read() {
 /// Their operators rely on the members' files to keep clients from private networks.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_group_of_an_earlier_release_takes_settings_only_once_its_file_permits_them() {
-    for release in ["0.1.0-aca07ea", "0.2.0-6b3b7ed"] {
+    for release in ["0.1.0", "0.2.0"] {
         for (config, status) in [("", 409), ("[access]\ngroup_settings = true", 200)] {
             let home = TempDir::new().unwrap();
             let mut daemon = Daemon::new(home.path(), 1).config(config);

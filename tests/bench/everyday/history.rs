@@ -59,7 +59,8 @@ pub(crate) async fn measure(directory: &Path, is_quick: bool) -> Vec<Verdict> {
         tokio::time::sleep(Duration::from_secs(if is_quick { 0 } else { 2 })).await;
     }
     for (address, rounds) in PAGES.iter().zip(times) {
-        let (work, ms) = (format!("the page `{address}` after 90 days, ms"), median(rounds.clone()));
+        let (work, ms) =
+            (format!("the page `{address}` after 90 days, ms"), median(rounds.clone()));
         println!("history: {:>6} ms  {address}", number(ms));
         verdicts.push(at_most(work, REQUEST_GOAL_MS, ms).of_rounds(&rounds));
     }

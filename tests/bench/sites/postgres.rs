@@ -21,8 +21,13 @@ pub(crate) async fn measure(directory: &Path, is_quick: bool) -> Verdict {
     progress("evacuation of PostgreSQL under Patroni");
     // A name server that is asked so often would drop answers.
     let config = "[dns.rate]\nanswers_per_second = 0\n".to_owned();
-    let sites = TwoSites::start(Setup { config, dns: true, below: Some(directory.to_owned()), ..Setup::default() })
-            .await;
+    let sites = TwoSites::start(Setup {
+        config,
+        dns: true,
+        below: Some(directory.to_owned()),
+        ..Setup::default()
+    })
+    .await;
     let (patroni, dns) = (sites.patroni().await, sites.portolan.group.members[2].dns_address());
     sites.bind_local("own.test").await;
     sites.manage(&patroni, NAME).await;

@@ -75,6 +75,8 @@ async fn a_request_that_is_refused_leaves_nothing_behind() {
         let refusal = portolan(&group, &format!("dns failover {NAME} {words}")).await.failed(code);
         assert!(refusal.contains(cause), "{words}: {refusal}");
     }
+    let refusal = portolan(&group, "dns failover www 127.0.0.2 127.0.0.3").await.failed(1);
+    assert!(refusal.contains("whole domain name"), "{refusal}");
     let state = portolan(&group, "export --json").await.json();
     let counts = ["providers", "sites", "services"].map(|it| state[it].as_object().unwrap().len());
     assert_eq!(counts, [0, 1, 0], "{state}");

@@ -107,7 +107,7 @@ pub struct WebhookChanges {
     #[arg(long, value_name = "KIND,...|all", value_delimiter = ',')]
     kinds: Vec<String>,
     /// Whether its host may have a private address
-    #[arg(long, value_name = "BOOL")]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", hide_possible_values = true)]
     allow_private: Option<bool>,
     /// The notifier that delivers its messages, in place of a URL and a format
     #[arg(long, value_name = "NAME", conflicts_with_all = ["url_file", "format", "secret_file", "allow_private"])]

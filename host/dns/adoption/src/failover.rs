@@ -98,7 +98,8 @@ impl Adoption {
         if candidate.healthy().next().is_none() {
             notes.push(message!(
                 "adopt-no-server-passes",
-                "no server passes the check, so the name cannot fail over; if the check is wrong, repeat this with another one"
+                "no server passes the check, so the name cannot fail over; if the check is wrong, repeat this with \
+                 another, such as `--check-tcp 8080`"
             ));
         }
         let Candidate { service, servers } = candidate;
@@ -254,6 +255,10 @@ impl Adoption {
             tokio::time::sleep(Duration::from_millis(pause)).await;
             answers =
                 self.steering.verifier.verify(None, Some(service.name.as_str()), None).await?;
+            // The name of a zone's apex selects the whole zone.
+            for zone in &mut answers {
+                zone.names.retain(|it| service.domain().is_ok_and(|own| own == it.name));
+            }
             if answers.iter().all(is_settled) {
                 break;
             }

@@ -24,6 +24,13 @@ impl Adoption {
     /// A zone that is served comes first, then one that an account lists, and last the embedded DNS server.
     pub(super) async fn home_of(&self, spec: &NameFailoverSpec) -> Result<Home, SteeringError> {
         let name = &spec.name;
+        if !name.as_str().contains('.') {
+            let reason = message!(
+                "adopt-name-not-whole",
+                "{name} is not a whole domain name, such as {name}.example.com"
+            );
+            return Err(SteeringError::invalid("name", reason));
+        }
         if let Some(zone) = spec.zone.as_ref().filter(|it| !name.is_within(it)) {
             let reason = message!("adopt-name-outside-zone", "{name} is not in the zone {zone}");
             return Err(SteeringError::invalid("zone", reason));

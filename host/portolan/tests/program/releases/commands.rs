@@ -48,6 +48,11 @@ fn of_argument(name: &str, argument: &Arg) -> Vec<String> {
         true => " VALUE".to_owned(),
         false => String::new(),
     }];
+    // A value that has become optional is still taken after a space.
+    if may_be_bare && takes_value && !argument.is_positional() && !argument.is_require_equals_set()
+    {
+        ends.push(" VALUE".to_owned());
+    }
     for value in argument.get_possible_values().iter().filter(|_| takes_value) {
         ends.extend(value.get_name_and_aliases().map(|value| format!("={value}")));
     }
@@ -97,6 +102,8 @@ fn a_flag_may_be_added_or_renamed_with_an_alias_and_no_more() {
     for (flags, expected) in [
         (vec![flag("a"), flag("b")], &[][..]),
         (vec![flag("b").alias("a")], &[]),
+        (vec![flag("a").num_args(0..=1)], &[]),
+        (vec![flag("a").num_args(0..=1).require_equals(true)], &["p c --a VALUE"]),
         (vec![flag("b")], &["p c --a VALUE", "p c --a=x"]),
         (vec![flag("a").value_parser(["y"])], &["p c --a=x"]),
         (vec![flag("a").required(true)], &["p c --a is required"]),
