@@ -243,12 +243,13 @@ impl Adoption {
     /// What the name servers answer once they have the records, or after some seconds.
     async fn answers(&self, service: &Service) -> Result<Vec<Verification>, SteeringError> {
         let is_settled = |zone: &Verification| {
+            // The provider is read before the servers are asked, so they can be ahead of it.
             let mut lines = zone.names.iter().flat_map(|name| &name.lines);
-            let is_unasked = lines
-                .all(|it| it.answered.is_empty() && it.at_provider.as_ref() == Some(&it.desired));
             zone.error.is_some()
-                || is_unasked
-                || zone.names.iter().all(|it| it.verdict == Verdict::Right)
+                || lines.all(|it| {
+                    it.at_provider.as_ref() == Some(&it.desired)
+                        && (it.answered.is_empty() || it.verdict == Verdict::Right)
+                })
         };
         let mut answers = Vec::new();
         for pause in PAUSES {
