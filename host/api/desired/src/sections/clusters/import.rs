@@ -47,7 +47,9 @@ pub(super) fn inherit(wanted: &mut Fields, stored: &Fields) {
         given.remove("nodes");
         seeds.extend(given);
     }
-    wanted.insert("import".to_owned(), seeds.into());
+    if !seeds.is_empty() {
+        wanted.insert("import".to_owned(), seeds.into());
+    }
 }
 
 fn password(entry: &SectionEntry) -> Option<&str> {
