@@ -20,7 +20,9 @@ async fn a_private_network_is_explained_at_once_and_allowed_without_a_restart() 
     let entries = [
         format!("site set web --ipv4 127.0.0.2 --check-tcp {port}"),
         format!("webhook set ops --url-file {} --allow-private", url.display()),
-        format!("site hook set drain --url http://127.0.0.2:{port}/ --allow-private"),
+        format!(
+            "site hook set drain --before traffic --url http://127.0.0.2:{port}/ --allow-private"
+        ),
     ];
     for line in &entries {
         let stored = run(line).await;
