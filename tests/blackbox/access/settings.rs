@@ -39,7 +39,8 @@ async fn a_private_network_is_explained_at_once_and_allowed_without_a_restart() 
 
     let operator = run("token create op --role operator --json").await.json();
     let allow = "group set --allow-network 127.0.0.2/24";
-    ask(&member, operator["token"].as_str().unwrap(), allow).await.refused();
+    let refusal = ask(&member, operator["token"].as_str().unwrap(), allow).await.refused();
+    assert!(refusal.contains("only an administrator"), "{refusal}");
     assert!(run("group set --allow-network 169.254.169.254").await.refused().contains("metadata"));
     assert!(run(allow).await.done().contains("127.0.0.0/24"));
     eventually("the site is checked", async || {

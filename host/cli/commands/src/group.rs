@@ -50,7 +50,14 @@ fn network(text: &str) -> Result<IpNet, &'static str> {
 
 impl Run for GroupCommand {
     async fn run(self, session: &Session) -> Result<(), ClientError> {
-        let present = session.api.call(group::settings()).await?;
+        let present = match session.api.call(group::settings()).await {
+            // The server would suggest the scope `access`, which lets its holder take any role.
+            Err(error) if error.status() == Some(403) => {
+                let reason = "only an administrator may see or change the settings of the group; use a token with the role admin";
+                return Err(ClientError::refused(403, reason.to_owned()));
+            }
+            reply => reply?,
+        };
         let Self::Set(changes) = self else {
             session.print(&present, |it| text(&it))?;
             present.read()?.warning().inspect(|it| session.note(it));

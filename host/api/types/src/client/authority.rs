@@ -88,7 +88,9 @@ pub(crate) fn distrust(has_authority: bool) -> String {
              or --ca FILE (PORTOLAN_CA)"
         }
     };
-    format!("{reason}; `portolan tls show` on a member prints the fingerprint")
+    format!(
+        "{reason}; `portolan init` has printed the fingerprint, and each member has the file tls/ca.pem in its data directory"
+    )
 }
 
 /// Whether a connection failed because nobody that the client trusts has issued the server's certificate.

@@ -8,8 +8,8 @@ use clap::builder::FalseyValueParser;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, value_parser};
 use portolan_api_types::client::{
-    CA_VARIABLE, DEFAULT_ADDRESS, TOKEN_FILE_VARIABLE, TOKEN_IN_CLEAR_VARIABLE, TOKEN_VARIABLE,
-    TokenSource,
+    CA_VARIABLE, CallError, DEFAULT_ADDRESS, TOKEN_FILE_VARIABLE, TOKEN_IN_CLEAR_VARIABLE,
+    TOKEN_VARIABLE, TokenSource,
 };
 use serde_json::Value;
 
@@ -76,7 +76,13 @@ impl Connection {
     ) -> Result<(), ClientError> {
         let group = self.group()?;
         let session = Session::new(group.client()?, group.in_clear, self.json);
-        block_on(command(&session))
+        block_on(command(&session)).map_err(|error| match error {
+            ClientError::Call(CallError::Unreachable { server, reason }) if server == DEFAULT_SERVER => {
+                let reason = format!("{reason}; start it with `portolan serve`, or name your group with --server or {SERVER_VARIABLE}");
+                CallError::Unreachable { server, reason }.into()
+            }
+            other => other,
+        })
     }
 
     /// The flags that were given, for another run of this program that is to ask the same group.
