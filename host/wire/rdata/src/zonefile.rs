@@ -165,9 +165,11 @@ impl Reader {
         let content = bare.map_or((*content).to_owned(), |it| it.replace("\\\"", "\""));
         let (template, owner) = (format!("{} {content}", before.join(" ")), self.owner.clone());
         let mut entries = Vec::new();
-        for number in generate::numbers(range).ok_or_else(wrong)? {
-            let (records, bytes) = MOST_GENERATED;
-            if self.generated.0 >= records || self.generated.1 >= bytes {
+        let numbers = generate::numbers(range).ok_or_else(wrong)?;
+        let (records, bytes) = MOST_GENERATED;
+        let has_too_many = numbers.size_hint().0 > records - self.generated.0;
+        for number in numbers {
+            if has_too_many || self.generated.1 >= bytes {
                 return Err(format!(
                     "makes more than {records} records or {bytes} bytes in one file"
                 ));
