@@ -152,7 +152,7 @@ impl Zone {
         if after.is_empty() {
             self.nodes.remove(&name);
         } else {
-            self.nodes.put(&name, &after, &mut |_| Revisions::default());
+            self.nodes.put(&name, after, &mut |_| Revisions::default());
         }
         if key.rtype.is("NS") || key.rtype.is("DNAME") {
             self.complete_apex();

@@ -74,22 +74,22 @@ impl Sample {
         self.value.is_some()
     }
 
-    pub(crate) fn encode(&self, key: &[u8], revisions: Revisions, value: &Bytes) -> Encoded {
+    pub(crate) fn encode(&self, key: &[u8], revisions: Revisions, value: Bytes) -> Encoded {
         let length = value.len();
         let compressed = self.value.as_ref().and_then(|sample| match length {
-            ..=MAX_SAMPLED => Some((Codec::Sampled(length), compress_with_dict(value, sample))),
-            _ => (length <= MAX_COMPRESSED).then(|| (Codec::Lz4(length), compress(value))),
+            ..=MAX_SAMPLED => Some((Codec::Sampled(length), compress_with_dict(&value, sample))),
+            _ => (length <= MAX_COMPRESSED).then(|| (Codec::Lz4(length), compress(&value))),
         });
         let (codec, stored) = match &compressed {
             Some((codec, bytes)) if bytes.len() < length - length / 4 => (*codec, &bytes[..]),
             _ => (Codec::Plain, &value[..]),
         };
-        let apart = (stored.len() > MAX_INLINE).then(|| match codec {
-            Codec::Plain => value.clone(),
-            _ => Bytes::copy_from_slice(stored),
-        });
-        let inline = if apart.is_some() { &[] } else { stored };
-        let cell = self.write(key, &Meta { revisions, codec }, inline);
+        let is_apart = stored.len() > MAX_INLINE;
+        let cell = self.write(key, &Meta { revisions, codec }, if is_apart { &[] } else { stored });
+        let apart = match codec {
+            Codec::Plain => is_apart.then_some(value),
+            _ => is_apart.then(|| Bytes::copy_from_slice(stored)),
+        };
         Encoded { cell, apart }
     }
 
@@ -102,7 +102,7 @@ impl Sample {
             Codec::Sampled(_) => true,
         };
         match is_sampled {
-            true => self.encode(&key, meta.revisions, &old.value()),
+            true => self.encode(&key, meta.revisions, old.value()),
             false => Encoded { cell: self.write(&key, &meta, inline), apart: old.apart.cloned() },
         }
     }

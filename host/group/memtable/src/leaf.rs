@@ -1,12 +1,14 @@
 //! Some neighbouring rows, in one allocation.
 
 use std::cmp::Ordering;
+use std::iter::zip;
 use std::ops::Range;
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::cell::{Cell, Encoded, Revisions, Sample};
+use crate::table::NewRow;
 
 /// A leaf with more rows is split.
 pub(crate) const MAX_ROWS: usize = 64;
@@ -52,15 +54,36 @@ pub(crate) struct Leaf {
 }
 
 impl Leaf {
-    pub(crate) fn new(sample: Sample) -> Self {
-        Self {
-            fingerprints: [0; _],
-            sample,
-            cells: Box::default(),
-            ends: Box::default(),
-            apart: Box::default(),
-            replaced: 0,
+    /// Takes the values of at most [`MAX_ROWS`] rows, whose keys ascend.
+    pub(crate) fn of(rows: &mut [NewRow], compresses: bool) -> Self {
+        let sample = rows.get(rows.len() / 2).map_or_else(Sample::default, |row| {
+            Sample::new(row.key.as_bytes(), compresses.then_some(&row.value))
+        });
+        let mut fingerprints = [0; _];
+        for (row, place) in zip(&*rows, &mut fingerprints) {
+            *place = fingerprint(&row.key);
         }
+        let encode = |row: &mut NewRow| {
+            sample.encode(row.key.as_bytes(), row.revisions, std::mem::take(&mut row.value))
+        };
+        let encoded = rows.iter_mut().map(encode).collect();
+        Self::packed(sample, fingerprints, encoded)
+    }
+
+    fn packed(sample: Sample, fingerprints: [u8; MAX_ROWS + 1], rows: Vec<Encoded>) -> Self {
+        let mut cells = Vec::with_capacity(rows.iter().map(|it| it.cell.len()).sum());
+        let append = |row: &Encoded| {
+            cells.extend(&row.cell);
+            cells.len() as u32
+        };
+        let ends = rows.iter().map(append).collect();
+        let mut apart = Vec::new();
+        if rows.iter().any(|it| it.apart.is_some()) {
+            // Not collected, which would keep the room of `rows`.
+            apart.reserve_exact(rows.len());
+            apart.extend(rows.into_iter().map(|it| it.apart));
+        }
+        Self { fingerprints, sample, cells: cells.into(), ends, apart: apart.into(), replaced: 0 }
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -94,14 +117,14 @@ impl Leaf {
         low
     }
 
-    pub(crate) fn insert(&mut self, at: usize, key: &str, revisions: Revisions, value: &Bytes) {
+    pub(crate) fn insert(&mut self, at: usize, key: &str, revisions: Revisions, value: Bytes) {
         let new = self.sample.encode(key.as_bytes(), revisions, value);
         self.fingerprints.copy_within(at..MAX_ROWS, at + 1);
         self.fingerprints[at] = fingerprint(key);
         self.splice(at..at, Some(new));
     }
 
-    pub(crate) fn replace(&mut self, at: usize, key: &str, revisions: Revisions, value: &Bytes) {
+    pub(crate) fn replace(&mut self, at: usize, key: &str, revisions: Revisions, value: Bytes) {
         let new = self.sample.encode(key.as_bytes(), revisions, value);
         self.splice(at..at + 1, Some(new));
         self.replaced += 1;
@@ -129,27 +152,10 @@ impl Leaf {
         let Row(sampled) = self.row(sampled);
         let value = self.sample.compresses().then(|| sampled.value());
         let sample = Sample::new(&sampled.key(), value.as_deref());
-        let (mut cells, mut ends, mut apart) = (Vec::new(), Vec::new(), Vec::new());
         let mut fingerprints = self.fingerprints;
         fingerprints.copy_within(rows.clone(), 0);
-        for at in rows {
-            let new = sample.recode(&self.row(at).0);
-            cells.extend(new.cell);
-            ends.push(cells.len() as u32);
-            apart.push(new.apart);
-        }
-        if apart.iter().all(Option::is_none) {
-            apart.clear();
-        }
-        // Copied, because an allocation that shrinks may keep its room.
-        Self {
-            fingerprints,
-            sample,
-            cells: cells[..].into(),
-            ends: ends[..].into(),
-            apart: apart.drain(..).collect(),
-            replaced: 0,
-        }
+        let encoded = rows.map(|at| sample.recode(&self.row(at).0)).collect();
+        Self::packed(sample, fingerprints, encoded)
     }
 
     /// Puts a cell, or nothing, in the place of some rows.

@@ -8,10 +8,13 @@
 
 mod cell;
 mod leaf;
+mod leaves;
+mod order;
 mod table;
 #[cfg(test)]
 mod tests;
 
 pub use cell::Revisions;
 pub use leaf::Row;
-pub use table::{Rows, Table};
+pub use order::sort_rows;
+pub use table::{NewRow, Rows, Table};

@@ -1,31 +1,43 @@
-//! The leaves in order.
+//! Rows by their keys.
 
-use std::ops::Bound::{Excluded, Unbounded};
+use std::mem::take;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use imbl::OrdMap;
-use smol_str::SmolStr;
 
-use crate::cell::{Revisions, Sample};
+use crate::cell::Revisions;
 use crate::leaf::{Leaf, MAX_ROWS, Row};
+use crate::leaves::{Leaves, Place};
 
-/// A leaf that shrinks below this gives its rows to the one before it.
+/// A leaf that shrinks below this gives its rows to a neighbour.
 const MIN_ROWS: usize = 8;
 
 /// Rows in the order of their keys' bytes.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub struct Table {
-    /// By the least key that each may have. That of the first one is empty.
-    leaves: OrdMap<SmolStr, Arc<Leaf>>,
+    leaves: Leaves,
     len: usize,
     compresses: bool,
+}
+
+/// A row that is not in a table yet.
+pub struct NewRow {
+    pub key: Arc<str>,
+    pub revisions: Revisions,
+    /// As for [`Table::put`].
+    pub value: Bytes,
+}
+
+impl Default for Table {
+    fn default() -> Self {
+        Self::new(false)
+    }
 }
 
 impl Table {
     /// An empty table. If it `compresses` its values, each read of one makes a copy.
     pub fn new(compresses: bool) -> Self {
-        Self { leaves: OrdMap::new(), len: 0, compresses }
+        Self { leaves: Leaves::new(Leaf::of(&mut [], compresses)), len: 0, compresses }
     }
 
     /// The number of rows.
@@ -40,70 +52,99 @@ impl Table {
 
     /// The row with this key.
     pub fn get(&self, key: &str) -> Option<Row<'_>> {
-        let (_, leaf) = self.leaves.get_prev(key)?;
+        let leaf = self.leaves.get(self.leaves.place(key));
         Some(leaf.row(leaf.find(key)?))
     }
 
     /// The rows from this key on.
     pub fn rows_from(&self, key: &str) -> Rows<'_> {
-        let leaf = self.leaves.get_prev(key);
-        let at = leaf.map_or(0, |(_, leaf)| leaf.rank(key));
-        Rows { table: self, leaf, at }
+        let place = self.leaves.place(key);
+        Rows { leaves: &self.leaves, place, at: self.leaves.get(place).rank(key) }
     }
 
     /// Writes a row. It may keep `value`, which should be no slice of a larger buffer. `revisions` gets the row that it replaces.
     pub fn put(
         &mut self,
         key: &str,
-        value: &Bytes,
+        value: Bytes,
         revisions: &mut dyn FnMut(Option<Row<'_>>) -> Revisions,
     ) {
-        let Some((_, leaf)) = self.leaves.get_prev_mut(key) else {
-            return self.begin_leaf(String::new(), key, value, revisions(None));
-        };
+        let place = self.leaves.place(key);
+        let leaf = self.leaves.get(place);
         match leaf.find(key).ok_or_else(|| leaf.rank(key)) {
             Ok(at) => {
                 let revisions = revisions(Some(leaf.row(at)));
-                Arc::make_mut(leaf).replace(at, key, revisions, value);
+                self.leaves.get_mut(place).replace(at, key, revisions, value);
             }
             // Keys that come in order, as those of a snapshot do, leave full leaves behind.
-            Err(MAX_ROWS) => {
-                let least = leaf.row(MAX_ROWS - 1).key() + "\0";
-                self.begin_leaf(least, key, value, revisions(None));
+            Err(at) if at == MAX_ROWS || leaf.len() == 0 => {
+                let row = NewRow { key: key.into(), revisions: revisions(None), value };
+                self.add_leaf(place, &mut [row]);
             }
             Err(at) => {
-                let leaf = Arc::make_mut(leaf);
+                let leaf = self.leaves.get_mut(place);
                 leaf.insert(at, key, revisions(None), value);
                 self.len += 1;
                 if leaf.len() > MAX_ROWS {
                     let second = leaf.split();
-                    let least = second.row(0).key();
-                    self.leaves.insert(least.into(), Arc::new(second));
+                    self.leaves.insert_after(place, &second.row(0).key(), second);
                 }
             }
         }
     }
 
-    fn begin_leaf(&mut self, least: String, key: &str, value: &Bytes, revisions: Revisions) {
-        let mut leaf = Leaf::new(Sample::new(key.as_bytes(), self.compresses.then_some(value)));
-        leaf.insert(0, key, revisions, value);
-        self.leaves.insert(least.into(), Arc::new(leaf));
-        self.len += 1;
+    /// Writes rows whose keys ascend. Those that fill a leaf of their own are packed at once. `replaced` gets each key that
+    /// had a row, and the length of its old value.
+    pub fn put_ascending(&mut self, mut rows: Vec<NewRow>, replaced: &mut dyn FnMut(&str, usize)) {
+        let mut rest = &mut rows[..];
+        while !rest.is_empty() {
+            if let Some(run) = rest.get_mut(..MAX_ROWS)
+                && let Some(place) = self.gap(&run[0].key, &run[MAX_ROWS - 1].key)
+            {
+                self.add_leaf(place, run);
+                rest = &mut rest[MAX_ROWS..];
+                continue;
+            }
+            let NewRow { key, revisions, value } = &mut rest[0];
+            self.put(key, take(value), &mut |old| {
+                old.inspect(|old| replaced(key, old.value_len()));
+                *revisions
+            });
+            rest = &mut rest[1..];
+        }
+    }
+
+    /// The leaf that both keys belong to, if they come after all of its rows.
+    fn gap(&self, first: &str, last: &str) -> Option<Place> {
+        let place = self.leaves.place(first);
+        let leaf = self.leaves.get(place);
+        (self.leaves.place(last) == place && leaf.rank(first) == leaf.len()).then_some(place)
+    }
+
+    /// Makes a leaf of rows that come after all of those at `place`.
+    fn add_leaf(&mut self, place: Place, rows: &mut [NewRow]) {
+        let (before, leaf) = (self.leaves.get(place), Leaf::of(rows, self.compresses));
+        self.len += rows.len();
+        match before.len().checked_sub(1).map(|last| before.row(last).key()) {
+            Some(last) => self.leaves.insert_after(place, &(last + "\0"), leaf),
+            None => *self.leaves.get_mut(place) = leaf,
+        }
     }
 
     /// Removes a row, and returns the length of its value.
     pub fn remove(&mut self, key: &str) -> Option<usize> {
-        let (least, leaf) = self.leaves.get_prev_mut(key)?;
-        let at = leaf.find(key)?;
+        let place = self.leaves.place(key);
+        let at = self.leaves.get(place).find(key)?;
+        let leaf = self.leaves.get_mut(place);
         let length = leaf.row(at).value_len();
-        Arc::make_mut(leaf).remove(at);
+        leaf.remove(at);
         self.len -= 1;
-        if leaf.len() < MIN_ROWS && !least.is_empty() {
-            let least = least.clone();
-            let leaf = self.leaves.remove(&least)?;
+        if leaf.len() < MIN_ROWS
+            && let Some(leaf) = self.leaves.remove(place)
+        {
             self.len -= leaf.len();
             for row in (0..leaf.len()).map(|at| leaf.row(at)) {
-                self.put(&row.key(), &row.value(), &mut |_| row.revisions());
+                self.put(&row.key(), row.value(), &mut |_| row.revisions());
             }
         }
         Some(length)
@@ -111,15 +152,14 @@ impl Table {
 
     #[cfg(test)]
     pub(crate) fn heap_bytes(&self) -> usize {
-        let leaves = self.leaves.iter();
-        leaves.map(|(key, leaf)| key.len() + leaf.heap_bytes()).sum()
+        self.leaves.heap_bytes()
     }
 }
 
 /// The rows of a table, in order.
 pub struct Rows<'a> {
-    table: &'a Table,
-    leaf: Option<(&'a SmolStr, &'a Arc<Leaf>)>,
+    leaves: &'a Leaves,
+    place: Place,
     at: usize,
 }
 
@@ -127,14 +167,10 @@ impl<'a> Iterator for Rows<'a> {
     type Item = Row<'a>;
 
     fn next(&mut self) -> Option<Row<'a>> {
-        loop {
-            let (least, leaf) = self.leaf?;
-            if self.at < leaf.len() {
-                self.at += 1;
-                return Some(leaf.row(self.at - 1));
-            }
-            let later = (Excluded(least.as_str()), Unbounded);
-            (self.leaf, self.at) = (self.table.leaves.range::<_, str>(later).next(), 0);
+        while self.at == self.leaves.get(self.place).len() {
+            (self.place, self.at) = (self.leaves.after(self.place)?, 0);
         }
+        self.at += 1;
+        Some(self.leaves.get(self.place).row(self.at - 1))
     }
 }

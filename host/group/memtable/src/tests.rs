@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
-use crate::{Revisions, Row, Table};
+use crate::{NewRow, Revisions, Row, Table};
 
 type Model = BTreeMap<String, (Revisions, Vec<u8>)>;
 
@@ -18,7 +18,7 @@ fn rows_from(table: &Table, key: &str) -> Vec<(String, (Revisions, Vec<u8>))> {
 
 fn put(table: &mut Table, key: &str, value: &str) {
     let (created, modified) = (1_000_000, 2_000_000);
-    table.put(key, &value.to_owned().into(), &mut |_| Revisions { created, modified });
+    table.put(key, value.to_owned().into(), &mut |_| Revisions { created, modified });
 }
 
 /// Of each size that is stored in another way, and more or less compressible.
@@ -52,7 +52,7 @@ proptest! {
             match value {
                 Some(value) => {
                     let revisions = Revisions { created: number % 200, modified: number };
-                    table.put(&key, &value.clone().into(), &mut |row| {
+                    table.put(&key, value.clone().into(), &mut |row| {
                         assert_eq!(row.as_ref().map(content), old);
                         revisions
                     });
@@ -71,6 +71,32 @@ proptest! {
             prop_assert_eq!(rows_from(&table, ""), Vec::from_iter(model.clone()));
             prop_assert_eq!(rows_from(&table, &key), Vec::from_iter(model.split_off(&key)));
         }
+    }
+
+    /// The keys share more than the eight bytes that a branch compares at once. Runs fall before, between and onto others.
+    #[test]
+    fn runs_of_ascending_rows_are_like_single_ones(
+        compresses: bool,
+        runs in prop::collection::vec(("(|a/|a/long/folder/|b)", 0..900_u64, 0..400_usize, 1..4_usize), 1..8),
+    ) {
+        let (mut table, mut model) = (Table::new(compresses), Model::new());
+        for (run, (folder, first, count, step)) in runs.into_iter().enumerate() {
+            let (mut rows, mut expected, mut replaced) = (vec![], vec![], vec![]);
+            for number in (first..).step_by(step).take(count) {
+                let key = format!("{folder}{number:04}");
+                let value = key.repeat(run * 7).into_bytes();
+                let revisions = Revisions { created: number, modified: run as u64 };
+                rows.push(NewRow { key: key.as_str().into(), revisions, value: value.clone().into() });
+                expected.extend(model.insert(key.clone(), (revisions, value)).map(|old| (key, old.1.len())));
+            }
+            table.put_ascending(rows, &mut |key, length| replaced.push((key.to_owned(), length)));
+            prop_assert_eq!((replaced, table.len()), (expected, model.len()));
+        }
+        prop_assert_eq!(rows_from(&table, ""), Vec::from_iter(model.clone()));
+        for (key, (_, value)) in model {
+            prop_assert_eq!(table.remove(&key), Some(value.len()));
+        }
+        prop_assert!(table.is_empty());
     }
 }
 

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use portolan_memtable::{Revisions, Row, Table};
+use portolan_memtable::{NewRow, Revisions, Row, Table, sort_rows};
 
 use crate::live::{LiveBytes, Owner};
 use crate::raft::{Entry, LogId, Outcome, Payload, StoredMembership};
@@ -178,9 +178,30 @@ impl State {
     /// Sets or removes a row as it was stored elsewhere (when loading, or installing a snapshot).
     pub fn set(&mut self, space: Space, key: Key, record: Option<Record>) {
         match record {
-            Some(it) => _ = self.put(space, &key, &it.value, Some(it.created), it.modified),
+            Some(it) => _ = self.put(space, &key, it.value, Some(it.created), it.modified),
             None => _ = self.remove(space, &key),
         }
+    }
+
+    /// As [`State::set`] for each of many rows, but in the order of their keys, which is several times as fast.
+    pub(crate) fn set_all(&mut self, space: Space, mut rows: Vec<(Key, Option<Record>)>) {
+        // The sort is stable, so the last row of each key comes first, and stays.
+        rows.reverse();
+        sort_rows(&mut rows);
+        rows.dedup_by(|one, other| one.0 == other.0);
+        let mut new = Vec::with_capacity(rows.len());
+        for (key, record) in rows {
+            let Some(Record { value, created, modified }) = record else {
+                self.remove(space, &key);
+                continue;
+            };
+            *self.live.of(space, &key) += row_bytes(&key, value.len());
+            let revisions = Revisions { created: created.0, modified: modified.0 };
+            new.push(NewRow { key, revisions, value });
+        }
+        self.spaces[space as usize].put_ascending(new, &mut |key, length| {
+            *self.live.of(space, key) -= row_bytes(key, length);
+        });
     }
 
     /// Returns the revision of the key's creation. Unless that is given, an existing key keeps it.
@@ -188,7 +209,7 @@ impl State {
         &mut self,
         space: Space,
         key: &str,
-        value: &Bytes,
+        value: Bytes,
         mut created: Option<Revision>,
         modified: Revision,
     ) -> Revision {
@@ -247,7 +268,7 @@ impl State {
                 Op::Put { space, key, value } => {
                     let record = Record {
                         value: value.clone(),
-                        created: self.put(*space, key, value, None, revision),
+                        created: self.put(*space, key, value.clone(), None, revision),
                         modified: revision,
                     };
                     (space, key, Some(record))

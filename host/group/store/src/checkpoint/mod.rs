@@ -10,6 +10,7 @@
 
 mod catalogue;
 mod error;
+mod load;
 mod rows;
 mod thread;
 
@@ -47,15 +48,8 @@ impl Checkpoint {
     pub fn open(root: &Path) -> Result<(Self, State), CheckpointError> {
         std::fs::create_dir_all(root)?;
         let catalogue = Catalogue::open(&root.join(CATALOGUE))?;
-        let mut state = State::default();
-        let (rows, entry) = match catalogue.read()? {
-            Some(entry) => {
-                let path = rows_path(root, entry.file);
-                let rows = RowsFile::open(&path, entry.extent, |space, key, record| {
-                    state.set(space, key, record);
-                })?;
-                (rows, entry)
-            }
+        let ((rows, mut state), entry) = match catalogue.read()? {
+            Some(entry) => (load::load(&rows_path(root, entry.file), entry.extent)?, entry),
             None => {
                 // sled opens an empty store if its files are missing or if it cannot make sense of them.
                 for path in entries(root, ROWS)? {
@@ -68,7 +62,7 @@ impl Checkpoint {
                 File::open(root)?.sync_all()?;
                 let entry = CatalogueEntry { file: 1, ..CatalogueEntry::default() };
                 catalogue.write(&entry)?;
-                (rows, entry)
+                ((rows, State::default()), entry)
             }
         };
         state.applied = entry.applied;

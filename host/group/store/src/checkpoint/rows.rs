@@ -76,7 +76,7 @@ impl RowsFile {
     pub(super) fn open(
         path: &Path,
         extent: Extent,
-        row: impl FnMut(Space, Key, Option<Record>),
+        row: impl FnMut(Space, &str, Option<Record>),
     ) -> Result<Self, CheckpointError> {
         let file = match File::options().read(true).write(true).open(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
@@ -95,7 +95,7 @@ impl RowsFile {
     fn read(
         &self,
         extent: Extent,
-        mut row: impl FnMut(Space, Key, Option<Record>),
+        mut row: impl FnMut(Space, &str, Option<Record>),
     ) -> Result<(), CheckpointError> {
         let mut magic = [0; MAGIC.len()];
         let mut reader = io::BufReader::with_capacity(FRAME_BYTES, &self.file);

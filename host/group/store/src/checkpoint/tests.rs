@@ -70,6 +70,24 @@ fn what_is_committed_is_there_after_a_reopen() {
 }
 
 #[test]
+fn the_last_row_of_a_key_counts_within_a_batch_and_beyond_it() {
+    let (_temp, root) = root();
+    let (mut living, (mut checkpoint, _)) = (Living::default(), Checkpoint::open(&root).unwrap());
+    for round in 0..30 {
+        for number in (round * 40..).take(300) {
+            let key = format!("leases/{:04}", number % 1_000);
+            match (number + round) % 7 {
+                0 => living.apply(&Txn::new().delete(Space::System, key)),
+                _ => living.put(Space::System, &key, &"v".repeat(round * 10)),
+            }
+        }
+        living.commit(&mut checkpoint);
+    }
+    drop(checkpoint);
+    assert_holds(&root, &living.state);
+}
+
+#[test]
 fn what_was_written_but_not_entered_does_not_count_and_is_written_over() {
     let (_temp, root) = root();
     let mut living = filled(100);
