@@ -10,8 +10,9 @@ use std::time::Duration;
 
 use axum::body::Body;
 use bytes::{Bytes, BytesMut};
+use futures_util::FutureExt as _;
 use futures_util::future::poll_immediate;
-use http::{Request, StatusCode, header};
+use http::{Request, StatusCode, Version, header};
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as HttpBody, Frame, Incoming, SizeHint};
 use portolan_access::{MemoryUse, RequestMemory};
@@ -123,6 +124,8 @@ fn too_large(limit: usize) -> ApiError {
 
 /// A body as it comes from the connection. When it is dropped, the rest is drained.
 pub(crate) struct Upload {
+    /// What was taken from `body` to see whether it is complete.
+    first: Option<Result<Frame<Bytes>, hyper::Error>>,
     body: Option<Incoming>,
     /// Set if the client waits for permission to send (`Expect`); cancelled once the answer is decided.
     /// Reading earlier would give the permission.
@@ -135,9 +138,21 @@ impl Upload {
         let waits = request.headers().contains_key(header::EXPECT);
         let answered = waits.then(CancellationToken::new);
         let guard = answered.clone().map(CancellationToken::drop_guard);
-        let wrap = |body: Incoming| match body.is_end_stream() {
-            true => Body::empty(),
-            false => Body::new(Self { body: Some(body), answered }),
+        // HTTP/1 reads a body only on demand.
+        let may_have_arrived = request.version() == Version::HTTP_2 && !waits;
+        let wrap = |mut body: Incoming| {
+            if body.is_end_stream() {
+                return Body::empty();
+            }
+            let mut first = may_have_arrived.then(|| body.frame().now_or_never()?).flatten();
+            // HTTP/2 needs no `Content-Length`. Without one, only this shows that a body is short.
+            if body.is_end_stream()
+                && let Some(Ok(frame)) = &mut first
+                && let Some(whole) = frame.data_mut()
+            {
+                return Body::from(std::mem::take(whole));
+            }
+            Body::new(Self { first, body: Some(body), answered })
         };
         (request.map(wrap), guard)
     }
@@ -151,6 +166,9 @@ impl HttpBody for Upload {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
+        if let Some(first) = self.first.take() {
+            return Poll::Ready(Some(first));
+        }
         let Some(body) = &mut self.body else {
             return Poll::Ready(None);
         };
@@ -162,11 +180,14 @@ impl HttpBody for Upload {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.body.as_ref().is_none_or(Incoming::is_end_stream)
+        self.first.is_none() && self.body.as_ref().is_none_or(Incoming::is_end_stream)
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.body.as_ref().map_or_else(SizeHint::default, Incoming::size_hint)
+        let first = self.first.iter().flatten().filter_map(Frame::data_ref);
+        let taken: u64 = first.map(|it| it.len() as u64).sum();
+        let rest = self.body.as_ref().and_then(|it| it.size_hint().exact());
+        rest.map_or_else(SizeHint::default, |rest| SizeHint::with_exact(rest.saturating_add(taken)))
     }
 }
 

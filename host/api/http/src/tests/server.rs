@@ -1,11 +1,16 @@
 //! The server, over real connections.
 
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use axum::Router;
-use axum::routing::get;
+use axum::body::{Body, HttpBody as _, to_bytes};
+use axum::routing::{get, post};
+use hyper::body::Frame;
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use portolan_consensus::Tls;
 use portolan_tls::TlsFiles;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -262,5 +267,50 @@ async fn a_closed_gate_speaks_as_each_contract_does() {
         let answer = server.exchange(&mut server.connect().await, &request).await;
         assert!(answer.starts_with("HTTP/1.1 503"), "{path}: {answer}");
         assert!(answer.contains(&format!("\r\n\r\n{body}")), "{path}: {answer}");
+    }
+}
+
+/// A body that is known to be short is answered on the listener's thread.
+#[tokio::test]
+async fn a_body_that_comes_with_its_head_over_http2_needs_no_length_to_have_one() {
+    let server = Server::start().await;
+    let measure = async |body: Body| {
+        let known = body.size_hint().exact();
+        format!("{known:?} {}", to_bytes(body, usize::MAX).await.unwrap().len())
+    };
+    server.gate.open(Router::new().route("/write", post(measure)));
+    let io = TokioIo::new(server.connect().await);
+    let shaken = hyper::client::conn::http2::handshake(TokioExecutor::new(), io).await;
+    let (mut client, connection) = shaken.unwrap();
+    tokio::spawn(connection);
+    for (length, is_told, expected) in [
+        (40_000, false, "None 40000"),
+        (40_000, true, "Some(40000) 40000"),
+        (9, false, "Some(9) 9"),
+    ] {
+        let body = Body::from(vec![b' '; length]);
+        let body = if is_told { body } else { Body::new(Untold(body)) };
+        let request = http::Request::post("http://a/write").body(body).unwrap();
+        let reply = client.send_request(request).await.unwrap().map(Body::new);
+        assert_eq!(to_bytes(reply.into_body(), 100).await.unwrap(), expected);
+    }
+}
+
+/// A body that does not tell its length, and ends with its last frame.
+struct Untold(Body);
+
+impl axum::body::HttpBody for Untold {
+    type Data = bytes::Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Self::Data>, axum::Error>>> {
+        Pin::new(&mut self.0).poll_frame(cx)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.0.is_end_stream()
     }
 }
