@@ -1,5 +1,7 @@
 //! The provider.
 
+use std::sync::LazyLock;
+
 use portolan_plugin::{
     Each, Endpoint, EndpointSettings, Host, Provider,
     content::to_plain,
@@ -38,6 +40,9 @@ const MAX_TTL: u32 = 86_400;
 pub struct AliDns {
     client: Client,
 }
+
+/// Made once, and not for each record set.
+static CAPS: LazyLock<Caps> = LazyLock::new(AliDns::describe);
 
 impl Provider for AliDns {
     type Settings = EndpointSettings;
@@ -99,7 +104,7 @@ impl Provider for AliDns {
 
     /// The TTL stays as it is: only the service knows its limits.
     fn normal(&self, zone: &str, wanted: RecordSet) -> Result<RecordSet, Error> {
-        let set = sets::normalize(zone, wanted, &Self::describe())?;
+        let set = sets::normalize(zone, wanted, &CAPS)?;
         weights::normal(sets::respell(set, read_back)?)
     }
 

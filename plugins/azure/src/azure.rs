@@ -1,5 +1,7 @@
 //! The provider.
 
+use std::sync::LazyLock;
+
 use portolan_plugin::{
     Each, Host, Provider,
     dns::{
@@ -51,6 +53,9 @@ impl Azure {
         api.write(name, rtype, existing, properties)
     }
 }
+
+/// Made once, and not for each record set.
+static CAPS: LazyLock<Caps> = LazyLock::new(Azure::describe);
 
 impl Provider for Azure {
     type Settings = Settings;
@@ -127,7 +132,7 @@ impl Provider for Azure {
 
     fn normal(&self, zone: &str, wanted: RecordSet) -> Result<RecordSet, Error> {
         let wanted = wanted.with_ttl_in(MIN_TTL..=MAX_TTL);
-        let normal = sets::normalize(zone, wanted, &Self::describe())?;
+        let normal = sets::normalize(zone, wanted, &CAPS)?;
         properties(&normal).map(|_| normal)
     }
 

@@ -1,5 +1,7 @@
 //! The provider.
 
+use std::sync::LazyLock;
+
 use portolan_plugin::{
     Each, Endpoint, EndpointSettings, Host, Provider,
     content::{through_plain, to_plain},
@@ -29,6 +31,9 @@ const MAX_TTL: u32 = 86_400;
 
 /// An account of Baidu AI Cloud.
 pub struct Baidu(Client);
+
+/// Made once, and not for each record set.
+static CAPS: LazyLock<Caps> = LazyLock::new(Baidu::describe);
 
 impl Provider for Baidu {
     type Settings = EndpointSettings;
@@ -69,7 +74,7 @@ impl Provider for Baidu {
     }
 
     fn normal(&self, zone: &str, wanted: RecordSet) -> Result<RecordSet, Error> {
-        let set = sets::normalize(zone, wanted, &Self::describe())?;
+        let set = sets::normalize(zone, wanted, &CAPS)?;
         sets::respell(set, through_plain)
     }
 

@@ -1,5 +1,7 @@
 //! The provider.
 
+use std::sync::LazyLock;
+
 use portolan_plugin::{
     Each, Endpoint, EndpointSettings, Host, Provider,
     content::all::canonical,
@@ -27,6 +29,9 @@ const MAX_CONTENT: usize = 8_192;
 pub struct Cloudflare {
     client: Client,
 }
+
+/// Made once, and not for each record set.
+static CAPS: LazyLock<Caps> = LazyLock::new(Cloudflare::describe);
 
 impl Provider for Cloudflare {
     type Settings = EndpointSettings;
@@ -160,7 +165,7 @@ fn normalize(
         seconds => seconds.clamp(min_ttl, MAX_TTL),
     };
     let wanted = RecordSet { ttl, ..wanted };
-    let set = normalize_with(zone, wanted, &Cloudflare::describe(), canonical)?;
+    let set = normalize_with(zone, wanted, &CAPS, canonical)?;
     let other = match (set.key.rtype.as_str(), set.key.name == zone) {
         ("CNAME", true) => Some("ALIAS at the zone's own name"),
         (ALIAS, false) => Some("CNAME below the zone's own name"),

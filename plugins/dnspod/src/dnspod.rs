@@ -1,5 +1,7 @@
 //! The provider.
 
+use std::sync::LazyLock;
+
 use portolan_plugin::{
     Each, Endpoint, EndpointSettings, Host, Provider,
     content::through_plain,
@@ -37,6 +39,9 @@ const SETTLE_MS: u32 = 30_000;
 pub struct Dnspod {
     client: Client,
 }
+
+/// Made once, and not for each record set.
+static CAPS: LazyLock<Caps> = LazyLock::new(Dnspod::describe);
 
 impl Provider for Dnspod {
     type Settings = EndpointSettings;
@@ -114,7 +119,7 @@ impl Provider for Dnspod {
 
     /// The TTL stays as it is: only the service knows its limits.
     fn normal(&self, zone: &str, wanted: RecordSet) -> Result<RecordSet, Error> {
-        let set = sets::normalize(zone, wanted, &Self::describe())?;
+        let set = sets::normalize(zone, wanted, &CAPS)?;
         for weight in set.values.iter().filter_map(|value| value.weight) {
             if !(1..=MAX_WEIGHT).contains(&weight) {
                 return Err(Error::Invalid(format!(

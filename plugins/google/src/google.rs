@@ -1,5 +1,7 @@
 //! The provider.
 
+use std::sync::LazyLock;
+
 use portolan_plugin::{
     Each, Host, Provider,
     content::all::canonical,
@@ -35,6 +37,9 @@ impl Google {
         is_usable.then_some((zone, name))
     }
 }
+
+/// Made once, and not for each record set.
+static CAPS: LazyLock<Caps> = LazyLock::new(Google::describe);
 
 impl Provider for Google {
     type Settings = Settings;
@@ -99,7 +104,7 @@ impl Provider for Google {
 
     fn normal(&self, zone: &str, wanted: RecordSet) -> Result<RecordSet, Error> {
         let wanted = wanted.with_ttl_in(0..=MAX_TTL);
-        normalize_with(zone, wanted, &Self::describe(), canonical)
+        normalize_with(zone, wanted, &CAPS, canonical)
     }
 
     fn apply(&self, host: &dyn Host, zone: &str, changes: Vec<Change>) -> Each<Outcome> {

@@ -1,5 +1,7 @@
 //! The provider.
 
+use std::sync::LazyLock;
+
 use portolan_plugin::{
     Each, Endpoint, EndpointSettings, Host, Provider,
     content::all::canonical,
@@ -28,6 +30,9 @@ const MAX_VALUES: u32 = 50;
 pub struct Hetzner {
     pub(crate) api: Api,
 }
+
+/// Made once, and not for each record set.
+static CAPS: LazyLock<Caps> = LazyLock::new(Hetzner::describe);
 
 impl Provider for Hetzner {
     type Settings = EndpointSettings;
@@ -77,7 +82,7 @@ impl Provider for Hetzner {
 
     fn normal(&self, zone: &str, wanted: RecordSet) -> Result<RecordSet, Error> {
         let wanted = wanted.with_ttl_in(MIN_TTL..=MAX_TTL);
-        normalize_with(zone, wanted, &Self::describe(), canonical)
+        normalize_with(zone, wanted, &CAPS, canonical)
     }
 
     fn apply(&self, host: &dyn Host, zone: &str, changes: Vec<Change>) -> Each<Outcome> {

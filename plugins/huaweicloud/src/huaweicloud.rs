@@ -1,5 +1,7 @@
 //! The provider.
 
+use std::sync::LazyLock;
+
 use portolan_plugin::{
     Each, Endpoint, Host, Level, Provider,
     dns::{self, Caps, Change, DnsLine, Error, Features, Outcome, RecordPage, RecordSet, ZonePage},
@@ -34,6 +36,9 @@ pub struct Settings {
 pub struct HuaweiCloud {
     client: Client,
 }
+
+/// Made once, and not for each record set.
+static CAPS: LazyLock<Caps> = LazyLock::new(HuaweiCloud::describe);
 
 impl Provider for HuaweiCloud {
     type Settings = Settings;
@@ -107,7 +112,7 @@ impl Provider for HuaweiCloud {
 
     fn normal(&self, zone: &str, wanted: RecordSet) -> Result<RecordSet, Error> {
         let wanted = wanted.with_ttl_in(1..=MAX_TTL);
-        let set = sets::normalize(zone, wanted, &Self::describe())?;
+        let set = sets::normalize(zone, wanted, &CAPS)?;
         set::check_values(&set)?;
         Ok(set)
     }

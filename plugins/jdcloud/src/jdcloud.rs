@@ -1,5 +1,7 @@
 //! The provider.
 
+use std::sync::LazyLock;
+
 use portolan_plugin::{
     Each, Endpoint, EndpointSettings, Host, Provider,
     dns::{
@@ -29,6 +31,9 @@ const MAX_TTL: u32 = 604_800;
 
 /// An account of JD Cloud.
 pub struct JdCloud(Client);
+
+/// Made once, and not for each record set.
+static CAPS: LazyLock<Caps> = LazyLock::new(JdCloud::describe);
 
 impl Provider for JdCloud {
     type Settings = EndpointSettings;
@@ -79,7 +84,7 @@ impl Provider for JdCloud {
     }
 
     fn normal(&self, zone: &str, wanted: RecordSet) -> Result<RecordSet, Error> {
-        let set = sets::normalize(zone, wanted, &Self::describe())?;
+        let set = sets::normalize(zone, wanted, &CAPS)?;
         entry::view(&set.key.line)?;
         let mut set = records::weighted(sets::respell(set, entry::read_back)?, 0..=100)?;
         if set.values.iter().all(is_plain) {

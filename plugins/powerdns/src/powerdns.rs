@@ -1,6 +1,6 @@
 //! The provider.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::OnceLock};
 
 use portolan_plugin::{
     Each, Host, Level, Provider,
@@ -46,6 +46,8 @@ fn localhost() -> String {
 pub struct PowerDns {
     api: Api,
     lines: Lines,
+    /// Made once, and not for each record set.
+    caps: OnceLock<Caps>,
 }
 
 /// The features without lines.
@@ -87,6 +89,7 @@ impl Provider for PowerDns {
         Ok(Self {
             api: Api::new(&settings.url, &settings.server),
             lines: Lines::new(settings.lines)?.with_imported(settings.imported_lines)?,
+            caps: OnceLock::new(),
         })
     }
 
@@ -131,7 +134,7 @@ impl Provider for PowerDns {
 
     fn normal(&self, zone: &str, wanted: RecordSet) -> Result<RecordSet, Error> {
         let wanted = wanted.with_ttl_in(0..=MAX_TTL);
-        let set = normalize_with(zone, wanted, &self.caps(), canonical)?;
+        let set = normalize_with(zone, wanted, self.caps.get_or_init(|| self.caps()), canonical)?;
         self.lines.check(&set)?;
         Ok(set)
     }

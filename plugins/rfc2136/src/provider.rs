@@ -1,5 +1,7 @@
 //! The provider.
 
+use std::sync::OnceLock;
+
 use portolan_plugin::{
     Each, Host, Provider,
     content::all::canonical,
@@ -29,6 +31,8 @@ pub struct Rfc2136 {
     zones: Vec<String>,
     /// The view of the line `default` comes first.
     views: Vec<View>,
+    /// Made once, and not for each record set.
+    caps: OnceLock<Caps>,
 }
 
 impl Provider for Rfc2136 {
@@ -46,7 +50,7 @@ impl Provider for Rfc2136 {
     }
 
     fn new(settings: Settings) -> Result<Self, Error> {
-        Ok(Self { zones: settings.zones(), views: settings.views()? })
+        Ok(Self { zones: settings.zones(), views: settings.views()?, caps: OnceLock::new() })
     }
 
     fn caps(&self) -> Caps {
@@ -94,7 +98,7 @@ impl Provider for Rfc2136 {
 
     fn normal(&self, zone: &str, wanted: RecordSet) -> Result<RecordSet, Error> {
         let wanted = wanted.with_ttl_in(0..=MAX_TTL);
-        let set = normalize_with(zone, wanted, &self.caps(), canonical)?;
+        let set = normalize_with(zone, wanted, self.caps.get_or_init(|| self.caps()), canonical)?;
         self.view(&set.key.line)?;
         let invalid = |reason: &str| Err(Error::Invalid(format!("{}: {reason}", show(&set))));
         if name::encode(&set.key.name).is_none() {

@@ -1,5 +1,7 @@
 //! The provider.
 
+use std::sync::LazyLock;
+
 use portolan_plugin::{
     Each, Host, Provider,
     content::all::canonical,
@@ -49,6 +51,9 @@ pub struct Route53 {
     pub(crate) client: Client,
     pub(crate) hosted_zone_ids: Vec<String>,
 }
+
+/// Made once, and not for each record set.
+static CAPS: LazyLock<Caps> = LazyLock::new(Route53::describe);
 
 impl Provider for Route53 {
     type Settings = Settings;
@@ -161,7 +166,7 @@ impl Provider for Route53 {
 
     fn normal(&self, zone: &str, wanted: RecordSet) -> Result<RecordSet, Error> {
         let wanted = wanted.with_ttl_in(0..=MAX_TTL);
-        let set = normalize_with(zone, wanted, &Self::describe(), canonical)?;
+        let set = normalize_with(zone, wanted, &CAPS, canonical)?;
         let (line, rtype) = (&set.key.line, set.key.rtype.as_str());
         let unsupported =
             |reason: &str| Err(Error::Unsupported(format!("{}: {reason}", show(&set))));

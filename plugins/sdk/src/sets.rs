@@ -1,7 +1,7 @@
 //! What every provider does with record sets: normalize the desired ones, compare sets, and check
 //! whether the zone has changed since it was read.
 
-use std::{borrow::Cow, ops::RangeInclusive};
+use std::{borrow::Cow, fmt, ops::RangeInclusive};
 
 use portolan_rdata::{GENERIC, is_generic};
 
@@ -34,7 +34,7 @@ pub fn normalize_with(
     canonical: Canonical,
 ) -> Result<RecordSet, Error> {
     check_key(zone, &wanted, caps)?;
-    let shown = show(&wanted);
+    let shown = fmt::from_fn(|text| text.write_str(&show(&wanted)));
     let invalid = |reason: String| Error::Invalid(format!("{shown}: {reason}"));
     let unsupported =
         |what: &str| Error::Unsupported(format!("{shown}: this provider has no {what}"));
@@ -52,7 +52,7 @@ pub fn normalize_with(
         }
         let content = canonical(&wanted.key.rtype, &value.content).map_err(invalid)?;
         match values.iter().find(|known| known.content == content) {
-            None => values.push(RecordValue { content, ..value.clone() }),
+            None => values.push(RecordValue { content, ..*value }),
             Some(known) if known.weight == value.weight && known.enabled == value.enabled => {}
             Some(_) => {
                 return Err(invalid(format!(
@@ -79,7 +79,7 @@ pub fn respell(set: RecordSet, read_back: Canonical) -> Result<RecordSet, Error>
     for value in &set.values {
         let content = read_back(&set.key.rtype, &value.content)
             .map_err(|reason| Error::Unsupported(format!("{}: {reason}", show(&set))))?;
-        let value = RecordValue { content, ..value.clone() };
+        let value = RecordValue { content, ..*value };
         if !values.contains(&value) {
             values.push(value);
         }
@@ -89,7 +89,7 @@ pub fn respell(set: RecordSet, read_back: Canonical) -> Result<RecordSet, Error>
 
 fn check_key(zone: &str, set: &RecordSet, caps: &Caps) -> Result<(), Error> {
     let key = &set.key;
-    let shown = show(set);
+    let shown = fmt::from_fn(|text| text.write_str(&show(set)));
     if !names::is_within(&key.name, zone) {
         return Err(Error::Invalid(format!("{shown}: the name is not in the zone {zone}")));
     }

@@ -1,5 +1,7 @@
 //! The provider.
 
+use std::sync::LazyLock;
+
 use portolan_plugin::{
     Each, Endpoint, EndpointSettings, Host, Provider,
     content::{through_plain, txt_to_plain},
@@ -33,6 +35,9 @@ const MAX_TTL: u32 = 86_400;
 
 /// An account of Volcengine.
 pub struct Volcengine(Client);
+
+/// Made once, and not for each record set.
+static CAPS: LazyLock<Caps> = LazyLock::new(Volcengine::describe);
 
 impl Provider for Volcengine {
     type Settings = EndpointSettings;
@@ -83,7 +88,7 @@ impl Provider for Volcengine {
     }
 
     fn normal(&self, zone: &str, wanted: RecordSet) -> Result<RecordSet, Error> {
-        let mut set = sets::normalize(zone, wanted, &Self::describe())?;
+        let mut set = sets::normalize(zone, wanted, &CAPS)?;
         // A single value has nothing to share its clients with, so a failover to one site needs no load balancing.
         if let [only] = set.values.as_mut_slice() {
             only.weight = None;

@@ -9,7 +9,6 @@ use futures_util::future::BoxFuture;
 use portolan_quota::QuotaAccount;
 use portolan_types::Message;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio_util::task::AbortOnDropHandle;
 use tracing::Instrument as _;
 use wasmtime::{CallHook, Store, Trap, UpdateDeadline};
 use wasmtime_wasi::I32Exit;
@@ -144,8 +143,8 @@ impl BoundPlugin {
     }
 }
 
-/// Checks everything that needs no instance, waits for a slot, and runs the call on the sandbox's
-/// threads. Returns the result and the last denial.
+/// Checks everything that needs no instance, waits for a slot, and runs the call. Returns the result and the
+/// last denial.
 async fn admitted(
     bound: &BoundPlugin,
     limits: Limits,
@@ -175,24 +174,21 @@ async fn admitted(
         last: Message::verbatim(open.last),
     })?;
 
-    let task = {
+    let call = {
         let (inner, binding, at) = (inner.clone(), binding.clone(), at.clone());
         let budget = match http {
             Http::Allowed => Budget::new(&limits, bound.account.clone(), credentials),
             Http::Refused => Budget::none(credentials),
         };
-        inner.sandbox.clone().handle().spawn(async move {
+        Box::pin(async move {
             let result = instance(&inner, binding, &limits, at, budget, run).await;
             // Only now is the instance's slot in the pool free again.
             drop((share, own, shared));
             result
         })
     };
-    // The call ends if its caller stops waiting.
-    match AbortOnDropHandle::new(task).await {
-        Ok(result) => result,
-        Err(error) => Err(CallError::Host { at: at.clone(), reason: Message::verbatim(error) }),
-    }
+    let ended = inner.launcher.run(inner.sandbox.handle(), call).await;
+    ended.map_err(|reason| CallError::Host { at: at.clone(), reason: Message::verbatim(reason) })?
 }
 
 /// Waits for a free slot, for at most the deadline of a call.

@@ -1,6 +1,7 @@
 //! DNS provider plugins: the functions of `portolan:dns/provider`.
 //!
-//! The types are generated from `wit/dns-0.2.0/provider.wit`, which explains their fields.
+//! The types are generated from `wit/dns-0.2.0/provider.wit`, which explains their fields. Functions that
+//! carry many record sets return a boxed future, so that their copying is compiled in this crate, which is built for speed.
 
 mod check;
 mod pending;
@@ -8,6 +9,7 @@ mod results;
 
 use std::{sync::Arc, time::Duration};
 
+use futures_util::future::BoxFuture;
 use portolan_quota::QuotaAccount;
 use portolan_types::Message;
 
@@ -73,67 +75,79 @@ impl DnsPlugin {
     }
 
     /// One page of the record sets of the zone, or of one name.
-    pub async fn read(
-        &self,
-        zone: &str,
-        name: Option<&str>,
-        cursor: Option<&str>,
-    ) -> Result<RecordPage, CallError> {
-        let accept = checked(|page: &RecordPage| check::page(page, name, cursor));
-        let (name, cursor) = (name.map(str::to_owned), cursor.map(str::to_owned));
-        if self.0.is_legacy() {
-            let arguments = (zone.to_owned(), name, cursor);
-            let read = self.0.call(
-                "read",
-                Allowed,
-                arguments,
-                |page: Answer<legacy::RecordPage>, denial| accept(page.map(Into::into), denial),
-            );
-            return read.await;
-        }
-        self.in_zone(zone, |zone| self.0.call("read", Allowed, (zone, name, cursor), accept)).await
+    pub fn read<'a>(
+        &'a self,
+        zone: &'a str,
+        name: Option<&'a str>,
+        cursor: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<RecordPage, CallError>> {
+        Box::pin(async move {
+            let accept = checked(|page: &RecordPage| check::page(page, name, cursor));
+            let (name, cursor) = (name.map(str::to_owned), cursor.map(str::to_owned));
+            if self.0.is_legacy() {
+                let arguments = (zone.to_owned(), name, cursor);
+                let read = self.0.call(
+                    "read",
+                    Allowed,
+                    arguments,
+                    |page: Answer<legacy::RecordPage>, denial| accept(page.map(Into::into), denial),
+                );
+                return read.await;
+            }
+            self.in_zone(zone, |zone| self.0.call("read", Allowed, (zone, name, cursor), accept))
+                .await
+        })
     }
 
     /// Returns each desired set as it will read back once it is written, or why it cannot be
     /// written. One result per set, in order, with the same key.
-    pub async fn normalize(
-        &self,
-        zone: &str,
-        wanted: &[RecordSet],
-    ) -> Result<Each<RecordSet>, CallError> {
-        let accept = |answer, denial: Option<&Message>| {
-            let answers = each(answer, wanted.len(), denial)?;
-            check::same_keys(wanted, &answers)?;
-            Ok(answers)
-        };
-        let sets = wanted.to_vec();
-        if self.0.is_legacy() {
-            let arguments = (zone.to_owned(), sets);
-            return self.0.call("normalize", Allowed, arguments, accept).await;
-        }
-        self.in_zone(zone, |zone| self.0.call("normalize", Allowed, (zone, sets), accept)).await
+    pub fn normalize<'a>(
+        &'a self,
+        zone: &'a str,
+        wanted: &'a [RecordSet],
+    ) -> BoxFuture<'a, Result<Each<RecordSet>, CallError>> {
+        Box::pin(async move {
+            let accept = |answer, denial: Option<&Message>| {
+                let answers = each(answer, wanted.len(), denial)?;
+                check::same_keys(wanted, &answers)?;
+                Ok(answers)
+            };
+            let sets = wanted.to_vec();
+            if self.0.is_legacy() {
+                let arguments = (zone.to_owned(), sets);
+                return self.0.call("normalize", Allowed, arguments, accept).await;
+            }
+            self.in_zone(zone, |zone| self.0.call("normalize", Allowed, (zone, sets), accept)).await
+        })
     }
 
     /// Makes changes, waits for those that are pending, and returns one result per change, in order.
     /// If it fails as a whole, see [`CallError::may_have_acted`].
-    pub async fn apply(&self, zone: &str, changes: &[Change]) -> Result<Each<Outcome>, CallError> {
-        let (count, changes) = (changes.len(), changes.to_vec());
-        if self.0.is_legacy() {
-            let (arguments, accept) = ((zone.to_owned(), changes), one_each(count));
-            return self.0.call("apply", Allowed, arguments, accept).await;
-        }
-        let begun = self
-            .in_zone(zone, |zone| self.0.call("apply", Allowed, (zone, changes), one_each(count)));
-        let poll = |jobs: Vec<String>| {
-            let accept = one_each(jobs.len());
-            self.in_zone(zone, |zone| self.0.call("poll", Allowed, (zone, jobs), accept))
-        };
-        let patience = Duration::from_millis(self.0.plugin.inner.sandbox.options.pending_ms);
-        let results = pending::settled(begun.await?, patience, poll).await;
-        for error in results.iter().filter_map(|result| result.as_ref().err()) {
-            self.0.binding.zones.failed(zone, error);
-        }
-        Ok(results)
+    pub fn apply<'a>(
+        &'a self,
+        zone: &'a str,
+        changes: &'a [Change],
+    ) -> BoxFuture<'a, Result<Each<Outcome>, CallError>> {
+        Box::pin(async move {
+            let (count, changes) = (changes.len(), changes.to_vec());
+            if self.0.is_legacy() {
+                let (arguments, accept) = ((zone.to_owned(), changes), one_each(count));
+                return self.0.call("apply", Allowed, arguments, accept).await;
+            }
+            let begun = self.in_zone(zone, |zone| {
+                self.0.call("apply", Allowed, (zone, changes), one_each(count))
+            });
+            let poll = |jobs: Vec<String>| {
+                let accept = one_each(jobs.len());
+                self.in_zone(zone, |zone| self.0.call("poll", Allowed, (zone, jobs), accept))
+            };
+            let patience = Duration::from_millis(self.0.plugin.inner.sandbox.options.pending_ms);
+            let results = pending::settled(begun.await?, patience, poll).await;
+            for error in results.iter().filter_map(|result| result.as_ref().err()) {
+                self.0.binding.zones.failed(zone, error);
+            }
+            Ok(results)
+        })
     }
 
     async fn in_zone<T, F: Future<Output = Result<T, CallError>>>(

@@ -37,6 +37,7 @@ mod guard;
 mod host_name;
 mod inspect;
 mod kind;
+mod launcher;
 mod legacy;
 mod load;
 mod log;

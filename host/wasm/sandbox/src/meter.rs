@@ -8,6 +8,11 @@ use wasmtime::{CallHook, ResourceLimiter};
 
 use crate::Limits;
 
+/// How long this thread has computed.
+pub(crate) fn processor_time() -> Duration {
+    Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
+}
+
 /// Runs `work` until it has used more than `limit` of processor time, which is added up in `used`.
 ///
 /// A plugin yields at every tick of the engine. Time in which its thread waits for a processor does not count, so a
@@ -17,12 +22,11 @@ pub(crate) async fn metered<T>(
     limit: Duration,
     used: &mut Duration,
 ) -> Option<T> {
-    let now = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
     let mut work = pin!(work);
     poll_fn(|context| {
-        let before = now();
+        let before = processor_time();
         let polled = work.as_mut().poll(context);
-        *used += now().saturating_sub(before);
+        *used += processor_time().saturating_sub(before);
         match polled {
             Poll::Pending if *used > limit => Poll::Ready(None),
             polled => polled.map(Some),

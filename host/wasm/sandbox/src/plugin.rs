@@ -12,6 +12,7 @@ use crate::breaker::Breakers;
 use crate::exports::Exports;
 use crate::failures::Failures;
 use crate::guard::Guard;
+use crate::launcher::Launcher;
 use crate::{BindingError, Grants, Inspected, Limits, Manifest, PluginKind, Sandbox};
 
 /// One version of a plugin, cheap to clone. It stays usable after its file changes or is deleted.
@@ -27,6 +28,7 @@ pub(crate) struct Inner {
     pub(crate) exports: Exports,
     /// Limits the slots that one plugin can take.
     pub(crate) slots: Arc<Semaphore>,
+    pub(crate) launcher: Launcher,
     pub(crate) breakers: Breakers,
     pub(crate) calls: AtomicU64,
     pub(crate) failures: Failures,
@@ -55,6 +57,7 @@ impl Plugin {
         let inner = Inner {
             limits: options.limits(&inspected.manifest.limits),
             slots: Arc::new(Semaphore::new(options.plugin_concurrency)),
+            launcher: Launcher::default(),
             breakers: Breakers::new(
                 options.breaker_failures,
                 Duration::from_millis(options.breaker_ms),

@@ -267,10 +267,10 @@ impl Ticker {
             while !state.stop.load(Ordering::Acquire) {
                 if state.running.load(Ordering::Acquire) == 0 {
                     thread::park();
-                } else {
-                    thread::sleep(TICK);
-                    engine.increment_epoch();
                 }
+                // Also if the call has ended by now. Otherwise each short call would have to wake this thread.
+                thread::sleep(TICK);
+                engine.increment_epoch();
             }
         })?;
         Ok(Self { shared, thread: thread.thread().clone() })
