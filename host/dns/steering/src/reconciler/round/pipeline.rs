@@ -57,8 +57,9 @@ impl<'a> Pipeline<'a> {
     async fn next_read(&mut self) -> Option<SurveyedPart> {
         let more = self.unread.by_ref().take(READ_AT_ONCE - self.reading.len());
         self.reading.extend(more.map(|scope| self.round.survey_part(scope).boxed()));
-        // No other thread may take over the task that was spawned last, until this one yields.
-        tokio::task::yield_now().await;
+        // Tokio keeps the task that was spawned last for this thread, where it would take turns with the round. An empty one
+        // takes that place, and leaves the reading to other threads.
+        tokio::spawn(async {});
         Some(self.reading.pop_front()?.await)
     }
 }
