@@ -5,7 +5,7 @@ use portolan_tests::{Isp, Isps};
 use serde_json::json;
 
 use crate::verdict::{Verdict, at_most};
-use crate::{any_moment, may_make_networks, median, progress};
+use crate::{any_moment, largest, may_make_networks, median, progress};
 
 const CUTS: usize = 9;
 const GOAL_MS: f64 = 3_000.0;
@@ -18,7 +18,7 @@ pub(crate) async fn measure() -> Option<Verdict> {
     progress("cutting ISPs from sites");
     let moved_ms = cut_in_turn().await;
     let what = "ISP cut from a site → its line moved, with the default check: slowest, ms";
-    let slowest_ms = moved_ms.iter().copied().fold(0.0, f64::max);
+    let slowest_ms = largest(&moved_ms);
     Some(at_most(what.to_owned(), GOAL_MS, slowest_ms).of_rounds(&moved_ms))
 }
 

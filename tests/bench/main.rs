@@ -56,6 +56,7 @@ mod verdict;
 mod verify;
 mod watch;
 
+use std::borrow::Borrow;
 use std::fs;
 use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
@@ -260,4 +261,8 @@ fn median(mut values: Vec<f64>) -> f64 {
         count if count % 2 == 1 => values[count / 2],
         count => f64::midpoint(values[count / 2 - 1], values[count / 2]),
     }
+}
+
+fn largest(values: impl IntoIterator<Item: Borrow<f64>>) -> f64 {
+    values.into_iter().map(|it| *it.borrow()).fold(0.0, f64::max)
 }

@@ -41,7 +41,3 @@ fn moves(forecast: &Value) -> (usize, usize) {
     let lines: u64 = list("lines").filter_map(|it| it["count"].as_u64()).sum();
     (lines as usize, list("masters").len())
 }
-
-fn largest(values: &[f64]) -> f64 {
-    values.iter().copied().fold(0.0, f64::max)
-}

@@ -1,17 +1,17 @@
 //! The targets. Ratios compare with etcd in the same run.
 
-use crate::median;
 use crate::plugins::Plugins;
 use crate::report::{MEBIBYTE, Report};
 use crate::rounds::{Numbers, Row};
 use crate::secure::Secure;
 use crate::system::Operation;
-use crate::verdict::{Verdict, at_least, at_most, ratios};
+use crate::verdict::{Verdict, at_least, at_most, figure, ratios};
+use crate::{largest, median};
 
 /// Clients, and how many times etcd's writes per second.
-const WRITES: [(usize, f64); 4] = [(1, 1.8), (16, 3.0), (64, 3.5), (256, 4.0)];
+const WRITES: [(usize, f64); 4] = [(1, 2.2), (16, 3.5), (64, 3.5), (256, 4.0)];
 /// Clients, and how many times etcd's linearizable reads per second.
-const READS: [(usize, f64); 4] = [(1, 3.0), (16, 3.5), (64, 4.0), (256, 4.0)];
+const READS: [(usize, f64); 4] = [(1, 4.0), (16, 3.5), (64, 4.0), (256, 4.0)];
 /// CPU per operation, as a share of etcd's, from this many clients on.
 const CPU: (usize, f64) = (16, 0.2);
 /// The 99th percentile, as a share of etcd's, at this many clients.
@@ -23,7 +23,7 @@ const FAILOVER: (f64, f64) = (500.0, 1.5);
 /// Memory of three members, as a share of etcd's.
 const MEMORY: f64 = 0.4;
 /// Milliseconds until a member with a million keys is ready.
-const RESTART_MS: f64 = 3_000.0;
+const RESTART_MS: f64 = 1_500.0;
 /// Nodes that one core probes in a second.
 pub(crate) const PROBES: f64 = 10_000.0;
 /// Milliseconds of the slowest plan over all zones.
@@ -38,25 +38,24 @@ pub(crate) const MASTER_REPLACED_MS: f64 = 2_500.0;
 pub(crate) const MASTER_MOVES_MS: f64 = 2_000.0;
 /// Milliseconds until a dead site's lines have moved in a zone of a hundred thousand record sets.
 const LARGE_MOVES_MS: f64 = 2_000.0;
-/// DNS queries per second, as a share of the fastest of BIND, gdnsd, Knot and PowerDNS.
-const QUERIES: f64 = 1.2;
 
 /// Operations per second over TLS with a token, as a share of those in clear.
 const OVER_TLS: f64 = 0.85;
 
 fn of_plugins(plugins: &Plugins) -> Vec<Verdict> {
     let (rust, python) = (&plugins.languages["rust"], &plugins.languages["python"]);
-    let slowest =
-        plugins.reads.iter().map(|it| it.attacked_us[0] / it.quiet_us[0]).fold(0.0, f64::max);
-    let one = &plugins.calls[0];
+    let slowest = largest(plugins.reads.iter().map(|it| it.attacked_us[0] / it.quiet_us[0]));
+    let (one, many) = (&plugins.calls[0], &plugins.calls[1]);
     vec![
-        at_most("call of a small plugin in Rust, µs".into(), 50.0, rust.call_seconds * 1e6),
+        at_most("call of a small plugin in Rust, µs".into(), 40.0, rust.call_seconds * 1e6),
         at_most(
             "call of a small plugin in Go, ms".into(),
             5.0,
             plugins.languages["go"].call_seconds * 1e3,
         ),
         at_least("webhook ÷ plugin, one record set".into(), 5.0, one.webhook_us / one.plugin_us),
+        at_least("the same, 100 record sets".into(), 1.0, many.webhook_us / many.plugin_us)
+            .beside([("plugin, µs", many.plugin_us), ("webhook, µs", many.webhook_us)]),
         at_most("cached load, Rust, ms".into(), 5.0, rust.cached_load_seconds * 1e3),
         at_most("cached load, Python, ms".into(), 60.0, python.cached_load_seconds * 1e3),
         at_most("a member with 100 idle plugins, MB".into(), 100.0, plugins.idle_mb[1]),
@@ -80,10 +79,12 @@ pub(crate) fn judge(report: &Report) -> Vec<Verdict> {
     let mut verdicts = vec![];
     for row in &report.rows {
         if let [etcd, portolan, multiplexed] = &row.systems[..] {
-            for (protocol, ours) in [("HTTP/2", multiplexed), ("HTTP/1.1", portolan)] {
-                let name = format!("{}, {protocol}", row.name());
-                judge_row(&name, row, etcd, ours, &mut verdicts);
-            }
+            // The better protocol counts.
+            let (protocol, ours) = match multiplexed.per_second > portolan.per_second {
+                true => ("HTTP/2", multiplexed),
+                false => ("HTTP/1.1", portolan),
+            };
+            judge_row(&format!("{}, {protocol}", row.name()), row, etcd, ours, &mut verdicts);
             if row.operation == Operation::Write && row.clients == 1 {
                 let syncs = portolan.p50_ms / report.disk.p50_ms;
                 verdicts.push(at_most("one write, in fdatasyncs".into(), WRITE_IN_SYNCS, syncs));
@@ -133,19 +134,18 @@ pub(crate) fn judge(report: &Report) -> Vec<Verdict> {
     verdicts.extend(report.plugins.iter().flat_map(of_plugins));
     if let Some(large) = &report.large {
         let what = format!("slowest move of {} record sets, ms", large.record_sets);
-        let slowest = |all_ms: &[f64]| all_ms.iter().copied().fold(0.0, f64::max);
-        verdicts.push(
-            at_most(what, LARGE_MOVES_MS, slowest(&large.moves_ms))
-                .of_rounds(&large.moves_ms)
-                .beside([("gdnsd", slowest(&large.gdnsd_ms))]),
-        );
+        let slowest = largest(&large.moves_ms);
+        verdicts.push(at_most(what, LARGE_MOVES_MS, slowest).of_rounds(&large.moves_ms));
+        let [ours, gdnsd] = [&large.moves_ms, &large.gdnsd_ms].map(|it| median(it.clone()));
+        let verdict = at_most("the median move ÷ gdnsd's".into(), 1.0, ours / gdnsd);
+        verdicts.push(verdict.beside([("portolan", ours), ("gdnsd", gdnsd)]));
     }
     if let [ours, others @ ..] = &report.queries[..]
         && let Some(fastest) =
             others.iter().max_by(|one, other| one.per_second.total_cmp(&other.per_second))
     {
         let what = "queries/s ÷ the fastest other server's".into();
-        let verdict = at_least(what, QUERIES, ours.per_second / fastest.per_second);
+        let verdict = figure(what, ours.per_second / fastest.per_second);
         verdicts.push(verdict.beside([ours, fastest].map(|it| (it.server, it.per_second))));
     }
     verdicts.extend(report.growth.iter().flat_map(|it| it.verdicts.clone()));

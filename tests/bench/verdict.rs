@@ -14,24 +14,23 @@ pub(crate) struct Verdict {
     measured: f64,
     /// The values of the rounds, in order of size; empty if it is measured once.
     rounds: Vec<f64>,
-    met: bool,
+    /// None without a goal.
+    met: Option<bool>,
     /// What the same run has measured of rivals; for a ratio, both of its sides.
     beside: Vec<(&'static str, f64)>,
 }
 
 pub(crate) fn at_least(what: String, goal: f64, measured: f64) -> Verdict {
-    Verdict { goal: format!("≥ {goal}"), met: measured >= goal, ..at_most(what, goal, measured) }
+    Verdict { goal: format!("≥ {goal}"), met: Some(measured >= goal), ..figure(what, measured) }
 }
 
 pub(crate) fn at_most(what: String, goal: f64, measured: f64) -> Verdict {
-    Verdict {
-        what,
-        goal: format!("≤ {goal}"),
-        measured,
-        rounds: vec![],
-        met: measured <= goal,
-        beside: vec![],
-    }
+    Verdict { goal: format!("≤ {goal}"), met: Some(measured <= goal), ..figure(what, measured) }
+}
+
+/// A row that has no goal.
+pub(crate) fn figure(what: String, measured: f64) -> Verdict {
+    Verdict { what, goal: String::new(), measured, rounds: vec![], met: None, beside: vec![] }
 }
 
 impl Verdict {
@@ -52,7 +51,7 @@ impl Verdict {
             _ => String::new(),
         };
         let Self { what, goal, .. } = self;
-        let met = if self.met { "met" } else { "**missed**" };
+        let met = self.met.map_or("", |met| if met { "met" } else { "**missed**" });
         let figure = |(name, value): &(&str, f64)| format!("{name}: {}", number(*value));
         let beside = Vec::from_iter(self.beside.iter().map(figure)).join("; ");
         format!("| {what} | {goal} | {} | {spread} | {met} | {beside} |\n", number(self.measured))

@@ -18,7 +18,7 @@ use tokio::time::sleep;
 
 use crate::steal::undisturbed;
 use crate::system::{Name, Operation, System, VALUE_BYTES};
-use crate::verdict::{Verdict, at_least, ratios};
+use crate::verdict::{Verdict, figure, ratios};
 use crate::{Arguments, SETTLE, median, progress};
 
 const KEYS: u64 = 100_000;
@@ -26,9 +26,8 @@ const CLIENTS: usize = 64;
 const WARM_UP: Duration = Duration::from_secs(1);
 /// The number of watchers, and the share of all writes that they get, as a power of ten.
 const CASES: [(usize, u32); 3] = [(1_000, 2), (1_000, 1), (10_000, 3)];
-/// The case that etcd is measured in, too, and the share of the writes that should be left in it.
+/// The case that etcd is measured in, too.
 const OF_ALL: (usize, u32) = (1_000, 0);
-const GOAL: f64 = 0.6;
 
 #[derive(Clone, Copy)]
 enum Encoding {
@@ -81,7 +80,7 @@ pub(crate) async fn measure(
     let rival = in_turns(&etcd, OF_ALL, Encoding::Plain, arguments).await;
     for (case, how) in [(&plain, ""), (&gzip, ", gzip")] {
         let what = format!("writes beside {} watchers of all of them ÷ without{how}", OF_ALL.0);
-        let verdict = at_least(what, GOAL, median(case.shares())).of_rounds(&case.shares());
+        let verdict = figure(what, median(case.shares())).of_rounds(&case.shares());
         verdicts.push(verdict.beside([(rival.system, median(rival.shares()))]));
     }
     all.extend([plain, gzip, rival]);

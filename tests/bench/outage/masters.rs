@@ -32,6 +32,8 @@ enum Kind {
     RedisSetUnderSentinels,
     KvrocksCluster,
     ValkeyCluster,
+    /// Its nodes have the tolerance of the Sentinels as their `cluster-node-timeout`.
+    ImpatientValkeyCluster,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -47,7 +49,9 @@ pub(super) async fn measure(setup: &Setup, is_quick: bool) -> Vec<Verdict> {
     {
         let (theirs, their_false) =
             Kind::RedisSetUnderSentinels.outages_ms(setup, fault, rounds).await;
-        for kind in [Kind::RedisSet, Kind::KvrocksCluster, Kind::ValkeyCluster] {
+        let impatient = (fault == Fault::Hangs).then_some(Kind::ImpatientValkeyCluster);
+        let kinds = [Kind::RedisSet, Kind::KvrocksCluster, Kind::ValkeyCluster];
+        for kind in kinds.into_iter().chain(impatient) {
             let (ours, our_false) = kind.outages_ms(setup, fault, rounds).await;
             verdicts.push(judged(format!("{words} → next write, {kind:?}, ms"), GOAL_MS, &ours));
             if kind == Kind::RedisSet {
@@ -57,9 +61,10 @@ pub(super) async fn measure(setup: &Setup, is_quick: bool) -> Vec<Verdict> {
                 verdicts.push(
                     judged(what, GOAL_BESIDE_SENTINEL, &ratios).beside([("Sentinel", sentinel)]),
                 );
-                let what = format!("failovers in {rounds} stalls of {STALL:?} before that");
-                verdicts.push(at_most(what, 0.0, our_false).beside([("Sentinel", their_false)]));
             }
+            let what = format!("failovers in {rounds} stalls of {STALL:?} before that");
+            let sentinel = (kind == Kind::RedisSet).then_some(("Sentinel", their_false));
+            verdicts.push(at_most(what, 0.0, our_false).beside(sentinel));
         }
     }
     verdicts
@@ -86,6 +91,10 @@ impl Kind {
         let (options, count) = match self {
             Self::KvrocksCluster => (RedisOptions::new(Flavour::Kvrocks), 6),
             Self::ValkeyCluster => (RedisOptions::new(Flavour::Valkey9), 6),
+            Self::ImpatientValkeyCluster => {
+                let node_timeout_ms = TOLERANCE.as_millis() as u64;
+                (RedisOptions { node_timeout_ms, ..RedisOptions::new(Flavour::Valkey9) }, 6)
+            }
             _ => (RedisOptions::standalone(Flavour::Redis7).with_config_file(), 3),
         };
         let hosts =

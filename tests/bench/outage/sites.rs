@@ -11,7 +11,7 @@ use tokio::time::sleep;
 
 use super::{Writer, judged, outage_ms};
 use crate::verdict::Verdict;
-use crate::{SETTLE, any_moment};
+use crate::{SETTLE, any_moment, largest};
 
 pub(super) const NAME: &str = "www.shop.test";
 const ALONE_MS: f64 = 3_000.0;
@@ -72,7 +72,7 @@ async fn name_moves_ms(sites: &TwoSites, fault: Instant) -> f64 {
             resolve(member.dns_address(), NAME).await == Ok(sites.address(West))
         })
     });
-    join_all(asked).await.into_iter().fold(0.0, f64::max)
+    largest(join_all(asked).await)
 }
 
 /// The outage of the name, and the longest one of a shard.
@@ -94,7 +94,7 @@ async fn with_everything(setup: &Setup) -> (f64, f64) {
     for (database, times) in databases.iter().zip(&shards_ms) {
         crate::progress(&format!("{}: {times:.0?} ms", database.name));
     }
-    (name_ms, shards_ms.concat().into_iter().fold(0.0, f64::max))
+    (name_ms, largest(shards_ms.concat()))
 }
 
 /// One for each shard. They ask the servers in the west, and the witness.

@@ -11,9 +11,9 @@ use portolan_tests::{Database, PowerDns, Setup, Site, TwoSites, Writers, resolve
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::{TTL, largest, moves, steer_all};
+use super::{TTL, moves, steer_all};
 use crate::verdict::{Verdict, at_most};
-use crate::{SETTLE, progress};
+use crate::{SETTLE, largest, progress};
 
 /// Nine each of Valkey and Kvrocks in cluster mode, and a replica set of each.
 const SHARDS: usize = 20;

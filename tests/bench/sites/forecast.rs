@@ -8,9 +8,9 @@ use futures_util::{StreamExt as _, stream};
 use portolan_tests::{RedisOptions, Setup, Site, TwoSites};
 use tokio::time::sleep;
 
-use super::{AT_ONCE, largest, moves, steer_all};
+use super::{AT_ONCE, moves, steer_all};
 use crate::verdict::{Verdict, at_most};
-use crate::{SETTLE, any_moment, progress};
+use crate::{SETTLE, any_moment, largest, progress};
 
 const ZONE: &str = "shop.test";
 const FORECASTS: usize = 9;

@@ -10,9 +10,8 @@ use portolan_tests::{Setup, Site, SqlWriter, TwoSites, query, resolve};
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::largest;
-use crate::progress;
 use crate::verdict::{Verdict, at_most};
+use crate::{largest, progress};
 
 const NAME: &str = "db.own.test";
 const EVERY: Duration = Duration::from_millis(10);
