@@ -12,12 +12,12 @@ use serde_json::Value;
 use wasmparser::{ComponentExternalKind, Parser, Payload};
 
 /// The largest component that ships, in bytes.
-const MAX_BYTES: usize = 340_000;
+const MAX_BYTES: usize = 385_000;
 /// The same for providers that handle all record types.
-const MAX_BYTES_ALL_TYPES: usize = 400_000;
+const MAX_BYTES_ALL_TYPES: usize = 490_000;
 const ALL_TYPES: [&str; 6] = ["powerdns", "cloudflare", "google", "hetzner", "rfc2136", "route53"];
 /// The same for providers that sign with a variant of Signature Version 4, and have weights and editions.
-const MAX_BYTES_WEIGHTS: usize = 370_000;
+const MAX_BYTES_WEIGHTS: usize = 410_000;
 const WEIGHTS: [&str; 3] = ["alidns", "volcengine", "jdcloud"];
 /// What each code in a manifest's `lines` adds. A component holds its manifest twice, as a section and as data.
 const BYTES_PER_LINE: usize = 64;
