@@ -1,16 +1,12 @@
 //! The server, over real connections.
 
 use std::net::SocketAddr;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 use axum::Router;
 use axum::body::{Body, HttpBody as _, to_bytes};
 use axum::routing::{get, post};
-use hyper::body::Frame;
-use hyper_util::rt::{TokioExecutor, TokioIo};
 use portolan_consensus::Tls;
 use portolan_tls::TlsFiles;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -270,47 +266,41 @@ async fn a_closed_gate_speaks_as_each_contract_does() {
     }
 }
 
+/// The bytes of an HTTP/2 connection that posts `/write`, with a frame for each piece of the body (RFC 9113, RFC 7541).
+fn posted_over_http2(more_headers: &[u8], pieces: &[&str]) -> Vec<u8> {
+    let frame = |kind: u8, flags: u8, stream: u8, content: &[u8]| {
+        [&[0, 0, content.len() as u8, kind, flags, 0, 0, 0, stream], content].concat()
+    };
+    let headers = [b"\x83\x86\x04\x06/write\x01\x01a", more_headers].concat();
+    let mut bytes = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
+    bytes.extend([frame(4, 0, 0, &[]), frame(1, 4, 1, &headers)].concat());
+    for (number, piece) in (1..).zip(pieces) {
+        bytes.extend(frame(0, u8::from(number == pieces.len()), 1, piece.as_bytes()));
+    }
+    bytes
+}
+
 /// A body that is known to be short is answered on the listener's thread.
 #[tokio::test]
-async fn a_body_that_comes_with_its_head_over_http2_needs_no_length_to_have_one() {
+async fn a_body_that_comes_whole_with_its_head_over_http2_has_a_known_length() {
+    const LENGTH_6: &[u8] = b"\x0f\x0d\x016";
     let server = Server::start().await;
     let measure = async |body: Body| {
         let known = body.size_hint().exact();
-        format!("{known:?} {}", to_bytes(body, usize::MAX).await.unwrap().len())
+        format!("{known:?} {:?} end", to_bytes(body, usize::MAX).await.unwrap())
     };
     server.gate.open(Router::new().route("/write", post(measure)));
-    let io = TokioIo::new(server.connect().await);
-    let shaken = hyper::client::conn::http2::handshake(TokioExecutor::new(), io).await;
-    let (mut client, connection) = shaken.unwrap();
-    tokio::spawn(connection);
-    for (length, is_told, expected) in [
-        (40_000, false, "None 40000"),
-        (40_000, true, "Some(40000) 40000"),
-        (9, false, "Some(9) 9"),
+    for (request, known) in [
+        (posted_over_http2(&[], &["abcdef"]), "Some(6)"),
+        (posted_over_http2(&[], &["abc", "def"]), "None"),
+        (posted_over_http2(LENGTH_6, &["abc", "def"]), "Some(6)"),
     ] {
-        let body = Body::from(vec![b' '; length]);
-        let body = if is_told { body } else { Body::new(Untold(body)) };
-        let request = http::Request::post("http://a/write").body(body).unwrap();
-        let reply = client.send_request(request).await.unwrap().map(Body::new);
-        assert_eq!(to_bytes(reply.into_body(), 100).await.unwrap(), expected);
-    }
-}
-
-/// A body that does not tell its length, and ends with its last frame.
-struct Untold(Body);
-
-impl axum::body::HttpBody for Untold {
-    type Data = bytes::Bytes;
-    type Error = axum::Error;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Self::Data>, axum::Error>>> {
-        Pin::new(&mut self.0).poll_frame(cx)
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.0.is_end_stream()
+        let (mut stream, mut reply) = (server.connect().await, Vec::new());
+        stream.write_all(&request).await.unwrap();
+        while !String::from_utf8_lossy(&reply).contains(" end") {
+            assert_ne!(stream.read_buf(&mut reply).await.unwrap(), 0);
+        }
+        let reply = String::from_utf8_lossy(&reply);
+        assert!(reply.contains(&format!(r#"{known} b"abcdef" end"#)), "{reply}");
     }
 }
