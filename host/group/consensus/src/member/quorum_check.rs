@@ -2,7 +2,7 @@
 //!
 //! The leader notes how far the log is committed, and then asks voters whom they follow. If a majority still follows it,
 //! nobody else was elected before the read began. A voter answers from its stored vote, which changes before it grants
-//! another. No clock is involved.
+//! another. No clock is involved. The Raft core is asked for the commit index only if the log or the vote has changed.
 //!
 //! Only those voters are asked that were the quickest when all were asked last. Whatever is unusual is left to the Raft
 //! core's own check, which is a heartbeat to everybody: a new leader, a change of the voters, a late answer, or a member
@@ -17,6 +17,7 @@ use openraft::raft::AppendEntriesRequest;
 use openraft::{RaftState, ServerState};
 use parking_lot::Mutex;
 use portolan_store::MemberId;
+use portolan_store::log::LogStore;
 use portolan_store::raft::{LogId, StoredMembership, TypeConfig, Vote};
 use tokio::time::{Instant, sleep};
 
@@ -30,11 +31,10 @@ const ALL_EVERY: Duration = Duration::from_millis(250);
 /// An answer is late after twice the usual time, and this.
 const GRACE: Duration = Duration::from_millis(2);
 
-/// The quickest majority, as it was last found.
+/// The claim that was confirmed last, and the quickest majority.
 #[derive(Default)]
-pub(crate) struct QuorumCheck(Mutex<Option<Quickest>>);
+pub(crate) struct QuorumCheck(Mutex<Option<(Claim, Quickest)>>);
 
-#[derive(Clone)]
 struct Quickest {
     voters: Vec<MemberId>,
     took: Duration,
@@ -59,6 +59,11 @@ impl Claim {
             && membership.get_joint_config().len() == 1
             && membership.voter_ids().any(|id| id == vote.leader_id.node_id);
         is_settled.then(|| Self { vote, committed, membership: Arc::clone(membership) })
+    }
+
+    /// Whether the Raft core would say the same now. It can commit, or change the voters, only with an entry of its log.
+    fn is_current(&self, log: &LogStore) -> bool {
+        log.last() == Some(self.committed) && log.vote() == Some(self.vote)
     }
 
     /// The voters that answer first and make a majority with the leader; none if too few of the `asked` follow it.
@@ -86,7 +91,7 @@ impl QuorumCheck {
         member.core().check_history()?;
         // Taken, so that all are asked after a check that has failed.
         let known = self.0.lock().take();
-        let late = GRACE + 2 * known.as_ref().map_or(Duration::ZERO, |it| it.took);
+        let late = GRACE + 2 * known.as_ref().map_or(Duration::ZERO, |(_, it)| it.took);
         let by_heartbeat = || Box::pin(member.confirm_as_leader());
         tokio::select! {
             biased;
@@ -98,15 +103,18 @@ impl QuorumCheck {
         }
     }
 
-    async fn ask(&self, core: &Core, known: Option<Quickest>) -> Option<u64> {
-        let claim = core.raft.with_raft_state(Claim::of).await.ok()??;
-        let began = Instant::now();
-        let known = known.filter(|it| began < it.found + ALL_EVERY);
+    async fn ask(&self, core: &Core, known: Option<(Claim, Quickest)>) -> Option<u64> {
+        let (claim, known) = known.filter(|(_, it)| it.found.elapsed() < ALL_EVERY).unzip();
+        let claim = match claim.filter(|it| it.is_current(&core.log)) {
+            Some(claim) => claim,
+            None => core.raft.with_raft_state(Claim::of).await.ok()??,
+        };
+        let (began, index) = (Instant::now(), claim.committed.index);
         let asked = known.as_ref().map(|it| &it.voters[..]);
         let voters = claim.confirm(core, asked).await?;
-        *self.0.lock() =
-            known.or_else(|| Some(Quickest { voters, took: began.elapsed(), found: began }));
-        Some(claim.committed.index)
+        let found = || Quickest { voters, took: began.elapsed(), found: began };
+        *self.0.lock() = Some((claim, known.unwrap_or_else(found)));
+        Some(index)
     }
 }
 
@@ -132,8 +140,29 @@ fn follows(member: &Member, (vote, committed): (Vote, LogId)) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use portolan_store::{Space, Txn};
+
     use super::*;
     use crate::testing;
+
+    #[tokio::test]
+    async fn a_claim_ends_with_the_next_entry_or_vote() {
+        let data = tempfile::tempdir().unwrap();
+        let member = testing::start_ready(data.path()).await;
+        for _ in 0..10 {
+            let written = member.txn(Txn::new().put(Space::User, "k", "v")).await.unwrap();
+            let index = member.0.quorum_check.read_index(&member).await.unwrap();
+            assert!(index >= written.revision.0);
+        }
+        let core = member.core();
+        let claim = core.raft.with_raft_state(Claim::of).await.unwrap().unwrap();
+        // The member writes documents of its own.
+        core.raft.shutdown().await.unwrap();
+        let claim = Claim { committed: core.log.last().unwrap(), ..claim };
+        assert!(claim.is_current(&core.log));
+        let vote = Vote::new_committed(claim.vote.leader_id.term - 1, 1);
+        assert!(!Claim { vote, ..claim }.is_current(&core.log));
+    }
 
     #[tokio::test]
     async fn a_member_follows_the_leader_of_its_vote_and_no_other() {
