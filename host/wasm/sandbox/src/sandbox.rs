@@ -195,6 +195,8 @@ pub(crate) fn engine(options: &SandboxOptions) -> wasmtime::Result<Engine> {
     config
         .allocation_strategy(InstanceAllocationStrategy::Pooling(pool))
         .memory_reservation(options.memory_bytes.next_multiple_of(64 << 10) as u64)
+        // True of a pool. Compiled code then checks an address against a constant, and leaves the rest to guard pages.
+        .memory_may_move(false)
         .epoch_interruption(true)
         // These tables are for debuggers and profilers, and a sixth of a plugin's memory.
         .generate_address_map(false)
