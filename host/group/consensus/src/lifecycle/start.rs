@@ -144,6 +144,7 @@ pub(crate) async fn start(options: Options, versions: Versions) -> Result<Member
         match_indexes: Default::default(),
         round_trips: Default::default(),
         commit_times: Default::default(),
+        known_level: Default::default(),
     }));
     match_index::answer(&member);
     history::answer(&member);

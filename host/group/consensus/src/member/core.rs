@@ -95,7 +95,7 @@ impl Core {
     /// Where a member of the group is reached, and its data directory.
     pub(crate) fn node_of(&self, id: MemberId) -> Option<MemberNode> {
         // On a member that lags, the effective membership may be newer than the applied one.
-        self.effective_membership().get_node(&id).cloned()
+        self.raft.metrics().borrow_watched().membership_config.get_node(&id).cloned()
     }
 
     /// Whether the member was told to stop.

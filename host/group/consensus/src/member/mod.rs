@@ -10,6 +10,7 @@ pub(crate) mod draft;
 pub(crate) mod forward;
 pub(crate) mod hook;
 mod leader;
+mod linger;
 pub(crate) mod quorum_check;
 pub(crate) mod quota;
 pub(crate) mod read_gate;
@@ -50,6 +51,7 @@ use crate::monitor::round_trips::RoundTrips;
 use crate::options::{Limits, Options};
 use crate::peers::{Forward, ForwardReply, RpcHandlers};
 use crate::upgrade::Versions;
+use crate::upgrade::features::KnownLevel;
 
 /// How long a read or a write may take, including the wait for a leader.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -92,6 +94,7 @@ pub(crate) struct Inner {
     pub match_indexes: MatchIndexes,
     pub round_trips: RoundTrips,
     pub commit_times: CommitTimes,
+    pub known_level: KnownLevel,
 }
 
 /// A handle for the member's own background tasks: it does not keep the member alive.

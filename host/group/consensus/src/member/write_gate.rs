@@ -1,7 +1,8 @@
 //! Writes that share one round of replication.
 //!
 //! A round costs an fsync on every member and a message to each, however many entries it has. So writes that arrive
-//! during a round wait for the next one, and go to the Raft core together. A write that comes alone does not wait.
+//! during a round wait for the next one, and go to the Raft core together, after it may [linger](super::linger) for more.
+//! A writer that is alone does not wait.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,6 +14,9 @@ use openraft::raft::WriteResponse;
 use portolan_store::Raft;
 use portolan_store::raft::{ClientWriteError, Command, TypeConfig};
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
+
+use super::linger::Linger;
 
 /// The most entries of one round, and of one message.
 pub(crate) const ROUND: usize = 1_024;
@@ -44,10 +48,13 @@ impl WriteGate {
     pub(crate) fn start(raft: Raft) -> Self {
         let (waiters, mut inbox) = mpsc::channel(ROUND);
         tokio::spawn(async move {
-            while let Some(waiting) = next_round(&mut inbox).await {
+            let mut linger = Linger::default();
+            while let Some(waiting) = next_round(&mut inbox, &mut linger).await {
+                let (began, writers) = (Instant::now(), waiting.len());
                 let mut round = Box::pin(round(raft.clone(), waiting));
-                if tokio::time::timeout(HOLDS_FOR, &mut round).await.is_err() {
-                    tokio::spawn(round);
+                match tokio::time::timeout(HOLDS_FOR, &mut round).await {
+                    Ok(()) => linger.round_ended(began, writers, inbox.len()),
+                    Err(_) => drop(tokio::spawn(round)),
                 }
             }
         });
@@ -72,7 +79,10 @@ impl WriteGate {
 }
 
 /// Waits for a write, and takes those behind it that fit.
-async fn next_round(inbox: &mut mpsc::Receiver<PendingWrite>) -> Option<Vec<PendingWrite>> {
+async fn next_round(
+    inbox: &mut mpsc::Receiver<PendingWrite>,
+    linger: &mut Linger,
+) -> Option<Vec<PendingWrite>> {
     let mut next = Some(inbox.recv().await?);
     let (mut round, mut bytes) = (Vec::with_capacity(inbox.len() + 1), 0);
     while let Some(write) = next {
@@ -80,7 +90,7 @@ async fn next_round(inbox: &mut mpsc::Receiver<PendingWrite>) -> Option<Vec<Pend
         bytes += size;
         round.push(write);
         let has_room = bytes < ROUND_BYTES && round.len() < ROUND;
-        next = has_room.then(|| inbox.try_recv().ok()).flatten();
+        next = if has_room { linger.next(inbox, round.len()).await } else { None };
     }
     Some(round)
 }

@@ -6,6 +6,7 @@
 //! lowers it: from then on, an older daemon refuses to start, and the group does not take it in.
 
 use std::path::Path;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -154,10 +155,18 @@ const RARELY: Duration = Duration::from_secs(60);
 /// How long another member may take to tell its level.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 
+/// A level that the group has reached. It saves decoding the document for each write and each answer to a member.
+#[derive(Default)]
+pub(crate) struct KnownLevel(AtomicU32);
+
 impl Member {
     /// Whether every member has a feature, now and for ever. Ask before you write what older members cannot read.
     pub fn has_feature(&self, feature: Feature) -> bool {
-        self.feature_level().level >= feature.level()
+        let (KnownLevel(known), needed) = (&self.0.known_level, feature.level());
+        if known.load(Ordering::Acquire) < needed {
+            known.fetch_max(self.feature_level().level, Ordering::AcqRel);
+        }
+        known.load(Ordering::Acquire) >= needed
     }
 
     /// JSON as each member can read it. None if it is that already.

@@ -1,0 +1,125 @@
+//! Lets a round of replication wait a moment for the writers that the last one has answered.
+//!
+//! Busy writers send their next write as soon as they have an answer. A round that began with the first of them would leave
+//! the others to wait for a second one, and cost as much. Where waiting does not pay, it is tried ever more rarely.
+
+use std::time::Duration;
+
+use tokio::sync::mpsc::Receiver;
+use tokio::time::{Instant, timeout_at};
+
+/// From the end of the last round. Timers may add another millisecond.
+const LONGEST: Duration = Duration::from_millis(1);
+/// The most rounds between two tries.
+const MAX_BACKOFF: u32 = 63;
+
+#[derive(Default)]
+pub(super) struct Linger {
+    /// None if the next round waits for nobody.
+    last: Option<LastRound>,
+    backoff: u32,
+    /// The rounds of the backoff that are still to come.
+    skips: u32,
+}
+
+struct LastRound {
+    took: Duration,
+    ended: Instant,
+    answered: usize,
+    /// The writes that had arrived by its end.
+    queued: usize,
+}
+
+impl LastRound {
+    /// Whether half of its writers are among so many, and were back within the time of two rounds.
+    fn was_worth_waiting_for(&self, taken: usize) -> bool {
+        taken >= self.queued + self.answered.div_ceil(2) && self.ended.elapsed() <= 2 * self.took
+    }
+}
+
+impl Linger {
+    /// Notes that a round has just answered its writers.
+    pub(super) fn round_ended(&mut self, began: Instant, answered: usize, queued: usize) {
+        let ended = Instant::now();
+        let last = LastRound { took: ended - began, ended, answered, queued };
+        self.last = (self.skips == 0).then_some(last);
+        self.skips = self.skips.saturating_sub(1);
+    }
+
+    /// One more write for a round that has `taken` some; none when it should begin.
+    pub(super) async fn next<T>(&mut self, inbox: &mut Receiver<T>, taken: usize) -> Option<T> {
+        if let Ok(write) = inbox.try_recv() {
+            return Some(write);
+        }
+        let last = self.last.as_ref()?;
+        if taken < last.queued + last.answered
+            && last.ended.elapsed() < LONGEST
+            && let Ok(write) = timeout_at(last.ended + LONGEST, inbox.recv()).await
+        {
+            return write;
+        }
+        self.backoff = match last.was_worth_waiting_for(taken) {
+            true => 0,
+            false => MAX_BACKOFF.min(2 * self.backoff + 1),
+        };
+        (self.last, self.skips) = (None, self.backoff);
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::mpsc::channel;
+    use tokio::task::yield_now;
+    use tokio::time::sleep;
+
+    use super::*;
+
+    /// Some of a round's writers return, one by one. Gives the size of the next round, and whether it began late.
+    async fn round(
+        linger: &mut Linger,
+        took: Duration,
+        [answered, back]: [usize; 2],
+    ) -> (usize, bool) {
+        let (began, (writers, mut inbox)) = (Instant::now(), channel(answered));
+        sleep(took).await;
+        linger.round_ended(began, answered, 0);
+        let (ended, mut taken) = (Instant::now(), 1);
+        let others = async {
+            for _ in 1..back {
+                yield_now().await;
+                writers.send(()).await.unwrap();
+            }
+        };
+        let collected = async {
+            while linger.next(&mut inbox, taken).await.is_some() {
+                taken += 1;
+            }
+        };
+        tokio::join!(others, collected);
+        (taken, Instant::now() > ended)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_round_begins_when_all_writers_are_back() {
+        let mut linger = Linger::default();
+        for writers in [1, 16, 16, 1, 2] {
+            assert_eq!(round(&mut linger, LONGEST, [writers; 2]).await, (writers, false));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn waiting_that_does_not_pay_becomes_rare_until_it_pays_again() {
+        // Too few return, or the rounds are much shorter than the wait.
+        for (took, back) in [(LONGEST, 7), (Duration::ZERO, 15)] {
+            let (mut linger, mut late) = (Linger::default(), vec![]);
+            for number in 0..254 {
+                late.extend(round(&mut linger, took, [16, back]).await.1.then_some(number));
+            }
+            assert_eq!(late, [0, 2, 6, 14, 30, 62, 126, 190]);
+            for _ in 0..3 {
+                assert_eq!(round(&mut linger, LONGEST, [16, 8]).await, (8, true));
+            }
+        }
+    }
+}
