@@ -7,7 +7,7 @@ use std::time::Duration;
 use portolan_tests::{CLUSTER, Flavour, RedisServer, Resp, Rng, eventually};
 use portolan_types::now_ms;
 use serde_json::json;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use crate::damage::{Snapshot, cut_log, empty};
 use crate::oracle::{Exposure, LAST_INSTANT_MS, Remains};
@@ -315,7 +315,23 @@ impl<'a> Scene<'a> {
             0 => self.millis(0, 400),
             _ => Duration::MAX,
         };
-        let is_sent = timeout(latest, sent).await.is_ok();
+        // A master that is struck while the job is still queued is no source yet.
+        let must_send = self.incident.fault == Fault::MigrateAndRestart
+            && self.testbed.flavour == Flavour::Kvrocks;
+        let mut asked = self.master().client().await;
+        let in_the_middle = async {
+            while must_send
+                && !asked.call(&["CLUSTER", "INFO"]).await.text().contains("migrating_state: start")
+            {
+                sleep(Duration::from_millis(5)).await;
+            }
+            sleep(latest).await;
+        };
+        let is_sent = tokio::select! {
+            biased;
+            () = sent => true,
+            () = in_the_middle => false,
+        };
         self.kill_leader_if_planned().await;
         (writer, is_sent)
     }
