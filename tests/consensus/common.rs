@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
+use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,7 +49,7 @@ impl Node {
             tls: Tls::default(),
             registry: registry.clone(),
         };
-        let member = Member::start(options).await?;
+        let member = start_member(options).await?;
         let hang_up = Arc::new(Notify::new());
         let listener = tokio::spawn(listen(listener, member.clone(), hang_up.clone()));
         Ok(Self { member, registry, listener, hang_up })
@@ -172,6 +173,16 @@ pub(crate) async fn rebind(addr: &str) -> TcpListener {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
     panic!("{addr} stays taken");
+}
+
+/// A daemon's log is closed when its process ends. Here, the last tasks of a stopped member keep it open for a moment.
+pub(crate) async fn start_member(options: Options) -> Result<Member, StartError> {
+    let is_locked =
+        |dir: &Path| File::open(dir.join("LOCK")).is_ok_and(|it| it.try_lock().is_err());
+    while !is_locked(&options.data) && is_locked(&options.data.join("log")) {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    Member::start(options).await
 }
 
 pub(crate) fn directory() -> TempDir {

@@ -23,7 +23,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 use tokio_rustls::LazyConfigAcceptor;
 
-use crate::common::{eventually, rebind};
+use crate::common::{eventually, rebind, start_member};
 
 /// A member that others reach over TLS, although it runs on this machine: Linux takes 0.0.0.0 for loopback,
 /// and members do not.
@@ -37,7 +37,7 @@ impl Node {
         let listener = rebind(&format!("127.0.0.1:{port}")).await;
         let port = listener.local_addr().unwrap().port();
         let tls = Tls::default();
-        let member = Member::start(Options {
+        let member = start_member(Options {
             id: None,
             advertise: format!("0.0.0.0:{port}"),
             data: data.to_owned(),
