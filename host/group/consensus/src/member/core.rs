@@ -56,7 +56,7 @@ impl Core {
 
     /// The last membership in this member's log, committed or not.
     pub(crate) fn effective_membership(&self) -> Membership {
-        self.raft_metrics().membership_config.membership().clone()
+        self.raft.metrics().borrow_watched().membership_config.membership().clone()
     }
 
     /// The error for requests if the group continues without this member; none while it belongs to the

@@ -2,7 +2,8 @@
 //!
 //! The leader notes how far the log is committed, and then asks voters whom they follow. If a majority still follows it,
 //! nobody else was elected before the read began. A voter answers from its stored vote, which changes before it grants
-//! another. No clock is involved. The Raft core is asked for the commit index only if the log or the vote has changed.
+//! another. No clock is involved in that. The Raft core is asked for the commit index when the log or the vote has
+//! changed, and whenever all voters are asked.
 //!
 //! Only those voters are asked that were the quickest when all were asked last. Whatever is unusual is left to the Raft
 //! core's own check, which is a heartbeat to everybody: a new leader, a change of the voters, a late answer, or a member

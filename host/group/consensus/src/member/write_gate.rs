@@ -1,8 +1,8 @@
 //! Writes that share one round of replication.
 //!
 //! A round costs an fsync on every member and a message to each, however many entries it has. So writes that arrive
-//! during a round wait for the next one, and go to the Raft core together, after it may [linger](super::linger) for more.
-//! A writer that is alone does not wait.
+//! during a round wait for the next one, and go to the Raft core together. That round may [linger](super::linger) for more
+//! writes. A writer that is alone does not wait.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
