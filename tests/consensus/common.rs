@@ -179,9 +179,12 @@ pub(crate) async fn rebind(addr: &str) -> TcpListener {
 pub(crate) async fn start_member(options: Options) -> Result<Member, StartError> {
     let is_locked =
         |dir: &Path| File::open(dir.join("LOCK")).is_ok_and(|it| it.try_lock().is_err());
-    while !is_locked(&options.data) && is_locked(&options.data.join("log")) {
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+    let data = options.data.clone();
+    eventually("the stopped member's log is closed", async move || {
+        let is_closing = !is_locked(&data) && is_locked(&data.join("log"));
+        (!is_closing).then_some(()).ok_or_else(|| "it is locked".to_owned())
+    })
+    .await;
     Member::start(options).await
 }
 
