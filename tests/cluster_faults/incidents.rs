@@ -7,7 +7,7 @@ use std::time::Duration;
 use portolan_tests::{CLUSTER, Flavour, RedisServer, Resp, Rng, eventually};
 use portolan_types::now_ms;
 use serde_json::json;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::damage::{Snapshot, cut_log, empty};
 use crate::oracle::{Exposure, LAST_INSTANT_MS, Remains};
@@ -315,31 +315,21 @@ impl<'a> Scene<'a> {
             0 => self.millis(0, 400),
             _ => Duration::MAX,
         };
-        // A master that is struck while the job is still queued is no source yet.
-        let must_send = self.incident.fault == Fault::MigrateAndRestart
-            && self.testbed.flavour == Flavour::Kvrocks;
-        let mut asked = self.master().client().await;
-        let in_the_middle = async {
-            while must_send
-                && !asked.call(&["CLUSTER", "INFO"]).await.text().contains("migrating_state: start")
-            {
-                sleep(Duration::from_millis(5)).await;
-            }
-            sleep(latest).await;
-        };
-        let is_sent = tokio::select! {
-            biased;
-            () = sent => true,
-            () = in_the_middle => false,
-        };
+        let is_sent = timeout(latest, sent).await.is_ok();
         self.kill_leader_if_planned().await;
         (writer, is_sent)
     }
 
+    /// A Kvrocks master whose job is still queued is no source yet, and is judged like any master that restarts.
     async fn migrate_and_restart(&mut self) -> Exposure {
+        let starts = |master: &RedisServer| master.log().matches("Start migrating slot").count();
+        let before = starts(self.master());
         let (writer, is_sent) = self.migrate().await;
-        let mut exposure = self.restart_intact().await;
-        exposure.migrating = Some(writer);
+        let mut is_source = self.testbed.flavour != Flavour::Kvrocks;
+        let mut exposure = self.restart(self.intact(), |it| is_source |= starts(it) > before).await;
+        assert!(is_source || !is_sent, "the source's log does not show its migration");
+        self.testbed.note(&format!("  it is judged as a source: {is_source}"));
+        exposure.migrating = is_source.then_some(writer);
         if is_sent {
             exposure.copied.extend(self.testbed.writers.all[writer].recent());
         }
