@@ -13,6 +13,7 @@ mod kvctl;
 mod less_data;
 mod migration_source;
 mod migration_target;
+mod moved_slots;
 mod new_addresses;
 mod open_slot;
 mod refused_writes;

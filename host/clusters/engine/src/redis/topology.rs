@@ -10,6 +10,7 @@ use super::promote::PING;
 use super::view::GossipView;
 use super::{LOOK_AGAIN, Redis};
 use crate::failover::require_replicas;
+use crate::link::command;
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{NodeAccess, NodeError};
 use crate::slots::SlotSet;
@@ -331,8 +332,13 @@ impl Redis {
                 && !is_replaced(topology, master, &view);
             // A master that still has slots follows on its own, as soon as it hears who owns them now.
             if known && (me.role == Role::Slave || me.slots.is_empty()) {
-                self.execute(node, &["CLUSTER", "REPLICATE", master.as_str()]).await?;
-                return Ok(Pushed::Changed);
+                let replicate = command(&["CLUSTER", "REPLICATE", master.as_str()]);
+                if !self.would_miss_keys(node, &view, master, topology).await? {
+                    return self.links.run(node, [replicate]).await.map(|()| Pushed::Changed);
+                }
+                // The reset of a replica begins a new history, so that it gets a full copy.
+                self.links.run(node, [replicate, command(&["CLUSTER", "RESET"])]).await?;
+                self.meet(node, &self.view(node).await?, topology).await?;
             }
             if Instant::now() > deadline {
                 return Err(NodeError::Refused(if known {
@@ -350,6 +356,31 @@ impl Redis {
             }
             sleep(LOOK_AGAIN).await;
         }
+    }
+
+    /// A replaced master deletes its keys if its successor has other slots than it had. Redis 7.0 leaves that out of its
+    /// history, so the successor would send it only what has been written since.
+    async fn would_miss_keys(
+        &self,
+        node: &NodeAccess,
+        view: &GossipView,
+        master: &NodeId,
+        topology: &Topology,
+    ) -> Result<bool, NodeError> {
+        let member = |id: &NodeId| topology.members.iter().find(|it| it.id == *id);
+        // It may have turned to the shard that got its last slots.
+        let followed = view.me().master.as_ref().and_then(member);
+        let is_apart =
+            view.me().role == Role::Master || followed.is_some_and(|it| it.role == Role::Master);
+        let Some(master) = member(master).filter(|_| is_apart) else {
+            return Ok(false);
+        };
+        let own = self.read_state(node).await?;
+        let Some(history) = own.lineage.filter(|_| own.sequence > 0) else {
+            return Ok(false);
+        };
+        let theirs = self.read_state(&node.to(&master.addr)).await?.lineage;
+        Ok(theirs.is_some_and(|it| it.keys > 0 && it.continues_up_to(&history) >= own.sequence))
     }
 }
 

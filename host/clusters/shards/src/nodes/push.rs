@@ -156,7 +156,9 @@ impl Nodes {
         let is_deposed = cluster.uses_gossip()
             && node.shared_up_to.is_some()
             && self.probe(cluster, node).await.is_ok_and(|it| it.role == Role::Master);
-        let is_paused = is_deposed && engine.pause(&access, DEPOSED_PAUSE).await.is_ok();
+        let is_paused = is_deposed
+            && self.survives_pause(desired, node).await
+            && engine.pause(&access, DEPOSED_PAUSE).await.is_ok();
         let pushed = self.give_topology(cluster_ref, desired, node, force).await?;
         if is_paused {
             // The pause ends by itself, too.
@@ -170,6 +172,16 @@ impl Nodes {
             confirmed.await?;
         }
         Ok(pushed)
+    }
+
+    /// A replaced master simply follows a successor that has exactly its slots. Otherwise it first deletes keys, and
+    /// Redis aborts if it has to do that while it is paused.
+    async fn survives_pause(&self, desired: &DesiredTopology, node: &Node) -> bool {
+        let Some(slots) = desired.settled_slots(&node.id) else {
+            return false;
+        };
+        let peers = self.peers(&desired.cluster, node).await;
+        peers.iter().any(|it| it.id == node.id && it.slots == *slots)
     }
 
     /// An error while the node that was chosen as the master of a replica set is none. It may be passed over yet.
