@@ -50,14 +50,6 @@ impl DesiredTopology {
         sources.flat_map(|(from, _)| &self.cluster.shards[from].nodes).any(|it| it.id == *id)
     }
 
-    /// The slots of a node's shard; none while some are moving to it or away from it.
-    pub(crate) fn settled_slots(&self, id: &NodeId) -> Option<&SlotSet> {
-        let (index, _) = self.cluster.nodes().find(|(_, it)| it.id == *id)?;
-        let mut ends = self.moving.iter().filter_map(|job| job.ends(&self.cluster));
-        let is_settled = ends.all(|(from, to)| from != index && to != index);
-        is_settled.then_some(&self.cluster.shards[index].slots)
-    }
-
     /// The migration whose slots a master owns in its topology, although their keys may have left. Only the process
     /// that has sent them knows that: any other must not get these slots until the target has said what arrived.
     pub(crate) fn sent_by(&self, master: &NodeId) -> Option<&Job> {

@@ -157,7 +157,7 @@ impl Nodes {
             && node.shared_up_to.is_some()
             && self.probe(cluster, node).await.is_ok_and(|it| it.role == Role::Master);
         let is_paused = is_deposed
-            && self.survives_pause(desired, node).await
+            && self.survives_pause(cluster_ref, node).await
             && engine.pause(&access, DEPOSED_PAUSE).await.is_ok();
         let pushed = self.give_topology(cluster_ref, desired, node, force).await?;
         if is_paused {
@@ -176,12 +176,25 @@ impl Nodes {
 
     /// A replaced master simply follows a successor that has exactly its slots. Otherwise it first deletes keys, and
     /// Redis aborts if it has to do that while it is paused.
-    async fn survives_pause(&self, desired: &DesiredTopology, node: &Node) -> bool {
-        let Some(slots) = desired.settled_slots(&node.id) else {
+    async fn survives_pause(&self, cluster_ref: &ClusterRef, node: &Node) -> bool {
+        // In this order, so that the cluster has the result of each migration that is over.
+        let (Ok((_, queue)), Ok(Some(stored))) =
+            (self.store.queue(cluster_ref).await, self.store.here(cluster_ref).await)
+        else {
             return false;
         };
-        let peers = self.peers(&desired.cluster, node).await;
-        peers.iter().any(|it| it.id == node.id && it.slots == *slots)
+        let cluster = &stored.document;
+        let Some((index, _)) = cluster.nodes().find(|(_, it)| it.id == node.id) else {
+            return false;
+        };
+        // One that waits may begin during the pause.
+        let may_move = queue.jobs.iter().any(|job| {
+            !job.state.is_over()
+                && job.ends(cluster).is_none_or(|(from, to)| from == index || to == index)
+        });
+        let peers = self.peers(cluster, node).await;
+        !may_move
+            && peers.iter().any(|it| it.id == node.id && it.slots == cluster.shards[index].slots)
     }
 
     /// An error while the node that was chosen as the master of a replica set is none. It may be passed over yet.
