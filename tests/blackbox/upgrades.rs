@@ -27,7 +27,7 @@ const DATA: &str = "member.tar.gz";
 /// What is in it, as JSON.
 const CONTENTS: &str = "contents.json";
 /// The most bytes that the fixtures of a release may have.
-const MOST_BYTES: u64 = 400 << 10;
+const MOST_BYTES: u64 = 600 << 10;
 
 /// Rows of the space `system` that are about the member itself, and change whenever it starts.
 const OWN_ROWS: [&str; 2] = ["runs/", "tls/members/"];
@@ -36,7 +36,7 @@ const OWN_ROWS: [&str; 2] = ["runs/", "tls/members/"];
 const LEVEL_ROW: &str = "system/features";
 
 /// What the API answers from documents.
-const ANSWERS: [&str; 28] = [
+const ANSWERS: [&str; 30] = [
     "/read-all",
     "/api/v1/access/roles",
     "/api/v1/access/tokens",
@@ -61,9 +61,11 @@ const ANSWERS: [&str; 28] = [
     "/api/v1/namespaces/ns/clusters/c?secrets=true",
     "/api/v1/namespaces/ns/clusters/set/events",
     "/api/v1/namespaces/ns/clusters/set?secrets=true",
+    "/api/v1/settings",
     "/api/v1/site-credentials",
     "/api/v1/site-hooks",
     "/api/v1/site-plans",
+    "/api/v1/site-resources",
     "/api/v1/site-windows",
 ];
 
@@ -301,6 +303,12 @@ async fn this_release_has_fixtures_of_its_data() {
     let once = answers(home.path(), &ANSWERS, &kept.token).await;
     let mut again = answers(home.path(), &ANSWERS, &kept.token).await;
     for (path, answer) in &mut again {
+        // The audit gets the test's own read of all keys a moment later, so an answer may or may not have it.
+        for list in
+            answer.as_object_mut().into_iter().flatten().filter_map(|it| it.1.as_array_mut())
+        {
+            list.retain(|entry| entry["path"] != "/read-all");
+        }
         // A hook has a phase, too.
         if path != "/api/v1/site-hooks" {
             drop_fields(answer, &PASSING);

@@ -27,13 +27,14 @@ pub(super) const KINDS: &str = "
     steering/line-chunk/ steering/line-history/ steering/line-source/ steering/line-verdicts/ steering/local-keys/
     steering/local-set/ steering/local-zone/ steering/masters/ steering/ours/ steering/owners/ steering/policy/
     steering/presence/ steering/provider/ steering/serves/ steering/service/ steering/services-at/ steering/site/
-    steering/status/ steering/survivor/ steering/verdict/ steering/wanted/ steering/webhook/ steering/zone/
-    steering/zone-services/
+    steering/status/ steering/survivor/ steering/verdict/ steering/wanted/ steering/webhook/
+    steering/webhook-failure/ steering/zone/ steering/zone-services/
     system/access/roles/ system/access/tokens/ system/access/uses/ system/audit/ system/cluster-key system/features
-    system/leases/granted/ system/leases/keys/ system/leases/of/ system/leases/renewed/
-    system/members/ system/sites/credentials/ system/sites/forecasts/ system/sites/hooks/
-    system/sites/plans/ system/sites/readiness system/sites/runner system/sites/state system/sites/windows/
-    system/timeline/availability/ system/timeline/copied/ system/timeline/entry/ system/timeline/head
+    system/founded system/leases/granted/ system/leases/keys/ system/leases/of/ system/leases/renewed/
+    system/members/ system/settings system/sites/credentials/ system/sites/events/ system/sites/forecasts/
+    system/sites/hooks/ system/sites/losses/ system/sites/plans/ system/sites/readiness system/sites/resource-states/
+    system/sites/resources/ system/sites/runner system/sites/state system/sites/windows/
+    system/timeline/availability/ system/timeline/copied/ system/timeline/entry/ system/timeline/gaps system/timeline/head
     system/timeline/incident/ system/timeline/open/ system/tls/authority system/tls/invitations/";
 
 /// The checkpoint is only written when a member stops.
@@ -74,6 +75,10 @@ pub(super) async fn leave(archive: &Path) -> Kept {
     clusters::make_sharded_cluster(&client).await;
     sites::evacuate(&client).await;
     dns::steer(&mut group).await;
+    sites::add_a_resource_and_a_loss(&client).await;
+    dns::fail_a_delivery(&client).await;
+    let settings = json!({"private_networks": ["127.99.0.0/24"], "backup": {"every_ms": 86_400_000, "keep": 2}});
+    done(&client, "PUT", "settings", settings).await;
     let kept = grant_access(&client).await;
     lease_a_key(&client).await;
     done(&client, "POST", "key/rotate", json!({})).await;

@@ -1,6 +1,6 @@
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::path::Path;
+use std::{env, fs};
 
 use fluent_bundle::FluentResource;
 use portolan_types::{Joined as _, message};
@@ -9,6 +9,10 @@ use super::chinese::FILES;
 use super::*;
 
 type Names = BTreeSet<String>;
+
+const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixtures");
+/// A line for each message of a release: its id, and the arguments that its translation uses.
+const MESSAGES: &str = "messages.txt";
 
 fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|it: char| !it.is_ascii_alphanumeric() && it != '_')
@@ -55,26 +59,75 @@ fn end_of_call(code: &str) -> usize {
     code.find(is_end).unwrap()
 }
 
-#[test]
-fn each_message_has_its_chinese_and_each_chinese_its_message() {
-    let mut unseen = BTreeMap::new();
-    collect(Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap(), &mut unseen);
-    let mut wrong = Vec::new();
+fn in_sources() -> BTreeMap<String, Names> {
+    let mut ids = BTreeMap::new();
+    collect(Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap(), &mut ids);
+    ids
+}
+
+/// The id of each translation, with the arguments that it uses.
+fn translated() -> Vec<(String, Names)> {
+    let mut all = Vec::new();
     for file in FILES {
         assert!(FluentResource::try_new(file.to_owned()).is_ok(), "{}", &file[..20]);
         for entry in file.replace("\n ", " ").lines().filter(|it| !it.starts_with("word-")) {
             let Some((id, chinese)) = entry.split_once(" =") else { continue };
-            let Some(names) = unseen.remove(id) else {
-                wrong.push(format!("{id} is there twice, or in no source"));
-                continue;
-            };
             let used = chinese.split("{ $").skip(1).filter_map(|it| words(it).next());
-            let unknown = used.filter(|it| !names.contains(*it));
-            wrong.extend(unknown.map(|it| format!("{id} has no argument {it}")));
+            all.push((id.to_owned(), used.map(str::to_owned).collect()));
         }
+    }
+    all
+}
+
+#[test]
+fn each_message_has_its_chinese_and_each_chinese_its_message() {
+    let (mut unseen, mut wrong) = (in_sources(), Vec::new());
+    for (id, used) in translated() {
+        let Some(names) = unseen.remove(&id) else {
+            wrong.push(format!("{id} is there twice, or in no source"));
+            continue;
+        };
+        wrong.extend(used.difference(&names).map(|it| format!("{id} has no argument {it}")));
     }
     wrong.extend(unseen.keys().map(|id| format!("{id} has no Chinese")));
     assert!(wrong.is_empty(), "in host/base/translations/zh: {wrong:#?}");
+}
+
+/// Programs match on ids, and the store has messages that earlier releases have written.
+#[test]
+fn a_released_message_keeps_its_id_and_its_arguments() {
+    let (sources, translated) = (in_sources(), BTreeMap::from_iter(translated()));
+    let files = fs::read_dir(FIXTURES).unwrap().map(|it| it.unwrap().path().join(MESSAGES));
+    let released = String::from_iter(files.filter_map(|it| fs::read_to_string(it).ok()));
+    assert!(!released.is_empty(), "no release has {MESSAGES}");
+    let mut wrong = Vec::new();
+    for line in released.lines() {
+        let (id, arguments) = line.split_once(':').unwrap();
+        let arguments = Names::from_iter(arguments.split_whitespace().map(str::to_owned));
+        let Some((names, used)) = sources.get(id).zip(translated.get(id)) else {
+            wrong.push(format!("{id} is gone"));
+            continue;
+        };
+        wrong.extend(arguments.difference(names).map(|it| format!("{id} has lost {it}")));
+        wrong.extend(used.difference(&arguments).map(|it| format!("{id} now needs {it}")));
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+#[test]
+fn this_release_has_fixtures_of_its_messages() {
+    let release = env!("CARGO_PKG_VERSION");
+    let (folder, is_released) = (Path::new(FIXTURES).join(release), !release.ends_with("-dev"));
+    let file = folder.join(MESSAGES);
+    if env::var_os("PORTOLAN_FIXTURES").is_some() {
+        assert!(is_released && !file.exists(), "a new release needs a new version, without -dev");
+        let lines = BTreeMap::from_iter(translated()).into_iter().map(|(id, used)| {
+            format!("{id}:{}\n", String::from_iter(used.iter().map(|it| format!(" {it}"))))
+        });
+        fs::create_dir_all(folder).unwrap();
+        fs::write(&file, String::from_iter(lines)).unwrap();
+    }
+    assert!(file.exists() || !is_released, "{release} has no {MESSAGES}: run `make fixtures`");
 }
 
 /// With what stays foreign between `<` and `>`.

@@ -146,6 +146,12 @@ pub(super) async fn steer(group: &mut Cluster) {
     in_sync(&client, "example.test").await;
 }
 
+/// Nobody listens at the address of the webhook `robot`.
+pub(super) async fn fail_a_delivery(client: &Client) {
+    client.send_json("POST", "/api/v1/dns/webhooks/robot/test", &Value::Null).await;
+    shows(client, "status", "webhook-failing").await;
+}
+
 /// As the router of the site `home` does.
 async fn push_an_address(client: &Client) {
     let token = json!({"name": "router", "role": "site:home"});

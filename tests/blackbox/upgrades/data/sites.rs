@@ -56,3 +56,23 @@ pub(super) async fn evacuate(client: &Client) {
     shows(client, "dns/services/cache", "west").await;
     clusters::stop_probing(client, "set").await;
 }
+
+/// Adds a resource whose instances do not answer, and a hook that is called for a site that is down.
+pub(super) async fn add_a_resource_and_a_loss(client: &Client) {
+    let urls = ["http://127.99.0.3:1", "http://127.99.0.4:1"];
+    let resource = json!({
+        "plugin": "http", "hosts": urls, "credentials": {"authorization": "Bearer a-token"},
+        "settings": {"instances": urls, "lossless": true, "fences": true},
+    });
+    done(client, "PUT", "site-resources/queue", resource).await;
+    let hook = json!({
+        "on": "loss", "phase": "traffic", "when": "after",
+        "call": {"url": "https://127.0.0.1:1/lost", "allow_private": true},
+    });
+    done(client, "PUT", "site-hooks/lost", hook).await;
+    // A hook is not called for a site that was down before.
+    tokio::time::sleep(std::time::Duration::from_secs(3)).await;
+    let site = json!({"addresses": {"ipv4": ["127.0.0.3"]}, "check": {"type": "tcp", "port": 9}});
+    done(client, "PUT", "dns/sites/north", site).await;
+    shows(client, "timeline", "the hook lost has failed").await;
+}
