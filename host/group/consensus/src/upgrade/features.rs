@@ -113,6 +113,9 @@ pub enum Feature {
     SiteResources,
     /// The private networks and the backup schedule that administrators set for all members.
     GroupSettings,
+    /// What shows that a server is a node of a cluster, the settings that Portolan has replaced at a node, and the
+    /// Sentinels that decide for a replica set.
+    NodeIdentity,
 }
 
 impl Feature {
@@ -145,6 +148,7 @@ impl Feature {
             | Self::Timeline
             | Self::SiteResources
             | Self::GroupSettings => 3,
+            Self::NodeIdentity => 4,
         }
     }
 }

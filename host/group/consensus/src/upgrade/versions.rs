@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 /// The feature levels, from 1 on: the first release that has each. [`crate::Feature`] says what they bring.
-pub const FEATURES: &[&str] = &["0.1.0", "0.2.0", "0.3.0"];
+pub const FEATURES: &[&str] = &["0.1.0", "0.2.0", "0.3.0", "0.4.0"];
 
 /// The oldest and the newest protocol between members that this daemon speaks. The newest one of a release is
 /// still spoken by the next release. Protocol 2 has the messages of protocol 1, and sends long ones in fragments.
