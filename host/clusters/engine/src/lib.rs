@@ -31,6 +31,7 @@ mod kvrocks;
 mod link;
 mod migration;
 mod names;
+mod network;
 mod node;
 mod profile;
 mod redis;

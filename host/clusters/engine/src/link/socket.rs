@@ -4,14 +4,15 @@ use std::future::pending;
 use std::io;
 use std::time::Duration;
 
-use futures_util::future::{select_all, select_ok};
+use futures_util::future::select_all;
 use portolan_types::{Message, message};
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::client::TlsStream;
 
 use crate::names::NodeAddr;
+use crate::network::{Stream, dial};
 use crate::node::{NodeAccess, NodeError};
 use crate::tls::{NodeTls, explain, protocol_error, speaks_tls};
 
@@ -24,16 +25,6 @@ const ACCEPT_TIMEOUT: Duration = Duration::from_millis(500);
 const ACCEPT_ATTEMPTS: u32 = 3;
 /// How much of a line is read, in bytes.
 const MAX_LINE: u64 = 1_024;
-
-async fn dial(addr: &NodeAddr) -> io::Result<TcpStream> {
-    // All of a name's addresses at once: one of them may drop its packets.
-    let addresses = lookup_host((addr.host(), addr.port())).await?;
-    let attempts = Vec::from_iter(addresses.map(|it| Box::pin(TcpStream::connect(it))));
-    match attempts.is_empty() {
-        true => Err(io::ErrorKind::AddrNotAvailable.into()),
-        false => Ok(select_ok(attempts).await?.0),
-    }
-}
 
 async fn read_line(stream: impl AsyncRead + Unpin) -> io::Result<String> {
     let mut line = vec![];
@@ -49,16 +40,11 @@ async fn ping(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Result<Str
     read_line(stream).await
 }
 
-/// A connection to a node, in clear or over TLS.
-pub(super) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
-
-impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
-
 /// Connects as the node expects. The errors are those of [`open_tls`].
 pub(super) async fn open(node: &NodeAccess) -> Result<io::Result<Box<dyn Stream>>, NodeError> {
     Ok(match &node.tls {
         Some(tls) => open_tls(tls, &node.addr).await?.map(|it| Box::new(it) as _),
-        None => dial(&node.addr).await.map(|it| Box::new(it) as _),
+        None => dial(&node.addr).await,
     })
 }
 

@@ -411,8 +411,7 @@ fn is_replaced(topology: &Topology, master: &NodeId, view: &GossipView) -> bool 
 
 /// The IP address of a node: `CLUSTER MEET` accepts no host names.
 pub(super) async fn resolve(addr: &NodeAddr) -> Result<String, NodeError> {
-    let found = tokio::net::lookup_host((addr.host(), addr.port())).await;
-    let first = found.ok().and_then(|mut addresses| addresses.next());
+    let first = crate::network::resolve(addr).await.into_iter().flatten().next();
     let host = addr.host();
     let unknown = || {
         NodeError::Refused(message!(

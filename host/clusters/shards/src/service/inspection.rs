@@ -7,7 +7,6 @@ use portolan_consensus::documents::{PutDocument as _, Stored};
 use portolan_consensus::{Consistency, Revision, Space, Txn};
 use portolan_engine::{ClusterMode, EngineKind, Inspection, NodeAccess, NodeAddr, NodeId, NodeTls};
 use portolan_types::message;
-use tokio::net::lookup_host;
 
 use super::replica_sets::follows;
 use super::{Inventory, NewNodes};
@@ -230,10 +229,7 @@ async fn named_twice(
     for (addr, (_, found)) in addrs.iter().zip(found) {
         let by_id = found.id.as_ref().and_then(|id| ids.insert(id, addr));
         // Some nodes have no id yet.
-        let by_socket = match lookup_host((addr.host(), addr.port())).await {
-            Ok(mut at) => at.next().and_then(|at| sockets.insert(at, addr)),
-            Err(_) => None,
-        };
+        let by_socket = addr.sockets().await.first().and_then(|at| sockets.insert(*at, addr));
         if let Some(other) = by_id.or(by_socket) {
             return Err(ShardsError::Exists(message!(
                 "cluster-node-named-twice",

@@ -1,7 +1,6 @@
 //! Finds the nodes of a running replica set, and gives servers outside cluster mode their ids.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 
 use futures_util::future::try_join_all;
 use portolan_consensus::Consistency;
@@ -12,7 +11,6 @@ use portolan_engine::{
 use portolan_types::{Joined as _, Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use tokio::net::lookup_host;
 use zeroize::Zeroizing;
 
 use super::{Inspector, NewNodes};
@@ -110,11 +108,11 @@ pub(super) async fn unknown_replicas_warning(
     }
     let mut known = BTreeSet::new();
     for (node, _) in shard.nodes() {
-        known.extend(sockets(&node.addr).await);
+        known.extend(node.addr.sockets().await);
     }
     let mut unknown = vec![];
     for addr in listed {
-        if sockets(addr).await.is_disjoint(&known) {
+        if addr.sockets().await.is_disjoint(&known) {
             unknown.push(addr.as_str());
         }
     }
@@ -142,7 +140,7 @@ impl Inspector {
         while let Some(addr) = addrs.get(at).cloned() {
             at += 1;
             // A node keeps the first of its addresses: the operator's, and not the one that it announces.
-            let sockets = sockets(&addr).await;
+            let sockets = addr.sockets().await;
             if !sockets.is_disjoint(&tried) {
                 continue;
             }
@@ -312,16 +310,12 @@ async fn check_one_master(
 pub(super) async fn follows(probe: &Probe, master: &NodeAddr) -> bool {
     match &probe.follows {
         Some(theirs) => {
-            theirs == master || !sockets(theirs).await.is_disjoint(&sockets(master).await)
+            theirs == master || !theirs.sockets().await.is_disjoint(&master.sockets().await)
         }
         None => false,
     }
 }
 
 async fn is_loopback(addr: &NodeAddr) -> bool {
-    sockets(addr).await.iter().all(|it| it.ip().is_loopback())
-}
-
-async fn sockets(addr: &NodeAddr) -> BTreeSet<SocketAddr> {
-    lookup_host((addr.host(), addr.port())).await.into_iter().flatten().collect()
+    addr.sockets().await.iter().all(|it| it.ip().is_loopback())
 }

@@ -1,0 +1,67 @@
+//! Resolves the names of nodes and opens connections to them. Nothing else in this crate touches the network, except
+//! the handshakes of `tls`.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::net::SocketAddr;
+
+use futures_util::future::select_ok;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpStream, lookup_host};
+
+use crate::names::NodeAddr;
+
+/// A connection to a node, in clear or over TLS.
+pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {
+    /// The address of the other end.
+    fn peer(&self) -> Option<SocketAddr>;
+
+    /// Makes dropping this connection discard the bytes that have not reached the other end yet.
+    fn abort_on_drop(&self);
+}
+
+impl Stream for TcpStream {
+    fn peer(&self) -> Option<SocketAddr> {
+        self.peer_addr().ok()
+    }
+
+    fn abort_on_drop(&self) {
+        // This fails only for a connection that has ended already.
+        let _ = self.set_zero_linger();
+    }
+}
+
+impl Stream for tokio_rustls::client::TlsStream<TcpStream> {
+    fn peer(&self) -> Option<SocketAddr> {
+        self.get_ref().0.peer()
+    }
+
+    fn abort_on_drop(&self) {
+        self.get_ref().0.abort_on_drop();
+    }
+}
+
+impl NodeAddr {
+    /// The socket addresses to which this address points now; none if its name does not resolve.
+    pub async fn sockets(&self) -> BTreeSet<SocketAddr> {
+        resolve(self).await.into_iter().flatten().collect()
+    }
+}
+
+/// The socket addresses of a node, in the resolver's order.
+pub(crate) async fn resolve(addr: &NodeAddr) -> io::Result<Vec<SocketAddr>> {
+    Ok(lookup_host((addr.host(), addr.port())).await?.collect())
+}
+
+async fn connect(socket: SocketAddr) -> io::Result<Box<dyn Stream>> {
+    Ok(Box::new(TcpStream::connect(socket).await?))
+}
+
+/// Connects in clear. All addresses of a name are tried at once, because one of them may drop its packets.
+pub(crate) async fn dial(addr: &NodeAddr) -> io::Result<Box<dyn Stream>> {
+    let attempts = Vec::from_iter(resolve(addr).await?.into_iter().map(|it| Box::pin(connect(it))));
+    match attempts.is_empty() {
+        true => Err(io::ErrorKind::AddrNotAvailable.into()),
+        false => Ok(select_ok(attempts).await?.0),
+    }
+}
