@@ -8,22 +8,13 @@ The change is all that differs between the work tree and the commit at which it 
 - the linters of the other languages, if it changes a file that is neither Rust nor a page.
 """
 
-import json
 import shlex
-import subprocess
 from pathlib import Path
 
+import changes
 import suites
-from mirror import git
+import workspace
 from stages import Stage
-
-
-def changed_files(root: Path, base: str | None) -> list[str]:
-    upstream = subprocess.run(["git", "rev-parse", "--verify", "@{upstream}"], cwd=root, capture_output=True)
-    base = base or ("@{upstream}" if upstream.returncode == 0 else "HEAD")
-    tracked = git(root, "diff", "-z", "--name-only", "--no-renames", "--merge-base", base)
-    new = git(root, "ls-files", "-z", "--others", "--exclude-standard")
-    return [name for name in (tracked + new).split("\0") if name]
 
 
 def tests_of(file: Path, crates: dict[Path, str]) -> tuple[str, str] | None:
@@ -41,12 +32,10 @@ def tests_of(file: Path, crates: dict[Path, str]) -> tuple[str, str] | None:
 
 
 def stages(root: Path, base: str | None) -> list[Stage]:
-    listed = ["cargo", "metadata", "--no-deps", "--format-version=1"]
-    packages = json.loads(subprocess.run(listed, cwd=root, check=True, stdout=subprocess.PIPE).stdout)["packages"]
-    crates = {Path(it["manifest_path"]).parent.relative_to(root): it["name"] for it in packages}
+    crates = {Path(folder): crate.name for folder, crate in workspace.crates(root).items()}
     # These only build for WebAssembly. They count as files of the tests that load them.
     crates = {folder: name for folder, name in crates.items() if folder.parent != Path("tests/hostile")}
-    files = [Path(name) for name in changed_files(root, base)]
+    files = [Path(name) for name in changes.since(root, base or changes.upstream(root) or "HEAD")]
     touched = {tests for file in files if (tests := tests_of(file, crates))}
     chosen = [suites.FORMAT]
     if any(file.suffix not in (".rs", ".md", ".toml", ".lock") for file in files):
