@@ -3,35 +3,57 @@
 import argparse
 import os
 import sys
+import time
+from collections.abc import Sequence
 from pathlib import Path
 
 import cache
+import changes
 import mirror
 import report
+import schedule
 import suites
 import touched
+from inputs import Graph
 from passes import Passes
-from stages import Stage, run
+from stages import Outcome, Stage, run
 
 ROOT = Path(__file__).resolve().parents[2]
+LOGS = ROOT / "target/gate"
+# Only `in-cache` sets this variable. It has the commit at which the latest change begins, or is empty. The copy cannot
+# find that commit itself, because it has no upstream branch.
+BASE_VARIABLE = "GATE_BASE"
 
 
-def check(chosen: list[Stage], skipped: list[str], passes: Passes | None = None) -> int:
-    logs = ROOT / "target/gate"
-    outcomes = run(chosen, ROOT, logs, ended=passes.record if passes else lambda _: None)
+def finish(outcomes: list[Outcome], not_run: list[str]) -> int:
     cache.trim(cache.folder() / "build", cache.limit_bytes())
-    print("\n".join(report.summary(outcomes, skipped, logs.relative_to(ROOT))), flush=True)
+    print("\n".join(report.summary(outcomes, not_run, LOGS.relative_to(ROOT))), flush=True)
     return 0 if all(outcome.passed for outcome in outcomes) else 1
 
 
-def gate(everything: bool) -> int:
-    """The lints, `make test`, and the other suites that are due."""
-    passes = Passes(cache.folder() / "passes.json", ROOT)
-    due = suites.OTHERS if everything else passes.due(suites.OTHERS)
-    skipped = [passes.describe(suite) for suite in suites.OTHERS if suite not in due]
+def check(chosen: Sequence[Stage], passes: Passes | None = None) -> int:
+    return finish(run(chosen, ROOT, LOGS, ended=passes.record if passes else lambda _: None), [])
+
+
+def load_passes() -> Passes:
     # A pass proves nothing about the inputs if tests could skip themselves, or ran another program.
-    counts = os.environ.get("PORTOLAN_TESTS_STRICT") and not {"PORTOLAN", "PORTOLAN_BIN"} & os.environ.keys()
-    return check([*suites.LINTS, *suites.CORE, *due], skipped, passes if counts else None)
+    counts = bool(os.environ.get("PORTOLAN_TESTS_STRICT")) and not {"PORTOLAN", "PORTOLAN_BIN"} & os.environ.keys()
+    return Passes(cache.folder() / "passes.json", Graph(ROOT), suites.OTHERS, saves=counts)
+
+
+def gate(base: str | None) -> int:
+    """The lints, `make test`, and as many of the due suites as there is time for."""
+    began, passes = time.monotonic(), load_passes()
+    due = passes.due(lambda: changes.since(ROOT, base) if base else [])
+    skipped = [passes.describe(suite) for suite in suites.OTHERS if all(it.suite != suite for it in due)]
+    outcomes = run([*suites.LINTS, *suites.CORE], ROOT, LOGS, passes.record)
+
+    def run_more(stages: list[Stage]) -> None:
+        outcomes[:] = run(stages, ROOT, LOGS, passes.record, earlier=outcomes)
+
+    left = schedule.run_in_time(due, run_more, lambda: time.monotonic() - began, passes.is_cold())
+    passes.record_waits(left)
+    return finish(outcomes, [*skipped, *schedule.describe(left)])
 
 
 def main() -> int:
@@ -51,16 +73,22 @@ def main() -> int:
     # Some tests run make, and read what it prints.
     for name in ("MAKEFLAGS", "MAKELEVEL", "ALSO"):
         os.environ.pop(name, None)
+    base = os.environ.pop(BASE_VARIABLE, None)
+    in_cache = base is not None
     match arguments.command:
-        case "test" if arguments.also:
-            return gate(everything=arguments.also == "all")
+        case "test" if arguments.also == "due":
+            return gate(base if in_cache else changes.latest_base(ROOT))
+        case "test" if arguments.also == "all":
+            return check([*suites.LINTS, *suites.CORE, *suites.OTHERS], load_passes())
         case "test":
-            return check(suites.CORE, [])
+            return check(suites.CORE)
         case "run":
-            return check([suites.BY_NAME[name] for name in arguments.names], [])
+            # Only in the copy, whose lock `in-cache` holds, can no file change while a suite runs.
+            return check([suites.BY_NAME[name] for name in arguments.names], load_passes() if in_cache else None)
         case "check":
-            return check(touched.stages(ROOT, arguments.base), [])
+            return check(touched.stages(ROOT, arguments.base))
         case "in-cache":
+            os.environ[BASE_VARIABLE] = changes.latest_base(ROOT) or ""
             return mirror.run(ROOT, cache.folder() / "checkout", arguments.words)
         case _:
             cache.trim(cache.folder() / "build", cache.limit_bytes())

@@ -1,74 +1,130 @@
-"""Remembers with which inputs each suite has last passed, and so which suites are due."""
+"""Remembers how each suite has last ended and with which inputs, and so which suites are due."""
 
 import hashlib
 import json
 import os
 import time
-from fnmatch import fnmatchcase
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import cache
 from pathlib import Path
-from typing import Any
 
-from mirror import content, sources
-from stages import Outcome, Stage, with_needs
+from inputs import DISTANT, Graph
+from mirror import content
+from schedule import Due
+from stages import Outcome, Suite, with_needs
 
 # With other seeds, property tests and faults are other tests.
 SEEDS = ("PROPTEST_RNG_SEED", "PORTOLAN_FAULTS_SEED")
 
 
-def matches(name: str, pattern: str) -> bool:
-    """A pattern names files, or folders with all that is in them."""
-    return fnmatchcase(name, pattern) or fnmatchcase(name, f"{pattern}/*")
-
-
-def is_input(name: str, stage: Stage) -> bool:
-    """The last pattern that matches decides. One that begins with `!` excludes."""
-    last = next((it for it in reversed(stage.inputs) if matches(name, it.removeprefix("!"))), "!")
-    return not last.startswith("!")
-
-
-def digest(file: Path) -> bytes:
+def digest(file: Path) -> str:
     data = content(file)
     if file.name == "Cargo.lock":
         # Only other people's crates have a checksum. A change in ours shows in their own files.
         data = b"".join(line for line in data.splitlines() if line.startswith(b"checksum"))
-    return hashlib.sha256(data).digest()
+    return hashlib.sha256(data).hexdigest()[:32]
+
+
+def recipe(suite: Suite) -> str:
+    """A digest of the seeds, and of the commands of a suite and of the stages that it needs."""
+    parts = [*map(os.environ.get, SEEDS), *(stage.command for stage in with_needs([suite]))]
+    return hashlib.sha256(repr(parts).encode()).hexdigest()
+
+
+@dataclass
+class Record:
+    """What is known of one suite."""
+
+    # These describe its last pass. `passed_at` is None if there was none.
+    passed_at: float | None = None
+    seconds: float = 0
+    recipe: str = ""
+    digests: dict[str, str] = field(default_factory=dict)
+    distances: dict[str, int] = field(default_factory=dict)
+    # Whether its last run has failed. The suite is then due whatever its inputs are.
+    failed: bool = False
+    # How many runs of the gate have left it due since it last ran.
+    waits: int = 0
+
+
+def load(file: Path) -> dict[str, Record]:
+    """A record that cannot be read counts as none."""
+    records = {}
+    with suppress(FileNotFoundError, ValueError, AttributeError):
+        for name, fields in json.loads(file.read_text()).items():
+            with suppress(TypeError):
+                records[name] = Record(**fields)
+    return records
 
 
 class Passes:
-    def __init__(self, file: Path, root: Path) -> None:
-        self.file = file
+    def __init__(self, file: Path, graph: Graph, suites: list[Suite], saves: bool = True) -> None:
+        self.file, self.suites, self.saves = file, suites, saves
         # Read before any suite runs, so that a file that changes meanwhile does not count as tested.
-        self.digests = {name: digest(root / name) for name in sources(root)}
-        try:
-            self.last: dict[str, Any] = json.loads(file.read_text())
-        except (FileNotFoundError, ValueError):
-            self.last = {}
+        self.digests = {name: digest(graph.root / name) for name in graph.files}
+        self.inputs = {suite.name: graph.inputs(suite) for suite in suites}
+        self.records = {suite.name: Record() for suite in suites} | load(file)
 
-    def fingerprint(self, suite: Stage) -> str:
-        """Of the seeds, the commands and the inputs of a suite, and of the stages that it needs."""
-        stages = with_needs([suite])
-        whole = hashlib.sha256(repr([*map(os.environ.get, SEEDS), *(stage.command for stage in stages)]).encode())
-        for name, own in self.digests.items():
-            if any(is_input(name, stage) for stage in stages):
-                whole.update(name.encode() + b"\0" + own)
-        return whole.hexdigest()
+    def is_cold(self) -> bool:
+        return all(record.passed_at is None for record in self.records.values())
 
-    def due(self, suites: list[Stage]) -> list[Stage]:
-        """Those that have not passed with these inputs, and of the others the one that has waited longest."""
-        same = [it for it in suites if self.last.get(it.name, {}).get("inputs") == self.fingerprint(it)]
-        same.sort(key=lambda it: self.last[it.name]["at"])
-        return [it for it in suites if it not in same[1:]]
+    def due(self, latest_change: Callable[[], list[str]]) -> list[Due]:
+        """The suites that have not passed with these inputs. Those without any pass go by the latest change."""
+        latest_change = cache(latest_change)
+        found = []
+        for suite in self.suites:
+            record, inputs = self.records[suite.name], self.inputs[suite.name]
+            if record.passed_at is None:
+                distances = [DISTANT, *(inputs[name] for name in latest_change() if name in inputs)]
+            else:
+                distances = self.distances_of_changes(suite)
+            if distances or record.failed:
+                distance, seconds = min(distances, default=0), self.expected_seconds(suite)
+                found.append(Due(suite, distance, seconds, record.failed, record.waits, record.passed_at or 0))
+        return found
 
-    def describe(self, skipped: Stage) -> str:
-        at = time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(self.last[skipped.name]["at"]))
+    def distances_of_changes(self, suite: Suite) -> list[int]:
+        """The distance of each input that is new, changed or gone since the last pass."""
+        record, inputs = self.records[suite.name], self.inputs[suite.name]
+        changed = [distance for name, distance in inputs.items() if record.digests.get(name) != self.digests[name]]
+        gone = [distance for name, distance in record.distances.items() if name not in inputs]
+        return changed + gone + ([] if record.recipe == recipe(suite) else [0])
+
+    def expected_seconds(self, suite: Suite) -> float:
+        """As in its last pass, or else its estimate, stretched if other suites have taken longer than theirs here."""
+        if self.records[suite.name].passed_at is not None:
+            return self.records[suite.name].seconds
+        known = [it for it in self.suites if self.records[it.name].passed_at is not None]
+        taken, estimated = sum(self.records[it.name].seconds for it in known), sum(it.minutes * 60 for it in known)
+        return suite.minutes * 60 * (max(1, taken / estimated) if estimated else 1)
+
+    def describe(self, skipped: Suite) -> str:
+        at = time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime(self.records[skipped.name].passed_at))
         return f"{skipped.name:<41}  skipped: it passed with the same inputs on {at}"
 
     def record(self, outcome: Outcome) -> None:
-        """A failure withdraws the last pass, even if the inputs are the same."""
-        self.last.pop(outcome.stage.name, None)
+        suite = outcome.stage
+        if not isinstance(suite, Suite):
+            return
         if outcome.passed:
-            self.last[outcome.stage.name] = {"inputs": self.fingerprint(outcome.stage), "at": time.time()}
-        self.file.parent.mkdir(parents=True, exist_ok=True)
-        new = self.file.with_suffix(".new")
-        new.write_text(json.dumps(self.last, indent=1))
-        new.replace(self.file)
+            inputs = self.inputs[suite.name]
+            digests = {name: self.digests[name] for name in inputs}
+            self.records[suite.name] = Record(time.time(), outcome.wall, recipe(suite), digests, inputs)
+        else:
+            self.records[suite.name].failed = True
+            self.records[suite.name].waits = 0
+        self.save()
+
+    def record_waits(self, left: list[Due]) -> None:
+        for due in left:
+            self.records[due.suite.name].waits += 1
+        self.save()
+
+    def save(self) -> None:
+        if self.saves:
+            self.file.parent.mkdir(parents=True, exist_ok=True)
+            new = self.file.with_suffix(".new")
+            new.write_text(json.dumps({name: vars(record) for name, record in self.records.items()}))
+            new.replace(self.file)

@@ -5,7 +5,7 @@ import shutil
 import subprocess
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass
 from pathlib import Path
@@ -22,8 +22,20 @@ class Stage:
     # Stages of one lane run one at a time.
     lane: str
     needs: tuple["Stage", ...] = ()
-    # Patterns of the files whose change makes a suite due.
-    inputs: tuple[str, ...] = ()
+    # Patterns of the files that it uses and that no manifest or import shows.
+    files: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class Suite(Stage):
+    """A stage that the gate runs only when its inputs have changed. inputs.py derives them."""
+
+    # Patterns of its tests and of the code that they are about. All that these depend on is an input, too.
+    subject: tuple[str, ...] = ()
+    # Patterns of files that are inputs, but whose change rarely matters to it.
+    distant: tuple[str, ...] = ()
+    # A rough guess of its duration, which counts until a pass has been timed.
+    minutes: float = 1
 
 
 @dataclass(frozen=True)
@@ -57,23 +69,26 @@ class Screen:
             print(line, flush=True)
 
 
-def with_needs(stages: list[Stage]) -> list[Stage]:
+def with_needs(stages: Sequence[Stage]) -> list[Stage]:
     """Each stage once, after those that it needs."""
     ordered: list[Stage] = []
     for stage in stages:
-        ordered += [it for it in [*with_needs(list(stage.needs)), stage] if it not in ordered]
+        ordered += [it for it in [*with_needs(stage.needs), stage] if it not in ordered]
     return ordered
 
 
-def run(stages: list[Stage], root: Path, logs: Path, ended: Callable[[Outcome], None]) -> list[Outcome]:
-    """Runs every stage whose needs pass, whatever else fails."""
-    shutil.rmtree(logs, ignore_errors=True)
-    logs.mkdir(parents=True)
-    ordered, screen = with_needs(stages), Screen()
-    waiting = list(ordered)
+def run(
+    stages: Sequence[Stage], root: Path, logs: Path, ended: Callable[[Outcome], None], earlier: Sequence[Outcome] = ()
+) -> list[Outcome]:
+    """Runs every stage whose needs pass, whatever else fails. Given `earlier` outcomes, it continues their run."""
+    if not earlier:
+        shutil.rmtree(logs, ignore_errors=True)
+        logs.mkdir(parents=True)
+    outcomes = {outcome.stage: outcome for outcome in earlier}
+    ordered, screen = with_needs([*outcomes, *stages]), Screen()
+    waiting = [stage for stage in ordered if stage not in outcomes]
     running: dict[Future[Outcome], tuple[Stage, float]] = {}
-    outcomes: dict[Stage, Outcome] = {}
-    with ThreadPoolExecutor(len(ordered)) as threads:
+    with ThreadPoolExecutor(len(ordered) or 1) as threads:
         while waiting or running:
             for stage in list(waiting):
                 log = logs / f"{stage.name}.log"

@@ -1,12 +1,12 @@
-"""All stages: what installs and builds, the lints, the tests of `make test`, and the other suites with their inputs.
+"""All stages: what installs and builds, the lints, the tests of `make test`, and the other suites.
 
-A suite's inputs are its subject, its tests and its tools. They are not everything that the daemon consists of: a change
-elsewhere reaches the suite when that has waited longest, or in `make test-all`.
+A suite names its subject, and the files that no manifest, import or written path shows. inputs.py derives the rest.
+The minutes of a suite are a rough guess, not a measurement.
 """
 
 import shlex
 
-from stages import Stage
+from stages import Stage, Suite
 
 # A daemon compiles plugins at the lowest priority. Beside tests at the usual one, that would get next to no processor.
 TESTING = "nice -n 12"
@@ -18,10 +18,8 @@ CLIPPY = """--config 'build.rustc-workspace-wrapper=".cargo/clippy.sh"'"""
 # The test programs of the crate in `tests`.
 PROGRAMS = ("blackbox", "cluster_faults", "conformance", "consensus", "hostile")
 INSTALLERS = ("tests/npm.sh", "tests/python.sh")
-# The part of the harness that starts databases. It is an input of the suites that name it.
-DATABASES = "tests/harness/redis* tests/harness/resp tests/harness/managed_cluster.rs"
 
-TARGETS = Stage("targets", "tests/setup.sh build", "install", inputs=("rust-toolchain.toml", "tests/setup.sh"))
+TARGETS = Stage("targets", "tests/setup.sh build", "install", files=("rust-toolchain.toml", "tests/setup.sh"))
 SERVERS = Stage(
     "servers",
     "tests/setup.sh test; tests/valkey/install.sh",
@@ -47,14 +45,14 @@ PYTEST = Stage(
     ("tests/python", "tests/pytest.ini", "tests/suite.sh", *INSTALLERS),
 )
 
-PLUGINS = Stage("components", "make guests", "build", (TARGETS,))
+PLUGINS = Stage("components", "make guests", "build", (TARGETS,), ("Makefile",))
 # $LINTED has clippy compile it all. Tests take their programs from the list, and so never wait for cargo's lock.
 BUILD = Stage(
     "build",
     f"cargo build --workspace --bins --tests --keep-going ${{LINTED:+{CLIPPY}}}",
     "build",
     (PLUGINS,),
-    ("Cargo.lock", ".config/nextest.toml"),
+    ("Cargo.toml", "Cargo.lock", ".cargo", ".config/nextest.toml", "tests/nextest.sh"),
 )
 READY = Stage(
     "prepare",
@@ -82,14 +80,25 @@ def nextest(arguments: str) -> str:
         {TESTING} $(tests/nextest.sh) run --profile ci {arguments}"""
 
 
-def rust(name: str, tests: str, needs: tuple[Stage, ...] = (), inputs: str = "", options: str = "") -> Stage:
-    arguments = f"--binaries-metadata target/programs.json -E {shlex.quote(tests)} {options}"
-    return Stage(name, nextest(arguments), "tests", (READY, *needs), tuple(inputs.split()))
+def rust(tests: str, options: str = "") -> str:
+    """The command that runs the tests of a filter."""
+    return nextest(f"--binaries-metadata target/programs.json -E {shlex.quote(tests)} {options}")
 
 
-def python(name: str, inputs: str, install: str = ":", within: str = "") -> Stage:
+def python(
+    name: str, minutes: float, subject: str, files: str = "", distant: str = "", install: str = ":", within: str = ""
+) -> Suite:
     command = f'{install}; PYTEST_ADDOPTS="--junitxml=$JUNIT" {TESTING} tests/suite.sh {name} {within}'
-    return Stage(name, command, "tests", (READY, PYTEST), (f"tests/{name}", *inputs.split()))
+    return Suite(
+        name,
+        command,
+        "tests",
+        (READY, PYTEST),
+        files=tuple(files.split()),
+        subject=(f"tests/{name}", *subject.split()),
+        distant=tuple(distant.split()),
+        minutes=minutes,
+    )
 
 
 # The filters of the Rust tests that are not part of `make test`. A new test is part of it until a suite names it.
@@ -97,123 +106,164 @@ ELSEWHERE: list[str] = []
 
 
 def stories(
-    name: str, modules: str, inputs: str, also: str = "none()", needs: tuple[Stage, ...] = (), options: str = ""
-) -> Stage:
+    name: str,
+    minutes: float,
+    modules: str,
+    subject: str,
+    files: str = "",
+    also: str = "none()",
+    needs: tuple[Stage, ...] = (),
+    options: str = "",
+) -> Suite:
     """These modules of tests/blackbox without their stories on virtual time, and the tests of the filter `also`."""
     names = modules.split()
     tests = f"((binary(=blackbox) & test(/^({'|'.join(names)})::/)) - test(/::on_virtual_time$/)) | {also}"
     ELSEWHERE.append(f"({tests})")
-    files = " ".join(f"tests/blackbox/{it}[./]*" for it in names)
-    harness = " !".join(["tests/harness", *DATABASES.split()])
-    return rust(name, tests, (TOOLS, *needs), f"{harness} {files} {inputs}", options)
+    return Suite(
+        name,
+        rust(tests, options),
+        "tests",
+        (READY, TOOLS, *needs),
+        files=tuple(files.split()),
+        subject=(*(f"tests/blackbox/{it}[./]*" for it in names), *subject.split()),
+        minutes=minutes,
+    )
 
 
 OTHERS = [
     stories(
         "group",
-        """access backup budgets daemon_lifecycle distant_members lost_files machine_faults multiplexing operator
-           secrets slow_links storage_faults tls""",
-        """host/group host/base host/histogram host/api/http host/api/listener host/portolan/src tests/bench
-           tests/blackbox/routed.rs""",
+        minutes=4,
+        modules="""access backup budgets daemon_lifecycle distant_members lost_files machine_faults multiplexing
+                   operator secrets slow_links storage_faults tls""",
+        subject="host/group host/base host/api/http host/api/listener host/portolan/src tests/bench",
         # The tests of the benchmark's clients start etcd.
         also="binary(=bench)",
     ),
     stories(
         "clusters",
-        """cluster_tls engine_suite incidents maintenance placement redis_by_hand redis_clusters redis_engine
-           redis_harness redis_identity redis_import redis_links redis_transfer replica_sets shards_forks shards_kvrocks
-           shards_operations shards_proxied""",
-        f"""host/clusters host/api/sentinel host/cli/commands/src/maintenance* tests/cluster_faults
-            tests/blackbox/scene.rs tests/blackbox/stage.rs {DATABASES}""",
+        minutes=13,
+        modules="""cluster_tls engine_suite incidents maintenance placement redis_by_hand redis_clusters redis_engine
+                   redis_harness redis_identity redis_import redis_links redis_transfer replica_sets shards_forks
+                   shards_kvrocks shards_operations shards_proxied""",
+        subject="host/clusters host/api/sentinel host/cli/commands/src/maintenance* tests/cluster_faults",
         also="binary(=cluster_faults)",
     ),
     stories(
         "dns",
-        """dns dns_cookies dns_differential dns_dnssec dns_line_data dns_nested_lines dns_observers dns_outages
-           dns_policies dns_records dns_survivor dns_tsig dns_uplinks dns_vendors dns_zones_come_and_go""",
-        "host/dns host/wire host/base/outbound",
+        minutes=3,
+        modules="""dns dns_cookies dns_differential dns_dnssec dns_line_data dns_nested_lines dns_observers dns_outages
+                   dns_policies dns_records dns_survivor dns_tsig dns_uplinks dns_vendors dns_zones_come_and_go""",
+        subject="host/dns host/wire",
     ),
     stories(
         "sites",
-        "demo sites",
-        f"""host/sites host/cli/commands/src/demo* host/cli/commands/src/sites* host/clusters/shards host/dns/steering
-            host/dns/lines host/status/timeline host/status/troubles/src/recorder* plugins/patroni {DATABASES}""",
+        minutes=3,
+        modules="demo sites",
+        subject="""host/sites host/cli/commands/src/demo* host/cli/commands/src/sites* host/status/timeline
+                   host/status/troubles/src/recorder* plugins/patroni""",
         needs=(PATRONI,),
     ),
     stories(
         "resources",
-        "site_resources",
-        """host/sites host/cli/commands/src/sites* plugins/patroni plugins/http wit/site-0.1.0
-           tests/hostile/guest-resource""",
+        minutes=1,
+        modules="site_resources",
+        subject="""host/sites host/cli/commands/src/sites* plugins/patroni plugins/http wit/site-0.1.0
+                   tests/hostile/guest-resource""",
         needs=(PATRONI,),
     ),
     stories(
         "commands",
-        "command_line dashboard desired_state search timeline tours",
-        """host/cli host/api host/status host/portolan Makefile README*.md docs/*.md docs/guides docs/zh examples/*.*
-           examples/two-sites plugins/patroni""",
+        minutes=3,
+        modules="command_line dashboard desired_state search timeline tours",
+        subject="host/cli host/api host/status host/portolan",
+        files="README*.md docs/*.md docs/guides docs/zh",
         needs=(PATRONI, HELM),
     ),
     stories(
         "sandbox",
-        "notifiers plugin_compiler plugin_group plugin_index plugin_registry plugin_trust plugins plugins_included",
-        "host/wasm host/status/alerts wit plugins/sdk plugins/telegram plugins/wecom tests/hostile tests/stub",
+        minutes=2,
+        modules="""notifiers plugin_compiler plugin_group plugin_index plugin_registry plugin_trust plugins
+                   plugins_included""",
+        subject="host/wasm host/status/alerts wit plugins/sdk plugins/telegram plugins/wecom tests/hostile",
         also="binary(=hostile)",
     ),
     stories(
         "providers",
-        "dns_alidns dns_provider_test",
-        """plugins wit host/wasm/sandbox host/wire host/dns/model host/dns/steering/src/connections*
-           tests/conformance tests/vendors tests/oracle""",
+        minutes=2,
+        modules="dns_alidns dns_provider_test",
+        subject="plugins wit host/wasm/sandbox host/dns/steering/src/connections* tests/conformance tests/vendors",
         also="binary(=conformance) | binary(=provider) | binary(=server)",
         needs=(VENDOR_SDKS, GO_PLUGINS),
     ),
     stories(
         "examples",
-        "plugin_authors",
-        "examples/plugins host/cli/authoring wit plugins/sdk host/wasm/sandbox",
+        minutes=3,
+        modules="plugin_authors",
+        subject="examples/plugins host/cli/authoring wit plugins/sdk tests/blackbox/notifiers[./]*",
         also="test(/^notifiers::plugin_authors/)",
         options="--run-ignored all --test-threads 3",
     ),
     python(
         "console",
-        "host/api/console host/api/types docs/openapi.json",
+        minutes=3,
+        subject="host/api/console host/api/types",
+        files="docs/openapi.json",
         install="tests/npm.sh console",
     ),
     python(
         "api",
-        "host/api/http host/api/types host/base/trace host/portolan/src docs/openapi.json",
+        minutes=2,
+        subject="host/api/http host/api/types host/base/trace host/portolan/src",
         within=OWN_NETWORK,
     ),
-    python("clients", "docs/openapi.json docs/http.md docs/upgrade.md", install="tests/clients/setup.sh"),
+    python("clients", minutes=1, subject="docs/openapi.json", install="tests/clients/setup.sh"),
     python(
         "gateways",
-        """host/cli/commands/src/gateways* host/api/types/src/client* host/dns/steering-store/src/records*
-           docs/gateways.md""",
+        minutes=1,
+        subject="host/cli/commands/src/gateways* host/api/types/src/client* host/dns/steering-store/src/records*",
+        files="docs/gateways.md",
     ),
     python(
         "monitoring",
-        "examples/monitoring host/status/troubles host/base/types host/*metrics.rs host/*telemetry.rs",
+        minutes=1,
+        subject="examples/monitoring host/status/troubles host/*metrics.rs host/*telemetry.rs",
     ),
     python(
         "sentinel",
-        "host/api/sentinel host/clusters",
+        minutes=1,
+        subject="host/api/sentinel",
         install="tests/npm.sh sentinel; tests/python.sh tests/sentinel",
         within=OWN_NETWORK,
     ),
-    python("package", "host/portolan/package host/portolan/src host/portolan/Cargo.toml .github tests/conda.sh"),
-    # After the build, because both take cargo's lock.
-    Stage("wit", f"{WHEN_IDLE} tests/wit/check.sh", "lint", (READY,), ("wit", "tests/wit", *INSTALLERS)),
-    python("gate", ".ci .cargo Cargo.toml */Cargo.toml"),
+    python(
+        "package",
+        minutes=3,
+        subject="host/portolan/package host/portolan/src",
+        files="host/portolan/Cargo.toml .github",
+        # The packages contain them.
+        distant="docs examples README.md CHANGELOG.md LICENSE",
+    ),
+    Suite(
+        "wit",
+        f"{WHEN_IDLE} tests/wit/check.sh",
+        "lint",
+        # After the build, because both take cargo's lock.
+        (READY,),
+        files=("wit", "tests/wit", *INSTALLERS),
+        minutes=0.5,
+    ),
+    # Its tests derive the inputs of the other suites from the whole checkout.
+    python("gate", minutes=0.5, subject="", files=".ci .cargo Cargo.toml */Cargo.toml", distant="*"),
 ]
 
 CORE = [
-    rust("units", f"not (binary(=blackbox) | binary(=faults) | {' | '.join(ELSEWHERE)})"),
-    rust("virtual-time", "test(/::on_virtual_time$/)"),
-    rust(
-        "stories",
-        f"(binary(=blackbox) | binary(=faults)) - test(/::on_virtual_time$/) - ({' | '.join(ELSEWHERE)})",
-    ),
+    Stage(name, rust(tests), "tests", (READY,))
+    for name, tests in {
+        "units": f"not (binary(=blackbox) | binary(=faults) | {' | '.join(ELSEWHERE)})",
+        "virtual-time": "test(/::on_virtual_time$/)",
+        "stories": f"(binary(=blackbox) | binary(=faults)) - test(/::on_virtual_time$/) - ({' | '.join(ELSEWHERE)})",
+    }.items()
 ]
 
 BY_NAME = {stage.name: stage for stage in [*LINTS, BUILD, READY, *CORE, *OTHERS]}
