@@ -125,6 +125,7 @@ def clusters(api):
     api.send("get_cluster", query={"status": "true"})
     assert api.send("get_node", id="127.0.0.1:7001")["data"]["node"]["figures"]["clients"]
     api.send("set_address_of_node", id=nodes()["127.0.0.1:7003"]["id"])
+    api.send("adopt_node", id="127.0.0.1:7003")
     api.send("drain_node", id="127.0.0.1:7003")
     assert (nodes()["127.0.0.1:7003"]["site"], nodes()["127.0.0.1:7003"]["drained"]) == ("east", True)
     api.send("resume_node", id="127.0.0.1:7003", body={"timeout_ms": 60001}, status=400)

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use async_trait::async_trait;
 use portolan_engine::suite::Stage;
-use portolan_engine::{Engine, EngineKind, NodeAccess};
+use portolan_engine::{EngineCommands, EngineKind, NodeAccess};
 use portolan_tests::{Flavour, RedisOptions, RedisServer, Resp, RespClient};
 use tokio::sync::Mutex;
 
@@ -34,6 +34,7 @@ async fn read(node: &NodeAccess, key: &str) -> Result<Option<String>, String> {
 
 fn access(addr: &str) -> NodeAccess {
     NodeAccess {
+        process: None,
         addr: addr.parse().unwrap(),
         username: None,
         password: Some(PASSWORD.to_owned().into()),
@@ -42,7 +43,7 @@ fn access(addr: &str) -> NodeAccess {
 }
 
 struct Servers {
-    engine: Box<dyn Engine>,
+    engine: Box<dyn EngineCommands>,
     kind: EngineKind,
     flavour: Flavour,
     nodes: Mutex<HashMap<String, RedisServer>>,
@@ -50,7 +51,7 @@ struct Servers {
 
 impl Servers {
     fn new(flavour: Flavour) -> Self {
-        let (engine, kind): (Box<dyn Engine>, _) = match flavour {
+        let (engine, kind): (Box<dyn EngineCommands>, _) = match flavour {
             Flavour::Kvrocks => {
                 (Box::new(portolan_engine::Kvrocks::new("suite")), EngineKind::Kvrocks)
             }
@@ -64,7 +65,7 @@ impl Servers {
 
 #[async_trait(?Send)]
 impl Stage for Servers {
-    fn engine(&self) -> &dyn Engine {
+    fn engine(&self) -> &dyn EngineCommands {
         &*self.engine
     }
 

@@ -92,7 +92,13 @@ impl Shard {
 }
 
 fn access(server: &RedisServer) -> NodeAccess {
-    NodeAccess { addr: server.addr().parse().unwrap(), username: None, password: None, tls: None }
+    NodeAccess {
+        process: None,
+        addr: server.addr().parse().unwrap(),
+        username: None,
+        password: None,
+        tls: None,
+    }
 }
 
 async fn what_the_nodes_decided_stays(flavour: Flavour) {

@@ -10,7 +10,13 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
 fn access(addr: &str) -> NodeAccess {
-    NodeAccess { addr: addr.parse().unwrap(), username: None, password: None, tls: None }
+    NodeAccess {
+        process: None,
+        addr: addr.parse().unwrap(),
+        username: None,
+        password: None,
+        tls: None,
+    }
 }
 
 async fn refusal(node: &NodeAccess) -> Result<String, String> {

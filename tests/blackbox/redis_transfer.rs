@@ -31,6 +31,7 @@ impl Pair {
 
     async fn transfer(&self, key: &str, attempts: u32) -> Transfer {
         let access = |server: &RedisServer| NodeAccess {
+            process: None,
             addr: server.addr().parse().unwrap(),
             username: None,
             password: None,

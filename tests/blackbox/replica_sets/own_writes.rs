@@ -15,6 +15,7 @@ async fn counted(late: u64) -> u64 {
     let engines = Engines::new("test");
     let engine = engines.of(EngineKind::Redis, ClusterMode::ReplicaSet);
     let nodes = [0, 1].map(|it| NodeAccess {
+        process: None,
         addr: servers[it].addr().parse().unwrap(),
         username: None,
         password: None,

@@ -19,7 +19,7 @@ pub(crate) use clusters::{
 };
 pub(crate) use envelope::{Data, data};
 pub(crate) use events::events;
-pub(crate) use maintenance::{drain_node, resume_node};
+pub(crate) use maintenance::{adopt_node, drain_node, resume_node};
 pub(crate) use members::{
     change_node, create_node, create_shard, delete_node, delete_shard, failover, node, nodes,
     shard, shards,

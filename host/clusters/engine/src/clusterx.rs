@@ -165,7 +165,7 @@ pub(crate) trait Clusterx: Engine {
         timeout(COMPARE, self.compare(&master, node, from)).await.ok()?.ok()?
     }
 
-    /// [`Engine::hold`]: a replica gets its own topology again, in which it follows no real master.
+    /// [`EngineCommands::hold`]: a replica gets its own topology again, in which it follows no real master.
     async fn hold_replica(&self, node: &NodeAccess) -> Result<(), NodeError> {
         let probe = self.probe(node).await?;
         if probe.is_held || probe.role == Role::Master {
@@ -177,7 +177,7 @@ pub(crate) trait Clusterx: Engine {
         }
     }
 
-    /// [`Engine::release`]: a held replica gets the topology that names its master.
+    /// [`EngineCommands::release`]: a held replica gets the topology that names its master.
     async fn release_replica(
         &self,
         node: &NodeAccess,
@@ -191,7 +191,7 @@ pub(crate) trait Clusterx: Engine {
         self.replace_topology(node, id, topology, false).await
     }
 
-    /// [`Engine::fence`]: a master gets its own topology again, in which one of its replicas owns its slots.
+    /// [`EngineCommands::fence`]: a master gets its own topology again, in which one of its replicas owns its slots.
     async fn fence_master(&self, node: &NodeAccess) -> Result<(), NodeError> {
         let (Some(id), Some(mut topology)) =
             (self.probe(node).await?.id, self.topology(node).await?)

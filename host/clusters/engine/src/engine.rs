@@ -1,22 +1,22 @@
-//! The port to the nodes of a cluster.
+//! The part of the port that reads nodes.
 
-use std::time::Duration;
+use std::collections::BTreeMap;
 
 use async_trait::async_trait;
 use portolan_types::{Message, message};
 
-use crate::failover::{FailoverSettings, RoleSwitch};
+use crate::failover::FailoverSettings;
 use crate::figures::NodeFigures;
 use crate::forks::LogComparison;
 use crate::link;
-use crate::migration::{Arrival, Migration, Started, Stopped, Transfer};
+use crate::migration::{Arrival, Transfer};
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{Inspection, NodeAccess, NodeError, Peer, Probe, SinceStart, Statistics};
 use crate::profile::Profile;
 use crate::slots::{SlotRange, SlotSet};
-use crate::topology::{Pushed, Topology};
+use crate::topology::Topology;
 
-/// The operations that Portolan needs from one kind of server.
+/// What Portolan asks one kind of server. [`EngineCommands`](crate::EngineCommands) has the operations that change it.
 #[async_trait]
 pub trait Engine: Send + Sync {
     /// Checks whether a node is a server of this kind, and whether it can join a cluster.
@@ -24,6 +24,62 @@ pub trait Engine: Send + Sync {
 
     /// Reads the current state of a node.
     async fn probe(&self, node: &NodeAccess) -> Result<Probe, NodeError>;
+
+    /// The process of a server that is loading its data, if it shows meanwhile that it is the node `id`.
+    async fn identify_loading(
+        &self,
+        _: &NodeAccess,
+        _id: &NodeId,
+    ) -> Result<Option<String>, NodeError> {
+        Ok(None)
+    }
+
+    /// Whether the data of `candidate` comes from the same history as that of `witness`; none if that cannot be told.
+    async fn shares_data(
+        &self,
+        candidate: &NodeAccess,
+        witness: &NodeAccess,
+    ) -> Result<Option<bool>, NodeError> {
+        self.logs_agree(candidate, witness).await
+    }
+
+    /// [`Engine::shares_data`] for servers whose logs can be compared.
+    async fn logs_agree(
+        &self,
+        candidate: &NodeAccess,
+        witness: &NodeAccess,
+    ) -> Result<Option<bool>, NodeError> {
+        let (ours, theirs) = (self.probe(candidate).await?, self.probe(witness).await?);
+        let compared = self.compare(witness, candidate, ours.sequence.min(theirs.sequence).max(1));
+        Ok(compared.await?.map(LogComparison::is_exact))
+    }
+
+    /// A digest of the write with this sequence number, for servers whose histories have no ids. None if the log of the
+    /// node does not have that write.
+    async fn digest_at(&self, _: &NodeAccess, _sequence: u64) -> Result<Option<String>, NodeError> {
+        Ok(None)
+    }
+
+    /// The values of settings, without those that the node does not show, and those that are Portolan's own.
+    /// With `may_be_replaced`, values that a push would have set count as Portolan's, too.
+    async fn original_settings(
+        &self,
+        _: &NodeAccess,
+        _names: &[&str],
+        _may_be_replaced: bool,
+    ) -> Result<BTreeMap<String, String>, NodeError> {
+        Ok(BTreeMap::new())
+    }
+
+    /// The code of each library of functions that a node has loaded, by its name. Empty if the node does not show them.
+    async fn functions(&self, _: &NodeAccess) -> Result<BTreeMap<String, String>, NodeError> {
+        Ok(BTreeMap::new())
+    }
+
+    /// Whether this process has had a node send or receive keys, and the time that their size allows is not up yet.
+    fn is_moving_keys(&self, _: &NodeAddr) -> bool {
+        false
+    }
 
     /// Whether nothing listens at an address: the server has ended. A busy one still accepts connections.
     async fn has_ended(&self, addr: &NodeAddr) -> bool {
@@ -50,46 +106,14 @@ pub trait Engine: Send + Sync {
         Ok(vec![])
     }
 
-    /// Keeps a replica from connecting to its master, which may return with less data than the replica has. The
-    /// hold outlasts pushes, and ends with [`Engine::release`] or when the node becomes a master. Idempotent.
-    async fn hold(&self, node: &NodeAccess) -> Result<(), NodeError>;
-
-    /// Keeps a master from taking writes until it gets the next version of the topology. Redis and Valkey in cluster
-    /// mode need nothing for that after a restart: they take no writes in their first two seconds.
-    async fn fence(&self, _: &NodeAccess) -> Result<(), NodeError> {
-        Ok(())
-    }
-
     /// [`NodeError::Unsupported`] if a master cannot be kept from taking writes.
     async fn check_fence(&self, _: &NodeAccess) -> Result<(), NodeError> {
-        Ok(())
-    }
-
-    /// Sets whether a replica stays out of the elections that nodes hold among themselves, until it restarts.
-    async fn bar(&self, _: &NodeAccess, _is_barred: bool) -> Result<(), NodeError> {
-        Ok(())
-    }
-
-    /// Stops the writes of the master `id` for a while, if it is another than `process`, even while it loads its data. The
-    /// next push ends that. For servers that take writes as soon as they have started.
-    async fn fence_restarted(
-        &self,
-        _: &NodeAccess,
-        _id: &NodeId,
-        _process: Option<&str>,
-    ) -> Result<(), NodeError> {
         Ok(())
     }
 
     /// What a node whose probe has a lineage has done since its start.
     async fn since_start(&self, _: &NodeAccess) -> Result<SinceStart, NodeError> {
         Ok(SinceStart::default())
-    }
-
-    /// Sets whether a master whose probe has a lineage lets replicas wait for their full copy. That protects those which
-    /// could not be held because they were down. Idempotent.
-    async fn withhold(&self, _: &NodeAccess, _withholds: bool) -> Result<(), NodeError> {
-        Ok(())
     }
 
     /// Checks on a new connection that a node takes all commands of a failover; [`NodeError::Unsupported`] says what
@@ -111,9 +135,6 @@ pub trait Engine: Send + Sync {
         )))
     }
 
-    /// Lets a held replica follow its master again. It must have this topology already. Idempotent.
-    async fn release(&self, node: &NodeAccess, topology: &Topology) -> Result<(), NodeError>;
-
     /// Compares the writes of a replica and its master by their contents, around the sequence number `from` and
     /// after it. None if their logs do not tell.
     async fn compare(
@@ -125,31 +146,9 @@ pub trait Engine: Send + Sync {
         Ok(None)
     }
 
-    /// Makes a replica that has this topology replace its data with a full copy of its master's. Returns a mark
-    /// for [`Engine::has_resynced`].
-    async fn resync(
-        &self,
-        _replica: &NodeAccess,
-        _master: &NodeAccess,
-        _: &Topology,
-    ) -> Result<u64, NodeError> {
-        Ok(0)
-    }
-
-    /// Whether the copy that [`Engine::resync`] began has replaced the replica's data.
+    /// Whether the copy that [`EngineCommands::resync`] began has replaced the replica's data.
     async fn has_resynced(&self, _replica: &NodeAccess, _mark: u64) -> Result<bool, NodeError> {
         Ok(true)
-    }
-
-    /// Makes a replica the master without its master's consent, if its kind of server would ask for that.
-    async fn take_over(&self, _: &NodeAccess) -> Result<(), NodeError> {
-        Ok(())
-    }
-
-    /// Has a replica take over from its master without a loss, if their kind of server needs no topology for that.
-    /// It may be called for many shards of a cluster at once, but for none that takes part in a migration.
-    async fn switch_roles(&self, _replica: &NodeAccess, _master: &NodeAccess) -> RoleSwitch {
-        RoleSwitch::default()
     }
 
     /// Reads the settings that matter in a failover. Those that the node does not show count as not set.
@@ -165,11 +164,6 @@ pub trait Engine: Send + Sync {
         Ok(false)
     }
 
-    /// Changes [`Engine::persists_topology`] until the node restarts.
-    async fn persist_topology(&self, _: &NodeAccess, _persist: bool) -> Result<(), NodeError> {
-        Ok(())
-    }
-
     /// What a node reports about itself and the other nodes. Empty for servers that do not watch one another.
     async fn peers(&self, _: &NodeAccess) -> Result<Vec<Peer>, NodeError> {
         Ok(vec![])
@@ -178,46 +172,15 @@ pub trait Engine: Send + Sync {
     /// The topology that a node knows; none if it belongs to no cluster.
     async fn topology(&self, node: &NodeAccess) -> Result<Option<Topology>, NodeError>;
 
-    /// Makes a node apply a topology, in which it has the id `id`. A node that knows better (a higher
-    /// version, or slots that were assigned outside Portolan) refuses, unless `force` is set. A node with
-    /// writes that its shard does not have gets no topology, forced or not, until those writes are noted: see
-    /// [`StrayWrites`](crate::StrayWrites).
-    async fn push(
-        &self,
-        node: &NodeAccess,
-        id: &NodeId,
-        topology: &Topology,
-        force: bool,
-    ) -> Result<Pushed, NodeError>;
-
-    /// Asks the source to send the keys of slots to the target. Idempotent.
-    async fn migrate(&self, transfer: &Transfer) -> Result<Started, NodeError>;
-
-    /// The state of the source's last migration; none if there was none since it started. For servers that do
-    /// not move keys on their own, this call moves some of them.
-    async fn poll_migration(&self, transfer: &Transfer) -> Result<Option<Migration>, NodeError>;
-
     /// Whether a replica that replaces this master would not know which of its slots are half moved.
     async fn forgets_open_slots(&self, _: &NodeAccess) -> Result<bool, NodeError> {
         Ok(false)
-    }
-
-    /// Has both ends of a slot that is half moved know one another again, after its source was replaced. Returns how
-    /// many keys that had moved were written anew at the source meanwhile. The moved ones keep their names, and the
-    /// others get a hash tag and [`CONFLICT_PREFIX`](crate::CONFLICT_PREFIX) before theirs.
-    async fn reopen(&self, _: &Transfer) -> Result<u64, NodeError> {
-        Ok(0)
     }
 
     /// Whether the slots have arrived at the target. The source cannot tell for sure: it forgets a migration
     /// when it restarts. Sending the slots again would overwrite what the target has written since.
     async fn arrival(&self, _: &Transfer) -> Result<Arrival, NodeError> {
         Ok(Arrival::No)
-    }
-
-    /// Ends an import that is [`Arrival::Open`] at the target.
-    async fn abort_import(&self, _: &Transfer) -> Result<(), NodeError> {
-        Ok(())
     }
 
     /// Whether the source remembers that it has sent exactly these slots since it started.
@@ -235,9 +198,6 @@ pub trait Engine: Send + Sync {
         Ok(None)
     }
 
-    /// Stops a migration. Slots that already have the new owner stay there.
-    async fn stop(&self, transfer: &Transfer) -> Result<Stopped, NodeError>;
-
     /// The load of a master that serves `slots`.
     async fn statistics(&self, node: &NodeAccess, slots: &SlotSet)
     -> Result<Statistics, NodeError>;
@@ -250,19 +210,4 @@ pub trait Engine: Send + Sync {
     /// Whether a node compares replication histories. If a replica and its master both do, the replica drops
     /// the writes that only it has. Otherwise it keeps them, and misses as many writes of its master.
     async fn compares_histories(&self, node: &NodeAccess) -> Result<bool, NodeError>;
-
-    /// Pauses a node's writes for a time, or until [`Engine::resume`].
-    async fn pause(&self, node: &NodeAccess, time: Duration) -> Result<(), NodeError>;
-
-    /// Resumes a node's writes.
-    async fn resume(&self, node: &NodeAccess) -> Result<(), NodeError>;
-
-    /// Makes a node forget its cluster. A master keeps its data.
-    async fn reset(&self, node: &NodeAccess) -> Result<(), NodeError>;
-
-    /// Releases a node that was taken out of a cluster, whose other nodes are `rest`. From then on it follows
-    /// no master and serves no slots.
-    async fn detach(&self, node: &NodeAccess, _: &NodeId, _: &Topology) -> Result<(), NodeError> {
-        self.reset(node).await
-    }
 }

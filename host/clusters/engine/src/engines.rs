@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::commands::EngineCommands;
 use crate::engine::Engine;
 use crate::kind::{ClusterMode, EngineKind};
 use crate::kvrocks::Kvrocks;
@@ -12,10 +13,10 @@ use crate::standalone::Standalone;
 /// One engine for each kind of server, in and outside cluster mode.
 #[derive(Clone)]
 pub struct Engines {
-    kvrocks: Arc<dyn Engine>,
-    redis: Arc<dyn Engine>,
-    standalone_kvrocks: Arc<dyn Engine>,
-    standalone_redis: Arc<dyn Engine>,
+    kvrocks: Arc<dyn EngineCommands>,
+    redis: Arc<dyn EngineCommands>,
+    standalone_kvrocks: Arc<dyn EngineCommands>,
+    standalone_redis: Arc<dyn EngineCommands>,
 }
 
 impl Engines {
@@ -31,7 +32,7 @@ impl Engines {
     }
 
     /// The same engine for every kind of server; for tests.
-    pub fn only(engine: Arc<dyn Engine>) -> Self {
+    pub fn only(engine: Arc<dyn EngineCommands>) -> Self {
         Self {
             kvrocks: engine.clone(),
             redis: engine.clone(),
@@ -40,8 +41,13 @@ impl Engines {
         }
     }
 
-    /// The engine for this kind of server.
+    /// The engine that reads this kind of server.
     pub fn of(&self, kind: EngineKind, mode: ClusterMode) -> &dyn Engine {
+        self.commands(kind, mode)
+    }
+
+    /// The engine that changes this kind of server.
+    pub fn commands(&self, kind: EngineKind, mode: ClusterMode) -> &dyn EngineCommands {
         match (kind, mode) {
             (EngineKind::Kvrocks, ClusterMode::Sharded) => &*self.kvrocks,
             (EngineKind::Redis, ClusterMode::Sharded) => &*self.redis,

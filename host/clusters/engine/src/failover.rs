@@ -2,22 +2,7 @@
 
 use std::time::Duration;
 
-use redis::Cmd;
-
-use crate::link::command;
 use crate::node::NodeError;
-
-/// After so many seconds without an acknowledgement, a replica does not count for `min-replicas-to-write`. Replicas
-/// acknowledge once a second.
-const MAX_LAG_S: &str = "2";
-
-/// The commands that have a master of Redis or Valkey refuse writes while fewer replicas follow it.
-pub(crate) fn require_replicas(count: u32) -> [Cmd; 2] {
-    [
-        command(&["CONFIG", "SET", "min-replicas-max-lag", MAX_LAG_S]),
-        command(&["CONFIG", "SET", "min-replicas-to-write", &count.to_string()]),
-    ]
-}
 
 /// The settings of a node that decide how a failover ends, and that its probe does not show.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -34,7 +19,7 @@ pub struct FailoverSettings {
     pub cannot_be_fenced: bool,
 }
 
-/// The outcome of [`Engine::switch_roles`](crate::Engine::switch_roles).
+/// The outcome of [`EngineCommands::switch_roles`](crate::EngineCommands::switch_roles).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RoleSwitch {
     /// How long the master was paused; none if it was not.

@@ -108,6 +108,25 @@ pub(crate) fn without_cluster_mode(info: &str) -> NodeError {
     ))
 }
 
+/// The databases that hold keys, as `INFO keyspace` lists them. Valkey 9 has several in cluster mode.
+pub(crate) fn databases(info: &str) -> Vec<u32> {
+    let names = info.lines().filter_map(|line| line.split_once(":keys="));
+    names.filter_map(|(name, _)| name.strip_prefix("db")?.parse().ok()).collect()
+}
+
+/// What names a server's process. Kvrocks has no `run_id`, and in a container every process has the same id, so the
+/// second of its start is added.
+pub(crate) fn process(info: &str) -> Option<String> {
+    if let Some(id) = field(info, "run_id") {
+        return Some(id.to_owned());
+    }
+    let id = field(info, "process_id")?;
+    let now_s = number::<u64>(info, "server_time_usec").map(|usec| usec / 1_000_000);
+    let started = now_s.zip(number(info, "uptime_in_seconds"));
+    let started = started.map_or(0, |(now_s, uptime_s)| now_s.saturating_sub(uptime_s));
+    Some(format!("{id}@{started}"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

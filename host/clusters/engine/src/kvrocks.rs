@@ -8,6 +8,7 @@ mod resync;
 mod text;
 mod topology;
 
+use std::collections::BTreeMap;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,9 +19,11 @@ use portolan_types::{Message, message};
 
 use self::text::{parse_nodes, parse_version};
 use crate::clusterx::Clusterx;
+use crate::commands::EngineCommands;
 use crate::engine::Engine;
 use crate::figures::NodeFigures;
 use crate::forks::LogComparison;
+use crate::functions;
 use crate::info::{field, number, replication, without_cluster_mode};
 use crate::kind::{ClusterMode, EngineKind};
 use crate::link::{NodeConnections, command};
@@ -29,8 +32,11 @@ use crate::names::{NodeAddr, NodeId};
 use crate::node::{Inspection, NodeAccess, NodeError, Probe, Statistics};
 use crate::profile::{Asked, Profile};
 use crate::slots::{SlotRange, SlotSet};
+use crate::standing::{EarlyFence, StandingConnection};
 use crate::topology::{Pushed, Topology};
 use crate::{rehearsal, risks, write_test};
+
+pub(crate) use self::topology::set_nodes_by_force;
 
 /// Part of the error of a node that belongs to no cluster. Older servers put `ERR ` in front.
 const NOT_INITIALISED: &str = "The cluster is not initialized";
@@ -114,6 +120,18 @@ impl Engine for Kvrocks {
         self.read_state(node).await
     }
 
+    async fn digest_at(
+        &self,
+        node: &NodeAccess,
+        sequence: u64,
+    ) -> Result<Option<String>, NodeError> {
+        self.digest_of_batch(node, sequence).await
+    }
+
+    async fn functions(&self, node: &NodeAccess) -> Result<BTreeMap<String, String>, NodeError> {
+        functions::list(&self.links, node).await
+    }
+
     async fn risks(&self, node: &NodeAccess) -> Result<Vec<Message>, NodeError> {
         risks::find(EngineKind::Kvrocks, ClusterMode::Sharded, &self.links, node).await
     }
@@ -135,18 +153,6 @@ impl Engine for Kvrocks {
         rehearsal::admits_replica(EngineKind::Kvrocks, node, login).await
     }
 
-    async fn hold(&self, node: &NodeAccess) -> Result<(), NodeError> {
-        self.hold_replica(node).await
-    }
-
-    async fn fence(&self, node: &NodeAccess) -> Result<(), NodeError> {
-        self.fence_master(node).await
-    }
-
-    async fn release(&self, node: &NodeAccess, topology: &Topology) -> Result<(), NodeError> {
-        self.release_replica(node, topology).await
-    }
-
     async fn compare(
         &self,
         master: &NodeAccess,
@@ -156,27 +162,12 @@ impl Engine for Kvrocks {
         self.compare_logs(master, replica, from).await
     }
 
-    async fn resync(
-        &self,
-        replica: &NodeAccess,
-        master: &NodeAccess,
-        topology: &Topology,
-    ) -> Result<u64, NodeError> {
-        self.force_full_sync(replica, master, topology).await
-    }
-
     async fn has_resynced(&self, replica: &NodeAccess, mark: u64) -> Result<bool, NodeError> {
         self.has_lost_padding(replica, mark).await
     }
 
     async fn persists_topology(&self, node: &NodeAccess) -> Result<bool, NodeError> {
         Ok(self.links.setting(node, PERSIST).await?.as_deref() == Some("yes"))
-    }
-
-    async fn persist_topology(&self, node: &NodeAccess, persist: bool) -> Result<(), NodeError> {
-        let value = if persist { "yes" } else { "no" };
-        let words = ["CONFIG", "SET", PERSIST, value];
-        self.text(node, &words).await.map(drop)
     }
 
     async fn topology(&self, node: &NodeAccess) -> Result<Option<Topology>, NodeError> {
@@ -191,34 +182,8 @@ impl Engine for Kvrocks {
         Ok(Some(Topology { version, members, ..Topology::default() }))
     }
 
-    async fn push(
-        &self,
-        node: &NodeAccess,
-        id: &NodeId,
-        topology: &Topology,
-        force: bool,
-    ) -> Result<Pushed, NodeError> {
-        self.push_topology(node, id, topology, force).await
-    }
-
-    async fn migrate(&self, transfer: &Transfer) -> Result<Started, NodeError> {
-        self.begin(transfer).await
-    }
-
-    async fn poll_migration(&self, transfer: &Transfer) -> Result<Option<Migration>, NodeError> {
-        let info = self.text(&transfer.source, &["CLUSTER", "INFO"]).await?;
-        Ok(text::parse_migration(&info))
-    }
-
     async fn arrival(&self, transfer: &Transfer) -> Result<Arrival, NodeError> {
         self.has_arrived(transfer).await
-    }
-
-    async fn abort_import(&self, transfer: &Transfer) -> Result<(), NodeError> {
-        // An import ends with its connection, which `CLIENT LIST` does not tell from those of clients.
-        let kill = command(&["CLIENT", "KILL", "TYPE", "normal"]);
-        let killed = self.links.ask::<redis::Value>(&transfer.target, &kill);
-        killed.await.map(drop)
     }
 
     async fn was_sent(&self, transfer: &Transfer) -> Result<bool, NodeError> {
@@ -234,11 +199,6 @@ impl Engine for Kvrocks {
         slots: SlotRange,
     ) -> Result<Option<SlotRange>, NodeError> {
         self.find_write_forbidden(node, slots).await
-    }
-
-    async fn stop(&self, _: &Transfer) -> Result<Stopped, NodeError> {
-        // Kvrocks has no command for that: the migration runs to its end.
-        Ok(Stopped::NotYet)
     }
 
     async fn statistics(&self, node: &NodeAccess, _: &SlotSet) -> Result<Statistics, NodeError> {
@@ -263,6 +223,75 @@ impl Engine for Kvrocks {
         // This can be set only in the node's configuration file.
         let setting = self.links.setting(node, "use-rsid-psync").await?;
         Ok(setting.as_deref() == Some("yes"))
+    }
+}
+
+#[async_trait]
+impl EngineCommands for Kvrocks {
+    async fn stand_by(&self, node: &NodeAccess) -> Result<Option<StandingConnection>, NodeError> {
+        StandingConnection::open(node, EarlyFence::GiveUpSlots).await.map(Some)
+    }
+
+    async fn load_functions(&self, node: &NodeAccess, code: &str) -> Result<(), NodeError> {
+        functions::load(&self.links, node, code).await
+    }
+
+    async fn hold(&self, node: &NodeAccess) -> Result<(), NodeError> {
+        self.hold_replica(node).await
+    }
+
+    async fn fence(&self, node: &NodeAccess) -> Result<(), NodeError> {
+        self.fence_master(node).await
+    }
+
+    async fn release(&self, node: &NodeAccess, topology: &Topology) -> Result<(), NodeError> {
+        self.release_replica(node, topology).await
+    }
+
+    async fn resync(
+        &self,
+        replica: &NodeAccess,
+        master: &NodeAccess,
+        topology: &Topology,
+    ) -> Result<u64, NodeError> {
+        self.force_full_sync(replica, master, topology).await
+    }
+
+    async fn persist_topology(&self, node: &NodeAccess, persist: bool) -> Result<(), NodeError> {
+        let value = if persist { "yes" } else { "no" };
+        let words = ["CONFIG", "SET", PERSIST, value];
+        self.text(node, &words).await.map(drop)
+    }
+
+    async fn push(
+        &self,
+        node: &NodeAccess,
+        id: &NodeId,
+        topology: &Topology,
+        force: bool,
+    ) -> Result<Pushed, NodeError> {
+        self.push_topology(node, id, topology, force).await
+    }
+
+    async fn migrate(&self, transfer: &Transfer) -> Result<Started, NodeError> {
+        self.begin(transfer).await
+    }
+
+    async fn poll_migration(&self, transfer: &Transfer) -> Result<Option<Migration>, NodeError> {
+        let info = self.text(&transfer.source, &["CLUSTER", "INFO"]).await?;
+        Ok(text::parse_migration(&info))
+    }
+
+    async fn abort_import(&self, transfer: &Transfer) -> Result<(), NodeError> {
+        // An import ends with its connection, which `CLIENT LIST` does not tell from those of clients.
+        let kill = command(&["CLIENT", "KILL", "TYPE", "normal"]);
+        let killed = self.links.ask::<redis::Value>(&transfer.target, &kill);
+        killed.await.map(drop)
+    }
+
+    async fn stop(&self, _: &Transfer) -> Result<Stopped, NodeError> {
+        // Kvrocks has no command for that: the migration runs to its end.
+        Ok(Stopped::NotYet)
     }
 
     async fn pause(&self, node: &NodeAccess, time: Duration) -> Result<(), NodeError> {

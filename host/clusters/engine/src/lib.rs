@@ -1,15 +1,18 @@
 //! The port to the servers (*nodes*) of a cluster: Kvrocks, Redis and Valkey.
 //!
-//! An [`Engine`] applies a topology to a node, moves slots from one node to another, and reads the state of a
-//! node. It decides nothing: its caller supplies the desired topology.
+//! An [`Engine`] reads the state of a node. Its [`EngineCommands`] apply a topology to a node, restrain a node, and move
+//! slots from one node to another. An engine decides nothing: its caller supplies the desired topology.
 //!
 //! * `names`, `slots`, `keyslot`, `kind`: addresses and ids of nodes, hash slots, kinds of servers.
 //! * `node`, `figures`, `topology`, `forks`, `failover`, `migration`: the arguments and results of an engine.
 //! * `strays`: finds the writes that only a future replica has.
 //! * `risks`: finds the settings that invite the loss of data. `write_test` tries a write, `rehearsal` a failover.
 //! * `profile`: compares a replica with its master.
-//! * `engine`: the port; `engines` picks the engine for a kind of server.
-//! * `kvrocks`, `redis`: the engines for real servers; `link` holds their connections, `info` reads `INFO`.
+//! * `release`: which releases can load each other's data. `sample`: whether two servers have the same data.
+//! * `settings`: the settings that Portolan replaces. `functions`: the libraries of functions that a node has loaded.
+//! * `standing`: the connection on which a master is fenced while it does not answer.
+//! * `engine`, `commands`: the port; `engines` picks the engine for a kind of server.
+//! * `kvrocks`, `redis`: the engines for real servers; `link` holds their connections, `network` opens them, `info` reads `INFO`.
 //! * `standalone`: the engine for replica sets of all three; `sentinel` asks a Sentinel about one.
 //! * `tls`: whom Portolan trusts as a node, and its client certificate.
 //! * `clusterx`: pushes, holds and fences, as the engine for Kvrocks and the twin make them.
@@ -19,11 +22,13 @@
 #![forbid(unsafe_code)]
 
 mod clusterx;
+mod commands;
 mod engine;
 mod engines;
 mod failover;
 mod figures;
 mod forks;
+mod functions;
 mod info;
 mod keyslot;
 mod kind;
@@ -36,10 +41,14 @@ mod node;
 mod profile;
 mod redis;
 mod rehearsal;
+mod release;
 mod risks;
+mod sample;
 mod sentinel;
+mod settings;
 mod slots;
 mod standalone;
+mod standing;
 mod strays;
 mod tls;
 mod topology;
@@ -50,6 +59,7 @@ pub mod suite;
 #[cfg(any(test, feature = "testing"))]
 pub mod twin;
 
+pub use self::commands::EngineCommands;
 pub use self::engine::Engine;
 pub use self::engines::Engines;
 pub use self::failover::{FailoverSettings, RoleSwitch};
@@ -68,8 +78,14 @@ pub use self::node::{
 };
 pub use self::profile::{Difference, Profile, Severity};
 pub use self::redis::Redis;
-pub use self::sentinel::{WatchedMaster, watched_by_sentinel};
+pub use self::release::Release;
+pub use self::sentinel::{
+    Hello, WatchedMaster, fail_over_by_sentinel, listen_to_sentinels, votes_needed,
+    watched_by_sentinel,
+};
+pub use self::settings::replaced_settings;
 pub use self::slots::{InvalidSlots, SLOTS, SlotRange, SlotSet, even_split, parse_ranges};
 pub use self::standalone::{check_identity, tagged_anew};
+pub use self::standing::StandingConnection;
 pub use self::tls::{InvalidTls, NodeTls, TlsSettings};
 pub use self::topology::{Pushed, ReplicaHistory, Role, StrayWrites, Topology, TopologyNode};

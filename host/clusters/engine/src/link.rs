@@ -1,25 +1,30 @@
 //! Connections to nodes: one per node, shared by all callers and made again after it breaks. If an idle
-//! connection broke because the node restarted, the next command replaces it without an error.
+//! connection broke because the node restarted, the next command replaces it without an error. So does a connection
+//! to a name that no longer points to the address at its other end.
 
 mod limited;
 mod socket;
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::future::pending;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use portolan_types::{Message, message};
-use redis::aio::MultiplexedConnection;
+use redis::aio::{MultiplexedConnection, PubSub};
 use redis::{
     AsyncConnectionConfig, Cmd, ErrorKind, FromRedisValue, Pipeline, RedisConnectionInfo,
     RedisError, RedisResult, ServerErrorKind,
 };
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use self::limited::{Limited, Unanswered};
 pub(crate) use self::socket::{has_ended, is_silent, wait_for_close};
+use crate::info;
 use crate::names::NodeAddr;
 use crate::node::{NodeAccess, NodeError};
 
@@ -27,6 +32,11 @@ use crate::node::{NodeAccess, NodeError};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long an answer may take.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How long a command waits for a stalled server.
+const STANDING_TIMEOUT: Duration = Duration::from_secs(7 * 24 * 3_600);
+/// How often the name of a connected node is resolved again.
+const RESOLVE_AGAIN: Duration = Duration::from_secs(3);
 
 /// How often something is tried on connections that the node closes, as it does with all when its role changes.
 const ATTEMPTS: usize = 3;
@@ -57,6 +67,10 @@ struct CachedConnection {
     /// When the first request after its last answer was sent.
     unanswered_since: Mutex<Option<Instant>>,
     unanswered: Unanswered,
+    /// The process at its other end, once a command has asked for that one.
+    process: OnceLock<String>,
+    /// Cancelled when the server has closed the connection, or the node's name points elsewhere.
+    ended: CancellationToken,
     /// Reads and writes the connection.
     _driver: AbortOnDropHandle<()>,
 }
@@ -69,6 +83,21 @@ impl CachedConnection {
         let since = *self.unanswered_since.lock();
         since.is_some_and(|it| it.elapsed() > patience)
     }
+
+    /// Whether the server at the other end is the process that an access names, if it names one.
+    async fn leads_to(&self, node: &NodeAccess) -> RedisResult<bool> {
+        let Some(expected) = node.process.as_ref().filter(|it| self.process.get() != Some(it))
+        else {
+            return Ok(true);
+        };
+        let server: String =
+            command(&["INFO", "server"]).query_async(&mut self.connection.clone()).await?;
+        let is_expected = info::process(&server).as_ref() == Some(expected);
+        if is_expected {
+            self.process.get_or_init(|| expected.clone());
+        }
+        Ok(is_expected)
+    }
 }
 
 /// The connections to all nodes. Clones share them.
@@ -79,6 +108,8 @@ pub(crate) struct NodeConnections {
     answer_timeout: Duration,
     /// Whether a connection that breaks is made again.
     reconnects: bool,
+    /// Whether dropping a connection discards the commands that have not arrived yet.
+    aborts: bool,
     links: Arc<Mutex<HashMap<NodeAddr, Arc<CachedConnection>>>>,
 }
 
@@ -94,6 +125,7 @@ impl NodeConnections {
             client_name: Some(client_name.into()),
             answer_timeout,
             reconnects: true,
+            aborts: false,
             links: Arc::default(),
         }
     }
@@ -107,6 +139,26 @@ impl NodeConnections {
     pub(crate) async fn unnamed(node: &NodeAccess) -> Result<Self, NodeError> {
         let unnamed = Self { client_name: None, ..Self::new("") };
         unnamed.only(node).await
+    }
+
+    /// As [`NodeConnections::single`], for commands that wait until a stalled server wakes up. The process that the access
+    /// names is checked now, while the server still answers.
+    pub(crate) async fn standing(client_name: &str, node: &NodeAccess) -> Result<Self, NodeError> {
+        let standing = Self { aborts: true, ..Self::patient(client_name, STANDING_TIMEOUT) };
+        let checked = async {
+            let standing = standing.only(node).await?;
+            standing.run(node, [command(&["INFO", "server"])]).await.map(|()| standing)
+        };
+        let late = || unreachable(&std::io::Error::from(std::io::ErrorKind::TimedOut).into());
+        timeout(CONNECT_TIMEOUT + ANSWER_TIMEOUT, checked).await.unwrap_or_else(|_| Err(late()))
+    }
+
+    /// Returns when the connection to a node has ended.
+    pub(crate) async fn closed(&self, node: &NodeAccess) {
+        let ended = self.links.lock().get(&node.addr).map(|link| link.ended.clone());
+        if let Some(ended) = ended {
+            ended.cancelled().await;
+        }
     }
 
     async fn only(self, node: &NodeAccess) -> Result<Self, NodeError> {
@@ -206,12 +258,24 @@ impl NodeConnections {
                 Query::One(command) => link.unanswered.expect(command),
                 Query::All(all) => all.cmd_iter().for_each(|it| link.unanswered.expect(it)),
             }
-            let answer = query.send(&mut link.connection.clone()).await;
+            let answer = match link.leads_to(node).await {
+                Ok(true) => query.send(&mut link.connection.clone()).await.map(Some),
+                other => other.map(|_| None),
+            };
             link.unanswered.reset();
             *link.unanswered_since.lock() = None;
             match answer {
                 Err(error) if error.is_connection_dropped() && attempts < ATTEMPTS => attempts += 1,
-                answer => return answer.map_err(|error| self.failed(node, &error)),
+                Err(error) => return Err(self.failed(node, &error)),
+                // The next probe says who is there now.
+                Ok(answer) => {
+                    return answer.ok_or_else(|| {
+                        NodeError::Unreachable(message!(
+                            "node-process-has-changed",
+                            "another process has taken its place since it was probed"
+                        ))
+                    });
+                }
             }
         }
     }
@@ -220,7 +284,8 @@ impl NodeConnections {
         let links = self.links.lock();
         links
             .get(&node.addr)
-            .filter(|link| link.access == *node && !link.is_mute(self.answer_timeout))
+            .filter(|link| link.access.has_login_of(node) && !link.ended.is_cancelled())
+            .filter(|link| !link.is_mute(self.answer_timeout))
             .cloned()
     }
 
@@ -250,15 +315,9 @@ impl NodeConnections {
 
     /// The cause of the outer error is known already.
     async fn log_in(&self, node: &NodeAccess) -> Result<RedisResult<CachedConnection>, NodeError> {
-        let mut login = RedisConnectionInfo::default();
+        let mut login = login_of(node);
         if self.client_name.is_none() {
             login = login.set_skip_set_lib_name();
-        }
-        if let Some(password) = &node.password {
-            login = login.set_password(password.as_str());
-        }
-        if let Some(username) = &node.username {
-            login = login.set_username(username);
         }
         let config = AsyncConnectionConfig::new()
             .set_connection_timeout(Some(CONNECT_TIMEOUT))
@@ -267,11 +326,27 @@ impl NodeConnections {
         let stream = opened.unwrap_or_else(|late| Ok(Err(late.into())))?;
         let made = async {
             let unanswered = Unanswered::default();
-            let stream = Limited(stream?, unanswered.clone());
+            let stream = stream?;
+            if self.aborts {
+                stream.abort_on_drop();
+            }
+            let (addr, peer) = (node.addr.clone(), stream.peer());
+            let stream = Limited(stream, unanswered.clone());
             let made = MultiplexedConnection::new_with_config(&login, stream, config);
             let made = timeout(CONNECT_TIMEOUT, made).await;
             let (mut connection, driver) = made.map_err(std::io::Error::from)??;
-            let _driver = AbortOnDropHandle::new(tokio::spawn(driver));
+            let ended = CancellationToken::new();
+            let (on_close, on_move) = (ended.clone().drop_guard(), ended.clone());
+            let _driver = AbortOnDropHandle::new(tokio::spawn(async move {
+                let _on_close = on_close;
+                // Commands that are under way still get their answers.
+                let moved = async {
+                    points_elsewhere(&addr, peer).await;
+                    on_move.cancel();
+                    pending().await
+                };
+                tokio::select! { biased; () = driver => {}, () = moved => {} }
+            }));
             let named = match &self.client_name {
                 Some(name) => {
                     command(&["CLIENT", "SETNAME", name]).exec_async(&mut connection).await
@@ -286,6 +361,8 @@ impl NodeConnections {
                     connection,
                     unanswered_since: Mutex::default(),
                     unanswered,
+                    process: OnceLock::new(),
+                    ended,
                     _driver,
                 }),
             }
@@ -324,6 +401,42 @@ impl NodeConnections {
             }
         }
     }
+}
+
+fn login_of(node: &NodeAccess) -> RedisConnectionInfo {
+    let mut login = RedisConnectionInfo::default();
+    if let Some(password) = &node.password {
+        login = login.set_password(password.as_str());
+    }
+    if let Some(username) = &node.username {
+        login = login.set_username(username);
+    }
+    login
+}
+
+/// Returns when the name in `addr` resolves, and no longer to `peer`. A resolver that fails is no evidence of a move.
+async fn points_elsewhere(addr: &NodeAddr, peer: Option<SocketAddr>) {
+    let Some(peer) = peer.filter(|_| addr.host().parse::<IpAddr>().is_err()) else {
+        return pending().await;
+    };
+    loop {
+        sleep(RESOLVE_AGAIN).await;
+        let sockets = addr.sockets().await;
+        if !sockets.is_empty() && !sockets.contains(&peer) {
+            return;
+        }
+    }
+}
+
+/// Subscribes to the channels that match a pattern, on a connection of its own.
+pub(crate) async fn subscribe(node: &NodeAccess, pattern: &str) -> Result<PubSub, NodeError> {
+    let stream = socket::open(node).await?;
+    let subscribed = async {
+        let stream = Limited(stream?, Unanswered::default());
+        let mut subscription = PubSub::new(&login_of(node), stream).await?;
+        subscription.psubscribe(pattern).await.map(|()| subscription)
+    };
+    subscribed.await.map_err(|error| unreachable(&error))
 }
 
 /// Whether a server says anything on a new connection, even an error.

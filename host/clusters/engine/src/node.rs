@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
 use crate::names::{NodeAddr, NodeId};
+use crate::release::Release;
 use crate::slots::SlotSet;
 use crate::tls::NodeTls;
 use crate::topology::Role;
@@ -25,12 +26,20 @@ pub struct NodeAccess {
     pub password: Option<Zeroizing<String>>,
     /// None for a connection in clear.
     pub tls: Option<NodeTls>,
+    /// If set, commands go only to the server with this [`Probe::process`]. With any other, they fail as unreachable.
+    pub process: Option<String>,
 }
 
 impl NodeAccess {
     /// Access to another node of the same cluster: all nodes of a cluster share their users.
     pub(crate) fn to(&self, addr: &NodeAddr) -> Self {
-        Self { addr: addr.clone(), ..self.clone() }
+        Self { addr: addr.clone(), process: None, ..self.clone() }
+    }
+
+    /// Whether one connection can serve both.
+    pub(crate) fn has_login_of(&self, other: &Self) -> bool {
+        (&self.username, &self.password, &self.tls)
+            == (&other.username, &other.password, &other.tls)
     }
 }
 
@@ -134,6 +143,8 @@ pub struct Probe {
     pub last_write: Option<u64>,
     /// Names its process: another name means that it was restarted.
     pub process: Option<String>,
+    /// The release of Redis or Valkey.
+    pub release: Option<Release>,
     /// Where its data comes from, if its kind of server says so.
     pub lineage: Option<Lineage>,
     /// Why it refuses writes; for a replica, why it might as a master.
@@ -142,9 +153,9 @@ pub struct Probe {
     pub is_cluster_down: bool,
     /// Whether its operator has given it the priority 0, so that it is not chosen as a master.
     pub is_barred: bool,
-    /// Whether it is a replica that is kept from its master: see [`Engine::hold`](crate::Engine::hold).
+    /// Whether it is a replica that is kept from its master: see [`hold`](crate::EngineCommands::hold).
     pub is_held: bool,
-    /// Whether a replica waits for a copy that it withholds: see [`Engine::withhold`](crate::Engine::withhold).
+    /// Whether a replica waits for a copy that it withholds: see [`withhold`](crate::EngineCommands::withhold).
     pub is_withholding: bool,
     /// False for a replica with `replica-announced no`.
     pub is_announced: bool,
@@ -172,6 +183,7 @@ impl Probe {
             sequence,
             last_write: None,
             process: None,
+            release: None,
             lineage: None,
             write_refusal: None,
             is_cluster_down: false,
@@ -227,8 +239,12 @@ pub struct Lineage {
 impl Lineage {
     /// Whether the sequence numbers of both count the same history, at least up to a failover.
     pub fn is_related_to(&self, other: &Self) -> bool {
-        let ids = |it: &Self| [Some(it.id.clone()), it.parent.clone().map(|(id, _)| id)];
-        ids(self).iter().any(|id| id.is_some() && ids(other).contains(id))
+        self.ids().any(|ours| other.ids().any(|theirs| ours == theirs))
+    }
+
+    /// Its own id, and that of the history which it continues.
+    pub fn ids(&self) -> impl Iterator<Item = &String> {
+        std::iter::once(&self.id).chain(self.parent.iter().map(|(id, _)| id))
     }
 
     /// Up to which sequence number this history has all of `earlier`; 0 if it does not continue that.
@@ -259,8 +275,12 @@ pub struct Peer {
     pub id: NodeId,
     /// Its address; none if another server answers there.
     pub addr: Option<NodeAddr>,
+    /// The host name that it announces, with its port.
+    pub name: Option<NodeAddr>,
     /// Whether it does not answer the reporting node.
     pub is_failing: bool,
+    /// Whether a majority of the masters has agreed on that, so that its replicas may hold an election.
+    pub has_failed: bool,
     /// When the reporting node has sent the ping that it has not answered yet, by that node's clock.
     pub pinged_ms: Option<u64>,
     /// Whether its operator has set `cluster-replica-no-failover`.

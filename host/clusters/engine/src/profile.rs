@@ -2,6 +2,7 @@
 
 mod compare;
 mod harmless;
+mod pause;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -114,7 +115,10 @@ impl Asked<'_> {
                 limit: number(&info, "maxmemory").filter(|it| *it > 0),
                 machine: number(&info, "total_system_memory").filter(|it| *it > 0),
             },
-            is_paused: field(&info, "paused_actions").is_some_and(|it| it != "none"),
+            is_paused: match field(&info, "paused_actions") {
+                Some(actions) => actions != "none",
+                None => field(&info, "role") == Some("slave") && self.postpones_writes().await,
+            },
             acknowledgements: info.lines().filter_map(acknowledgement).collect(),
         })
     }

@@ -5,6 +5,8 @@
 //! The nodes decide who owns a slot: it changes its owner only together with its keys, by a migration
 //! ([`migrate`], [`key_by_key`]).
 
+mod batches;
+mod fence;
 mod hold;
 mod key_by_key;
 mod migrate;
@@ -17,30 +19,38 @@ mod view;
 mod withhold;
 mod writes;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use portolan_types::{Message, message};
 use redis::{FromRedisValue, Pipeline};
 
+use self::batches::Batches;
+pub(crate) use self::fence::ReplicaQuorum;
 pub(crate) use self::hold::own_password;
 use self::turns::Turns;
 use self::view::GossipView;
 use self::writes::LastWrites;
+use crate::commands::EngineCommands;
 use crate::engine::Engine;
 use crate::failover::{FailoverSettings, RoleSwitch};
 use crate::figures::NodeFigures;
+use crate::info::databases;
 use crate::info::{field, number, without_cluster_mode};
 use crate::kind::{ClusterMode, EngineKind};
 use crate::link::{NodeConnections, command};
 use crate::migration::{Migration, Started, Stopped, Transfer};
+use crate::names::NodeAddr;
 use crate::names::NodeId;
 use crate::node::{
     Inspection, NodeAccess, NodeError, Peer, Probe, SinceStart, SlotStatistics, Statistics,
 };
 use crate::profile::{Asked, KnownCommands, Profile};
 use crate::slots::{SLOTS, SlotRange, SlotSet};
+use crate::standing::{EarlyFence, StandingConnection};
 use crate::topology::{Pushed, Topology};
+use crate::{functions, info, settings};
 use crate::{rehearsal, risks, write_test};
 
 /// How long to wait before asking a node again whether something has happened.
@@ -57,6 +67,7 @@ pub struct Redis {
     /// For commands that can take long.
     slow_links: NodeConnections,
     turns: Turns,
+    batches: Batches,
     last_writes: LastWrites,
     commands: KnownCommands,
 }
@@ -68,6 +79,7 @@ impl Redis {
             links: NodeConnections::new(client_name),
             slow_links: NodeConnections::patient(client_name, MOVING),
             turns: Turns::default(),
+            batches: Batches::default(),
             last_writes: LastWrites::default(),
             commands: KnownCommands::default(),
         }
@@ -129,6 +141,34 @@ impl Engine for Redis {
         self.read_state(node).await
     }
 
+    async fn identify_loading(
+        &self,
+        node: &NodeAccess,
+        id: &NodeId,
+    ) -> Result<Option<String>, NodeError> {
+        let server: String = self.ask(node, &["INFO", "server"]).await?;
+        let node = NodeAccess { process: info::process(&server), ..node.clone() };
+        let theirs: String = self.ask(&node, &["CLUSTER", "MYID"]).await?;
+        Ok(node.process.filter(|_| theirs == id.as_str()))
+    }
+
+    async fn original_settings(
+        &self,
+        node: &NodeAccess,
+        names: &[&str],
+        may_be_replaced: bool,
+    ) -> Result<BTreeMap<String, String>, NodeError> {
+        settings::originals(&self.links, node, names, may_be_replaced).await
+    }
+
+    fn is_moving_keys(&self, addr: &NodeAddr) -> bool {
+        self.batches.is_under_way_at(addr)
+    }
+
+    async fn functions(&self, node: &NodeAccess) -> Result<BTreeMap<String, String>, NodeError> {
+        functions::list(&self.links, node).await
+    }
+
     async fn risks(&self, node: &NodeAccess) -> Result<Vec<Message>, NodeError> {
         risks::find(EngineKind::Redis, ClusterMode::Sharded, &self.links, node).await
     }
@@ -154,26 +194,8 @@ impl Engine for Redis {
         })
     }
 
-    async fn switch_roles(&self, replica: &NodeAccess, master: &NodeAccess) -> RoleSwitch {
-        let mut stall = None;
-        let error = self.switch_in_turn(replica, master, false, &mut stall).await.err();
-        RoleSwitch { stall, error }
-    }
-
-    async fn hold(&self, node: &NodeAccess) -> Result<(), NodeError> {
-        self.invalidate_password(node).await
-    }
-
-    async fn release(&self, node: &NodeAccess, _: &Topology) -> Result<(), NodeError> {
-        self.restore_password(node).await
-    }
-
     async fn since_start(&self, node: &NodeAccess) -> Result<SinceStart, NodeError> {
         self.count_since_start(node).await
-    }
-
-    async fn withhold(&self, node: &NodeAccess, withholds: bool) -> Result<(), NodeError> {
-        self.set_withholding(node, withholds).await
     }
 
     async fn rehearse(&self, node: &NodeAccess) -> Result<Option<NodeAccess>, NodeError> {
@@ -193,19 +215,6 @@ impl Engine for Redis {
         Ok(self.valkey_release(node).await? < Some(REPLICATES_OPEN_SLOTS))
     }
 
-    async fn reopen(&self, transfer: &Transfer) -> Result<u64, NodeError> {
-        self.reopen_slots(transfer).await
-    }
-
-    async fn bar(&self, node: &NodeAccess, is_barred: bool) -> Result<(), NodeError> {
-        let value = if is_barred { "yes" } else { "no" };
-        self.execute(node, &["CONFIG", "SET", "cluster-replica-no-failover", value]).await
-    }
-
-    async fn take_over(&self, node: &NodeAccess) -> Result<(), NodeError> {
-        self.force_failover(node).await.map(drop)
-    }
-
     async fn peers(&self, node: &NodeAccess) -> Result<Vec<Peer>, NodeError> {
         Ok(self.view(node).await?.peers())
     }
@@ -213,28 +222,6 @@ impl Engine for Redis {
     async fn topology(&self, node: &NodeAccess) -> Result<Option<Topology>, NodeError> {
         let view = self.view(node).await?;
         Ok(view.is_in_cluster().then(|| view.topology()))
-    }
-
-    async fn push(
-        &self,
-        node: &NodeAccess,
-        id: &NodeId,
-        topology: &Topology,
-        force: bool,
-    ) -> Result<Pushed, NodeError> {
-        self.push_topology(node, id, topology, force).await
-    }
-
-    async fn migrate(&self, transfer: &Transfer) -> Result<Started, NodeError> {
-        self.start_transfer(transfer).await
-    }
-
-    async fn poll_migration(&self, transfer: &Transfer) -> Result<Option<Migration>, NodeError> {
-        self.poll_transfer(transfer).await
-    }
-
-    async fn stop(&self, transfer: &Transfer) -> Result<Stopped, NodeError> {
-        self.stop_transfer(transfer).await
     }
 
     async fn statistics(
@@ -264,6 +251,97 @@ impl Engine for Redis {
         // By the replication id: a replica whose history does not match copies everything again.
         Ok(true)
     }
+}
+
+#[async_trait]
+impl EngineCommands for Redis {
+    async fn switch_roles(&self, replica: &NodeAccess, master: &NodeAccess) -> RoleSwitch {
+        let mut stall = None;
+        let error = self.switch_in_turn(replica, master, false, &mut stall).await.err();
+        RoleSwitch { stall, error }
+    }
+
+    async fn hold(&self, node: &NodeAccess) -> Result<(), NodeError> {
+        self.invalidate_password(node).await
+    }
+
+    async fn release(&self, node: &NodeAccess, _: &Topology) -> Result<(), NodeError> {
+        self.lift_fence(node).await?;
+        self.restore_password(node).await
+    }
+
+    async fn fence(&self, node: &NodeAccess) -> Result<(), NodeError> {
+        self.fence_master(node).await
+    }
+
+    async fn stand_by(&self, node: &NodeAccess) -> Result<Option<StandingConnection>, NodeError> {
+        let fence = EarlyFence::RequireReplicas(ReplicaQuorum::read(&self.links, node).await?);
+        StandingConnection::open(node, fence).await.map(Some)
+    }
+
+    async fn resync(
+        &self,
+        replica: &NodeAccess,
+        _: &NodeAccess,
+        topology: &Topology,
+    ) -> Result<u64, NodeError> {
+        self.copy_anew(replica, topology).await.map(|()| 0)
+    }
+
+    async fn close_untouched(&self, transfer: &Transfer) -> Result<(), NodeError> {
+        self.close_empty_slots(transfer).await
+    }
+
+    async fn load_functions(&self, node: &NodeAccess, code: &str) -> Result<(), NodeError> {
+        functions::load(&self.links, node, code).await
+    }
+
+    async fn restore_settings(
+        &self,
+        node: &NodeAccess,
+        values: &BTreeMap<String, String>,
+    ) -> Result<(), NodeError> {
+        settings::restore(&self.links, node, values).await
+    }
+
+    async fn withhold(&self, node: &NodeAccess, withholds: bool) -> Result<(), NodeError> {
+        self.set_withholding(node, withholds).await
+    }
+
+    async fn reopen(&self, transfer: &Transfer) -> Result<u64, NodeError> {
+        self.reopen_slots(transfer).await
+    }
+
+    async fn bar(&self, node: &NodeAccess, is_barred: bool) -> Result<(), NodeError> {
+        let value = if is_barred { "yes" } else { "no" };
+        self.execute(node, &["CONFIG", "SET", "cluster-replica-no-failover", value]).await
+    }
+
+    async fn take_over(&self, node: &NodeAccess) -> Result<(), NodeError> {
+        self.force_failover(node).await.map(drop)
+    }
+
+    async fn push(
+        &self,
+        node: &NodeAccess,
+        id: &NodeId,
+        topology: &Topology,
+        force: bool,
+    ) -> Result<Pushed, NodeError> {
+        self.push_topology(node, id, topology, force).await
+    }
+
+    async fn migrate(&self, transfer: &Transfer) -> Result<Started, NodeError> {
+        self.start_transfer(transfer).await
+    }
+
+    async fn poll_migration(&self, transfer: &Transfer) -> Result<Option<Migration>, NodeError> {
+        self.poll_transfer(transfer).await
+    }
+
+    async fn stop(&self, transfer: &Transfer) -> Result<Stopped, NodeError> {
+        self.stop_transfer(transfer).await
+    }
 
     async fn pause(&self, node: &NodeAccess, time: Duration) -> Result<(), NodeError> {
         let ms = time.as_millis().to_string();
@@ -275,6 +353,7 @@ impl Engine for Redis {
     }
 
     async fn reset(&self, node: &NodeAccess) -> Result<(), NodeError> {
+        self.lift_fence(node).await?;
         self.restore_password(node).await?;
         self.leave_cluster(node).await
     }
@@ -310,12 +389,6 @@ impl Redis {
             Err(error) => Err(error),
         }
     }
-}
-
-/// The databases that hold keys, as `INFO keyspace` lists them. Valkey 9 has several in cluster mode.
-fn databases(info: &str) -> Vec<u32> {
-    let names = info.lines().filter_map(|line| line.split_once(":keys="));
-    names.filter_map(|(name, _)| name.strip_prefix("db")?.parse().ok()).collect()
 }
 
 /// Separates an answer that no node of a cluster gives from that of a node that cannot answer now.

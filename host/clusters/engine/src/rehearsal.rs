@@ -10,6 +10,7 @@ use zeroize::Zeroizing;
 
 use crate::kind::{ClusterMode, EngineKind};
 use crate::link::{NodeConnections, command};
+use crate::migration::Transfer;
 use crate::node::{NodeAccess, NodeError};
 use crate::redis::own_password;
 
@@ -44,6 +45,24 @@ const KVROCKS_REPLICA_SET: Commands =
 const KVROCKS_CLUSTER: Commands = &[("clusterx|version", &[])];
 /// It has no invalid form, and would lift a fence. So it is only tried in a transaction.
 const UNPAUSE: &str = "client|unpause";
+
+const DUAL_CHANNEL: &str = "dual-channel-replication-enabled";
+/// What a replica sends to its master. Only Valkey's copy over two channels needs the last one.
+const REPLICATION: [&[&str]; 4] =
+    [&["PSYNC", "?", "-1"], &["REPLCONF", "capa", "eof"], &["PING"], &["SYNC"]];
+/// What the source of an atomic migration sends: its own protocol, and then the keys as commands of their types.
+const IMPORT: &[&[&str]] = &[
+    &["CLUSTER", "SYNCSLOTS", "ESTABLISH"],
+    &["SELECT", "0"],
+    &["SET", "key", "value"],
+    &["DEL", "key"],
+    &["PEXPIREAT", "key", "0"],
+    &["HMSET", "key", "field", "value"],
+    &["RPUSH", "key", "value"],
+    &["SADD", "key", "value"],
+    &["ZADD", "key", "0", "value"],
+    &["XADD", "key", "*", "field", "value"],
+];
 
 /// Returns the login with which the node would follow a master, if it shows that.
 pub(crate) async fn run(
@@ -135,15 +154,45 @@ pub(crate) async fn admits_replica(
     if kind == EngineKind::Kvrocks {
         return Ok(());
     }
-    // A transaction does not take PSYNC. Servers and users without `ACL DRYRUN` get the benefit of the doubt.
     let user = replica.username.as_deref().unwrap_or("default");
     let link = NodeConnections::single(CLIENT_NAME, master).await?;
-    let dry_run = command(&["ACL", "DRYRUN", user, "PSYNC", "?", "-1"]);
-    match link.ask::<String>(master, &dry_run).await {
-        Ok(verdict) if verdict != "OK" => Err(NodeError::Unsupported(message!(
+    let uses_two_channels = link.setting(master, DUAL_CHANNEL).await?.as_deref() == Some("yes");
+    let needed = &REPLICATION[..if uses_two_channels { 4 } else { 3 }];
+    match (may_run(&link, master, user, needed).await, uses_two_channels) {
+        (true, _) => Ok(()),
+        (false, false) => Err(NodeError::Unsupported(message!(
             "node-denies-replication-user",
             "denies replication to that user: allow it with `ACL SETUSER {user} +psync +replconf +ping`"
         ))),
-        _ => Ok(()),
+        (false, true) => Err(NodeError::Unsupported(message!(
+            "node-denies-dual-channel-replication",
+            "denies replication over two channels to that user: allow it with `ACL SETUSER {user} +psync +replconf +ping +sync`"
+        ))),
     }
+}
+
+/// Whether the target would carry out what the source sends in an atomic migration. The source logs in with its user for
+/// replication.
+pub(crate) async fn may_import(
+    links: &NodeConnections,
+    transfer: &Transfer,
+) -> Result<bool, NodeError> {
+    let user = links.setting(&transfer.source, "masteruser").await?.filter(|it| !it.is_empty());
+    Ok(may_run(links, &transfer.target, user.as_deref().unwrap_or("default"), IMPORT).await)
+}
+
+/// Whether a node grants a user all of these commands. Servers and logins without `ACL DRYRUN` get the benefit of the doubt.
+async fn may_run(
+    links: &NodeConnections,
+    node: &NodeAccess,
+    user: &str,
+    commands: &[&[&str]],
+) -> bool {
+    for words in commands {
+        let dry_run = command(&[&["ACL", "DRYRUN", user], *words].concat());
+        if links.ask::<String>(node, &dry_run).await.is_ok_and(|verdict| verdict != "OK") {
+            return false;
+        }
+    }
+    true
 }

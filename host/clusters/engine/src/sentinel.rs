@@ -1,16 +1,26 @@
-//! Asks a running Sentinel about a replica set.
+//! Listens to the Sentinels that watch a replica set, and asks them about it.
 
 use std::collections::HashMap;
 use std::time::Duration;
 
+use futures_util::StreamExt as _;
 use portolan_types::message;
+use tokio::time::{sleep, timeout};
 
-use crate::link::{NodeConnections, command};
+use crate::link::{NodeConnections, command, subscribe};
 use crate::names::NodeAddr;
 use crate::node::{NodeAccess, NodeError};
 
 /// How many names an error lists.
 const LISTED: usize = 10;
+
+/// Every Sentinel subscribes to this channel at each node that it watches, and announces itself there every two seconds.
+pub(crate) const HELLO_CHANNEL: &str = "__sentinel__:hello";
+/// Long enough to hear each Sentinel once.
+const LISTEN: Duration = Duration::from_millis(2_600);
+/// Any client of the node can publish on that channel, so no more than this many messages are read.
+const MOST_HELLOS: usize = 256;
+const MOST_NAME_BYTES: usize = 128;
 
 type Fields = HashMap<String, String>;
 
@@ -66,4 +76,61 @@ pub async fn watched_by_sentinel(
         down_after: down_after_ms.map(Duration::from_millis),
         scripts: scripts.filter(|it| master.contains_key(*it)).collect(),
     })
+}
+
+/// What a Sentinel has announced at a node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Hello {
+    /// The address of the Sentinel.
+    pub sentinel: NodeAddr,
+    /// Its name for the replica set.
+    pub name: String,
+    /// The master that it tells its clients.
+    pub master: NodeAddr,
+    /// Grows with each failover: among Sentinels that disagree, the highest one is right.
+    pub epoch: u64,
+}
+
+impl Hello {
+    /// Reads `ip,port,run id,epoch,name,master's ip,master's port,master's epoch`.
+    pub fn parse(text: &str) -> Option<Self> {
+        let [host, port, _, _, name, master_host, master_port, epoch] =
+            Vec::from_iter(text.split(','))[..]
+        else {
+            return None;
+        };
+        let is_name = name.len() <= MOST_NAME_BYTES && name.bytes().all(|it| it.is_ascii_graphic());
+        Some(Self {
+            sentinel: NodeAddr::listed(&format!("{host}:{port}"))?,
+            name: is_name.then(|| name.to_owned())?,
+            master: NodeAddr::listed(&format!("{master_host}:{master_port}"))?,
+            epoch: epoch.parse().ok()?,
+        })
+    }
+}
+
+/// What the Sentinels announce at a node within a few seconds. The subscription is by pattern, so that nobody counts it as
+/// a Sentinel's.
+pub async fn listen_to_sentinels(node: &NodeAccess) -> Result<Vec<Hello>, NodeError> {
+    let subscribed = timeout(LISTEN, subscribe(node, HELLO_CHANNEL)).await.map_err(|_| {
+        let ms = LISTEN.as_millis();
+        NodeError::Unreachable(message!("dial-no-answer-within-ms", "no answer within {ms} ms"))
+    })?;
+    let messages = subscribed?.into_on_message().take(MOST_HELLOS).take_until(sleep(LISTEN));
+    let hellos = messages.filter_map(async |it| Hello::parse(&it.get_payload::<String>().ok()?));
+    Ok(hellos.collect().await)
+}
+
+/// How many Sentinels must be alive to replace the master of this name: its quorum, and a majority of all that are known.
+pub async fn votes_needed(sentinel: &NodeAccess, name: &str) -> Result<u32, NodeError> {
+    let link = NodeConnections::new("portolan");
+    let master: Fields = link.ask(sentinel, &command(&["SENTINEL", "MASTER", name])).await?;
+    let number = |field| master.get(field).and_then(|it| it.parse::<u32>().ok()).unwrap_or(1);
+    Ok(number("quorum").max(number("num-other-sentinels").div_ceil(2) + 1))
+}
+
+/// Has a Sentinel begin a failover, to a replica of its own choice.
+pub async fn fail_over_by_sentinel(sentinel: &NodeAccess, name: &str) -> Result<(), NodeError> {
+    let link = NodeConnections::single("portolan", sentinel).await?;
+    link.run(sentinel, [command(&["SENTINEL", "FAILOVER", name])]).await
 }

@@ -9,12 +9,17 @@ mod own_writes;
 mod probe;
 mod session;
 
+use std::collections::BTreeMap;
+
 use async_trait::async_trait;
 use portolan_types::{Message, message};
 
+pub(crate) use self::mark::KVROCKS_MARK;
 pub use self::mark::{check_identity, tagged_anew};
+pub(crate) use self::probe::FENCED;
 use self::session::Change;
 use crate::clusterx::{Applied, Clusterx, PushMode, id_at};
+use crate::commands::EngineCommands;
 use crate::engine::Engine;
 use crate::failover::FailoverSettings;
 use crate::figures::NodeFigures;
@@ -29,8 +34,9 @@ use crate::node::{ClusterState, Inspection, NodeAccess, NodeError, Probe, SinceS
 use crate::profile::Profile;
 use crate::redis::Redis;
 use crate::slots::{SlotRange, SlotSet};
+use crate::standing::{EarlyFence, StandingConnection};
 use crate::topology::{Pushed, Role, Topology};
-use crate::{rehearsal, risks};
+use crate::{info, rehearsal, risks, sample, settings};
 
 /// The engine for replica sets, around the one for clusters of the same server.
 pub(crate) enum Standalone {
@@ -40,7 +46,7 @@ pub(crate) enum Standalone {
 
 impl Standalone {
     /// For what does not depend on cluster mode.
-    fn server(&self) -> &dyn Engine {
+    fn server(&self) -> &dyn EngineCommands {
         match self {
             Self::Kvrocks(kvrocks) => kvrocks,
             Self::Redis(redis) => redis,
@@ -138,6 +144,45 @@ impl Engine for Standalone {
         self.read_state(node).await
     }
 
+    async fn identify_loading(
+        &self,
+        node: &NodeAccess,
+        id: &NodeId,
+    ) -> Result<Option<String>, NodeError> {
+        let reading = probe::read_while_loading(self.kind(), self.links(), node).await?;
+        let is_tagged = reading.probe.cluster_state != ClusterState::Outside;
+        mark::check_identity(id, &reading.probe)?;
+        Ok(info::process(&reading.info).filter(|_| is_tagged))
+    }
+
+    async fn shares_data(
+        &self,
+        candidate: &NodeAccess,
+        witness: &NodeAccess,
+    ) -> Result<Option<bool>, NodeError> {
+        match self {
+            Self::Kvrocks(_) => self.logs_agree(candidate, witness).await,
+            Self::Redis(_) => sample::is_found_at(self.links(), candidate, witness).await,
+        }
+    }
+
+    async fn digest_at(
+        &self,
+        node: &NodeAccess,
+        sequence: u64,
+    ) -> Result<Option<String>, NodeError> {
+        self.server().digest_at(node, sequence).await
+    }
+
+    async fn original_settings(
+        &self,
+        node: &NodeAccess,
+        names: &[&str],
+        may_be_replaced: bool,
+    ) -> Result<BTreeMap<String, String>, NodeError> {
+        settings::originals(self.links(), node, names, may_be_replaced).await
+    }
+
     async fn risks(&self, node: &NodeAccess) -> Result<Vec<Message>, NodeError> {
         risks::find(self.kind(), ClusterMode::ReplicaSet, self.links(), node).await
     }
@@ -157,13 +202,6 @@ impl Engine for Standalone {
         Ok(settings)
     }
 
-    async fn hold(&self, node: &NodeAccess) -> Result<(), NodeError> {
-        match self {
-            Self::Kvrocks(_) => self.change(node, Change::Hold).await.map(drop),
-            Self::Redis(redis) => redis.hold(node).await,
-        }
-    }
-
     async fn check_fence(&self, node: &NodeAccess) -> Result<(), NodeError> {
         if self.kind() == EngineKind::Kvrocks && self.is_writable_as_replica(node).await? {
             return Err(NodeError::Unsupported(message!(
@@ -172,6 +210,61 @@ impl Engine for Standalone {
             )));
         }
         Ok(())
+    }
+
+    async fn since_start(&self, node: &NodeAccess) -> Result<SinceStart, NodeError> {
+        self.server().since_start(node).await
+    }
+
+    async fn rehearse(&self, node: &NodeAccess) -> Result<Option<NodeAccess>, NodeError> {
+        rehearsal::run(self.kind(), ClusterMode::ReplicaSet, node).await
+    }
+
+    async fn profile(&self, node: &NodeAccess) -> Result<Profile, NodeError> {
+        self.server().profile(node).await
+    }
+
+    async fn admits_replica(&self, node: &NodeAccess, login: &NodeAccess) -> Result<(), NodeError> {
+        self.server().admits_replica(node, login).await
+    }
+
+    async fn compare(
+        &self,
+        master: &NodeAccess,
+        replica: &NodeAccess,
+        from: u64,
+    ) -> Result<Option<LogComparison>, NodeError> {
+        self.server().compare(master, replica, from).await
+    }
+
+    async fn has_resynced(&self, replica: &NodeAccess, mark: u64) -> Result<bool, NodeError> {
+        self.server().has_resynced(replica, mark).await
+    }
+
+    async fn topology(&self, _: &NodeAccess) -> Result<Option<Topology>, NodeError> {
+        Ok(None)
+    }
+
+    async fn statistics(&self, _: &NodeAccess, _: &SlotSet) -> Result<Statistics, NodeError> {
+        Err(no_slots())
+    }
+
+    async fn figures(&self, node: &NodeAccess) -> Result<NodeFigures, NodeError> {
+        self.server().figures(node).await
+    }
+
+    async fn compares_histories(&self, node: &NodeAccess) -> Result<bool, NodeError> {
+        self.server().compares_histories(node).await
+    }
+}
+
+#[async_trait]
+impl EngineCommands for Standalone {
+    async fn hold(&self, node: &NodeAccess) -> Result<(), NodeError> {
+        match self {
+            Self::Kvrocks(_) => self.change(node, Change::Hold).await.map(drop),
+            Self::Redis(redis) => redis.hold(node).await,
+        }
     }
 
     async fn fence(&self, node: &NodeAccess) -> Result<(), NodeError> {
@@ -191,28 +284,12 @@ impl Engine for Standalone {
         }
     }
 
-    async fn since_start(&self, node: &NodeAccess) -> Result<SinceStart, NodeError> {
-        self.server().since_start(node).await
-    }
-
     async fn withhold(&self, node: &NodeAccess, withholds: bool) -> Result<(), NodeError> {
         self.server().withhold(node, withholds).await?;
         match withholds {
             true => Ok(()),
             false => self.change(node, Change::Persist).await.map(drop),
         }
-    }
-
-    async fn rehearse(&self, node: &NodeAccess) -> Result<Option<NodeAccess>, NodeError> {
-        rehearsal::run(self.kind(), ClusterMode::ReplicaSet, node).await
-    }
-
-    async fn profile(&self, node: &NodeAccess) -> Result<Profile, NodeError> {
-        self.server().profile(node).await
-    }
-
-    async fn admits_replica(&self, node: &NodeAccess, login: &NodeAccess) -> Result<(), NodeError> {
-        self.server().admits_replica(node, login).await
     }
 
     async fn release(&self, node: &NodeAccess, topology: &Topology) -> Result<(), NodeError> {
@@ -226,19 +303,10 @@ impl Engine for Standalone {
                 self.replace_topology(node, member_at(node, topology)?, topology, false).await
             }
             Self::Redis(redis) => {
-                redis.release(node, topology).await?;
+                redis.restore_password(node).await?;
                 self.change(node, Change::Persist).await.map(drop)
             }
         }
-    }
-
-    async fn compare(
-        &self,
-        master: &NodeAccess,
-        replica: &NodeAccess,
-        from: u64,
-    ) -> Result<Option<LogComparison>, NodeError> {
-        self.server().compare(master, replica, from).await
     }
 
     async fn resync(
@@ -247,24 +315,20 @@ impl Engine for Standalone {
         master: &NodeAccess,
         topology: &Topology,
     ) -> Result<u64, NodeError> {
-        let Self::Kvrocks(kvrocks) = self else {
-            return Ok(0);
-        };
         let probe = self.probe(replica).await?;
         id_at(&probe, topology)?;
+        let Self::Kvrocks(kvrocks) = self else {
+            // As a master for an instant, the replica begins a history that its own master cannot continue.
+            let port = master.addr.port().to_string();
+            let follow = |whom: [&str; 2]| command(&["SLAVEOF", whom[0], whom[1]]);
+            let commands = [follow(["NO", "ONE"]), follow([master.addr.host(), &port])];
+            return self.links().run(replica, commands).await.map(|()| 0);
+        };
         let id = member_at(replica, topology)?;
         self.change(replica, Change::Unlink).await?;
         let mark = kvrocks.overtake(replica, master).await;
         self.replace_topology(replica, id, topology, false).await?;
         mark
-    }
-
-    async fn has_resynced(&self, replica: &NodeAccess, mark: u64) -> Result<bool, NodeError> {
-        self.server().has_resynced(replica, mark).await
-    }
-
-    async fn topology(&self, _: &NodeAccess) -> Result<Option<Topology>, NodeError> {
-        Ok(None)
     }
 
     async fn push(
@@ -312,24 +376,29 @@ impl Engine for Standalone {
         Err(no_slots())
     }
 
-    async fn statistics(&self, _: &NodeAccess, _: &SlotSet) -> Result<Statistics, NodeError> {
-        Err(no_slots())
-    }
-
-    async fn figures(&self, node: &NodeAccess) -> Result<NodeFigures, NodeError> {
-        self.server().figures(node).await
-    }
-
-    async fn compares_histories(&self, node: &NodeAccess) -> Result<bool, NodeError> {
-        self.server().compares_histories(node).await
-    }
-
     async fn pause(&self, node: &NodeAccess, time: std::time::Duration) -> Result<(), NodeError> {
         self.server().pause(node, time).await
     }
 
     async fn resume(&self, node: &NodeAccess) -> Result<(), NodeError> {
         self.server().resume(node).await
+    }
+
+    async fn stand_by(&self, node: &NodeAccess) -> Result<Option<StandingConnection>, NodeError> {
+        let fence = match self {
+            Self::Kvrocks(_) => EarlyFence::FollowNobody,
+            Self::Redis(_) => EarlyFence::Pause,
+        };
+        StandingConnection::open(node, fence).await.map(Some)
+    }
+
+    async fn restore_settings(
+        &self,
+        node: &NodeAccess,
+        values: &BTreeMap<String, String>,
+    ) -> Result<(), NodeError> {
+        settings::restore(self.links(), node, values).await?;
+        self.change(node, Change::Persist).await.map(drop)
     }
 
     /// Removes the mark and the fence. The node keeps its role and its data.

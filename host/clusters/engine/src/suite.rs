@@ -1,4 +1,4 @@
-//! What every [`Engine`] must do: one suite that runs on the in-memory twin and
+//! What every [`Engine`](crate::Engine) must do: one suite that runs on the in-memory twin and
 //! on real servers.
 //!
 //! Each scenario is a function that starts its own nodes, so a runner can run scenarios in parallel.
@@ -11,7 +11,7 @@ mod single;
 
 use async_trait::async_trait;
 
-use crate::engine::Engine;
+use crate::commands::EngineCommands;
 use crate::kind::EngineKind;
 use crate::node::NodeAccess;
 pub use clusters::{
@@ -43,7 +43,7 @@ pub type ScenarioResult<T = ()> = Result<T, ScenarioFailure>;
 #[async_trait(?Send)]
 pub trait Stage {
     /// The engine.
-    fn engine(&self) -> &dyn Engine;
+    fn engine(&self) -> &dyn EngineCommands;
 
     /// The kind of its servers.
     fn kind(&self) -> EngineKind;

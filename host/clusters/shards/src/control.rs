@@ -5,7 +5,8 @@
 //!   it leaves to the next leader.
 //! * `confirmations` and `votes` wait for a silent node beside its probe, and not after it. `pings` asks its peers.
 //! * `forecast` has `decide` answer what the rounds would do if a site were lost.
-//! * `exit_watchers` notice between rounds that a master has ended.
+//! * `exit_watchers` notice between rounds that a master has ended, and carry its early fence. `holds` remembers the
+//!   restraints that nodes do not show. `sentinel_watch` finds out whether Sentinels decide instead.
 //! * `migrate`, `rebalance` and `removed` run beside the rounds.
 //! * `rehearsals` run on every voter, whether it leads or not.
 
@@ -14,6 +15,7 @@ mod decide;
 mod exit_watchers;
 mod forecast;
 mod health;
+mod holds;
 mod migrate;
 mod observe;
 mod pings;
@@ -23,6 +25,7 @@ mod rehearsals;
 mod removed;
 mod repairs;
 mod round;
+mod sentinel_watch;
 mod votes;
 
 use std::collections::HashMap;
@@ -40,9 +43,8 @@ pub(crate) use self::decide::{
 pub use self::forecast::SiteLoss;
 pub(crate) use self::health::DataReading;
 use self::migrate::Migrator;
-#[cfg(test)]
-pub(crate) use self::readings::Readings;
-pub(crate) use self::readings::{stored_readings, unchecked};
+
+pub(crate) use self::readings::{Readings, stored_readings, unchecked};
 use self::round::Rounds;
 use crate::keys;
 use crate::model::Cluster;

@@ -52,6 +52,8 @@ pub enum EventKind {
     NodeDrained,
     /// A node is in service again.
     NodeResumed,
+    /// Sentinels have begun or ceased to decide for a replica set.
+    Authority,
     /// A kind that only a later release knows.
     #[serde(untagged)]
     #[schemars(skip)]

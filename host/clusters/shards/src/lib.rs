@@ -8,7 +8,8 @@
 //!
 //! [`Shards`] has the parts that answer requests. [`Controller`] is the background work of the leader: it probes
 //! all nodes, repairs their topology, replaces masters, carries out migrations, and balances clusters. Both use
-//! `store` for the documents, which a [`Group`] replicates, and `nodes` for the servers.
+//! `store` for the documents, which a [`Group`] replicates, and `nodes` for the servers. Every command that changes a
+//! server passes `nodes::door`.
 //!
 //! These modules are pure:
 //!
@@ -16,7 +17,7 @@
 //! * `probed`: a shard together with the answers of its nodes.
 //! * `survey`, `outlook`, `evacuation`: which replicas take over when a site is left, and what its return restores.
 //! * `migration`, `events`: the queue and the journal of a cluster. `sightings`: what fails, and since when.
-//! * `options`, `automatic`: what operators set.
+//! * `options`, `automatic`: what operators set. `patience`: how long a master may stall.
 //! * `names`, `keys`, `sealed`: the names of clusters, their keys in the store, and the secrets in their documents.
 //!
 //! The crate depends on the engines, the store (`portolan-consensus`) and the plugin host
@@ -41,6 +42,7 @@ mod names;
 mod nodes;
 mod options;
 mod outlook;
+mod patience;
 mod placement;
 mod plans;
 mod policy;
@@ -63,11 +65,12 @@ pub use events::{Event, EventKind, is_mishap};
 pub use group::{DownVotes, Group};
 pub use keys::{CLUSTERS as CLUSTER_PREFIX, EVENTS as EVENTS_PREFIX};
 pub use migration::{Job, JobState, JobView};
-pub use model::{Cluster, Loss, Node, Outage, Shard, ShardTraits};
+pub use model::{Cluster, Loss, Node, Outage, SentinelLogin, Shard, ShardTraits};
 pub use names::{ClusterRef, Name};
 pub use nodes::{Comparison, Link, PushReport, Rehearsal};
 pub use options::{ClusterSettings, InvalidLag, MaxLag, ShardsOptions};
 pub use outlook::{Obstacle, ObstacleKind, ShardOutlook, Successor};
+pub use patience::SiteHealth;
 pub use placement::Placement;
 pub use plans::{Explanation, Plan, PlanRequest, PlanState, PlanView, PlannedMove, RejectedMove};
 pub use policy::{NoPolicies, Policies, PolicyFailure};

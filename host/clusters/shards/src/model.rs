@@ -1,5 +1,6 @@
 //! The model of a cluster: documents and pure functions, without I/O.
 
+mod authority;
 mod changes;
 mod node;
 
@@ -14,6 +15,8 @@ use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::authority::Rival;
+pub use self::authority::SentinelLogin;
 pub(crate) use self::node::NewNode;
 pub use self::node::{Node, Outage};
 use crate::automatic::Automatic;
@@ -211,6 +214,12 @@ pub struct Cluster {
     /// The sites of the services that follow it, the best first. A failover prefers them to the home site.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub preferred_sites: Vec<String>,
+    /// Whether Sentinels with a quorum watch its nodes, as the leader has last seen it. From feature level 4.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_left_to_sentinels: bool,
+    /// The login at the Sentinel from which it was imported, if that needs a password. From feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sentinel_login: Option<SentinelLogin>,
 }
 
 impl Document for Cluster {}
@@ -254,6 +263,16 @@ impl Cluster {
             }
             ClusterMode::ReplicaSet => self.min_replicas,
         }
+    }
+
+    /// The names of the settings that a push replaces at its nodes.
+    pub(crate) fn replaced_settings(&self) -> Vec<&'static str> {
+        portolan_engine::replaced_settings(self.engine, self.mode, self.min_replicas.is_some())
+    }
+
+    /// The shard of a node.
+    pub(crate) fn shard_of(&self, id: &NodeId) -> Option<&Shard> {
+        self.shards.iter().find(|shard| shard.nodes.iter().any(|node| node.id == *id))
     }
 
     /// An error for a replica set.
@@ -385,6 +404,7 @@ pub(crate) mod samples {
             sealed_password: None,
             created_at: 0,
             sequence: 0,
+            process: None,
             placement: crate::placement::Placement::default(),
         }
     }

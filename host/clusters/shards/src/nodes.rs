@@ -1,35 +1,54 @@
 //! The nodes of clusters: probes them, and gives them their topology.
+//!
+//! * `identity` and `provenance` say whether the server at a node's address is that node.
+//! * `door` is the only way to change a server. `push`, `leaving`, `originals` and `early_fences` go through it.
+//! * `sentinels` finds out whether Sentinels decide for a replica set.
+//! * `rehearsal` and `comparison` check a failover beforehand, and `suitability` a migration.
 
 mod comparison;
 mod desired;
+mod door;
+mod early_fences;
 mod identity;
+mod leaving;
+mod originals;
+mod provenance;
 mod push;
 mod rehearsal;
 mod reserved;
+mod sentinels;
+mod suitability;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use futures_util::future::join_all;
 use portolan_engine::{
-    ClusterMode, ClusterState, Engine, Engines, FailoverSettings, NodeAccess, NodeError, NodeId,
-    Peer, SlotRange, Transfer, check_identity,
+    ClusterMode, Engine, EngineKind, Engines, FailoverSettings, Inspection, NodeAccess, NodeError,
+    NodeId, Peer, SlotRange, SlotSet, Transfer,
 };
 use portolan_types::{Message, ToMessage as _, message};
 use tokio::time::timeout;
 
 pub use self::comparison::{Comparison, Link};
 pub(crate) use self::desired::DesiredTopology;
+pub(crate) use self::door::cannot_copy;
+use self::early_fences::EarlyFences;
+pub(crate) use self::early_fences::FenceOrder;
+use self::provenance::KnownProcesses;
+pub(crate) use self::provenance::{log_mark, unproven};
 pub use self::push::PushReport;
 pub(crate) use self::push::Unreached;
 pub(crate) use self::rehearsal::Blocker;
 pub use self::rehearsal::Rehearsal;
 use self::rehearsal::{Blockers, Rehearsals};
 use self::reserved::ReservedNodes;
+pub(crate) use self::sentinels::{SentinelSurvey, subscribed_sentinels};
 use crate::error::ShardsError;
 use crate::migration::Job;
 use crate::model::{Cluster, Node};
 use crate::options::ShardsOptions;
+use crate::patience::SiteHealth;
 use crate::placement;
 use crate::probed::ProbeResult;
 use crate::secrets::NodeSecrets;
@@ -49,7 +68,7 @@ pub(crate) fn has_timed_out(seen: &ProbeResult) -> bool {
 #[derive(Clone)]
 pub(crate) struct Nodes {
     pub(crate) store: ClusterStore,
-    pub(crate) engines: Engines,
+    engines: Engines,
     pub(crate) secrets: NodeSecrets,
     /// The daemon's options, without the settings of a cluster.
     pub(crate) options: Arc<ShardsOptions>,
@@ -58,6 +77,11 @@ pub(crate) struct Nodes {
     pub(crate) reserved: ReservedNodes,
     pub(crate) blockers: Blockers,
     pub(crate) rehearsals: Rehearsals,
+    pub(crate) early_fences: EarlyFences,
+    pub(crate) site_health: Arc<OnceLock<Box<dyn SiteHealth>>>,
+    known_processes: KnownProcesses,
+    /// Held while original settings are stored, so that parallel pushes do not race for the cluster's document.
+    recording: Arc<tokio::sync::Mutex<()>>,
     /// Held during the pause between two looks at a master that has ended. Many of those share one rate.
     pub(crate) pace: Arc<tokio::sync::Mutex<()>>,
 }
@@ -74,6 +98,10 @@ impl Nodes {
             reserved: ReservedNodes::default(),
             blockers: Blockers::default(),
             rehearsals: Rehearsals::default(),
+            early_fences: EarlyFences::default(),
+            site_health: Arc::default(),
+            known_processes: KnownProcesses::default(),
+            recording: Arc::default(),
             pace: Arc::default(),
         }
     }
@@ -84,7 +112,20 @@ impl Nodes {
     }
 
     pub(crate) fn engine(&self, cluster: &Cluster) -> &dyn Engine {
-        self.engines.of(cluster.engine, cluster.mode)
+        self.engine_for(cluster.engine, cluster.mode)
+    }
+
+    pub(crate) fn engine_for(&self, kind: EngineKind, mode: ClusterMode) -> &dyn Engine {
+        self.engines.of(kind, mode)
+    }
+
+    /// Which kind of server answers, and whether it can join a cluster.
+    pub(crate) async fn detect(
+        &self,
+        server: &NodeAccess,
+        mode: ClusterMode,
+    ) -> Result<(EngineKind, Inspection), NodeError> {
+        self.engines.detect(server, mode).await
     }
 
     /// The engine of a cluster, and the access to one of its nodes.
@@ -160,19 +201,7 @@ impl Nodes {
 
     /// Probes a node. An answer from another node is an error.
     pub(crate) async fn probe(&self, cluster: &Cluster, node: &Node) -> ProbeResult {
-        let seen = self.ask(cluster, node).await;
-        match cluster.mode {
-            ClusterMode::Sharded => identity::check_identity(node, seen),
-            ClusterMode::ReplicaSet => {
-                let mut probe = seen?;
-                check_identity(&node.id, &probe)?;
-                if probe.cluster_state != ClusterState::Outside {
-                    // Its data directory may have moved.
-                    probe.id = Some(node.id.clone());
-                }
-                Ok(probe)
-            }
-        }
+        self.identified(cluster, node, self.ask(cluster, node).await).await
     }
 
     /// Probes whatever server answers at a node's address.
@@ -188,6 +217,15 @@ impl Nodes {
         };
         let peers = self.in_time(cluster, engine.peers(&access));
         peers.await.unwrap_or_default()
+    }
+
+    /// The slots that a master marks as migrating or importing; none if it does not answer in time.
+    pub(crate) async fn open_slots(&self, cluster: &Cluster, node: &Node) -> SlotSet {
+        let Ok((engine, access)) = self.reach(cluster, node) else {
+            return SlotSet::default();
+        };
+        let topology = self.in_time(cluster, engine.topology(&access)).await;
+        topology.ok().flatten().unwrap_or_default().migrating
     }
 
     /// What their operator has set at the nodes that have answered. Both lists are in the order of [`Cluster::nodes`].

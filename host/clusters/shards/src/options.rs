@@ -89,7 +89,7 @@ pub struct ShardsOptions {
     /// How long a probe waits for an answer, in milliseconds.
     pub probe_timeout_ms: u64,
     /// After how many probes in a row without an answer a master is replaced, if a majority of the voters
-    /// cannot reach it either.
+    /// cannot reach it either. With the defaults of these three options, a master that may only be stalled gets 5 or 10 seconds.
     pub failover_after: u32,
     /// No automatic failover while more than this percentage of a cluster's nodes does not answer: that
     /// points to a network failure. Applies to clusters of more than 10 nodes.

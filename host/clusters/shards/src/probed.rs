@@ -1,9 +1,13 @@
 //! A shard together with the probes of its nodes.
 
+use portolan_engine::Release;
 use portolan_engine::{ClusterState, NodeError, NodeId, Probe, Role};
 
 use crate::model::{Cluster, Node, Shard};
 use crate::placement::DEFAULT_PRIORITY;
+
+/// The shortest key of a command in the replication stream.
+pub(crate) const KEY_BYTES: u64 = 7;
 
 /// The result of probing a node.
 pub(crate) type ProbeResult = Result<Probe, NodeError>;
@@ -50,8 +54,9 @@ impl<'a> ProbedShard<'a> {
         self.nodes().find(|(node, _)| node.role == Role::Master)
     }
 
-    /// Orders replicas with the same data: the least becomes the master.
-    pub fn preference(self, node: &Node, probe: &Probe) -> (usize, bool, u32) {
+    /// Orders replicas with the same data: the least becomes the master. Where the operator has no preference, that is the one
+    /// with the oldest format of data, which the others can copy.
+    pub fn preference(self, node: &Node, probe: &Probe) -> (usize, bool, u32, Option<u32>) {
         let mut preferred = self.cluster.preferred_sites.iter();
         let home = &self.cluster.settings.home_site;
         let priority = node.placement.priority.or(probe.priority);
@@ -59,7 +64,21 @@ impl<'a> ProbedShard<'a> {
             preferred.position(|site| node.is_at(site)).unwrap_or(usize::MAX),
             home.as_ref().is_some_and(|home| !node.is_at(home)),
             priority.unwrap_or(DEFAULT_PRIORITY),
+            probe.release.map(Release::format),
         )
+    }
+
+    /// Whether a linked replica lacks more than a tenth of its master's keys, beyond those that may be on their way.
+    pub(crate) fn lacks_keys(self, replica: &Probe) -> bool {
+        let Some((_, Ok(master))) = self.master() else {
+            return false;
+        };
+        let Some((ours, theirs)) = replica.lineage.as_ref().zip(master.lineage.as_ref()) else {
+            return false;
+        };
+        let on_their_way = master.sequence.abs_diff(replica.sequence) / KEY_BYTES;
+        let missing = theirs.lasting_keys().saturating_sub(ours.lasting_keys() + on_their_way);
+        replica.is_linked && ours.id == theirs.id && missing > theirs.lasting_keys() / 10
     }
 
     /// The nodes that should be replicas.
@@ -96,6 +115,13 @@ impl Shard {
             ClusterState::Gossip => true,
         };
         has_topology && probe.role == Role::Slave && !self.is_left_by(probe)
+    }
+
+    /// Whether a push would leave the role of a node outside cluster mode as it is, or the node is new and has no data.
+    pub(crate) fn is_settled_for(&self, node: &Node, probe: &Probe) -> bool {
+        let is_empty = probe.lineage.as_ref().map_or(probe.sequence <= 1, |it| it.keys == 0);
+        probe.role == node.role && !self.is_left_by(probe)
+            || node.synced_at == 0 && is_empty && node.role == Role::Slave
     }
 
     /// Whether a node outside cluster mode follows another server than this shard's master.

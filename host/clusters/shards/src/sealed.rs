@@ -1,9 +1,9 @@
 //! The secrets in the document of a cluster, and the contexts for which they are sealed.
 
 use portolan_consensus::Space;
-use portolan_engine::NodeId;
+use portolan_engine::{NodeAddr, NodeId};
 use portolan_keyring::{Sealed, SealedDocuments};
-use portolan_types::message;
+use portolan_types::{Message, message};
 
 use crate::keys;
 use crate::model::Cluster;
@@ -13,6 +13,9 @@ pub const SEALED: [SealedDocuments; 1] = [SealedDocuments::of::<Cluster>()];
 
 /// The context of the settings for TLS.
 pub(crate) const TLS_CONTEXT: &str = "shards/tls";
+
+/// The context of the password for a Sentinel.
+pub(crate) const SENTINEL_CONTEXT: &str = "shards/sentinel";
 
 impl Sealed for Cluster {
     const SPACE: Space = Space::Shards;
@@ -28,8 +31,20 @@ impl Sealed for Cluster {
             );
             *sealed = text.into();
         }
+        if let Some(login) = &mut self.sentinel_login {
+            let name = || {
+                message!("cluster-sentinel-password-of", "the password for the Sentinel of {key}")
+            };
+            secrets.visit(name, SENTINEL_CONTEXT, &mut login.sealed_password);
+        }
         let in_shards = self.shards.iter_mut().flat_map(|shard| &mut shard.nodes);
         for node in in_shards.chain(&mut self.leaving) {
+            for (setting, sealed) in &mut node.originals {
+                if let Some(sealed) = sealed {
+                    let name = || original_name(&node.addr, setting);
+                    secrets.visit(name, &original_context(&node.id, setting), sealed);
+                }
+            }
             if let Some(sealed) = &mut node.sealed_password {
                 let name = || {
                     message!(
@@ -47,4 +62,13 @@ impl Sealed for Cluster {
 /// The context of a node's password.
 pub(crate) fn context(id: &NodeId) -> String {
     format!("shards/node/{id}/password")
+}
+
+/// The context of the value that a setting of a node had.
+pub(crate) fn original_context(id: &NodeId, setting: &str) -> String {
+    format!("shards/node/{id}/originals/{setting}")
+}
+
+pub(crate) fn original_name(addr: &NodeAddr, setting: &str) -> Message {
+    message!("cluster-original-setting-of-node", "the original `{setting}` of node {addr}")
 }

@@ -39,11 +39,11 @@ impl NodeSecrets {
 
     /// Seals a node's password; none for an empty one.
     pub(crate) fn seal(&self, id: &NodeId, password: &str) -> Result<Option<String>, ShardsError> {
-        if password.is_empty() {
-            return Ok(None);
-        }
-        let sealed = self.key()?.seal(&context(id), password.as_bytes());
-        Ok(Some(STANDARD.encode(sealed)))
+        (!password.is_empty()).then(|| self.seal_in(&context(id), password)).transpose()
+    }
+
+    pub(crate) fn seal_in(&self, context: &str, text: &str) -> Result<String, ShardsError> {
+        Ok(STANDARD.encode(self.key()?.seal(context, text.as_bytes())))
     }
 
     /// A node's password; none if it needs none.
@@ -100,7 +100,7 @@ impl NodeSecrets {
         Ok(Some(tls))
     }
 
-    fn unseal(
+    pub(crate) fn unseal(
         &self,
         sealed: &str,
         context: &str,
@@ -116,6 +116,7 @@ impl NodeSecrets {
 
     pub(crate) fn access(&self, cluster: &Cluster, node: &Node) -> Result<NodeAccess, ShardsError> {
         Ok(NodeAccess {
+            process: None,
             addr: node.addr.clone(),
             username: node.username.clone(),
             password: self.open(node)?,

@@ -13,6 +13,7 @@ use crate::metrics::ClusterMetrics;
 use crate::model::Cluster;
 use crate::nodes::Nodes;
 use crate::options::ShardsOptions;
+use crate::patience::SiteHealth;
 use crate::policy::Policies;
 use crate::service::{
     Balancer, Configurator, Failovers, Inspector, Inventory, Migrator, Namespaces, Provisioner,
@@ -124,6 +125,11 @@ impl Shards {
             store,
             nodes,
         }
+    }
+
+    /// Has the rounds ask `sites` whether the site of a silent master is lost. Only the first call counts.
+    pub fn use_site_health(&self, sites: Box<dyn SiteHealth>) {
+        self.nodes.site_health.get_or_init(|| sites);
     }
 
     /// What the rounds see fail, while this member leads.

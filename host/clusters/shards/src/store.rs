@@ -44,6 +44,11 @@ impl ClusterStore {
         self.group.supports(Feature::ClusterSafety)
     }
 
+    /// Whether all members can read what shows that a server is a node, and who decides for it.
+    pub(crate) fn is_at_level_4(&self) -> bool {
+        self.group.supports(Feature::NodeIdentity)
+    }
+
     /// An error unless the fields of [`Feature::ReplicaSets`] may be written.
     pub(crate) fn check_upgraded(&self) -> Result<(), ShardsError> {
         match self.group.supports(Feature::ReplicaSets) {

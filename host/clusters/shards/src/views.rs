@@ -2,6 +2,7 @@
 
 mod tls;
 
+use portolan_engine::SlotSet;
 use portolan_engine::{
     ClusterMode, ClusterState, EngineKind, NodeAddr, NodeError, NodeId, Probe, Role, SlotRange,
 };
@@ -15,6 +16,7 @@ pub use self::tls::{CertificateUsage, CertificateView, TlsView};
 use crate::error::ShardsError;
 use crate::migration::Job;
 use crate::model::{Cluster, Loss, Node, Outage, Shard, ShardTraits};
+use crate::nodes::{cannot_copy, unproven};
 use crate::probed::ProbedShard;
 use crate::secrets::NodeSecrets;
 
@@ -67,6 +69,10 @@ pub struct ShardView {
     /// Why it takes no writes although its master answers, if the state of its nodes was requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unwritable: Option<Message>,
+    /// The slots that its master marks as migrating or importing although no migration is moving them, if the state of its
+    /// nodes was requested.
+    #[serde(default, skip_serializing_if = "SlotSet::is_empty")]
+    pub open_slots: SlotSet,
 }
 
 /// Slots in a migration: -1 for none, a number for one slot, text for a range.
@@ -110,7 +116,7 @@ pub struct NodeView {
     pub master_auth: Zeroizing<String>,
     /// When it was added, in seconds since 1970.
     pub created_at: u64,
-    /// Whether it may keep writes that its master does not have. Then it never becomes the master.
+    /// Whether it may keep writes that its master does not have, or lacks keys. Then it never becomes the master.
     pub needs_resync: bool,
     /// The version of its topology, if it is higher than the cluster's: then it came from outside Portolan.
     pub version_ahead: Option<u64>,
@@ -126,6 +132,10 @@ pub struct NodeView {
     /// Why clients are not sent to it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outage: Option<Outage>,
+    /// Whether the server at its address has data of unknown history, and is left alone until an operator adopts it. Only
+    /// if its state was requested.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_adoption: bool,
     /// What would keep it from taking part in a failover, with the remedy, if its state was requested.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failover_blockers: Vec<Message>,
@@ -293,6 +303,7 @@ impl ShardView {
             traits: shard.traits.clone(),
             loss: shard.loss.clone().filter(|loss| !loss.is_accepted),
             unwritable: None,
+            open_slots: SlotSet::default(),
         })
     }
 
@@ -314,6 +325,10 @@ impl ShardView {
             let is_astray = node.role == Role::Slave
                 && !shard.cluster.mode.is_sharded()
                 && !seen.as_ref().is_ok_and(|probe| shard.shard.is_followed_by(probe));
+            view.awaits_adoption = seen.as_ref().is_err_and(|error| *error == unproven());
+            if let (Role::Slave, Ok(probe), Some((_, theirs))) = (node.role, seen, master) {
+                view.failover_blockers.extend(cannot_copy(probe, theirs));
+            }
             view.status = Some(match NodeStatus::of(node, seen.clone(), sequence) {
                 NodeStatus::Up(report) if is_astray => NodeStatus::Behind(report),
                 status => status,
@@ -373,6 +388,7 @@ impl NodeView {
             priority: node.placement.priority,
             drained: node.is_drained,
             outage: node.outage,
+            awaits_adoption: false,
             failover_blockers: vec![],
             status: None,
         })

@@ -9,7 +9,7 @@ use portolan_sandbox::Plugins;
 use portolan_sentinel::SentinelOptions;
 use portolan_shards::Shards;
 use portolan_sites::data::SiteData;
-use portolan_sites::traffic::SiteTraffic;
+use portolan_sites::traffic::{SiteTraffic, SiteVerdicts};
 use portolan_sites::{HookCaller, Ports};
 use portolan_steering::Steering;
 
@@ -23,6 +23,7 @@ pub(super) fn ports(
     notify: &SendOptions,
     sentinel: &SentinelOptions,
 ) -> Result<Ports, DaemonError> {
+    shards.use_site_health(Box::new(SiteVerdicts::new(steering)));
     Ok(Ports {
         plugins: Some(plugins),
         adopter,

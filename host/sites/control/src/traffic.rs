@@ -17,6 +17,8 @@ mod sites;
 mod spares;
 #[cfg(test)]
 mod tests;
+mod verdicts;
 mod verify;
 
 pub use site_traffic::SiteTraffic;
+pub use verdicts::SiteVerdicts;

@@ -42,3 +42,12 @@ pub(crate) async fn resume_node(
     state.shards.failovers.resume_node(&namespace, &cluster, &id, timeout, force).await?;
     Ok(done(None))
 }
+
+/// `POST /api/v1/namespaces/{namespace}/clusters/{cluster}/nodes/{id}/adopt`
+pub(crate) async fn adopt_node(
+    State(state): Shared,
+    Names((namespace, cluster, id)): Names<(String, String, String)>,
+) -> Result<Data, ApiError> {
+    state.shards.configurator.adopt_node(&namespace, &cluster, &id).await?;
+    Ok(done(None))
+}

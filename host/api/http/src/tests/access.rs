@@ -235,6 +235,7 @@ POST   …/plans/{id}/apply                                     operator admin
 GET    …/plans/{id}/explain                                   reader operator admin
 GET    …/nodes/{id}                                           reader operator admin
 PATCH  …/nodes/{id}                                           operator admin
+POST   …/nodes/{id}/adopt                                     operator admin
 POST   …/nodes/{id}/drain                                     operator admin
 POST   …/nodes/{id}/resume                                    operator admin
 GET    …/shards                                               reader operator admin

@@ -175,6 +175,11 @@ pub fn drain_node(cluster: &ClusterRef, node: &str, force: bool) -> Call<Envelop
     call(Method::POST, cluster, path).with(&DrainNodeBody { force })
 }
 
+/// Accepts the server at a node's address as that node, whatever data it has.
+pub fn adopt_node(cluster: &ClusterRef, node: &str) -> Call<Envelope> {
+    call(Method::POST, cluster, format!("/nodes/{}/adopt", segment(node)))
+}
+
 /// Puts a drained node back into service. The answer is 503 if it has not caught up in time.
 pub fn resume_node(cluster: &ClusterRef, node: &str, body: &ResumeNodeBody) -> Call<Envelope> {
     let path = format!("/nodes/{}/resume", segment(node));

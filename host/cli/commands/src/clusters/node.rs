@@ -73,6 +73,15 @@ pub enum NodeCommand {
         #[command(flatten)]
         changes: PlacementChanges,
     },
+    /// Accept the server at a node's address as that node, although its data is unknown; as a replica, it loses that data
+    Adopt {
+        /// The cluster
+        #[arg(value_name = "NS/NAME")]
+        cluster: ClusterRef,
+        /// The node
+        #[arg(value_name = "NODE_ID|HOST:PORT")]
+        node: String,
+    },
     /// Take a node out of service for maintenance; a master hands over first
     Drain(DrainNode),
     /// Put a drained node back into service, once it has caught up
@@ -128,6 +137,10 @@ impl Run for NodeCommand {
             Self::Set { cluster, node, changes } => {
                 let call = api::change_node(&cluster, &node, &changes.into());
                 done(session, call, format!("node {node} is changed")).await
+            }
+            Self::Adopt { cluster, node } => {
+                done(session, api::adopt_node(&cluster, &node), format!("node {node} is adopted"))
+                    .await
             }
             Self::Drain(drain) => drain.run(session).await,
             Self::Resume(resume) => resume.run(session).await,

@@ -1,6 +1,8 @@
 //! Reads the write-ahead logs of nodes (`POLLUPDATES`, from Kvrocks 2.9). A replica logs the batches of its master
 //! byte for byte under the same sequence numbers, so the logs show whether two nodes have the same history.
 
+use sha2::{Digest as _, Sha256};
+
 use super::Kvrocks;
 use crate::forks::LogComparison;
 use crate::link::command;
@@ -54,6 +56,20 @@ impl WriteBatch {
 }
 
 impl Kvrocks {
+    /// See [`Engine::digest_at`](crate::Engine::digest_at).
+    pub(super) async fn digest_of_batch(
+        &self,
+        node: &NodeAccess,
+        sequence: u64,
+    ) -> Result<Option<String>, NodeError> {
+        let batches = match self.batches(node, sequence, "1").await {
+            Err(NodeError::Refused(_)) => return Ok(None),
+            batches => batches?,
+        };
+        let batch = batches.iter().find(|it| it.covers(sequence));
+        Ok(batch.map(|it| format!("{:.32x}", Sha256::digest(&it.records))))
+    }
+
     /// The batches from the one with this sequence number on, or from the oldest one that is kept.
     pub(super) async fn batches(
         &self,

@@ -6,6 +6,7 @@ use redis::Pipeline;
 use super::text::parse_version;
 use super::{Kvrocks, hold};
 use crate::engine::Engine;
+use crate::info::process;
 use crate::info::{self, field, number};
 use crate::link::command;
 use crate::node::{ClusterState, NodeAccess, NodeError, Probe, WriteRefusal};
@@ -75,7 +76,9 @@ impl Kvrocks {
         probe.process = process(info);
         let mut writes = WriteProbe::of(info, probe.sequence);
         let before = self.writes.lock().get(&node.addr).copied().unwrap_or_default();
-        let is_doubtful = writes.are_doubtful(before) || no_room(info).is_some();
+        // A server in no cluster may be somebody else's, so nothing is written there.
+        let is_doubtful = probe.cluster_state != ClusterState::Outside
+            && (writes.are_doubtful(before) || no_room(info).is_some());
         let reason = match probe.role {
             Role::Master if is_doubtful => self.try_write(node, &probe, info).await?,
             Role::Master => None,
@@ -109,15 +112,6 @@ impl Kvrocks {
             Err(error) => Err(error),
         }
     }
-}
-
-/// The id of the process and the second of its start: in a container, every process has the same id.
-fn process(info: &str) -> Option<String> {
-    let id = field(info, "process_id")?;
-    let now_s = number::<u64>(info, "server_time_usec").map(|usec| usec / 1_000_000);
-    let started = now_s.zip(number(info, "uptime_in_seconds"));
-    let started = started.map_or(0, |(now_s, uptime_s)| now_s.saturating_sub(uptime_s));
-    Some(format!("{id}@{started}"))
 }
 
 /// Why a node has no room for more data.

@@ -1,13 +1,14 @@
 //! Pushes a topology to a node, and releases a node from its cluster.
 
 use async_trait::async_trait;
-use redis::Pipeline;
+use redis::{Cmd, Pipeline};
 
 use super::hold::lines_for;
 use super::text::{lines, parse_version};
 use super::{Kvrocks, NOT_INITIALISED};
 use crate::clusterx::{Applied, Clusterx, PushMode};
 use crate::info::replication;
+use crate::link::command;
 use crate::names::NodeId;
 use crate::node::{NodeAccess, NodeError};
 use crate::slots::SlotSet;
@@ -79,7 +80,7 @@ impl Kvrocks {
         beside.push(itself.clone());
         for (members, version) in [(beside, version + 1), (vec![itself], version + 2)] {
             let topology = Topology { version, members, ..Topology::default() };
-            self.force_nodes(node, &lines(&topology), version).await?;
+            self.links.run(node, [set_nodes_by_force(&topology)]).await?;
         }
         Ok(())
     }
@@ -94,4 +95,9 @@ impl Kvrocks {
         let words = ["CLUSTERX", "SETNODES", lines, &version.to_string(), "force"];
         self.text(node, &words).await.map(drop)
     }
+}
+
+/// The command that replaces a node's topology, whatever its version.
+pub(crate) fn set_nodes_by_force(topology: &Topology) -> Cmd {
+    command(&["CLUSTERX", "SETNODES", &lines(topology), &topology.version.to_string(), "force"])
 }

@@ -88,6 +88,36 @@ impl Profile {
         found
     }
 
+    /// What the clients of `source` would miss at this master of another shard: `users`, `modules` or `commands`, each
+    /// with their names.
+    pub fn lacks_of(&self, source: &Self) -> Vec<(&'static str, Message)> {
+        let is_same_release = self.version == source.version;
+        let missing = |ours: &Option<Named>, theirs: &Option<Named>| {
+            let ours = ours.as_ref()?;
+            listed(theirs.as_ref()?.keys().filter(|it| !ours.contains_key(*it)).map(String::as_str))
+        };
+        // Releases print the same rights in different ways, and have different commands.
+        let (users, commands) = match is_same_release {
+            true => (
+                self.users.as_ref().zip(source.users.as_ref()).and_then(|it| unlike(it.0, it.1)),
+                self.commands
+                    .as_ref()
+                    .zip(source.commands.as_ref())
+                    .and_then(|it| lacking(it.0, it.1)),
+            ),
+            false => (missing(&self.users, &source.users), None),
+        };
+        let modules = missing(&self.modules, &source.modules);
+        let all = [("users", users), ("modules", modules), ("commands", commands)];
+        all.into_iter().filter_map(|(part, names)| Some((part, names?))).collect()
+    }
+
+    /// The names of the settings in which it differs from another node, unless that is known to be harmless.
+    pub fn settings_unlike(&self, other: &Self) -> Vec<String> {
+        let differences = both(&self.settings, &other.settings, settings).unwrap_or_default();
+        differences.into_iter().map(|it| it.name).collect()
+    }
+
     /// A replica ignores its limit until it becomes a master. A cache that is as full as its master's is no news.
     fn lack_of_room(&self, master: &Self) -> Option<Difference> {
         let needed = self.room.used.max(master.room.used);
@@ -174,15 +204,18 @@ fn modules(ours: &Named, master: &Named) -> Vec<Difference> {
     Vec::from_iter(unlike(ours, master).map(|names| Difference::of("modules", text(names))))
 }
 
-fn commands(ours: &str, master: &str) -> Vec<Difference> {
+fn lacking(ours: &str, master: &str) -> Option<Message> {
     if ours == master {
-        return vec![];
+        return None;
     }
     let ours = HashSet::<&str>::from_iter(ours.split(' '));
-    let lacking = listed(master.split(' ').filter(|it| !ours.contains(it)));
+    listed(master.split(' ').filter(|it| !ours.contains(it)))
+}
+
+fn commands(ours: &str, master: &str) -> Vec<Difference> {
     let text =
         |names| message!("node-lacks-commands-master", "lacks commands of its master: {names}");
-    Vec::from_iter(lacking.map(|names| Difference::of("commands", text(names))))
+    Vec::from_iter(lacking(ours, master).map(|names| Difference::of("commands", text(names))))
 }
 
 #[cfg(test)]

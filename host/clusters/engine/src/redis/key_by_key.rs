@@ -179,6 +179,9 @@ impl Redis {
             };
         keys.truncate(batch_size(&sizes));
         let bytes: u64 = sizes.iter().take(keys.len()).flatten().sum();
+        let patience_ms = SILENCE_MS.0.saturating_add(bytes / BYTES_PER_MS).min(SILENCE_MS.1);
+        let ends = [source.addr.clone(), transfer.target.addr.clone()];
+        let _batch = self.batches.begin(ends, Duration::from_millis(patience_ms));
         let mut migrate = Cmd::new();
         migrate
             .arg("MIGRATE")
@@ -186,7 +189,7 @@ impl Redis {
             .arg(transfer.target.addr.port())
             .arg("")
             .arg(database)
-            .arg((SILENCE_MS.0 + bytes / BYTES_PER_MS).min(SILENCE_MS.1));
+            .arg(patience_ms);
         match (&transfer.target.username, &transfer.target.password) {
             (Some(username), Some(password)) => {
                 migrate.arg("AUTH2").arg(username).arg(password.as_str());

@@ -3,7 +3,7 @@
 //! If the source can migrate slots on its own (`CLUSTER MIGRATESLOTS`, Valkey 9), it does, and all slots
 //! change their owner at once. Otherwise they are moved [key by key](super::key_by_key). The same happens if the
 //! server's own migration has failed several times (it does if clients write much to the slots), and for
-//! slots of which some keys have already moved.
+//! slots of which some keys have already moved, and if the user for replication may not write at the target.
 
 use std::collections::HashMap;
 
@@ -17,6 +17,7 @@ use super::{Redis, databases};
 use crate::migration::{Migration, MigrationState, Started, Stopped, Transfer};
 use crate::names::NodeId;
 use crate::node::NodeError;
+use crate::rehearsal::may_import;
 use crate::slots::{SlotRange, SlotSet};
 
 /// After this many failures of the server's own migration, the engine moves the keys itself.
@@ -125,6 +126,29 @@ impl Redis {
         Ok(())
     }
 
+    /// See [`EngineCommands::close_untouched`](crate::EngineCommands::close_untouched).
+    pub(super) async fn close_empty_slots(&self, transfer: &Transfer) -> Result<(), NodeError> {
+        let (source, target) = self.both_views(transfer).await?;
+        for slot in open_slots(transfer, &source, &target).common(&source.me().slots).iter() {
+            let only = SlotSet::from(Vec::from_iter(SlotRange::single(slot)));
+            if self.is_under_way(transfer, &only).await? {
+                continue;
+            }
+            // The target first, and then a second look: until now, clients could create keys there.
+            let number = slot.to_string();
+            let stable = ["CLUSTER", "SETSLOT", &number, "STABLE"];
+            self.execute(&transfer.target, &stable).await?;
+            if self.is_under_way(transfer, &only).await? {
+                let from = transfer.source_id.as_str();
+                self.execute(&transfer.target, &["CLUSTER", "SETSLOT", &number, "IMPORTING", from])
+                    .await?;
+            } else {
+                self.execute(&transfer.source, &stable).await?;
+            }
+        }
+        Ok(())
+    }
+
     pub(super) async fn poll_transfer(
         &self,
         transfer: &Transfer,
@@ -178,7 +202,12 @@ impl Redis {
         }
         let words = ["CLUSTER", "GETSLOTMIGRATIONS"];
         match self.ask::<Value>(&transfer.source, &words).await {
-            Ok(answer) => Ok(Some(atomic_migrations(&answer))),
+            Ok(answer) => {
+                let own = atomic_migrations(&answer);
+                let is_running = own.iter().any(|it| ours(it, transfer) && !it.is_over());
+                let is_usable = is_running || may_import(&self.links, transfer).await?;
+                Ok(is_usable.then_some(own))
+            }
             Err(NodeError::Refused(reason)) if reason.to_lowercase().contains(UNKNOWN) => Ok(None),
             Err(error) => Err(error),
         }

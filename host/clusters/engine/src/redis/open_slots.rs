@@ -82,7 +82,7 @@ impl Redis {
         self.links.ask_all::<Value>(target, &commands).await.map(|_| true)
     }
 
-    /// See [`Engine::reopen`](crate::Engine::reopen).
+    /// See [`EngineCommands::reopen`](crate::EngineCommands::reopen).
     pub(super) async fn reopen_slots(&self, transfer: &Transfer) -> Result<u64, NodeError> {
         let (source, target) = self.both_views(transfer).await?;
         let open = target.me().importing.common(&transfer.slots.into()).common(&source.me().slots);

@@ -6,6 +6,7 @@ use redis::Pipeline;
 use super::{Redis, stranger};
 use crate::info::{self, field, keyspace, number};
 use crate::node::{ClusterState, Lineage, NodeAccess, NodeError, Probe, WriteRefusal};
+use crate::release::Release;
 use crate::topology::Role;
 
 impl Redis {
@@ -32,7 +33,8 @@ impl Redis {
         mut probe: Probe,
         info: &str,
     ) -> Result<Probe, NodeError> {
-        probe.process = field(info, "run_id").map(str::to_owned);
+        probe.process = info::process(info);
+        probe.release = Release::of(info);
         probe.lineage = lineage(info);
         probe.last_write = self.last_writes.note(&node.addr, &probe);
         probe.is_withholding =

@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::turns::Turn;
 use super::view::GossipView;
 use super::{REPLICATES_OPEN_SLOTS, Redis, stranger};
+use crate::commands::EngineCommands;
 use crate::engine::Engine;
 use crate::link::command;
 use crate::names::{NodeAddr, NodeId};

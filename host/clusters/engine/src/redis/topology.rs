@@ -9,10 +9,10 @@ use tokio::time::{Instant, sleep, timeout};
 use super::promote::PING;
 use super::view::GossipView;
 use super::{LOOK_AGAIN, Redis};
-use crate::failover::require_replicas;
 use crate::link::command;
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{NodeAccess, NodeError};
+use crate::settings::{REPLICA_MIGRATION, require_replicas};
 use crate::slots::SlotSet;
 use crate::topology::{Pushed, Role, Topology, TopologyNode};
 
@@ -63,11 +63,16 @@ impl Redis {
         }
         let met = self.meet(node, &view, topology).await?;
         let followed = self.follow_sources(node, &view, topology).await?;
-        if let Some(count) = topology.min_replicas {
-            self.links.run(node, require_replicas(count)).await?;
+        // A replaced master keeps its fence until it has become a replica.
+        if member.master.is_none() {
+            self.set_write_quorum(node, topology).await?;
         }
         let placed = match (&member.master, view.me().role) {
-            (Some(master), _) => self.follow(node, id, master, topology).await?,
+            (Some(master), _) => {
+                let placed = self.follow(node, id, master, topology).await?;
+                self.set_write_quorum(node, topology).await?;
+                placed
+            }
             (None, Role::Slave) if is_own(topology, id, &view) => {
                 let is_decided = force || topology.appointed.contains(id);
                 self.promote(node, &view, topology, is_decided).await?
@@ -88,6 +93,33 @@ impl Redis {
         } else {
             Pushed::Unchanged
         })
+    }
+
+    /// Lifts a fence, and has the node require as many replicas as the topology says.
+    async fn set_write_quorum(
+        &self,
+        node: &NodeAccess,
+        topology: &Topology,
+    ) -> Result<(), NodeError> {
+        self.lift_fence(node).await?;
+        match topology.min_replicas {
+            Some(count) => self.links.run(node, require_replicas(count)).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Has a replica drop its data and copy its master. The reset of a replica begins a new history.
+    pub(super) async fn copy_anew(
+        &self,
+        node: &NodeAccess,
+        topology: &Topology,
+    ) -> Result<(), NodeError> {
+        let view = self.view(node).await?;
+        let id = &view.me().id;
+        if view.me().role == Role::Slave {
+            self.execute(node, &["CLUSTER", "RESET"]).await?;
+        }
+        self.push_topology(node, id, topology, false).await.map(drop)
     }
 
     /// The view of a node, which must have this id.
@@ -249,7 +281,7 @@ impl Redis {
     /// Keeps a node from changing its shard on its own: servers move replicas to masters that have none, and
     /// make a master that has lost its last slot a replica of the new owner.
     async fn disable_replica_migration(&self, node: &NodeAccess) -> Result<(), NodeError> {
-        let words = ["CONFIG", "SET", "cluster-allow-replica-migration", "no"];
+        let words = ["CONFIG", "SET", REPLICA_MIGRATION, "no"];
         match self.execute(node, &words).await {
             // If `CONFIG` is forbidden, the next pushes repair what the node does.
             Ok(()) | Err(NodeError::Refused(_)) => Ok(()),

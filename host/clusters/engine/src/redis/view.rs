@@ -18,6 +18,10 @@ pub(super) struct GossipEntry {
     pub(super) role: Role,
     /// Whether the node suspects that this one is down, or knows that most masters do.
     pub(super) is_failing: bool,
+    /// See [`Peer::has_failed`].
+    has_failed: bool,
+    /// The name that it announces, with its port.
+    name: Option<NodeAddr>,
     /// See [`Peer::pinged_ms`].
     pinged_ms: Option<u64>,
     /// Whether the node has a connection to this one.
@@ -124,6 +128,8 @@ impl GossipView {
             id: entry.id.clone(),
             addr: entry.addr.clone(),
             is_failing: entry.is_failing,
+            has_failed: entry.has_failed,
+            name: entry.name.clone(),
             pinged_ms: entry.pinged_ms,
             is_barred: entry.is_barred,
             slots: entry.slots.clone(),
@@ -170,6 +176,8 @@ fn entry(fields: &[&str]) -> Option<GossipEntry> {
         bus_port: bus_port(addr),
         role: if is(flags, "slave") { Role::Slave } else { Role::Master },
         is_failing: is(flags, "fail") || is(flags, "fail?"),
+        has_failed: is(flags, "fail"),
+        name: announced_name(addr),
         pinged_ms: ping.parse().ok().filter(|at_ms| *at_ms > 0),
         is_connected: *link == "connected",
         is_barred: is(flags, "nofailover"),
@@ -193,6 +201,12 @@ fn entry(fields: &[&str]) -> Option<GossipEntry> {
         }
     }
     Some(entry)
+}
+
+/// Reads `ip:port@bus,name`. The name may be empty, and fields with `=` may follow.
+fn announced_name(text: &str) -> Option<NodeAddr> {
+    let (socket, rest) = text.split_once('@')?;
+    format!("{}:{}", rest.split(',').nth(1)?, socket.rsplit_once(':')?.1).parse().ok()
 }
 
 fn bus_port(text: &str) -> Option<u16> {

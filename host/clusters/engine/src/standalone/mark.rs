@@ -5,7 +5,8 @@
 //! process title of Redis and Valkey, and two numbers that Kvrocks uses only to migrate slots.
 //!
 //! A node's id is its tag and a hash of its data directory's path. The tag decides, since an operator may move the
-//! directory. One that restarts without the tag, because nothing could rewrite its configuration, is known by the directory.
+//! directory. A server without a tag can be the node only if it has the same directory. Containers all have the same,
+//! so the caller needs more evidence before it changes such a server.
 
 use std::collections::HashMap;
 
@@ -17,11 +18,10 @@ use crate::kind::EngineKind;
 use crate::link::command;
 use crate::names::NodeId;
 use crate::node::{ClusterState, NodeError, Probe};
+use crate::settings::OWN_NUMBERS as BASE;
 
 /// How many digits at the start of an id are the tag.
 const TAG_DIGITS: usize = 8;
-/// Tags, and Kvrocks' versions, count from here: far above what operators set, and within a C `int`.
-const BASE: u64 = 1 << 30;
 
 const TITLE: &str = "proc-title-template";
 const TITLE_PREFIX: &str = "portolan:";
@@ -30,6 +30,8 @@ const TITLE_FENCED: &str = "portolan:fenced";
 /// Kvrocks' settings, with their defaults.
 const TAG: (&str, u64) = ("migrate-pipeline-size", 16);
 const VERSION: (&str, u64) = ("migrate-sequence-gap", 10_000);
+
+pub(crate) const KVROCKS_MARK: [&str; 2] = [TAG.0, VERSION.0];
 
 /// What Portolan has noted at a node.
 #[derive(Debug, Clone, PartialEq, Eq)]

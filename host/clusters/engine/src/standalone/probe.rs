@@ -12,14 +12,13 @@ use crate::kind::EngineKind;
 use crate::link::{NodeConnections, command};
 use crate::names::NodeAddr;
 use crate::node::{NodeAccess, NodeError, Probe};
+use crate::sentinel::HELLO_CHANNEL;
 use crate::topology::Role;
 
 /// The made-up masters of a Kvrocks node that is held or fenced. As a replica it refuses writes, and still feeds its
 /// own replicas. The ports are privileged and unassigned; with port 0 in its file, Kvrocks would not start.
 pub(super) const HELD: [&str; 2] = ["127.0.0.1", "4"];
-pub(super) const FENCED: [&str; 2] = ["127.0.0.1", "6"];
-/// Every Sentinel subscribes to this channel at each node that it watches.
-const SENTINEL_CHANNEL: &str = "__sentinel__:hello";
+pub(crate) const FENCED: [&str; 2] = ["127.0.0.1", "6"];
 
 /// The answers to one request.
 pub(super) struct Reading {
@@ -88,7 +87,7 @@ impl Standalone {
     pub(super) async fn read_state(&self, node: &NodeAccess) -> Result<Probe, NodeError> {
         let Reading { mut probe, info, .. } = read(self.kind(), self.links(), node).await?;
         if field(&info, "pubsub_channels") != Some("0") {
-            let count = command(&["PUBSUB", "NUMSUB", SENTINEL_CHANNEL]);
+            let count = command(&["PUBSUB", "NUMSUB", HELLO_CHANNEL]);
             let counted = self.links().ask::<(String, u32)>(node, &count).await;
             probe.sentinels = counted.map_or(0, |(_, count)| count);
         }

@@ -15,11 +15,11 @@ use super::mark::{Mark, check_identity};
 use super::probe::{FENCED, HELD, Reading, read, read_while_loading};
 use crate::clusterx::{Applied, PushMode};
 use crate::engine::Engine;
-use crate::failover::require_replicas;
 use crate::info::{field, replication};
 use crate::link::{NodeConnections, command};
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{ClusterState, NodeAccess, NodeError, Probe};
+use crate::settings::require_replicas;
 use crate::topology::{Role, Topology};
 
 /// The name of these connections in `CLIENT LIST`.
@@ -30,8 +30,6 @@ const ATTEMPTS: usize = 4;
 const PAUSE_MS: &str = "31536000000";
 /// The pause of a master that was restarted ends by itself, in case no leader comes to check it.
 const RESTART_PAUSE_MS: &str = "60000";
-/// The pause of whichever server answers first where a master has stopped, until it has said who it is.
-const FIRST_PAUSE_MS: &str = "1000";
 const NO_ONE: [&str; 2] = ["NO", "ONE"];
 /// Part of Kvrocks' refusal to follow a node that it still lists as its replica.
 const OWN_REPLICA: &str = "your own replicas";
@@ -57,7 +55,7 @@ pub(super) enum Change<'a> {
 }
 
 impl Standalone {
-    /// See [`Engine::fence_restarted`]. It races the clients, so it takes as few round trips as it can.
+    /// See [`EngineCommands::fence_restarted`]. It races the clients, so it takes as few round trips as it can.
     pub(super) async fn pause_restarted(
         &self,
         node: &NodeAccess,
@@ -65,22 +63,19 @@ impl Standalone {
         process: Option<&str>,
     ) -> Result<(), NodeError> {
         let link = NodeConnections::unnamed(node).await?;
-        // Sent with the question, because a server that loads may not answer again before it takes writes. Nobody ends this
-        // pause, which would end another's too. If it is refused, so is the one below.
-        let first = [
-            command(&["CLIENT", "PAUSE", FIRST_PAUSE_MS, "WRITE"]),
-            command(&["CLIENT", "SETNAME", CLIENT_NAME]),
-        ];
-        let (_, reading) =
-            tokio::join!(link.run(node, first), read_while_loading(self.kind(), &link, node));
-        let Reading { mut mark, probe, info } = reading?;
+        let Reading { mut mark, probe, info } =
+            read_while_loading(self.kind(), &link, node).await?;
         check_identity(id, &probe)?;
         if field(&info, "run_id") == process || probe.role == Role::Slave {
             return Ok(());
         }
+        if probe.cluster_state == ClusterState::Outside && node.process.is_none() {
+            return Err(NodeError::Stranger(message!("node-has-no-tag", "it has no tag")));
+        }
         mark.is_paused = true;
         let pause = command(&["CLIENT", "PAUSE", RESTART_PAUSE_MS, "WRITE"]);
-        match link.run(node, [pause].into_iter().chain(mark.commands())).await {
+        let name = command(&["CLIENT", "SETNAME", CLIENT_NAME]);
+        match link.run(node, [pause, name].into_iter().chain(mark.commands())).await {
             // Redis 6 takes the pause while it loads, but not the mark that has a push end it.
             Err(NodeError::Refused(_)) if field(&info, "loading") == Some("1") => {
                 Err(NodeError::Loading)

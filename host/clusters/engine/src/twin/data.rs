@@ -142,6 +142,10 @@ impl Dataset {
         }
     }
 
+    pub(super) fn digest_at(&self, sequence: u64) -> Option<String> {
+        Some(format!("{:?}", self.log.get(self.place_of(sequence))?.change))
+    }
+
     fn has(&self, entry: &LogRecord) -> bool {
         let ours = self.log.get(self.place_of(entry.sequence));
         ours.is_some_and(|ours| Arc::ptr_eq(&ours.change, &entry.change))

@@ -12,6 +12,7 @@ use super::client::check_writable;
 use super::network::TwinNetwork;
 use super::node::{Liveness, TwinNode};
 use crate::clusterx::Clusterx;
+use crate::commands::EngineCommands;
 use crate::engine::Engine;
 use crate::forks::LogComparison;
 use crate::migration::{Arrival, Migration, MigrationState, Started, Stopped, Transfer};
@@ -112,6 +113,65 @@ impl Engine for Twin {
         taken.map_err(|error| NodeError::Refused(Message::verbatim(error)))
     }
 
+    async fn compare(
+        &self,
+        master: &NodeAccess,
+        replica: &NodeAccess,
+        from: u64,
+    ) -> Result<Option<LogComparison>, NodeError> {
+        let ours = self.on(replica, |node| node.data.clone()).await?;
+        self.on(master, |node| ours.compare(&node.data, from)).await
+    }
+
+    async fn digest_at(
+        &self,
+        node: &NodeAccess,
+        sequence: u64,
+    ) -> Result<Option<String>, NodeError> {
+        self.on(node, |node| node.data.digest_at(sequence)).await
+    }
+
+    async fn has_resynced(&self, replica: &NodeAccess, mark: u64) -> Result<bool, NodeError> {
+        self.on(replica, |node| !node.data.is_padded_at(mark)).await
+    }
+
+    async fn persists_topology(&self, node: &NodeAccess) -> Result<bool, NodeError> {
+        self.on(node, |node| !node.run.is_volatile).await
+    }
+
+    async fn topology(&self, node: &NodeAccess) -> Result<Option<Topology>, NodeError> {
+        self.on(node, |node| Some(Topology::clone(&node.membership.as_ref()?.topology))).await
+    }
+
+    async fn compares_histories(&self, node: &NodeAccess) -> Result<bool, NodeError> {
+        self.on(node, |node| node.settings.compares_histories).await
+    }
+
+    async fn arrival(&self, transfer: &Transfer) -> Result<Arrival, NodeError> {
+        self.on(&transfer.target, |node| node.arrival(transfer.slots)).await
+    }
+
+    async fn was_sent(&self, transfer: &Transfer) -> Result<bool, NodeError> {
+        let last = self.poll_migration(transfer).await?;
+        Ok(last
+            .is_some_and(|it| it.slots == transfer.slots && it.state == MigrationState::Succeeded))
+    }
+
+    async fn statistics(
+        &self,
+        node: &NodeAccess,
+        slots: &SlotSet,
+    ) -> Result<Statistics, NodeError> {
+        self.on(node, |node| Statistics {
+            keys: Some(node.data.count(slots) as u64),
+            ..Statistics::default()
+        })
+        .await
+    }
+}
+
+#[async_trait]
+impl EngineCommands for Twin {
     async fn hold(&self, node: &NodeAccess) -> Result<(), NodeError> {
         self.hold_replica(node).await
     }
@@ -124,16 +184,6 @@ impl Engine for Twin {
         self.release_replica(node, topology).await
     }
 
-    async fn compare(
-        &self,
-        master: &NodeAccess,
-        replica: &NodeAccess,
-        from: u64,
-    ) -> Result<Option<LogComparison>, NodeError> {
-        let ours = self.on(replica, |node| node.data.clone()).await?;
-        self.on(master, |node| ours.compare(&node.data, from)).await
-    }
-
     async fn resync(
         &self,
         replica: &NodeAccess,
@@ -143,24 +193,8 @@ impl Engine for Twin {
         self.force_full_sync(replica, master, topology).await
     }
 
-    async fn has_resynced(&self, replica: &NodeAccess, mark: u64) -> Result<bool, NodeError> {
-        self.on(replica, |node| !node.data.is_padded_at(mark)).await
-    }
-
-    async fn persists_topology(&self, node: &NodeAccess) -> Result<bool, NodeError> {
-        self.on(node, |node| !node.run.is_volatile).await
-    }
-
     async fn persist_topology(&self, node: &NodeAccess, persist: bool) -> Result<(), NodeError> {
         self.on(node, |node| node.persist(persist)).await
-    }
-
-    async fn topology(&self, node: &NodeAccess) -> Result<Option<Topology>, NodeError> {
-        self.on(node, |node| Some(Topology::clone(&node.membership.as_ref()?.topology))).await
-    }
-
-    async fn compares_histories(&self, node: &NodeAccess) -> Result<bool, NodeError> {
-        self.on(node, |node| node.settings.compares_histories).await
     }
 
     async fn push(
@@ -181,34 +215,12 @@ impl Engine for Twin {
         self.on(&transfer.source, |node| node.migration()).await?
     }
 
-    async fn arrival(&self, transfer: &Transfer) -> Result<Arrival, NodeError> {
-        self.on(&transfer.target, |node| node.arrival(transfer.slots)).await
-    }
-
     async fn abort_import(&self, transfer: &Transfer) -> Result<(), NodeError> {
         self.on(&transfer.target, TwinNode::abort_import).await
     }
 
-    async fn was_sent(&self, transfer: &Transfer) -> Result<bool, NodeError> {
-        let last = self.poll_migration(transfer).await?;
-        Ok(last
-            .is_some_and(|it| it.slots == transfer.slots && it.state == MigrationState::Succeeded))
-    }
-
     async fn stop(&self, transfer: &Transfer) -> Result<Stopped, NodeError> {
         self.at(&transfer.source, |network| Ok(network.stop(transfer))).await
-    }
-
-    async fn statistics(
-        &self,
-        node: &NodeAccess,
-        slots: &SlotSet,
-    ) -> Result<Statistics, NodeError> {
-        self.on(node, |node| Statistics {
-            keys: Some(node.data.count(slots) as u64),
-            ..Statistics::default()
-        })
-        .await
     }
 
     async fn pause(&self, node: &NodeAccess, time: Duration) -> Result<(), NodeError> {

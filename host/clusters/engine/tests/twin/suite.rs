@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use portolan_engine::suite::Stage;
 use portolan_engine::twin::Twin;
-use portolan_engine::{Engine, EngineKind, NodeAccess, engine_suite};
+use portolan_engine::{EngineCommands, EngineKind, NodeAccess, engine_suite};
 
 struct TwinStage(Arc<Twin>);
 
@@ -17,7 +17,7 @@ impl TwinStage {
 
 #[async_trait(?Send)]
 impl Stage for TwinStage {
-    fn engine(&self) -> &dyn Engine {
+    fn engine(&self) -> &dyn EngineCommands {
         &*self.0
     }
 

@@ -57,18 +57,18 @@ impl Confirmations {
         let due_after = overlaps_after(options);
         let due = cluster.nodes().filter(|(_, node)| Some(health.misses(&node.id)) == due_after);
         let last_probes = due.filter_map(|(_, node)| {
-            let (engines, access) = (nodes.engines.clone(), nodes.reach(cluster, node).ok()?.1);
+            let (nodes, access) = (nodes.clone(), nodes.reach(cluster, node).ok()?.1);
             let probe = async move {
                 sleep(half).await;
-                timeout(half, engines.of(kind, mode).answers_anew(&access)).await != Ok(true)
+                timeout(half, nodes.engine_for(kind, mode).answers_anew(&access)).await != Ok(true)
             };
             Some((node.id.clone(), AbortOnDropHandle::new(tokio::spawn(probe))))
         });
         let dials = masters_in_doubt(cluster, options, health).map(|master| {
-            let (engines, addr) = (nodes.engines.clone(), master.addr.clone());
+            let (nodes, addr) = (nodes.clone(), master.addr.clone());
             let dial = async move {
                 sleep(half).await;
-                engines.of(kind, mode).is_silent(&addr).await
+                nodes.engine_for(kind, mode).is_silent(&addr).await
             };
             (master.id.clone(), AbortOnDropHandle::new(tokio::spawn(dial)))
         });

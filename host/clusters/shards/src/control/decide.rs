@@ -1,20 +1,24 @@
 //! Decides what to do for all shards of a cluster at once. It is a pure function of the stored cluster, what a round
 //! has observed, and what the leader remembers: no I/O, no clock, no randomness.
 //!
-//! **The rule:** while a living node holds an acknowledged write, nothing destroys its last copy. Where asynchronous
-//! replication loses writes, an event counts them.
+//! **The rules:** while a living node holds an acknowledged write, nothing destroys its last copy. Where asynchronous
+//! replication loses writes, an event counts them. Without evidence that clients gain by a change, nothing is changed.
 //!
-//! For each shard, in this order:
-//! 1. `follow`: a master that the nodes have chosen themselves is the master. `promoted` is its twin for replica sets.
+//! First, `authority` says whether another controller decides for the cluster. Then, for each shard, in this order:
+//! 1. `shortfall`: what the last successor has turned out to lack.
+//! 2. `follow`: a master that the nodes have chosen themselves is the master. `promoted` is its twin for replica sets.
 //!    `appointment`: a successor that does not take over is passed over.
-//! 2. `deposed`: what a former master has to give up. `data`: which nodes have the shard's data.
-//! 3. `restart`: whether a master that was restarted still has its data. `latecomer`: the same, once a silent replica answers.
-//! 4. `handover`: a fenced master is replaced, or gets its slots back.
-//! 5. `failover`: a master that is down or refuses writes is replaced, unless there is an `objection`.
-//! 6. `outage`: which nodes clients should avoid.
-//! 7. `repair`: what each node needs in order to agree with the result.
+//! 3. `deposed`: what a former master has to give up. `data`: which nodes have the shard's data.
+//! 4. `restart`: whether a master that was restarted still has its data. `latecomer`: the same, once a silent replica answers.
+//! 5. `handover`: a fenced master is replaced, or gets its slots back.
+//! 6. `failover`: a master that is down or refuses writes is replaced, unless there is an `objection`.
+//! 7. `outage`: which nodes clients should avoid.
+//!
+//! Last, each node gets one `state`. The tables in `treatment` say what a node in that state gets, and `repair` picks the next
+//! command for it.
 
 mod appointment;
+mod authority;
 mod data;
 mod deposed;
 mod failover;
@@ -27,11 +31,13 @@ mod promoted;
 mod repair;
 mod restart;
 mod shortfall;
+mod state;
 #[cfg(test)]
 mod tests;
+mod treatment;
 
 use portolan_engine::NodeId;
-use portolan_types::Message;
+use portolan_types::{Message, message};
 
 pub(crate) use self::data::note_versions;
 pub(crate) use self::failover::{candidate, given_up, is_barred};
@@ -42,7 +48,7 @@ pub(super) use self::repair::Repair;
 use super::health::{DataReading, ProbeHistory};
 use super::observe::{Evidence, RoundProbes};
 use crate::events::{EventKind, NewEvent};
-use crate::model::{Cluster, Node};
+use crate::model::{Cluster, Node, Rival};
 use crate::options::ShardsOptions;
 use crate::probed::ProbedShard;
 
@@ -59,7 +65,7 @@ pub(super) struct RoundInputs<'a> {
     pub(super) is_at_level_3: bool,
     /// Whether to compare the full topology of nodes that have the right version.
     pub(super) compares: bool,
-    /// The nodes at which such a comparison has found other content.
+    /// The nodes at which the last comparison of topologies has found other content.
     pub(super) differing: &'a [Message],
 }
 
@@ -92,7 +98,7 @@ impl RoundInputs<'_> {
 pub(super) struct RoundPlan {
     /// The cluster to store, before anything else is done.
     pub(super) cluster: Cluster,
-    /// The events to store with it.
+    /// The events to store with the cluster.
     pub(super) events: Vec<NewEvent>,
     /// Problems to report once, however many rounds they last.
     pub(super) notices: Vec<NewEvent>,
@@ -127,7 +133,7 @@ impl RoundPlan {
         }
     }
 
-    /// Keeps only what is right although the cluster could not be stored.
+    /// Keeps the repairs that are right although the cluster could not be stored. No restraint waits for the store.
     pub(super) fn fall_back(&mut self, stored: &Cluster) {
         let is_same = self.cluster.version == stored.version;
         self.trusted.clear();
@@ -139,6 +145,18 @@ impl RoundPlan {
                 is_same && stored.nodes().any(|(_, unchanged)| unchanged == node)
             }
         });
+    }
+
+    /// Why Portolan must not replace a master by itself.
+    fn veto(&self, options: &ShardsOptions) -> Option<Message> {
+        let switched_off = message!(
+            "cluster-automatic-failover-switched-off",
+            "automatic failover is switched off; replace it with `portolan failover`"
+        );
+        self.cluster
+            .rival()
+            .map(Rival::objection)
+            .or((!options.automatic_failover).then_some(switched_off))
     }
 
     fn has_new_master(&self, shard: ProbedShard<'_>) -> bool {
@@ -172,6 +190,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>) -> RoundPlan {
         is_urgent: false,
     };
     note_versions(&mut plan.cluster, seen);
+    authority::decide(inputs, &mut plan);
     let current = cluster.probed(seen).filter(|it| !inputs.evidence(*it).is_outdated);
     for shard in current {
         let steps = [

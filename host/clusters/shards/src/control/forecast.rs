@@ -19,6 +19,7 @@ use crate::migration::Job;
 use crate::model::{Cluster, Node, Shard};
 use crate::options::ShardsOptions;
 use crate::outlook::{Obstacle, ObstacleKind, ShardOutlook, Successor};
+use crate::patience::Patience;
 use crate::probed::{ProbeResult, ProbedShard};
 use crate::survey::Survey;
 
@@ -316,6 +317,8 @@ impl<'a> Aftermath<'a> {
         let (interval, timeout) = (self.options.probe_interval(), self.options.probe_timeout());
         let vote = timeout + WAY;
         let misses = interval.mul_f64(RECHECK).max(timeout) * self.options.failover_after;
+        // A site without health checks looks like one silent machine.
+        let misses = misses.max(Patience::of(self.options, &self.cluster.settings).silent);
         let probed = self.loss.election + interval + misses + vote;
         let unopposed = objection + interval.max(timeout + vote);
         // The decision is then stored, and pushed.

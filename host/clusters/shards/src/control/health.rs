@@ -21,11 +21,11 @@ const FAILURE_COUNTS: Duration = Duration::from_secs(30);
 /// What a node has said about its data.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct DataReading {
-    pub(super) sequence: u64,
+    pub(crate) sequence: u64,
     /// See [`Probe::written`].
-    pub(super) written: u64,
-    pub(super) process: Option<String>,
-    pub(super) lineage: Option<Lineage>,
+    pub(crate) written: u64,
+    pub(crate) process: Option<String>,
+    pub(crate) lineage: Option<Lineage>,
 }
 
 impl From<&Probe> for DataReading {
@@ -62,7 +62,7 @@ impl DataReading {
     }
 }
 
-/// Rounds in a row in which something was so. Rounds that follow one another quickly count once.
+/// Rounds in a row in which a condition held. Rounds that follow one another quickly count once.
 #[derive(Debug, Clone, Copy, Default)]
 struct Streak {
     count: u32,
@@ -92,24 +92,31 @@ struct NodeHealth {
     /// Probes without an answer.
     misses: Streak,
     is_down: bool,
+    /// Whether its address has accepted a connection during these misses. A stalled server stops doing that once its queue
+    /// of connections is full.
+    has_accepted: bool,
+    /// As a replica: probes in which it lacked many keys of its master.
+    short_of_keys: Streak,
+    /// When its last resynchronisation was complete.
+    resynced_at: Option<Instant>,
     /// As a master: probes in which it refused writes, and in which it was well.
     refusals: Streak,
     stable: Streak,
     /// Probes in which it was chosen as the master of a replica set, and was none yet.
     appointed: Streak,
-    /// When such a choice was last taken back.
+    /// When its appointment as the master was last taken back.
     failed_at: Option<Instant>,
     /// Whether it was a replica at its last answer.
     was_replica: bool,
-    /// Its process when it was last the master.
-    process_as_master: Option<String>,
+    /// Its last answer as the master, and the slots that it had then.
+    as_master: Option<(DataReading, SlotSet)>,
     /// As a replica: the last answer before its restart, until it has another position.
     before_restart: Option<DataReading>,
     /// As a replica: probes in which it did not follow a master that was well.
     apart: Streak,
     /// Its last answer. A master that was restarted keeps the one before, until its data is checked.
     reading: Option<DataReading>,
-    /// When the round began that took it.
+    /// When the round began that took that reading.
     read_at: Option<Instant>,
     /// As a master: whether its process may have ended since that answer.
     is_suspect: bool,
@@ -242,7 +249,7 @@ impl ProbeHistory {
             // The node is alive; it counts neither as down nor as back.
             Err(NodeError::Loading) => {}
             _ => {
-                health.misses = Streak::default();
+                (health.misses, health.has_accepted) = (Streak::default(), false);
                 if std::mem::take(&mut health.is_down) {
                     let text =
                         message!("cluster-answers-again", "{addr} answers again", addr = node.addr);
@@ -260,7 +267,7 @@ impl ProbeHistory {
         }
         let (health, slots) = (self.nodes.entry(node.id.clone()).or_default(), &shard.slots);
         if node.role == Role::Master {
-            health.process_as_master.clone_from(&probe.process);
+            health.as_master = Some((probe.into(), slots.clone()));
         }
         (health.is_suspect, health.read_at) = (false, Some(self.now));
         health.before = health.reading.replace(probe.into()).map(|it| it.sequence);
@@ -286,6 +293,9 @@ impl ProbeHistory {
             health.appointed.note(node.is_appointed(), self.now, spacing);
             health.refusals.note(is_master && refuses == Some(true), self.now, spacing);
             health.stable.note(is_master && refuses == Some(false), self.now, spacing);
+            let is_short =
+                master.is_some() && seen.as_ref().is_ok_and(|probe| shard.lacks_keys(probe));
+            health.short_of_keys.note(is_short, self.now, spacing);
             health.apart.note(is_apart && master.is_some(), self.now, spacing);
         }
     }
@@ -338,9 +348,23 @@ impl ProbeHistory {
         self.of(id, |node| node.misses.count)
     }
 
-    /// How long a node has not answered.
+    /// How long a node had not answered when the round began.
     pub(super) fn silence(&self, id: &NodeId) -> Duration {
         self.of(id, |node| node.misses.lasts(self.now))
+    }
+
+    /// How long a node has not answered, up to a moment within the round.
+    pub(super) fn silence_until(&self, id: &NodeId, now: Instant) -> Duration {
+        self.of(id, |node| node.misses.lasts(now))
+    }
+
+    pub(super) fn record_accepted(&mut self, id: &NodeId) {
+        self.nodes.entry(id.clone()).or_default().has_accepted = true;
+    }
+
+    /// Whether the address of a node has accepted a connection since the node fell silent.
+    pub(super) fn has_accepted(&self, id: &NodeId) -> bool {
+        self.of(id, |node| node.has_accepted)
     }
 
     /// Whether a node was a replica at its last answer.
@@ -362,16 +386,26 @@ impl ProbeHistory {
         self.of(id, |node| node.failed_at.is_some_and(|at| self.now < at + FAILURE_COUNTS))
     }
 
-    /// The same, since that master has last answered with its data. One that has failed in an earlier outage may have
-    /// writes that no other has.
+    /// Whether a replica has failed to take over during the master's current outage. A replica that has failed in an
+    /// earlier outage may have writes that no other has.
     pub(super) fn has_failed_to_replace(&self, id: &NodeId, master: &NodeId) -> bool {
         let read_at = self.of(master, |node| node.read_at);
         self.has_failed_takeover(id) && self.of(id, |node| node.failed_at) >= read_at
     }
 
-    /// The process that a node had when this leader last saw it as the master.
-    pub(super) fn process_as_master(&self, id: &NodeId) -> Option<&String> {
-        self.nodes.get(id)?.process_as_master.as_ref()
+    /// The last answer of a node that this leader has seen as the master, and the slots that it had then.
+    pub(super) fn as_master(&self, id: &NodeId) -> Option<&(DataReading, SlotSet)> {
+        self.nodes.get(id)?.as_master.as_ref()
+    }
+
+    /// The number of probes in a row in which a replica has lacked many keys of its master.
+    pub(super) fn short_of_keys(&self, id: &NodeId) -> u32 {
+        self.of(id, |node| node.short_of_keys.count)
+    }
+
+    /// How long ago this leader has seen a resynchronisation of a node complete.
+    pub(super) fn since_resynced(&self, id: &NodeId) -> Option<Duration> {
+        self.of(id, |node| node.resynced_at.map(|at| self.now - at))
     }
 
     /// Whether a shard had slots at the last reading of its master that it no longer has.
@@ -404,7 +438,8 @@ impl ProbeHistory {
         self.of(id, |node| node.before)
     }
 
-    /// The same for a master, if no slots have arrived since: a replica that has this much has all of them.
+    /// A master's sequence number in the answer before the last, if no slots have arrived since. A replica that has
+    /// reached it has the keys of all slots.
     pub(super) fn goal(&self, id: &NodeId) -> Option<u64> {
         self.of(id, |node| node.before.filter(|_| node.slots.1))
     }
@@ -438,8 +473,10 @@ impl ProbeHistory {
     /// Forgets the resynchronisations of nodes that need none.
     pub(super) fn forget_resyncs(&mut self, cluster: &Cluster) {
         for (_, node) in cluster.nodes().filter(|(_, node)| !node.needs_resync) {
-            if let Some(health) = self.nodes.get_mut(&node.id) {
-                health.resync = None;
+            if let Some(health) = self.nodes.get_mut(&node.id)
+                && health.resync.take().is_some()
+            {
+                health.resynced_at = Some(self.now);
             }
         }
     }

@@ -4,23 +4,25 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{OptionFuture, join_all};
 use portolan_engine::{ClusterState, LogComparison, NodeId, Peer, Probe, Role, SinceStart};
 use portolan_types::Message;
 use tokio::sync::OnceCell;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::confirmations::Confirmations;
 use super::decide::heard_for_s;
-use super::exit_watchers::HoldState;
 use super::health::ProbeHistory;
+use super::holds::HoldState;
 use super::pings;
+use super::sentinel_watch::SentinelVerdict;
 use super::votes::VoteRequests;
 use crate::group::DownVotes;
 use crate::migration::Job;
 use crate::model::{Cluster, Node};
 use crate::nodes::{Nodes, has_timed_out};
 use crate::options::ShardsOptions;
+use crate::patience::Patience;
 use crate::probed::{ProbeResult, ProbedShard};
 
 /// How long a replica may take to report its sequence number just before it takes over.
@@ -40,6 +42,7 @@ pub(super) struct RoundProbes {
     /// The migrations that are under way.
     pub(super) moving: Vec<Job>,
     pub(super) holds: HoldState,
+    pub(super) sentinels: SentinelVerdict,
     /// Whether the cluster has stayed the same while it was probed. Otherwise nodes may have a newer topology than
     /// their probes show.
     pub(super) is_settled: bool,
@@ -48,13 +51,21 @@ pub(super) struct RoundProbes {
 /// What is known about a shard beyond its probes.
 #[derive(Debug, Default)]
 pub(super) struct Evidence {
-    /// Whether it has changed its master or its slots while it was probed: the probes may be older than that.
+    /// Whether the shard has changed its master or its slots while it was probed, so that the probes may be outdated.
     pub(super) is_outdated: bool,
     /// Whether nothing listens at the address of its master.
     pub(super) has_ended: bool,
     /// Whether that address accepts no connection either, if the master is down.
     pub(super) is_silent: bool,
-    /// Whether such a master does not answer the pings of other nodes either.
+    /// Whether the address has accepted a connection although the master is down.
+    pub(super) has_accepted: bool,
+    /// For how long a master that is down has certainly not answered.
+    pub(super) silence: Duration,
+    /// Whether the whole site of a master that is down is lost.
+    pub(super) is_site_lost: bool,
+    /// Whether a master that is down may still be busy with a batch of a migration.
+    pub(super) is_moving_keys: bool,
+    /// Whether a silent master does not answer the pings of other nodes either.
     pub(super) is_silent_for_peers: bool,
     /// Why replicas of a replica set could not take over, if its master is in doubt.
     pub(super) blockers: BTreeMap<NodeId, Message>,
@@ -129,11 +140,16 @@ impl Observer<'_> {
                 false => None,
             }
         };
-        let silent = async { is_down && self.is_silent(master, seen).await };
+        evidence.silence = self.health.silence_until(&master.id, Instant::now());
+        let silent = async { is_down && self.is_silent(master, seen, evidence.silence).await };
         let is_new = restarted.is_some() && self.health.reading(&master.id).is_some();
         let blockers = self.blockers(shard, is_down || refuses || is_new);
-        (evidence.has_ended, evidence.votes, evidence.is_silent, evidence.blockers) =
-            tokio::join!(ended, votes, silent, blockers);
+        let found = tokio::join!(ended, votes, silent, blockers);
+        (evidence.has_ended, evidence.votes, evidence.is_silent, evidence.blockers) = found;
+        evidence.has_accepted = is_down && !evidence.is_silent;
+        evidence.is_moving_keys = is_down && engine.is_moving_keys(&master.addr);
+        evidence.is_site_lost =
+            evidence.is_silent && !evidence.has_ended && self.is_site_lost(master).await;
         if evidence.is_silent && !evidence.has_ended && self.cluster.uses_gossip() {
             let asked = || Box::pin(pings::unanswered(self.nodes, self.cluster, self.health));
             let unanswered = self.unanswered.get_or_init(asked).await;
@@ -148,7 +164,7 @@ impl Observer<'_> {
         }
         if is_down {
             latest = self.last_look(shard).await;
-            // The round in which it is found down reports that without a delay.
+            // The round that first finds the master down reports that without a delay.
             let was_down = self.health.misses(&master.id) > self.options.failover_after;
             for _ in (0..LOOK_AGAIN.1).filter(|_| was_down && has_timed_out(seen)) {
                 if !latest.iter().any(|(_, it)| is_about_to_lose(it, evidence.is_silent)) {
@@ -161,7 +177,7 @@ impl Observer<'_> {
         if let Some(probe) = restarted {
             let known = self.health.reading(&master.id).map(|known| known.sequence);
             let from = |_: &Node, replica: &Probe| match (known, replica.is_linked) {
-                // Without an earlier reading, nothing says that it was restarted, unless a replica has lost its link.
+                // Without an earlier reading, nothing says that the master was restarted, unless a replica has lost its link.
                 // A replica that is linked again may be far beyond the point at which the master was restarted.
                 (known, true) => known,
                 (_, false) => Some(u64::MAX),
@@ -175,8 +191,26 @@ impl Observer<'_> {
         (evidence, latest)
     }
 
-    async fn is_silent(self, master: &Node, seen: &ProbeResult) -> bool {
+    /// Whether the checks of the master's site call it down, or all nodes there are silent and have several machines.
+    async fn is_site_lost(self, master: &Node) -> bool {
+        let Some(site) = master.site() else {
+            return false;
+        };
+        let beside = || self.cluster.nodes().map(|(_, node)| node).filter(|node| node.is_at(site));
+        if beside().any(|node| self.health.misses(&node.id) == 0) {
+            return false;
+        }
+        beside().any(|node| node.addr.host() != master.addr.host())
+            || OptionFuture::from(self.nodes.site_health.get().map(|it| it.is_lost(site))).await
+                == Some(true)
+    }
+
+    async fn is_silent(self, master: &Node, seen: &ProbeResult, silence: Duration) -> bool {
+        // An attempt from before the end of the patience says nothing about a cut that has ended just in time.
+        let patience = Patience::of(self.options, &self.cluster.settings).silent;
+        let has_just_ended = self.health.silence(&master.id) < patience && silence >= patience;
         if has_timed_out(seen)
+            && !has_just_ended
             && let Some(is_silent) = self.confirmations.is_silent(&master.id).await
         {
             return is_silent;
@@ -213,7 +247,7 @@ impl Observer<'_> {
         join_all(asked).await.into_iter().collect()
     }
 
-    /// The probes have waited for the silent master, and so have the votes. It may have sent more meanwhile.
+    /// Probes the replicas again. More writes may have reached them while the round waited for the master and the votes.
     async fn last_look(self, shard: ProbedShard<'_>) -> Vec<(NodeId, Probe)> {
         let mut asked = vec![];
         for (node, _) in shard.answering() {

@@ -4,9 +4,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use portolan_consensus::documents::{Document, Stored, encode};
 use portolan_consensus::{Consistency, Space, Txn};
-use portolan_engine::{Lineage, NodeId, PING_BYTES, Probe};
+use portolan_engine::{Lineage, NodeAccess, NodeId, PING_BYTES, Probe};
 use portolan_types::{Message, message};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -15,6 +16,7 @@ use super::health::{DataReading, ProbeHistory, leads};
 use crate::keys;
 use crate::model::{Cluster, Node};
 use crate::names::ClusterRef;
+use crate::nodes::{Nodes, log_mark};
 use crate::store::ClusterStore;
 
 /// How often they are stored, if anything was written. A new process or history is stored at once.
@@ -22,6 +24,11 @@ const EVERY: Duration = Duration::from_secs(10);
 /// How often they are stored if the masters seem to have sent only pings. Otherwise each idle cluster of Redis or Valkey
 /// would cost the group a write in each interval.
 const EVERY_IF_IDLE: Duration = Duration::from_secs(300);
+
+/// How many histories of a shard are kept.
+const HISTORIES: usize = 16;
+/// How often a write in the log of Kvrocks is noted, if there are new ones. The log keeps it for three hours by default.
+const MARK_EVERY: Duration = Duration::from_secs(300);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Readings {
@@ -31,12 +38,16 @@ pub(crate) struct Readings {
     processes: BTreeMap<NodeId, String>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     lineages: BTreeMap<NodeId, Lineage>,
+    /// What identifies the data of each shard, by its id, the oldest first: replication ids, or marks in the log of Kvrocks.
+    /// From feature level 4.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    histories: BTreeMap<u64, Vec<String>>,
 }
 
 impl Document for Readings {}
 
 impl Readings {
-    async fn load(store: &ClusterStore, cluster_ref: &ClusterRef) -> Self {
+    pub(crate) async fn load(store: &ClusterStore, cluster_ref: &ClusterRef) -> Self {
         let key = keys::sequences(cluster_ref);
         let stored = store.load(&key, Consistency::Stale).await;
         let stored: Option<Stored<Self>> = stored.ok().flatten();
@@ -44,22 +55,29 @@ impl Readings {
     }
 
     fn by_master(&self) -> Vec<(NodeId, DataReading)> {
-        let readings = self.masters.iter().map(|(master, sequence)| {
-            let reading = DataReading {
-                sequence: *sequence,
-                written: *sequence,
-                process: self.processes.get(master).cloned(),
-                lineage: self.lineages.get(master).cloned(),
-            };
-            (master.clone(), reading)
-        });
-        readings.collect()
+        self.masters.keys().filter_map(|master| Some((master.clone(), self.of(master)?))).collect()
+    }
+
+    pub(crate) fn of(&self, master: &NodeId) -> Option<DataReading> {
+        let sequence = *self.masters.get(master)?;
+        Some(DataReading {
+            sequence,
+            written: sequence,
+            process: self.processes.get(master).cloned(),
+            lineage: self.lineages.get(master).cloned(),
+        })
+    }
+
+    pub(crate) fn histories_of(&self, shard: u64) -> &[String] {
+        self.histories.get(&shard).map_or(&[], Vec::as_slice)
     }
 
     /// Whether both are of the same processes and histories.
     fn continues(&self, earlier: &Self) -> bool {
         let (ours, theirs) = (self.lineages.values(), earlier.lineages.values());
-        self.processes == earlier.processes && ours.map(|it| &it.id).eq(theirs.map(|it| &it.id))
+        self.processes == earlier.processes
+            && self.histories == earlier.histories
+            && ours.map(|it| &it.id).eq(theirs.map(|it| &it.id))
     }
 
     /// Whether these should replace `earlier` ones of this `age`.
@@ -115,6 +133,10 @@ pub(crate) async fn unchecked(
 pub(super) struct StoredReadings {
     readings: Readings,
     at: Option<Instant>,
+    /// The histories of each shard, whether or not they are stored yet.
+    histories: BTreeMap<u64, Vec<String>>,
+    /// When the log of each shard was last asked for a mark, and at which sequence number.
+    marked: BTreeMap<u64, (Instant, u64)>,
 }
 
 impl StoredReadings {
@@ -128,20 +150,62 @@ impl StoredReadings {
         for (master, reading) in readings.by_master() {
             health.trust(&master, reading);
         }
-        Self { readings, at: None }
+        Self { histories: readings.histories.clone(), readings, ..Self::default() }
+    }
+
+    /// Adds the present history of each shard whose master has answered.
+    async fn note_histories(&mut self, nodes: &Nodes, cluster: &Cluster, health: &ProbeHistory) {
+        self.histories.retain(|id, _| cluster.index_of(*id).is_some());
+        self.marked.retain(|id, _| cluster.index_of(*id).is_some());
+        let (mut found, mut asked) = (vec![], vec![]);
+        for shard in cluster.shards.iter().filter(|_| !cluster.uses_gossip()) {
+            let master = shard.master().filter(|it| health.stability(&it.id) > 0);
+            let Some((master, reading)) = master.and_then(|it| Some((it, health.reading(&it.id)?)))
+            else {
+                continue;
+            };
+            let sequence = reading.sequence;
+            let is_due =
+                |(at, marked): &(Instant, u64)| *marked != sequence && at.elapsed() >= MARK_EVERY;
+            if let Some(lineage) = &reading.lineage {
+                found.extend(lineage.ids().map(|id| (shard.id, id.clone())));
+            } else if sequence > 1 && self.marked.get(&shard.id).is_none_or(is_due) {
+                self.marked.insert(shard.id, (Instant::now(), sequence));
+                asked.push(async move {
+                    let (engine, access) = nodes.reach(cluster, master).ok()?;
+                    let access = NodeAccess { process: reading.process.clone(), ..access };
+                    let digest = nodes
+                        .in_time(cluster, engine.digest_at(&access, sequence))
+                        .await
+                        .ok()??;
+                    Some((shard.id, log_mark(sequence, &digest)))
+                });
+            }
+        }
+        for (shard, history) in found.into_iter().chain(join_all(asked).await.into_iter().flatten())
+        {
+            let known = self.histories.entry(shard).or_default();
+            if !known.contains(&history) {
+                known.push(history);
+                known.drain(..known.len().saturating_sub(HISTORIES));
+            }
+        }
     }
 
     /// Stores the masters' readings, if it is time and anything has changed.
     pub(super) async fn update(
         &mut self,
-        store: &ClusterStore,
+        nodes: &Nodes,
         cluster_ref: &ClusterRef,
         stored: &Stored<Cluster>,
         health: &ProbeHistory,
     ) {
-        let mut readings = Readings::default();
+        let (store, cluster) = (&nodes.store, &stored.document);
+        if store.is_at_level_4() {
+            self.note_histories(nodes, cluster, health).await;
+        }
+        let mut readings = Readings { histories: self.histories.clone(), ..Readings::default() };
         let is_upgraded = store.is_upgraded();
-        let cluster = &stored.document;
         for (_, master) in cluster.nodes().filter(|(index, it)| leads(&cluster.shards[*index], it))
         {
             let Some(reading) = health.reading(&master.id).cloned() else {

@@ -8,8 +8,8 @@ use portolan_types::{Joined as _, Message, ToMessage as _, message};
 use tokio::task::JoinSet;
 
 use super::decide::Repair;
-use super::exit_watchers::ReplicaHolds;
 use super::health::ProbeHistory;
+use super::holds::ReplicaHolds;
 use crate::error::ShardsError;
 use crate::events::EventKind;
 use crate::model::{Cluster, Node};
@@ -157,7 +157,7 @@ impl Repairer {
             Repair::Push(cluster_state) => self.push(desired, node, &describe(cluster_state)).await,
             Repair::Compare(cluster_state) => self.compare(desired, node, &describe(cluster_state)).await,
             Repair::Hold => match self.holder.hold(&desired.cluster, node).await {
-                Ok(()) | Err(NodeError::Unreachable(_) | NodeError::Loading) => RepairResult::Nothing,
+                Ok(()) | Err(NodeError::Unreachable(_) | NodeError::Stranger(_) | NodeError::Loading) => RepairResult::Nothing,
                 Err(error) => RepairResult::Conflict(message!("cluster-cannot-kept-copying-master-may", "{addr} cannot be kept from copying its master, which may have lost data: it {error}")),
             },
             Repair::Fence => {
@@ -166,14 +166,14 @@ impl Repairer {
                 RepairResult::Nothing
             }
             Repair::Withhold(withholds) => match self.holder.withhold(&desired.cluster, node, withholds).await {
-                Ok(()) | Err(NodeError::Unreachable(_) | NodeError::Loading) => RepairResult::Nothing,
+                Ok(()) | Err(NodeError::Unreachable(_) | NodeError::Stranger(_) | NodeError::Loading) => RepairResult::Nothing,
                 Err(error) => RepairResult::Conflict(message!("cluster-cannot-told-whether-send-copies", "{addr} cannot be told whether to send copies of its data: it {error}")),
             },
             Repair::Release => match self.release(desired, node).await {
-                Ok(()) | Err(NodeError::Unreachable(_) | NodeError::Loading) => RepairResult::Nothing,
+                Ok(()) | Err(NodeError::Unreachable(_) | NodeError::Stranger(_) | NodeError::Loading) => RepairResult::Nothing,
                 Err(error) => RepairResult::Conflict(message!("cluster-still-kept-master", "{addr} is still kept from its master: it {error}")),
             },
-            Repair::Resync => RepairResult::Resync(self.resync(desired, node).await.map_err(|error| {
+            Repair::Resync => RepairResult::Resync(self.nodes.door(&desired.cluster).resync(node, &desired.topology).await.map_err(|error| {
                 message!("cluster-could-not-resynchronised", "{addr} could not be resynchronised: it {error}; if that lasts, stop it, empty its data \
                      directory and start it again, with the same `use-rsid-psync` as its master")
             })),
@@ -190,7 +190,7 @@ impl Repairer {
             Ok(_) => {
                 return RepairResult::UpToDate(Some(message!("{addr} ({was})", addr = node.addr)));
             }
-            // It waits for a migration or a successor, which say why.
+            // The node waits for a migration or a successor, and their events say why.
             Err(ShardsError::Unavailable(_)) => return RepairResult::Nothing,
             Err(ShardsError::Node { error, .. }) => (
                 matches!(error, NodeError::Unreachable(_) | NodeError::Loading),
@@ -218,7 +218,7 @@ impl Repairer {
             return RepairResult::Nothing;
         };
         match engine.probe(&access).await {
-            // An exit watcher may have held it since the round.
+            // An exit watcher may have held the node since the round.
             Ok(probe) if probe.is_held => RepairResult::Nothing,
             Ok(_) if differs(&theirs, &desired.of(&node.id)) => {
                 RepairResult::Differs(message!("cluster-is", "{addr} is {was}", addr = node.addr))
@@ -239,22 +239,9 @@ impl Repairer {
     }
 
     async fn release(&self, desired: &DesiredTopology, node: &Node) -> Result<(), NodeError> {
-        let (engine, access) = self.nodes.reach(&desired.cluster, node)?;
-        engine.release(&access, &desired.topology).await?;
+        self.nodes.door(&desired.cluster).release(node, &desired.topology).await?;
         self.holder.released(&node.id);
         Ok(())
-    }
-
-    async fn resync(&self, desired: &DesiredTopology, node: &Node) -> Result<u64, NodeError> {
-        let cluster = &desired.cluster;
-        let index = cluster.nodes().find(|(_, other)| other.id == node.id);
-        let master = index.and_then(|(index, _)| cluster.shards[index].master());
-        let master = master.ok_or_else(|| {
-            NodeError::Refused(message!("cluster-it-has-no-master", "it has no master"))
-        })?;
-        let (engine, access) = self.nodes.reach(cluster, node)?;
-        let (_, master) = self.nodes.reach(cluster, master)?;
-        engine.resync(&access, &master, &desired.topology).await
     }
 }
 

@@ -14,11 +14,13 @@ use tokio_util::sync::CancellationToken;
 
 use super::confirmations::Confirmations;
 use super::decide::{Repair, RoundInputs, decide};
-use super::exit_watchers::{ExitWatchers, ReplicaHolds};
+use super::exit_watchers::ExitWatchers;
 use super::health::{ProbeHistory, RECHECK};
+use super::holds::ReplicaHolds;
 use super::observe::{Observer, RoundProbes};
 use super::readings::StoredReadings;
 use super::repairs::RepairTasks;
+use super::sentinel_watch::SentinelWatch;
 use super::votes::VoteRequests;
 use crate::error::ShardsError;
 use crate::events::NewEvent;
@@ -50,6 +52,7 @@ pub(super) struct Rounds<'a> {
     lookout: Lookout,
     holder: ReplicaHolds,
     exit_watchers: ExitWatchers,
+    sentinels: SentinelWatch,
     repairs: RepairTasks,
     /// Starts the next round at once.
     wake_up: Arc<Notify>,
@@ -80,7 +83,7 @@ impl<'a> Rounds<'a> {
         Self {
             health: ProbeHistory::new(Instant::now()),
             exit_watchers: ExitWatchers::new(
-                store.clone(),
+                nodes.clone(),
                 cluster_ref.clone(),
                 holder.clone(),
                 Arc::clone(&wake_up),
@@ -88,6 +91,7 @@ impl<'a> Rounds<'a> {
             repairs: RepairTasks::new(nodes.clone(), cluster_ref.clone(), holder.clone()),
             hurry_until: Instant::now(),
             lookout: Lookout::default(),
+            sentinels: SentinelWatch::default(),
             count: 0,
             known: None,
             masters: vec![],
@@ -117,7 +121,7 @@ impl<'a> Rounds<'a> {
                 Err(error) => worker.failed(error),
             }
             if let Some(stored) = &self.known {
-                readings.update(self.store, self.cluster_ref, stored, &self.health).await;
+                readings.update(self.nodes, self.cluster_ref, stored, &self.health).await;
             }
             // The wait for a node that hangs is a part of the interval.
             let due = (began + self.pause(&options)).max(Instant::now() + LEAST_PAUSE);
@@ -181,7 +185,7 @@ impl<'a> Rounds<'a> {
         self.refresh().await.map(|()| self.known.clone())
     }
 
-    /// What cannot be stored does not keep the rest from being done; the first error is returned.
+    /// One round. An error of the store does not keep the urgent repairs from being done; the first error is returned.
     async fn round(
         &mut self,
         probed: Stored<Cluster>,
@@ -202,13 +206,13 @@ impl<'a> Rounds<'a> {
             options,
             is_upgraded: self.store.is_upgraded(),
             is_at_level_3: self.store.group.supports(portolan_consensus::Feature::Evidence),
-            // At first for what the last leader has left, and then not in the same round for all clusters.
+            // The first round finds what the last leader has left. Later comparisons are spread over the clusters.
             compares: self.count == 1
                 || (self.count + stored.created.0).is_multiple_of(COMPARE_EVERY),
             differing: &differing,
         };
         let (mut plan, compares) = (decide(&inputs), inputs.compares);
-        // Before the events are stored, so that their reader knows which failure they belong to.
+        // The sighting comes before the events, so that their reader knows which failure they belong to.
         let (clusters, times) = ((&probed.document, &plan.cluster), (began_ms, now_ms()));
         if observation.is_settled
             && let Some(shards) = self.lookout.look(clusters, &observation.seen, times)
@@ -237,8 +241,9 @@ impl<'a> Rounds<'a> {
             !matches!(repair, Repair::Push(_) | Repair::Compare(_))
                 || !self.nodes.reserved.contains(&node.id)
         });
+        // The early fence of a replaced master leaves before its successor is promoted.
+        self.exit_watchers.watch(&stored.document, &observation.seen, &self.health).await;
         self.repairs.start(&stored.document, plan.repairs).await;
-        self.exit_watchers.watch(&stored.document, &observation.seen);
         self.known = Some(stored);
         let events = self.health.take_events();
         if !events.is_empty()
@@ -335,6 +340,9 @@ impl<'a> Rounds<'a> {
         };
         let mut evidence = observer.gather(&mut seen).await;
         self.health.restore_positions(cluster, &mut seen);
+        for (master, _) in masters(cluster).zip(&evidence).filter(|(_, it)| it.has_accepted) {
+            self.health.record_accepted(master);
+        }
         holds.pending.append(&mut self.holder.holds().pending);
         let moving = self.store.under_way(self.cluster_ref).await;
         let Some(stored) = self.current().await? else {
@@ -352,6 +360,7 @@ impl<'a> Rounds<'a> {
             evidence.is_outdated = master(old) != master(new) || old.slots != new.slots;
         }
         let observation = RoundProbes {
+            sentinels: self.sentinels.verdict(self.nodes, &stored.document, &seen),
             seen,
             evidence,
             moving,

@@ -79,6 +79,8 @@ impl Cluster {
             sealed_tls: None,
             min_replicas: None,
             preferred_sites: vec![],
+            is_left_to_sentinels: false,
+            sentinel_login: None,
         }
     }
 
@@ -115,6 +117,8 @@ impl Cluster {
                             node.is_drained = old.is_drained;
                             node.evacuation = old.evacuation.clone();
                             node.is_kept_from_elections = old.is_kept_from_elections;
+                            node.adopted = old.adopted.clone();
+                            node.originals = old.originals.clone();
                         }
                     }
                 }

@@ -1,5 +1,7 @@
 //! A node as the store has it.
 
+use std::collections::BTreeMap;
+
 use portolan_engine::{NodeAddr, NodeId, Role};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -22,7 +24,7 @@ pub struct Node {
     pub username: Option<String>,
     /// Its password, sealed with the cluster key, in base64; none if it needs none.
     pub sealed_password: Option<String>,
-    /// Whether it has writes that its shard does not have, and may keep them.
+    /// Whether its data differs from its master's in a way that replication does not mend: it has writes of its own, or lacks keys.
     #[serde(default)]
     pub needs_resync: bool,
     /// Its sequence number when such writes were last found.
@@ -66,6 +68,13 @@ pub struct Node {
     /// What the evacuation of its site has taken from it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub evacuation: Option<EvacuationMark>,
+    /// The process that an operator has named as this node, by adding or adopting it. From feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub adopted: Option<String>,
+    /// The values that Portolan has replaced in the node's settings, by name, each sealed like the password. A value is none
+    /// if it could not be read. From feature level 4.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub originals: BTreeMap<String, Option<String>>,
 }
 
 /// Why clients should avoid a node.
@@ -154,6 +163,8 @@ impl Node {
             outage: None,
             is_kept_from_elections: false,
             evacuation: None,
+            adopted: node.process,
+            originals: BTreeMap::new(),
         }
     }
 }
@@ -173,6 +184,8 @@ pub struct NewNode {
     pub created_at: u64,
     /// Its sequence number: more than 0 if it was emptied and is not new.
     pub sequence: u64,
+    /// See [`Node::adopted`].
+    pub process: Option<String>,
     /// Its site and its priority.
     pub placement: Placement,
 }

@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Nodes;
 use crate::model::{Cluster, Node, Shard};
+use crate::probed::KEY_BYTES;
 
 /// How long a replica may take to get what its master had, and how often it is asked.
 const CATCH_UP: (Duration, Duration) = (Duration::from_secs(1), Duration::from_millis(50));
@@ -16,8 +17,6 @@ const CATCH_UP: (Duration, Duration) = (Duration::from_secs(1), Duration::from_m
 const UNHEARD_S: u64 = 3;
 /// An idle master of Kvrocks pings every two to three seconds.
 const UNPINGED_S: u64 = 6;
-/// The shortest key of a command in the replication stream.
-const KEY_BYTES: u64 = 7;
 
 /// A replica beside its master.
 #[derive(Debug, Clone)]

@@ -1,16 +1,24 @@
 //! Checks that the expected node answers. The identity of a node is its id, not its address: a server that
 //! was emptied and restarted answers like the one before, and its replicas copy its empty data.
 
-use portolan_engine::{ClusterState, NodeError, Role};
+use portolan_engine::{ClusterState, NodeAddr, NodeError, Role, check_identity};
 use portolan_types::{Message, message};
 
 use super::Nodes;
 use crate::model::{Cluster, Node};
 use crate::probed::{ProbeResult, ProbedShard};
 
-/// The answer, if it comes from the expected node.
-pub(super) fn check_identity(node: &Node, seen: ProbeResult) -> ProbeResult {
-    let probe = seen?;
+/// The answer, unless the server has the id or the tag of another node.
+pub(super) fn check_id(cluster: &Cluster, node: &Node, seen: ProbeResult) -> ProbeResult {
+    let mut probe = seen?;
+    if !cluster.mode.is_sharded() {
+        check_identity(&node.id, &probe)?;
+        if probe.cluster_state != ClusterState::Outside {
+            // The data directory of a tagged server may have moved.
+            probe.id = Some(node.id.clone());
+        }
+        return Ok(probe);
+    }
     match &probe.id {
         // A node in no cluster accepts the id that it is given.
         Some(id) if *id != node.id && probe.cluster_state != ClusterState::Outside => {
@@ -26,6 +34,28 @@ pub(super) fn check_identity(node: &Node, seen: ProbeResult) -> ProbeResult {
 }
 
 impl Nodes {
+    /// The answer of the server at a node's address, if that server is the node.
+    pub(super) async fn identified(
+        &self,
+        cluster: &Cluster,
+        node: &Node,
+        seen: ProbeResult,
+    ) -> ProbeResult {
+        let mut probe = check_id(cluster, node, seen)?;
+        if probe.cluster_state == ClusterState::Outside && self.store.is_at_level_4() {
+            Box::pin(self.check_provenance(cluster, node, &probe)).await?;
+        }
+        self.known_processes.remember(&node.id, &probe);
+        if cluster.is_left_to_sentinels
+            && let Some(followed) = &probe.follows
+            && let Some(followed) = node_at(cluster.nodes().map(|(_, it)| it), followed).await
+        {
+            // Sentinels point replicas to an address, also where the store has a name.
+            probe.follows = Some(followed.addr.clone());
+        }
+        Ok(probe)
+    }
+
     /// Finds masters that are gone although a server answers at their address. `seen` is in the order of
     /// [`Cluster::nodes`].
     pub(super) async fn detect_impostors(&self, cluster: &Cluster, seen: &mut [ProbeResult]) {
@@ -111,6 +141,24 @@ fn came_back_empty(shard: ProbedShard<'_>) -> bool {
                 && probe.cluster_state != ClusterState::Outside
                 && probe.sequence > NOTHING
         })
+}
+
+/// The node to which an address leads, under whichever name.
+pub(super) async fn node_at<'a>(
+    nodes: impl Iterator<Item = &'a Node>,
+    addr: &NodeAddr,
+) -> Option<&'a Node> {
+    let nodes = Vec::from_iter(nodes);
+    if let Some(node) = nodes.iter().find(|node| node.addr == *addr) {
+        return Some(node);
+    }
+    let sockets = addr.sockets().await;
+    for node in nodes {
+        if !node.addr.sockets().await.is_disjoint(&sockets) {
+            return Some(node);
+        }
+    }
+    None
 }
 
 #[cfg(test)]

@@ -1,10 +1,8 @@
 //! Pushes the stored topology to nodes. Every push goes through [`Nodes::push`].
 
-use std::time::Duration;
-
 use futures_util::future::join_all;
 use portolan_engine::{
-    ClusterState, EngineKind, NodeAddr, NodeError, Pushed, Role, StrayWrites, Topology,
+    ClusterState, EngineKind, NodeAddr, Pushed, Role, SHORTEST_WRITE, StrayWrites, Topology,
 };
 use portolan_types::{Message, ToMessage as _, message};
 use schemars::JsonSchema;
@@ -13,11 +11,8 @@ use serde::{Deserialize, Serialize};
 use super::{DesiredTopology, Nodes};
 use crate::error::ShardsError;
 use crate::events::{EventKind, writes_lost};
-use crate::model::{Cluster, Node};
+use crate::model::{Cluster, Node, Shard};
 use crate::names::ClusterRef;
-
-/// How long a master that was replaced is paused, each time that it is found to be a master still.
-const DEPOSED_PAUSE: Duration = Duration::from_secs(2);
 
 /// The result of pushing a topology to nodes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -151,19 +146,17 @@ impl Nodes {
         if node.role == Role::Slave {
             self.await_successor(cluster).await?;
         }
-        let (engine, access) = (self.engine(cluster), self.secrets.access(cluster, node)?);
-        // Until the other nodes have told it that it is replaced, it takes writes that it then drops.
-        let is_deposed = cluster.uses_gossip()
-            && node.shared_up_to.is_some()
-            && self.probe(cluster, node).await.is_ok_and(|it| it.role == Role::Master);
-        let is_paused = is_deposed
-            && self.survives_pause(cluster_ref, node).await
-            && engine.pause(&access, DEPOSED_PAUSE).await.is_ok();
-        let pushed = self.give_topology(cluster_ref, desired, node, force).await?;
-        if is_paused {
-            // The pause ends by itself, too.
-            let _ = engine.resume(&access).await;
+        if cluster.uses_gossip() && node.shared_up_to.is_some() {
+            self.depose(cluster_ref, cluster, node).await;
         }
+        // A failover does not wait for the store a second time.
+        let is_urgent = node.is_appointed()
+            || cluster.uses_gossip() && desired.topology.appointed.contains(&node.id);
+        if !is_urgent {
+            self.record_originals(cluster_ref, cluster, node).await?;
+        }
+        let pushed = self.give_topology(cluster_ref, desired, node, force).await?;
+        self.restore_unneeded(cluster_ref, cluster, node).await?;
         if node.is_appointed() {
             let confirmed = self.store.update(cluster_ref, |cluster| {
                 cluster.confirm_master(&node.id);
@@ -174,27 +167,33 @@ impl Nodes {
         Ok(pushed)
     }
 
-    /// A replaced master simply follows a successor that has exactly its slots. Otherwise it first deletes keys, and
-    /// Redis aborts if it has to do that while it is paused.
-    async fn survives_pause(&self, cluster_ref: &ClusterRef, node: &Node) -> bool {
-        // In this order, so that the cluster has the result of each migration that is over.
-        let (Ok((_, queue)), Ok(Some(stored))) =
-            (self.store.queue(cluster_ref).await, self.store.here(cluster_ref).await)
-        else {
-            return false;
+    /// Fences a replaced master in cluster mode. Until the other nodes tell it of its successor, it takes writes that it then
+    /// drops. If it has taken none, that is stored now: its full copy would leave no way to tell.
+    async fn depose(&self, cluster_ref: &ClusterRef, cluster: &Cluster, node: &Node) {
+        let Some(successor) = cluster.shard_of(&node.id).and_then(Shard::master) else {
+            return;
         };
-        let cluster = &stored.document;
-        let Some((index, _)) = cluster.nodes().find(|(_, it)| it.id == node.id) else {
-            return false;
-        };
-        // One that waits may begin during the pause.
-        let may_move = queue.jobs.iter().any(|job| {
-            !job.state.is_over()
-                && job.ends(cluster).is_none_or(|(from, to)| from == index || to == index)
+        let theirs = self.probe(cluster, successor).await.ok();
+        // A successor that has not taken over yet needs its link in order to catch up.
+        if theirs.as_ref().is_some_and(|it| it.role == Role::Slave)
+            || self.door(cluster).fence(node).await.is_err()
+        {
+            return;
+        }
+        let ours = self.probe(cluster, node).await.ok();
+        let has_no_writes = ours.zip(theirs).is_some_and(|(ours, theirs)| {
+            let histories = ours.lineage.as_ref().zip(theirs.lineage.as_ref());
+            let passed_on = histories.map_or(0, |(ours, theirs)| theirs.continues_up_to(ours));
+            passed_on > 0 && ours.written() < passed_on + SHORTEST_WRITE
         });
-        let peers = self.peers(cluster, node).await;
-        !may_move
-            && peers.iter().any(|it| it.id == node.id && it.slots == cluster.shards[index].slots)
+        if has_no_writes {
+            let cleared = self.store.update(cluster_ref, |cluster| {
+                cluster.change_node(&node.id, |node| node.shared_up_to = None);
+                Ok(vec![])
+            });
+            // Without the store, the rounds report that writes may be lost.
+            let _ = cleared.await;
+        }
     }
 
     /// An error while the node that was chosen as the master of a replica set is none. It may be passed over yet.
@@ -212,8 +211,8 @@ impl Nodes {
         }
     }
 
-    /// If the node has writes that its shard does not have, that is stored
-    /// first, because nothing shows them afterwards.
+    /// Pushes, but stores first that the node has writes which its shard does not have,
+    /// because nothing shows them afterwards.
     async fn give_topology(
         &self,
         cluster_ref: &ClusterRef,
@@ -233,15 +232,13 @@ impl Nodes {
                 slots = job.slots
             )));
         }
-        let engine = self.engine(&desired.cluster);
-        let access = self.secrets.access(&desired.cluster, node)?;
+        let door = self.door(&desired.cluster);
         // A migration has its own reason to keep the replicas of its source from elections.
         let is_barred =
             node.is_barred() || node.is_kept_from_elections && desired.is_at_source(&node.id);
         let barred = self.keep_from_elections(cluster_ref, &desired.cluster, node, is_barred).await;
         let push = async |topology: &Topology| {
-            let pushed = engine.push(&access, &node.id, topology, force).await;
-            pushed.map_err(ShardsError::node(&node.addr))
+            door.push(node, topology, force).await.map_err(ShardsError::node(&node.addr))
         };
         let mut topology = desired.of(&node.id);
         let mut strayed = match push(&topology).await? {
@@ -257,7 +254,7 @@ impl Nodes {
         // A former master takes writes until it is fenced. One that is ahead may refuse the topology, and go on.
         if node.version_ahead.is_none() {
             // Without the fence, what it takes meanwhile is counted afterwards.
-            let _ = engine.fence(&access).await;
+            let _ = door.fence(node).await;
             match push(&topology).await? {
                 Pushed::Strayed(last) => strayed = last,
                 pushed => return Ok(pushed),
@@ -302,11 +299,7 @@ impl Nodes {
             }
             note().await?;
         }
-        let access = self.secrets.access(cluster, node)?;
-        self.engine(cluster)
-            .bar(&access, is_barred)
-            .await
-            .map_err(ShardsError::node(&node.addr))?;
+        self.door(cluster).bar(node, is_barred).await.map_err(ShardsError::node(&node.addr))?;
         if !is_barred {
             note().await?;
         }
@@ -397,81 +390,6 @@ impl Nodes {
         match found.and_then(|(index, _)| cluster.shards[index].master()) {
             Some(master) => compares(node).await && compares(master).await,
             None => false,
-        }
-    }
-
-    /// Detaches removed nodes, and returns those that could not be reached.
-    pub(crate) async fn detach_all(
-        &self,
-        cluster_ref: &ClusterRef,
-        cluster: &Cluster,
-        nodes: Vec<&Node>,
-    ) -> Vec<Unreached> {
-        let rest = &self.desired(cluster_ref, cluster).await;
-        let gone = nodes.into_iter().map(|node| async move {
-            // Another server at its address may belong to somebody else, and resetting a replica deletes its
-            // data.
-            if let Err(NodeError::Stranger(_)) = self.probe(cluster, node).await {
-                return None;
-            }
-            let gone = self.detach(node, rest).await;
-            gone.err().map(|error| Unreached::new(node, error))
-        });
-        join_all(gone).await.into_iter().flatten().collect()
-    }
-
-    /// Detaches one removed node; `rest` is its cluster without it.
-    pub(crate) async fn detach(
-        &self,
-        node: &Node,
-        rest: &DesiredTopology,
-    ) -> Result<(), ShardsError> {
-        let gone = async {
-            let (engine, access) = self.reach(&rest.cluster, node)?;
-            if node.is_volatile {
-                engine.persist_topology(&access, true).await?;
-            }
-            if node.is_kept_from_elections {
-                engine.bar(&access, false).await?;
-            }
-            engine.detach(&access, &node.id, &rest.topology).await
-        };
-        gone.await.map_err(ShardsError::node(&node.addr))
-    }
-
-    /// Undoes what Portolan has set for the time being at the nodes of a cluster that it no longer manages.
-    pub(crate) async fn release_all(&self, cluster: &Cluster) {
-        let desired = &DesiredTopology::new(cluster.clone(), vec![]);
-        let undone = cluster.nodes().map(|(index, node)| async move {
-            let probe = self.probe(cluster, node).await?;
-            let (engine, access) = self.reach(cluster, node)?;
-            if node.is_volatile {
-                engine.persist_topology(&access, true).await?;
-            }
-            if node.is_kept_from_elections {
-                engine.bar(&access, false).await?;
-            }
-            if probe.is_held {
-                engine.release(&access, &desired.topology).await?;
-            }
-            if probe.lineage.is_some() && cluster.shards[index].loss.is_some() {
-                engine.withhold(&access, false).await?;
-            }
-            if cluster.min_replicas > Some(0) && node.role == Role::Master {
-                let unfenced = Topology { min_replicas: Some(0), ..desired.topology.clone() };
-                engine.push(&access, &node.id, &unfenced, false).await?;
-            }
-            match cluster.mode.is_sharded() {
-                true => Ok(()),
-                // A former master that is fenced has to stay so.
-                false if probe.is_fenced && node.role == Role::Slave => Ok(()),
-                false => engine.reset(&access).await,
-            }
-        });
-        for ((_, node), undone) in cluster.nodes().zip(join_all(undone).await) {
-            if let Err(error) = undone {
-                tracing::warn!(addr = %node.addr, %error, "could not check a node of a deleted cluster");
-            }
         }
     }
 }

@@ -62,6 +62,7 @@ impl NewNodes {
     /// Access to one of the nodes.
     pub(super) fn access(&self, addr: &NodeAddr, tls: Option<&NodeTls>) -> NodeAccess {
         NodeAccess {
+            process: None,
             tls: tls.cloned(),
             addr: addr.clone(),
             username: self.username(),
@@ -289,6 +290,7 @@ pub(super) fn shards_of(
                 username,
                 sealed_password,
                 sequence: 0,
+                process: None,
                 placement: Placement::default(),
             };
             Ok(Node::new(node, member.role))

@@ -108,6 +108,9 @@ impl Failovers {
         let (cluster_ref, stored) = self.store.find(namespace, name).await?;
         let mut cluster = stored.document;
         cluster.shard(index)?;
+        if cluster.is_left_to_sentinels {
+            return Box::pin(self.fail_over_by_sentinels(&cluster_ref, &cluster, request)).await;
+        }
         let mut seen = self.nodes.probe_all(&cluster).await;
         note_versions(&mut cluster, &seen);
         let blocker = self.pass_over_blocked(&cluster, &mut seen).await;
@@ -175,10 +178,10 @@ impl Failovers {
                         addr = master.addr
                     )));
                 }
-                failover.replace(theirs).await?
+                failover.replace(theirs, true).await?
             }
             Ok(_) if theirs.is_held && (has_lost || request.force) => {
-                failover.replace(theirs).await?
+                failover.replace(theirs, false).await?
             }
             Ok(ours) => {
                 let held = theirs.is_held.then(|| {
@@ -323,7 +326,7 @@ impl Failover<'_> {
     }
 
     /// Replaces a master that is down, or has less than the replica.
-    async fn replace(self, theirs: &Probe) -> Result<PushReport, ShardsError> {
+    async fn replace(self, theirs: &Probe, is_down: bool) -> Result<PushReport, ShardsError> {
         let Failovers { store, nodes } = self.failovers;
         let mut readings = stored_readings(store, self.cluster_ref).await.into_iter();
         let known = readings.find(|(id, _)| *id == self.master.id);
@@ -338,7 +341,11 @@ impl Failover<'_> {
             }
             self.promote(cluster, sequence, Some(had))
         });
-        let pushed = nodes.push_to_all(self.cluster_ref, &after.await?, false).await;
+        let after = after.await?;
+        if is_down {
+            nodes.order_early_fence(self.cluster_ref, &after, &self.master.id).await;
+        }
+        let pushed = nodes.push_to_all(self.cluster_ref, &after, false).await;
         self.has_taken_over(pushed).await
     }
 
@@ -351,9 +358,8 @@ impl Failover<'_> {
         let had = is_behind.then_some(Some(ours.sequence));
         let after = self.commit(|cluster| self.promote(cluster, theirs.sequence, had)).await?;
         if is_behind {
-            let access = nodes.secrets.access(&after, self.replica)?;
             // If this fails, the push tries the other way, and says why that fails.
-            let _ = nodes.engine(&after).take_over(&access).await;
+            let _ = nodes.door(&after).take_over(self.replica).await;
         }
         self.has_taken_over(nodes.push_to_all(self.cluster_ref, &after, false).await).await
     }
@@ -469,7 +475,10 @@ fn roles(cluster: &Cluster, index: usize) -> impl Iterator<Item = (&NodeId, &Nod
 }
 
 /// The node with the requested id, if it can become the master.
-fn preferred<'a>(shard: ProbedShard<'a>, id: &str) -> Result<(&'a Node, &'a Probe), ShardsError> {
+pub(super) fn preferred<'a>(
+    shard: ProbedShard<'a>,
+    id: &str,
+) -> Result<(&'a Node, &'a Probe), ShardsError> {
     let at = "preferred_node_id";
     let id: NodeId = id.parse().map_err(ShardsError::invalid_name(at))?;
     let (node, seen) = shard.node(&id).ok_or_else(|| {
@@ -498,7 +507,7 @@ fn preferred<'a>(shard: ProbedShard<'a>, id: &str) -> Result<(&'a Node, &'a Prob
     if node.needs_resync {
         let text = message!(
             "cluster-keeps-writes-master-not",
-            "{addr} keeps writes that its master does not have: it has to be resynchronised first",
+            "{addr} may not have the same data as its master: it has to be resynchronised first",
             addr = node.addr
         );
         return Err(ShardsError::invalid(at, text));

@@ -20,11 +20,10 @@ impl Failover<'_> {
         let nodes = &self.failovers.nodes;
         self.keeps_its_keys().await?;
         let mut can_fence = self.failovers.store.is_upgraded();
-        let access = nodes.secrets.access(self.cluster, master)?;
-        let engine = nodes.engine(self.cluster);
+        let door = nodes.door(self.cluster);
         let paused = match self.cluster.mode {
             ClusterMode::Sharded => {
-                engine.pause(&access, request.pause_timeout()).await.map(|()| true)
+                door.pause(master, request.pause_timeout()).await.map(|()| true)
             }
             // Its fence is the pause, and has to outlast this request if the master misses its demotion.
             ClusterMode::ReplicaSet => {
@@ -58,7 +57,7 @@ impl Failover<'_> {
             Ok::<_, ShardsError>((after, first.and(second)))
         };
         let switched = switched.await;
-        if is_paused && let Err(error) = engine.resume(&access).await {
+        if is_paused && let Err(error) = door.resume(master).await {
             tracing::warn!(addr = %master.addr, %error, "could not resume writes; the pause ends by itself");
         }
         let (after, pushed) = switched?;
@@ -233,7 +232,7 @@ impl Failover<'_> {
             while engine.arrival(&transfer).await.map_err(failed())? == Arrival::Open
                 && Instant::now() < deadline
             {
-                engine.abort_import(&transfer).await.map_err(failed())?;
+                nodes.door(cluster).abort_import(&transfer).await.map_err(failed())?;
                 sleep(2 * LOOK_AGAIN).await;
             }
         }

@@ -71,6 +71,17 @@ pub(super) async fn hand_over_all(
                 });
             }
         }
+        if cluster.is_left_to_sentinels {
+            for failover in planned {
+                let preferred = Some(failover.replica.id.to_string());
+                let request = FailoverRequest { preferred, ..request.clone() };
+                let moved =
+                    Box::pin(failovers.fail_over_by_sentinels(cluster_ref, cluster, &request))
+                        .await;
+                report.errors.extend(moved.err().map(|error| (failover.index, error)));
+            }
+            continue;
+        }
         let checked = join_all(planned.iter().map(|it| check_ready(*it, &queue))).await;
         let (mut batch, mut before) = (vec![], vec![]);
         for (failover, checked) in planned.into_iter().zip(checked) {
@@ -183,12 +194,7 @@ async fn switch_roles(
         Ok(events)
     });
     let (nodes, after) = (&first.failovers.nodes, &appointed.await?);
-    let mut switches = vec![];
-    for failover in batch {
-        let replica = nodes.secrets.access(after, failover.replica)?;
-        let master = nodes.secrets.access(after, failover.master)?;
-        switches.push(async move { nodes.engine(after).switch_roles(&replica, &master).await });
-    }
+    let switches = batch.iter().map(|it| nodes.door(after).switch_roles(it.replica, it.master));
     for (failover, switch) in batch.iter().zip(join_all(switches).await) {
         report.stalls.extend(switch.stall.map(|it| (failover.index, it)));
         if let Some(error) = switch.error {
@@ -254,12 +260,8 @@ async fn fence_and_switch(
 /// Has the clients of a sharded master wait instead of being sent back and forth, and returns whether it can do that.
 async fn pause(failover: Failover<'_>) -> bool {
     let Failover { failovers, cluster, master, request, .. } = failover;
-    match failovers.nodes.reach(cluster, master) {
-        Ok((engine, access)) if cluster.mode.is_sharded() => {
-            engine.pause(&access, request.pause_timeout()).await.is_ok()
-        }
-        _ => false,
-    }
+    let door = failovers.nodes.door(cluster);
+    cluster.mode.is_sharded() && door.pause(master, request.pause_timeout()).await.is_ok()
 }
 
 /// Tells both nodes how their handover has ended. Returns since when clients can write again.
@@ -279,9 +281,9 @@ async fn reopen(failover: Failover<'_>, after: &Cluster, is_paused: bool) -> Ins
         taken_over = Some(Instant::now());
     }
     nodes.push_to(cluster_ref, after, false, |it| it.id == master.id).await;
-    if is_paused && let Ok((engine, access)) = nodes.reach(after, master) {
+    if is_paused {
         // The pause ends by itself, too.
-        let _ = engine.resume(&access).await;
+        let _ = nodes.door(after).resume(master).await;
     }
     taken_over.filter(|_| !is_paused).unwrap_or_else(Instant::now)
 }

@@ -8,6 +8,7 @@ use portolan_engine::{
 use portolan_types::{Joined as _, Message, message};
 
 use super::clusters::shards_of;
+use super::host_names::keep_names;
 use super::inventory::sentinels_warning;
 use super::replica_sets::carry_over;
 use super::{NewNodes, Provisioner, PushReport, SentinelSource, parse_cluster, parse_name};
@@ -15,6 +16,7 @@ use crate::error::ShardsError;
 use crate::model::Cluster;
 use crate::names::ClusterRef;
 use crate::nodes::Unreached;
+use crate::nodes::subscribed_sentinels;
 use crate::options::ClusterSettings;
 use crate::probed::ProbeResult;
 
@@ -48,7 +50,11 @@ impl Provisioner {
             ClusterMode::ReplicaSet => {
                 // The nodes get their tags.
                 let push = self.nodes.push_to_all(&cluster_ref, &cluster, false).await;
-                (push, sentinels_warning(&self.nodes.probe_all(&cluster).await))
+                let seen = self.nodes.probe_all(&cluster).await;
+                // The leader finds out in a moment whether these have a quorum. Most that are not alone have one.
+                let are_several =
+                    self.store.is_at_level_4() && subscribed_sentinels(&seen) > Some(1);
+                (push, sentinels_warning(are_several, &seen))
             }
         };
         let nodes = cluster.nodes().map(|(_, node)| node).collect();
@@ -95,6 +101,9 @@ impl Provisioner {
         }
         let (mut cluster, left_out) = self.known_by_any(&seeds, from, tls.as_ref()).await?;
         (cluster.sealed_tls, cluster.settings) = (sealed_tls, settings);
+        if let Some(sentinel) = &request.sentinel {
+            cluster.sentinel_login = sentinel.login(&self.nodes)?;
+        }
         let nodes = cluster.shards.iter_mut().flat_map(|shard| &mut shard.nodes);
         from.place(nodes.map(|node| (&node.addr, &mut node.placement)))?;
         let mut report = PushReport::default();
@@ -154,7 +163,17 @@ impl Provisioner {
             let at = format!("nodes[{index}]");
             let seed: NodeAddr = seed.parse().map_err(ShardsError::invalid_name(&at))?;
             match self.known_by(&from.access(&seed, tls), &at).await {
-                Ok((kind, Some(topology))) => {
+                Ok((kind, Some(mut topology))) => {
+                    if kind.uses_gossip() {
+                        let (engine, access) = (
+                            self.nodes.engine_for(kind, ClusterMode::Sharded),
+                            from.access(&seed, tls),
+                        );
+                        let peers =
+                            engine.peers(&access).await.map_err(ShardsError::node(&seed))?;
+                        let named = Vec::from_iter(seeds.iter().filter_map(|it| it.parse().ok()));
+                        keep_names(&mut topology, &peers, &named).await;
+                    }
                     return Ok((self.described(&seed, kind, &topology, from)?, vec![]));
                 }
                 Ok((kind, None)) => standalone = standalone.or(Some(kind)),
@@ -180,15 +199,15 @@ impl Provisioner {
         access: &NodeAccess,
         at: &str,
     ) -> Result<(EngineKind, Option<Topology>), ShardsError> {
-        let (seed, engines) = (&access.addr, &self.nodes.engines);
-        let (kind, _) = match engines.detect(access, ClusterMode::Sharded).await {
+        let (seed, nodes) = (&access.addr, &self.nodes);
+        let (kind, _) = match nodes.detect(access, ClusterMode::Sharded).await {
             Err(NodeError::WrongServer(_)) => {
-                let detected = engines.detect(access, ClusterMode::ReplicaSet).await;
+                let detected = nodes.detect(access, ClusterMode::ReplicaSet).await;
                 return Ok((detected.map_err(ShardsError::node(seed))?.0, None));
             }
             detected => detected.map_err(ShardsError::node(seed))?,
         };
-        let topology = engines.of(kind, ClusterMode::Sharded).topology(access).await;
+        let topology = nodes.engine_for(kind, ClusterMode::Sharded).topology(access).await;
         match topology.map_err(ShardsError::node(seed))? {
             Some(topology) => Ok((kind, Some(topology))),
             None => Err(ShardsError::invalid(
@@ -204,11 +223,9 @@ impl Provisioner {
     /// An error if slots are half moved between masters: some of their keys are at one, the rest at the
     /// other.
     pub(super) async fn nothing_open(&self, cluster: &Cluster) -> Result<(), ShardsError> {
-        let engine = self.nodes.engine(cluster);
         let masters = cluster.nodes().filter(|(_, node)| node.role == Role::Master);
         let open = masters.map(|(_, node)| async move {
-            let access = self.nodes.secrets.access(cluster, node).ok()?;
-            let slots = engine.topology(&access).await.ok()??.migrating;
+            let slots = self.nodes.open_slots(cluster, node).await;
             (!slots.is_empty())
                 .then(|| message!("cluster-at-slots-addr", "{slots} at {addr}", addr = node.addr))
         });

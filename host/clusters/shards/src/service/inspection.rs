@@ -6,6 +6,7 @@ use futures_util::future::try_join_all;
 use portolan_consensus::documents::{PutDocument as _, Stored};
 use portolan_consensus::{Consistency, Revision, Space, Txn};
 use portolan_engine::{ClusterMode, EngineKind, Inspection, NodeAccess, NodeAddr, NodeId, NodeTls};
+use portolan_engine::{ClusterState, Probe};
 use portolan_types::message;
 
 use super::replica_sets::follows;
@@ -115,20 +116,20 @@ impl Inspector {
         }
         named_twice(&addrs, &found).await?;
         let nodes = addrs.into_iter().zip(found).map(|(addr, (_, found))| {
-            self.new_node(request, found.id.unwrap_or_else(NodeId::random), addr, found.sequence)
+            self.new_node(request, found.id.unwrap_or_else(NodeId::random), addr, &found.probe)
         });
         let mut nodes = nodes.collect::<Result<Vec<_>, _>>()?;
         request.place(nodes.iter_mut().map(|node| (&node.addr, &mut node.placement)))?;
         Ok((kind, nodes))
     }
 
-    /// A node with the credentials of a request.
+    /// A node with the credentials of a request. By naming its address, the operator vouches for the process that has sent `probe`.
     pub(super) fn new_node(
         &self,
         request: &NewNodes,
         id: NodeId,
         addr: NodeAddr,
-        sequence: u64,
+        probe: &Probe,
     ) -> Result<NewNode, ShardsError> {
         Ok(NewNode {
             username: request.username(),
@@ -136,12 +137,15 @@ impl Inspector {
             id,
             addr,
             created_at: super::clusters::now(),
-            sequence,
+            sequence: probe.sequence,
+            process: probe.process.clone().filter(|_| {
+                self.store.is_at_level_4() && probe.cluster_state != ClusterState::Gossip
+            }),
             placement: Placement::default(),
         })
     }
 
-    /// The kind of a node, its id and its sequence number; an error if it cannot join a cluster.
+    /// The kind of a node, its id and its probe; an error if it cannot join a cluster.
     async fn check_fit(
         &self,
         addr: &NodeAddr,
@@ -151,14 +155,14 @@ impl Inspector {
         let access = request.access(addr, expected.tls.as_ref());
         let inspected = match expected.kind {
             Some(kind) => {
-                let inspection = self.nodes.engines.of(kind, expected.mode).inspect(&access).await;
+                let inspection = self.nodes.engine_for(kind, expected.mode).inspect(&access).await;
                 inspection.map(|inspection| (kind, inspection))
             }
-            None => self.nodes.engines.detect(&access, expected.mode).await,
+            None => self.nodes.detect(&access, expected.mode).await,
         };
         let (kind, inspection) = inspected.map_err(ShardsError::node(addr))?;
         let Inspection { id, in_cluster, is_empty } = inspection;
-        let engine = self.nodes.engines.of(kind, expected.mode);
+        let engine = self.nodes.engine_for(kind, expected.mode);
         let holds_keys = || {
             ShardsError::Conflict(message!(
                 "cluster-node-holds-keys",
@@ -179,10 +183,11 @@ impl Inspector {
                 _ => {}
             }
             let id = Some(self.new_id(addr, &probe).await?);
-            return Ok((kind, ExistingNode { id, sequence: probe.sequence }));
+            return Ok((kind, ExistingNode { id, probe }));
         }
+        let probe = engine.probe(&access).await.map_err(ShardsError::node(addr))?;
         if in_cluster && is_empty && self.was_detached(kind, &access).await {
-            let reset = engine.reset(&access).await;
+            let reset = self.nodes.reset_newcomer((kind, expected.mode), &access, &probe).await;
             reset.map_err(ShardsError::node(addr))?;
         } else if in_cluster {
             return Err(ShardsError::Conflict(message!(
@@ -194,15 +199,13 @@ impl Inspector {
         if !is_empty {
             return Err(holds_keys());
         }
-        let probe = engine.probe(&access).await;
-        let sequence = probe.map_err(ShardsError::node(addr))?.sequence;
-        Ok((kind, ExistingNode { id, sequence }))
+        Ok((kind, ExistingNode { id, probe }))
     }
 
     /// Whether a node is alone in its cluster and owns no slots: it was removed from another cluster while it
     /// held keys.
     async fn was_detached(&self, kind: EngineKind, access: &NodeAccess) -> bool {
-        let topology = self.nodes.engines.of(kind, ClusterMode::Sharded).topology(access).await;
+        let topology = self.nodes.engine_for(kind, ClusterMode::Sharded).topology(access).await;
         topology.is_ok_and(|topology| {
             topology.is_some_and(|topology| match &topology.members[..] {
                 [alone] => alone.slots.is_empty(),
@@ -216,8 +219,7 @@ impl Inspector {
 struct ExistingNode {
     /// Its id; none if it accepts the id that it is given.
     id: Option<NodeId>,
-    /// The sequence number of its data.
-    sequence: u64,
+    probe: Probe,
 }
 
 /// Refuses a node that is listed twice, with two of its addresses.

@@ -1,14 +1,20 @@
 //! Shows clusters, their shards and their nodes.
 
 use futures_util::future::join_all;
+use portolan_consensus::Consistency;
+use portolan_engine::SlotSet;
 use portolan_types::{Message, message};
 
 use super::replica_sets::unknown_replicas_warning;
 use super::{parse_cluster, parse_name};
 use crate::error::ShardsError;
+use crate::keys;
+use crate::migration::{JobState, Migrations};
+use crate::model::Rival;
 use crate::model::{Cluster, Node, no_shard};
 use crate::names::ClusterRef;
 use crate::nodes::Nodes;
+use crate::nodes::subscribed_sentinels;
 use crate::probed::ProbeResult;
 use crate::store::ClusterStore;
 use crate::views::{CertificateUsage, CertificateView, ClusterView, NodeView, ShardView};
@@ -76,7 +82,10 @@ impl Inventory {
         }
         let nodes = view.shards.iter_mut().flat_map(|shard| &mut shard.nodes);
         for (node, _) in nodes.zip(&seen).filter(|(_, seen)| seen.is_ok()) {
-            node.failover_blockers = self.nodes.blockers.of(cluster_ref, &node.id);
+            node.failover_blockers.extend(self.nodes.blockers.of(cluster_ref, &node.id));
+        }
+        if cluster.uses_gossip() {
+            self.add_open_slots(cluster_ref, view, cluster, &seen).await;
         }
         let answering = cluster.nodes().zip(&seen).filter(|(_, seen)| seen.is_ok());
         let answering: Vec<&Node> = answering.map(|((_, node), _)| node).collect();
@@ -84,8 +93,35 @@ impl Inventory {
             tls.certificates.extend(self.node_certificates(cluster, &answering).await);
         }
         view.warnings = self.nodes.warnings(cluster, answering).await;
-        view.warnings.extend(sentinels_warning(&seen));
+        view.warnings.extend(sentinels_warning(cluster.is_left_to_sentinels, &seen));
         view.warnings.extend(unknown_replicas_warning(cluster_ref, cluster, &seen).await);
+    }
+
+    /// Adds the half-moved slots that no migration is going to finish by itself.
+    async fn add_open_slots(
+        &self,
+        cluster_ref: &ClusterRef,
+        view: &mut ClusterView,
+        cluster: &Cluster,
+        seen: &[ProbeResult],
+    ) {
+        let pending = async || {
+            let key = keys::migrations(cluster_ref);
+            let queue = self.store.load::<Migrations>(&key, Consistency::Stale).await;
+            let jobs = queue.into_iter().flatten().flat_map(|queue| queue.document.jobs);
+            let jobs = jobs.filter(|job| job.state.is_under_way() || job.state == JobState::Queued);
+            SlotSet::from(Vec::from_iter(jobs.map(|job| job.slots)))
+        };
+        // A migration may begin or end while the masters are asked.
+        let before = pending().await;
+        let asked = cluster.probed(seen).map(|shard| async move {
+            let (master, _) = shard.master().filter(|(_, seen)| seen.is_ok())?;
+            Some(self.nodes.open_slots(cluster, master).await)
+        });
+        let (open, after) = (join_all(asked).await, pending().await);
+        for (view, open) in view.shards.iter_mut().zip(open) {
+            view.open_slots = open.unwrap_or_default().without(&before).without(&after);
+        }
     }
 
     /// One shard of a cluster.
@@ -133,9 +169,11 @@ impl Inventory {
 }
 
 /// The warning for nodes that Sentinels watch.
-pub(super) fn sentinels_warning(seen: &[ProbeResult]) -> Option<Message> {
-    let count =
-        seen.iter().flatten().map(|probe| probe.sentinels).max().filter(|count| *count > 0)?;
+pub(super) fn sentinels_warning(have_quorum: bool, seen: &[ProbeResult]) -> Option<Message> {
+    if have_quorum {
+        return Some(Rival::Sentinels.objection());
+    }
+    let count = subscribed_sentinels(seen).filter(|count| *count > 0)?;
     Some(message!(
         "cluster-sentinels-still-act-nodes-connected",
         "Sentinels still act on its nodes ({count} connected), and may undo a failover: stop them once the clients ask Portolan"

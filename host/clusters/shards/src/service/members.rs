@@ -8,6 +8,7 @@ use portolan_engine::{ClusterState, NodeAddr, NodeError, NodeId, Role, Topology,
 use portolan_types::{Message, ToMessage as _, message};
 
 use super::clusters::shards_of;
+use super::host_names::keep_names;
 use super::inspection::Admission;
 use super::{NewNodes, Provisioner, PushReport};
 use crate::error::ShardsError;
@@ -27,7 +28,29 @@ impl Provisioner {
         let cluster = self.store.find(namespace, name).await?.1.document;
         cluster.check_sharded()?;
         let nodes = self.joining_nodes(&cluster, nodes).await?;
-        self.change(namespace, name, |cluster| cluster.add_shard(nodes.clone())).await
+        let mut push =
+            self.change(namespace, name, |cluster| cluster.add_shard(nodes.clone())).await?;
+        push.warnings.extend(self.equip_new_shard(namespace, name, &nodes[0].id).await);
+        Ok(push)
+    }
+
+    /// Gives the master of a new shard the functions of another master, and returns what else it lacks. Each migration does
+    /// the same, so a failure here is no error.
+    async fn equip_new_shard(&self, namespace: &str, name: &str, master: &NodeId) -> Vec<Message> {
+        let prepared = async {
+            let cluster = self.store.find(namespace, name).await.ok()?.1.document;
+            let mut serving = cluster.shards.iter().filter(|shard| !shard.slots.is_empty());
+            let source =
+                serving.find_map(|shard| shard.master().filter(|it| it.outage.is_none()))?;
+            let target = cluster.shard_of(master)?.master()?;
+            self.nodes.prepare_target(&cluster, source, target).await.ok()
+        };
+        prepared
+            .await
+            .into_iter()
+            .flat_map(|found| [found.refusal, found.warning])
+            .flatten()
+            .collect()
     }
 
     /// Removes a shard that owns no slots. Its nodes forget the cluster. An error stores nothing.
@@ -223,15 +246,19 @@ impl Provisioner {
         })?;
         let access = self.nodes.secrets.access(cluster, node)?;
         let engine = self.nodes.engine(cluster);
-        let topology = engine.topology(&access).await;
-        let topology = topology.map_err(ShardsError::node(&node.addr))?;
-        topology.ok_or_else(|| {
+        let topology = engine.topology(&access).await.map_err(ShardsError::node(&node.addr))?;
+        let mut topology = topology.ok_or_else(|| {
             ShardsError::Conflict(message!(
                 "cluster-is-in-no-cluster",
                 "{addr} is in no cluster",
                 addr = node.addr
             ))
-        })
+        })?;
+        if cluster.uses_gossip() {
+            let stored = Vec::from_iter(cluster.nodes().map(|(_, node)| node.addr.clone()));
+            keep_names(&mut topology, &self.nodes.peers(cluster, node).await, &stored).await;
+        }
+        Ok(topology)
     }
 
     /// Changes a cluster and its claimed addresses. Then pushes the topology to its nodes, and detaches

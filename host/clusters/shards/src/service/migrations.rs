@@ -1,5 +1,7 @@
 //! The operations on a cluster's migrations.
 
+use std::collections::BTreeSet;
+
 use portolan_consensus::documents::{PutDocument as _, until_settled};
 use portolan_consensus::{Space, Txn};
 use portolan_engine::{EngineKind, Role, SlotRange};
@@ -76,6 +78,9 @@ match slot_only { true => cluster.document.check_sharded()?, false => cluster.do
             if !force && !slot_only {
                 self.has_spare(&cluster.document, target).await?;
             }
+            if !slot_only {
+                self.check_suitable(&cluster.document, &parts, target).await?;
+            }
             let (revision, mut queue) = self.store.queue(&cluster_ref).await?;
             let mut ids = Vec::new();
             for part in parts {
@@ -95,6 +100,26 @@ match slot_only { true => cluster.document.check_sharded()?, false => cluster.do
             Ok::<_, ShardsError>(ids)
         })
         .await
+    }
+
+    /// An error if clients of these slots would fail at the target. The migration checks again what does not answer now.
+    async fn check_suitable(
+        &self,
+        cluster: &Cluster,
+        parts: &[SlotRange],
+        target: usize,
+    ) -> Result<(), ShardsError> {
+        let sources = BTreeSet::from_iter(parts.iter().filter_map(|part| cluster.owner(*part)));
+        for source in sources {
+            if let Some((source, target)) =
+                cluster.shards[source].master().zip(cluster.shards[target].master())
+                && let Ok(found) = self.nodes.suitability(cluster, source, target).await
+                && let Some(refusal) = found.refusal
+            {
+                return Err(ShardsError::Conflict(refusal));
+            }
+        }
+        Ok(())
     }
 
     /// An error if a shard has replicas, and all of them are down.

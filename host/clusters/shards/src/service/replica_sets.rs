@@ -16,10 +16,13 @@ use zeroize::Zeroizing;
 use super::{Inspector, NewNodes};
 use crate::error::ShardsError;
 use crate::keys;
+use crate::model::SentinelLogin;
 use crate::model::{Cluster, Node, Shard};
 use crate::names::ClusterRef;
+use crate::nodes::Nodes;
 use crate::options::{ClusterSettings, ShardsOptions};
 use crate::probed::ProbeResult;
+use crate::sealed::SENTINEL_CONTEXT;
 
 /// The most that `failover_after` may be.
 const MAX_FAILOVER_AFTER: u32 = 1_000;
@@ -45,6 +48,18 @@ pub struct SentinelSource {
 }
 
 impl SentinelSource {
+    /// The login to store; none if the Sentinel needs none.
+    pub(super) fn login(&self, nodes: &Nodes) -> Result<Option<SentinelLogin>, ShardsError> {
+        if self.password.is_empty() || !nodes.store.is_at_level_4() {
+            return Ok(None);
+        }
+        Ok(Some(SentinelLogin {
+            addr: self.addr.parse().map_err(ShardsError::invalid_name("sentinel.addr"))?,
+            username: Some(self.username.clone()).filter(|it| !it.is_empty()),
+            sealed_password: nodes.secrets.seal_in(SENTINEL_CONTEXT, &self.password)?,
+        }))
+    }
+
     /// What it watches under a name.
     pub(super) async fn watched(
         &self,
@@ -73,11 +88,13 @@ pub(super) fn carry_over(
         let probes = u32::try_from(down_after_ms.div_ceil(interval_ms))
             .unwrap_or(u32::MAX)
             .clamp(1, MAX_FAILOVER_AFTER);
-        if probes != options.failover_after {
-            settings.failover_after = Some(probes);
-            notes.push(message!("cluster-sentinel-down-after-milliseconds-failover", "the Sentinel has `down-after-milliseconds {down_after_ms}`, so `failover_after` is {probes} probes of \
-                 {interval_ms} ms; without that setting it is {failover_after}", failover_after = options.failover_after));
-        }
+        settings.failover_after = Some(probes);
+        notes.push(message!(
+            "cluster-sentinel-down-after-milliseconds-failover",
+            "the Sentinel has `down-after-milliseconds {down_after_ms}`, so `failover_after` is {probes} probes of \
+             {interval_ms} ms; without that setting it is {failover_after}",
+            failover_after = options.failover_after
+        ));
     }
     let scripts = watched.scripts.iter();
     notes.extend(scripts.map(|name| {
@@ -133,7 +150,7 @@ impl Inspector {
         from: &NewNodes,
         tls: Option<&NodeTls>,
     ) -> Result<(Cluster, Vec<Message>), ShardsError> {
-        let engine = self.nodes.engines.of(kind, ClusterMode::ReplicaSet);
+        let engine = self.nodes.engine_for(kind, ClusterMode::ReplicaSet);
         let (mut addrs, mut tried) = (seeds, BTreeSet::new());
         let (mut found, mut unreached) = (Vec::<(NodeAddr, Probe)>::new(), vec![]);
         let mut at = 0;
@@ -198,7 +215,7 @@ impl Inspector {
             if probe.role == Role::Master {
                 shard.forks.add(1, probe.sequence);
             }
-            shard.nodes.push(Node::new(self.new_node(from, id, addr, 0)?, probe.role));
+            shard.nodes.push(Node::new(self.new_node(from, id, addr, &probe)?, probe.role));
         }
         Ok((
             Cluster { mode: ClusterMode::ReplicaSet, ..Cluster::of(kind, 1, vec![shard]) },
@@ -245,10 +262,11 @@ impl Inspector {
             let access = self.nodes.secrets.access(cluster, node)?;
             let probe = engine.probe(&access).await.map_err(ShardsError::node(&node.addr))?;
             let is_stale = self.has_stale_tag(&node.addr, &probe).await?;
-            Ok::<_, ShardsError>(is_stale.then_some(access))
+            Ok::<_, ShardsError>(is_stale.then_some((access, probe)))
         });
-        for access in try_join_all(tagged).await?.into_iter().flatten() {
-            let reset = engine.reset(&access).await;
+        for (access, probe) in try_join_all(tagged).await?.into_iter().flatten() {
+            let reset =
+                self.nodes.reset_newcomer((cluster.engine, cluster.mode), &access, &probe).await;
             reset.map_err(ShardsError::node(&access.addr))?;
         }
         Ok(())

@@ -6,6 +6,7 @@ use portolan_types::message;
 
 use super::{Inspector, Provisioner};
 use crate::error::ShardsError;
+use crate::model::Node;
 use crate::model::{Cluster, ShardTraits};
 use crate::nodes::Nodes;
 use crate::options::{ClusterSettings, ShardsOptions};
@@ -113,6 +114,32 @@ impl Configurator {
             cluster.find_node(node)?.1.placement.check()
         });
         Ok(placed.await?.find_node(node)?.1.placement.clone())
+    }
+
+    /// Accepts the server that answers at a node's address as that node, although nothing shows where its data comes from. As
+    /// a replica, it gives that data up. `node` is an id or an address.
+    pub async fn adopt_node(
+        &self,
+        namespace: &str,
+        name: &str,
+        node: &str,
+    ) -> Result<(), ShardsError> {
+        let cluster = self.store.find(namespace, name).await?.1.document;
+        let (_, node) = cluster.find_node(node)?;
+        let failed = || ShardsError::node(&node.addr);
+        if !self.store.is_at_level_4() {
+            // Until the last member is upgraded, such a server is the node without anybody's consent.
+            return self.nodes.probe(&cluster, node).await.map(drop).map_err(failed());
+        }
+        let process = self.nodes.ask(&cluster, node).await.map_err(failed())?.process;
+        // A server with the id, the tag or the directory of another is refused all the same.
+        let adopted = Node { adopted: process.clone(), ..node.clone() };
+        self.nodes.probe(&cluster, &adopted).await.map_err(failed())?;
+        let noted = self.note(namespace, name, |cluster| {
+            cluster.change_node(&node.id, |node| node.adopted.clone_from(&process));
+            Ok(())
+        });
+        noted.await.map(drop)
     }
 
     /// Accepts that a shard has lost writes. It is no longer trouble, and its replicas copy its master as it is.

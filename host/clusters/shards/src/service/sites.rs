@@ -327,10 +327,8 @@ impl<'a> ClusterAtSites<'a> {
                 && shard.nodes().any(|(it, _)| it.evacuation.is_some());
             let former =
                 shard.answering().find(|(it, _)| shard.shard.replaced.as_ref() == Some(&it.id));
-            if let Some((node, _)) = former.filter(|_| is_moving)
-                && let Ok((engine, access)) = self.failovers.nodes.reach(survey.cluster, node)
-            {
-                resumed.push(async move { engine.resume(&access).await });
+            if let Some((node, _)) = former.filter(|_| is_moving) {
+                resumed.push(self.failovers.nodes.door(survey.cluster).resume(node));
             }
         }
         // A pause ends by itself, too.
@@ -369,10 +367,7 @@ impl<'a> ClusterAtSites<'a> {
 
     /// Tells a node whether it is barred. Returns its id if it takes part in elections again.
     async fn bar(self, cluster: &Cluster, node: &Node) -> Option<NodeId> {
-        let nodes = &self.failovers.nodes;
-        nodes.probe(cluster, node).await.ok()?;
-        let (engine, access) = nodes.reach(cluster, node).ok()?;
-        engine.bar(&access, node.is_barred()).await.ok()?;
+        self.failovers.nodes.door(cluster).bar(node, node.is_barred()).await.ok()?;
         (!node.is_barred()).then(|| node.id.clone())
     }
 }

@@ -148,6 +148,7 @@ impl Group for MemoryGroup {
         let mut down = 1;
         if let Some((_, node)) = cluster.nodes().find(|(_, node)| node.id == *id) {
             let node = NodeAccess {
+                process: None,
                 tls: None,
                 addr: node.addr.clone(),
                 username: None,

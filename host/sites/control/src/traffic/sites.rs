@@ -101,3 +101,12 @@ pub(crate) fn all(
     });
     sites.collect()
 }
+
+/// Whether the checks of the site with this name call it down.
+pub(super) fn is_down(snapshot: &SteeringSnapshot, name: &str) -> bool {
+    let addresses = snapshot.addresses();
+    let health = SnapshotHealth::new(snapshot, &addresses, now_ms());
+    let sites = snapshot.sites.values().map(|it| &it.document);
+    let mut named = sites.filter(|site| site.code.as_str().eq_ignore_ascii_case(name));
+    named.any(|site| health.site(site) == portolan_lines::Health::Down)
+}

@@ -44,7 +44,7 @@ impl ConditionSource for Shards {
 fn troubles(cluster: &ClusterStatus, now_s: u64) -> Vec<Trouble> {
     let ClusterStatus { name, view, jobs } = cluster;
     let shards = view.shards.iter().enumerate().flat_map(|(index, shard)| {
-        let found = [lost(name, index, shard), unwritable(index, shard)];
+        let found = [lost(name, index, shard), unwritable(index, shard), open_slots(index, shard)];
         let found = found.into_iter().flatten();
         found.map(move |found| (message!("cluster-shard", "shard {index}"), found))
     });
@@ -53,7 +53,7 @@ fn troubles(cluster: &ClusterStatus, now_s: u64) -> Vec<Trouble> {
     let nodes = nodes.flat_map(|(shard, node)| {
         let is_reported = node.role == Role::Master && shard.unwritable.is_some();
         let faults = [
-            down(node).filter(|_| !is_reported),
+            down(name, node).filter(|_| !is_reported),
             behind(node).or_else(|| lagging(node)),
             node.needs_resync.then(|| needs_resync(node)),
             blocked(node),
@@ -123,13 +123,29 @@ fn unwritable(index: usize, shard: &ShardView) -> Option<(TroubleKind, Message)>
     Some((TroubleKind::ShardUnwritable, text))
 }
 
-fn down(node: &NodeView) -> Option<(TroubleKind, Message)> {
+fn open_slots(index: usize, shard: &ShardView) -> Option<(TroubleKind, Message)> {
+    let slots = Some(&shard.open_slots).filter(|slots| !slots.is_empty())?;
+    let text = message!(
+        "status-slots-are-half-moved",
+        "the slots {slots} are half moved at shard {index}, and no migration is moving them; finish that with `portolan migrate`, \
+         or with `redis-cli --cluster fix`"
+    );
+    Some((TroubleKind::MigrationStalled, text))
+}
+
+fn down(cluster: &str, node: &NodeView) -> Option<(TroubleKind, Message)> {
     let state = match node.status.as_ref()? {
         NodeStatus::Up(_) | NodeStatus::Behind(_) => return None,
         NodeStatus::Loading => message!("status-loads-its-data", "loads its data"),
         NodeStatus::Refusing { reason } => {
             message!("status-answers-and-refuses", "answers and refuses: {reason}")
         }
+        NodeStatus::Down { reason } if node.awaits_adoption => message!(
+            "status-stranger-awaits-adoption",
+            "{reason}. If that server is somebody else's, remove the node with `portolan node delete`. If it is this node, run \
+             `portolan node adopt {cluster} {addr}`: as a replica, it then loses its data",
+            addr = node.addr
+        ),
         NodeStatus::Down { reason } => message!("status-is-down", "is down: {reason}"),
     };
     let role = match node.role {
@@ -189,7 +205,7 @@ fn blocked(node: &NodeView) -> Option<(TroubleKind, Message)> {
 fn needs_resync(node: &NodeView) -> (TroubleKind, Message) {
     let text = message!(
         "status-may-hold-writes-master-not",
-        "{addr} may hold writes that its master does not have, and cannot become the master until it is \
+        "{addr} may hold writes that its master does not have, or lack keys, and cannot become the master until it is \
          resynchronised; that follows by itself once its master is stable and no loss waits to be accepted",
         addr = node.addr
     );

@@ -1,4 +1,4 @@
-//! What is known of the nodes' data. It is in the store, so the next leader has it too.
+//! Decides which nodes have their shard's data. The result is stored, so the next leader knows it too.
 //!
 //! A replica can become the master only after it was seen with all data of its master. One that was added
 //! while the master was down has nothing, and looks like the replica of an empty master.
@@ -19,6 +19,9 @@ use crate::probed::{ProbeResult, ProbedShard};
 /// may have died between the two probes.
 const APART: u32 = 2;
 
+/// After so many probes in which a replica lacks many keys, replication is not going to bring them.
+const SHORT_OF_KEYS: u32 = 3;
+
 /// What a round of probes says about a node's data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum DataFinding {
@@ -34,6 +37,8 @@ enum DataFinding {
     Overwritten,
     /// The node does not follow its master while slots arrive there.
     MissesImport,
+    /// The node has its master's sequence number, and far fewer keys.
+    LacksKeys,
     /// The node is a replica that has come back with less data, or that somebody has given another master.
     WentBack,
 }
@@ -51,7 +56,10 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             Some(DataFinding::Copied)
         } else if node.has_synced && health.apart(&node.id) >= APART && inputs.imports(shard) {
             Some(DataFinding::MissesImport)
+        } else if !node.needs_resync && health.short_of_keys(&node.id) >= SHORT_OF_KEYS {
+            Some(DataFinding::LacksKeys)
         } else {
+            let goal = goal.filter(|_| health.short_of_keys(&node.id) == 0);
             finding(cluster.version, shard, (node, seen), before(&node.id), goal)
         };
         if seen.as_ref().is_ok_and(|probe| shard.shard.is_followed_by(probe))
@@ -69,6 +77,10 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             DataFinding::Fresh => {
                 (node.has_synced, node.synced_at, node.needs_resync) = (false, 0, false);
             }
+            DataFinding::LacksKeys => {
+                node.has_synced = false;
+                node.require_resync();
+            }
             DataFinding::Shortened => {
                 (node.has_synced, node.synced_at) = (false, 0);
                 node.require_resync();
@@ -78,6 +90,14 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
                 node.has_synced = false
             }
         });
+        if finding == DataFinding::LacksKeys {
+            let text = message!(
+                "cluster-replica-lacks-keys",
+                "{addr} follows its master and has far fewer keys: it cannot become the master until it has a full copy",
+                addr = node.addr
+            );
+            plan.events.push((EventKind::NeedsResync, text));
+        }
         if finding == DataFinding::Overwritten {
             let text = message!(
                 "cluster-copied-server-runs-master-place",

@@ -1,12 +1,13 @@
 //! Counts what a master of a Redis or Valkey cluster has taken after it was replaced.
 //!
-//! It hears of its successor from the other nodes, and drops those writes without asking Portolan. They can be counted
-//! while it waits for its full copy. After that, only the copy shows that there may have been some.
+//! That master hears of its successor from the other nodes, and drops its own writes without asking Portolan. The writes
+//! can be counted while it waits for its full copy. Afterwards, only the fact of the copy shows that there may have been some.
 
 use portolan_engine::{NodeError, Probe, Role, SHORTEST_WRITE};
 use portolan_types::{Message, message};
 
 use super::{RoundInputs, RoundPlan};
+use crate::control::health::DataReading;
 use crate::events::{unknown_amount, writes_lost};
 use crate::probed::ProbedShard;
 
@@ -33,17 +34,18 @@ pub(super) fn is_undecided(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) -> 
     inputs.cluster.uses_gossip() && is_replica
 }
 
-/// `data` removes the note in the same round.
+/// Reports the writes of former masters that have become replicas. `data` clears their `shared_up_to` in the same round.
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
     if is_undecided(inputs, shard) {
         return;
     }
     for (node, probe) in shard.answering().filter(|_| inputs.cluster.uses_gossip()) {
-        let was_restarted = inputs
-            .health
-            .process_as_master(&node.id)
-            .is_some_and(|it| Some(it) != probe.process.as_ref());
-        let shared = node.shared_up_to.filter(|_| !was_restarted);
+        let as_master = inputs.health.as_master(&node.id);
+        let was_restarted = as_master.is_some_and(|(was, _)| was.process != probe.process);
+        let is_explained = as_master.is_some_and(|(was, slots)| {
+            *slots != shard.shard.slots && has_only_dropped_keys(was, probe)
+        });
+        let shared = node.shared_up_to.filter(|_| !was_restarted && !is_explained);
         if let Some(amount) = shared.and_then(|shared| own_writes(inputs, shard, probe, shared)) {
             let cause = message!(
                 "cluster-went-master-after-replaced",
@@ -55,6 +57,15 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     }
 }
 
+/// Whether each change since a reading has removed a key. A master does that itself with the keys of slots that it has lost.
+fn has_only_dropped_keys(was: &DataReading, now: &Probe) -> bool {
+    let both = was.lineage.as_ref().zip(now.lineage.as_ref());
+    both.is_some_and(|(was, is)| {
+        is.keys < was.keys && is.keys + is.unsaved == was.keys + was.unsaved
+    })
+}
+
+/// How much a former master has that its successor lacks. Both have the history up to `shared`.
 fn own_writes(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,

@@ -18,13 +18,6 @@ const SAFE_MODE_ABOVE: usize = 10;
 const CATCH_UP_MS: u64 = 2_000;
 /// The sequence number of a node without data, at most: some servers write one entry when they start.
 const NOTHING: u64 = 1;
-pub(super) fn switched_off() -> Message {
-    message!(
-        "cluster-automatic-failover-switched-off",
-        "automatic failover is switched off; replace it with `portolan failover`"
-    )
-}
-
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
     let Some((master, seen)) = shard.master().filter(|(it, _)| !it.is_appointed()) else {
         return;
@@ -33,11 +26,11 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     let has_refused = health.refusals(&master.id) >= inputs.options.failover_after;
     let mut nodes = shard.shard.nodes.iter().zip(&plan.cluster.shards[shard.index].nodes);
     if nodes.any(|(was, is)| was.has_synced && !is.has_synced) {
-        // A replica has just turned out to lack data. The next round does not count on it.
+        // A replica has just turned out to lack data. The next round decides without that replica.
         return;
     }
     let (state, replaced) = match seen {
-        // Its replicas answer again in a moment, and one of them may have the most.
+        // Replicas that are being held answer again in a moment, and one of them may have the most data.
         _ if inputs.is_holding(shard) => return,
         Err(_) if health.is_down(&master.id) && has_replica_in_doubt(inputs, shard) => {
             plan.is_urgent = true;
@@ -66,7 +59,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     }
 }
 
-/// Whether a replica with the data has missed a probe, and does not count as down yet. It may have the most.
+/// Whether a replica with the data has missed a probe, and does not count as down yet. That replica may have the most data.
 fn has_replica_in_doubt(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) -> bool {
     shard.replicas().any(|(node, seen)| {
         let has_missed = seen.as_ref().is_err_and(NodeError::is_absence);
@@ -74,7 +67,7 @@ fn has_replica_in_doubt(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) -> boo
     })
 }
 
-/// The error is the reason why the master stays.
+/// Replaces a master that is down. The error is the reason why the master stays.
 fn replace_absent(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -83,8 +76,8 @@ fn replace_absent(
 ) -> Result<(), Message> {
     let RoundInputs { cluster, health, options, .. } = inputs;
     let (index, evidence) = (shard.index, inputs.evidence(shard));
-    if !options.automatic_failover {
-        return Err(switched_off());
+    if let Some(veto) = plan.veto(options) {
+        return Err(veto);
     }
     let (all, down) = unexplained_outages(inputs, master);
     if cluster.nodes().count() > SAFE_MODE_ABOVE
@@ -156,6 +149,9 @@ fn replace_absent(
             "; {lag} {unit} have not reached it yet (sequence {sequence})"
         );
     }
+    if let Some(reason) = why_this_release(shard, probe) {
+        given_up = message!("{given_up}{reason}");
+    }
     plan.cluster.shards[index].shortfall =
         shortfall.map(|had| Shortfall { of: master.id.clone(), had, got: sequence });
     let text = message!(
@@ -172,6 +168,17 @@ fn replace_absent(
     Ok(())
 }
 
+/// Why a replica was preferred to one with the same data and a later release, as the end of the event's sentence.
+fn why_this_release(shard: ProbedShard<'_>, chosen: &Probe) -> Option<Message> {
+    let release = chosen.release?;
+    let equals = shard.copies().filter(|(_, probe)| probe.sequence == chosen.sequence);
+    let later = equals.filter_map(|(_, probe)| probe.release).find(|it| !release.can_load(*it))?;
+    Some(message!(
+        "cluster-preferred-for-its-release",
+        "; it runs {release}, and could not have copied the replica that runs {later}"
+    ))
+}
+
 /// How many nodes safe mode looks at, and how many of them are down. It leaves out drained nodes, and the master's
 /// site if no node there answers: the voters decide whether that site is lost.
 fn unexplained_outages(inputs: &RoundInputs<'_>, master: &Node) -> (usize, usize) {
@@ -182,7 +189,7 @@ fn unexplained_outages(inputs: &RoundInputs<'_>, master: &Node) -> (usize, usize
     (counted().count(), counted().filter(|node| inputs.health.is_down(&node.id)).count())
 }
 
-/// A master that answers hands over, so nothing is lost. The error is the reason why it stays.
+/// Replaces a master that refuses writes. It hands over, so nothing is lost. The error is the reason why the master stays.
 fn replace_refusing(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
@@ -190,8 +197,8 @@ fn replace_refusing(
     error: &WriteRefusal,
     plan: &mut RoundPlan,
 ) -> Result<(), Message> {
-    if !inputs.options.automatic_failover {
-        return Err(switched_off());
+    if let Some(veto) = plan.veto(inputs.options) {
+        return Err(veto);
     }
     if !error.is_storage {
         return Err(message!(
@@ -313,7 +320,7 @@ fn candidate_among<'a>(
     });
     let (barred, fit): (Vec<_>, Vec<_>) =
         copies.partition(|(node, probe)| is_barred(node, probe, views));
-    // The first of equals.
+    // Among equals, the replica that was added first wins.
     let best = fit
         .into_iter()
         .min_by_key(|(node, probe)| (Reverse(probe.sequence), shard.preference(node, probe)));

@@ -35,7 +35,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     if let Some((_, sequence)) = lineage.and_then(|lineage| lineage.parent.as_ref()) {
         let had = had.map(|had| had.written);
         deposed::expect(inputs, shard, *sequence, plan);
-        // One that has handed over can take over again from the first moment.
+        // An old master that has handed over can take over again from the first moment.
         if let Some((old, Ok(probe))) = shard.master()
             && probe.role == Role::Slave
             && (probe.is_linked || probe.sequence == *sequence)
@@ -117,6 +117,8 @@ mod tests {
         let shard = &cluster.shards[0];
         let claim = |(position, epoch): (usize, u64)| {
             let own = Peer {
+                name: None,
+                has_failed: false,
                 id: shard.nodes[position].id.clone(),
                 addr: None,
                 is_failing: false,

@@ -1,5 +1,4 @@
-//! Ends handovers. The request that has begun one ends it, too; this is for one whose member or client is gone, and
-//! for those that the leader has begun.
+//! Ends the handovers that the leader has begun, and those whose request has lost its member or its client.
 
 use std::time::Duration;
 
@@ -70,7 +69,7 @@ pub(crate) fn complete_handover(
         reason = handover.reason
     );
     cluster.promote(index, &handover.to, Some(successor.sequence)).ok()?;
-    // It has all that the new master has, so it can replace that one from the first moment.
+    // The old master has all data of the new one, so it can take over again from the first moment.
     cluster.change_node(&old.id, |node| node.has_synced = true);
     Some((EventKind::Failover, text))
 }

@@ -1,6 +1,6 @@
 //! Checks a Kvrocks replica that did not answer while its restarted master was checked.
 //!
-//! It may have writes of the master's last instant, which no probe has seen and the master has lost. It would keep them
+//! The replica may have the master's last writes, which no probe has seen and the master has lost. It would keep them
 //! and miss as many new ones, and neither node would notice.
 
 use portolan_engine::{LogComparison, Role};
@@ -41,7 +41,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         let is_moot = node.role == Role::Master || node.needs_resync;
         let compared = inputs.evidence(shard).comparisons.get(&node.id);
         if !is_moot && compared.is_none() {
-            // If it answers and the comparison keeps failing, only a full copy is certain.
+            // If the replica answers and the comparison keeps failing, only a full copy is certain.
             let has_waited = inputs.health.apart(&node.id) >= PATIENCE;
             if seen.as_ref().is_ok_and(|it| it.is_linked || has_waited) {
                 plan.cluster.change_node(&node.id, Node::require_resync);

@@ -1,6 +1,5 @@
-//! Reasons of the nodes themselves against replacing a master that does not answer. A server that runs a slow
-//! command or copies a huge key is silent for a while and has lost nothing, and a node that has moved answers
-//! at another address.
+//! Reasons against replacing a master that does not answer. A server that runs a slow command or copies a huge key is silent
+//! for a while and has lost nothing, and a node that has moved answers at another address.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -11,19 +10,18 @@ use portolan_types::{Message, message};
 
 use super::RoundInputs;
 use crate::model::{Cluster, Node};
+use crate::patience::Patience;
 use crate::probed::{ProbeResult, ProbedShard};
 
-/// How long a master may be silent while it migrates slots: it does not answer while it moves a huge key.
-const MOVING: Duration = Duration::from_secs(30);
 /// How long after its last write a master stays because a replica hears it. Its replication runs in a thread of its
 /// own, so a master that hangs for good may be heard for ever.
 const HEARD: Duration = Duration::from_secs(30);
 /// How long a replica may have heard nothing from a master that accepts connections, in seconds. An idle Kvrocks master
 /// pings every 2.1 s. It counts sleeps for that, so the pings come later on a busy machine, as during a long script.
 const SILENT_S: u64 = 6;
-/// The same if the master accepts no connection. Then it is not busy, and an error only replaces a master that gets no writes.
+/// How long a replica may have heard nothing from a master that accepts no connection. Such a master is not just busy.
 const UNREACHABLE_S: u64 = 3;
-/// The same for Redis and Valkey. They ping too rarely to wait for that, so only a stream of writes counts.
+/// How long a replica of Redis or Valkey may have heard nothing. Their masters ping too rarely, so only a stream of writes counts.
 const STREAMING_S: u64 = 1;
 
 /// Why a master that is down must not be replaced yet.
@@ -31,23 +29,25 @@ pub(super) fn against_failover(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
 ) -> Option<Message> {
-    let RoundInputs { cluster, health, .. } = inputs;
     let (master, seen) = shard.master()?;
     let evidence = inputs.evidence(shard);
-    let is_heard = |probe: &Probe| hears_master(probe, evidence.is_silent);
-    let is_gone = evidence.has_ended
-        || evidence.is_silent_for_peers && !shard.answering().any(|(_, probe)| is_heard(probe));
-    if let Some(objection) = peers_object(cluster, shard, &evidence.views, is_gone) {
-        return Some(objection);
-    }
-    if is_certain(seen) {
-        return None;
-    }
-    let silence = health.silence(&master.id);
-    let mut moving = inputs.observation.moving.iter();
-    let is_moving = moving.any(|job| job.concerns(cluster, shard.index));
+    let is_heard = shard.answering().any(|(_, probe)| hears_master(probe, evidence.is_silent));
+    let is_gone = evidence.has_ended || evidence.is_silent_for_peers && !is_heard;
+    peers_object(inputs.cluster, shard, &evidence.views, is_gone)
+        .or_else(|| (!is_certain(seen)).then(|| may_be_at_work(inputs, shard, master)).flatten())
+        .or_else(|| may_be_stalled(inputs, shard, master, seen))
+}
+
+/// The objection while there is a sign that a silent master is still working.
+fn may_be_at_work(
+    inputs: &RoundInputs<'_>,
+    shard: ProbedShard<'_>,
+    master: &Node,
+) -> Option<Message> {
+    let RoundInputs { cluster, health, .. } = inputs;
+    let (evidence, silence) = (inputs.evidence(shard), health.silence(&master.id));
     let may_be_busy = !evidence.has_ended && !evidence.is_silent;
-    if cluster.uses_gossip() && is_moving && silence < MOVING && may_be_busy {
+    if evidence.is_moving_keys && may_be_busy {
         return Some(message!(
             "cluster-slots-moving-may-busy-large",
             "slots are moving from or to it, and it may be busy with a large key"
@@ -62,10 +62,11 @@ pub(super) fn against_failover(
             "it may be busy with taking over, for which it gets {SILENT_S} s"
         ));
     }
-    let (replica, _) = shard
-        .copies()
-        .filter(|(_, probe)| probe.cluster_state != ClusterState::Gossip)
-        .find(|(node, probe)| is_heard(probe) && health.idle(&node.id).min(silence) < HEARD)?;
+    let mut replicas =
+        shard.copies().filter(|(_, probe)| probe.cluster_state != ClusterState::Gossip);
+    let (replica, _) = replicas.find(|(node, probe)| {
+        hears_master(probe, evidence.is_silent) && health.idle(&node.id).min(silence) < HEARD
+    })?;
     Some(message!(
         "cluster-busy-unreachable-only-members",
         "it is busy, or unreachable only from the members: its replica {addr} still hears it; it is replaced {seconds} s \
@@ -73,6 +74,39 @@ pub(super) fn against_failover(
         addr = replica.addr,
         seconds = HEARD.as_secs()
     ))
+}
+
+/// The objection while nothing proves that a master is dead, and its [`Patience`] is not used up.
+fn may_be_stalled(
+    inputs: &RoundInputs<'_>,
+    shard: ProbedShard<'_>,
+    master: &Node,
+    seen: &ProbeResult,
+) -> Option<Message> {
+    let evidence = inputs.evidence(shard);
+    let is_other_process = matches!(seen, Err(NodeError::Stranger(_) | NodeError::Loading));
+    // The nodes would elect one of these replicas now, if a migration had not kept it from their elections.
+    let is_election_due = shard.answering().any(|(replica, _)| {
+        let mut peers = evidence.views.get(&replica.id).into_iter().flatten();
+        replica.is_kept_from_elections
+            && !replica.is_barred()
+            && peers.any(|it| it.id == master.id && it.has_failed)
+    });
+    if evidence.has_ended || evidence.is_site_lost || is_other_process || is_election_due {
+        return None;
+    }
+    let patience = Patience::of(inputs.options, &inputs.cluster.settings);
+    let patience = match evidence.is_silent && !inputs.health.has_accepted(&master.id) {
+        true => patience.silent,
+        false => patience.hung,
+    };
+    (evidence.silence < patience).then(|| {
+        message!(
+            "cluster-master-may-be-stalled",
+            "it may only be stalled, and gets {seconds} s to answer",
+            seconds = patience.as_secs()
+        )
+    })
 }
 
 /// Whether the answer at a master's address shows that it serves nobody, whatever the other nodes hear of it.
@@ -112,7 +146,7 @@ pub(crate) fn peers_object(
     })
 }
 
-/// `is_certain` says that the master is no longer at its address, whatever its `peers` report.
+/// The objection of one replica. `is_certain` says that the master is no longer at its address, whatever the `peers` report.
 fn objection(
     cluster: &Cluster,
     index: usize,
@@ -165,6 +199,8 @@ mod tests {
 
     fn peer(id: &NodeId, addr: Option<&str>, is_failing: bool, slots: &SlotSet) -> Peer {
         Peer {
+            name: None,
+            has_failed: false,
             id: id.clone(),
             addr: addr.map(|addr| addr.parse().unwrap()),
             is_failing,

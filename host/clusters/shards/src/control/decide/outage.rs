@@ -1,4 +1,4 @@
-//! Which nodes clients should avoid. It is in the store, so DNS and the Sentinel port of every member agree on it.
+//! Decides which nodes clients should avoid. The result is stored, so DNS and the Sentinel port of every member agree on it.
 
 use portolan_engine::{ClusterState, NodeError, Probe, Role};
 
@@ -86,7 +86,7 @@ fn is_behind(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, node: &Node, prob
     let goal = health.sequence_before(&master.id).unwrap_or(u64::MAX).min(theirs.sequence);
     let limit =
         inputs.cluster.settings.replica_max_lag.unwrap_or_default().of(inputs.cluster.engine);
-    // One that is near the limit does not come and go.
+    // A replica that was out must halve the limit to return, so that it does not come and go.
     limit.is_some_and(|limit| {
         goal.saturating_sub(probe.sequence) > if was_out { limit / 2 } else { limit }
     })

@@ -5,6 +5,7 @@ use portolan_engine::{ClusterState, Probe, Role};
 use portolan_types::message;
 
 use super::{RoundInputs, RoundPlan, given_up};
+use crate::model::Node;
 use crate::probed::ProbedShard;
 
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
@@ -15,23 +16,11 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     if old.is_appointed() {
         return;
     }
-    // It knows that it should be a replica, so it is no former master.
-    let is_promoted = |probe: &Probe| {
-        probe.role == Role::Master
-            && matches!(probe.cluster_state, ClusterState::At(at) if (shard.shard.forks.newest()..=cluster.version).contains(&at))
-    };
-    let copies = shard.replicas().filter(|(node, _)| node.has_synced && !node.needs_resync);
-    let mut answers = copies.filter_map(|(node, seen)| Some((node, seen.as_ref().ok()?)));
-    let Some((new, probe)) = answers.find(|(_, probe)| is_promoted(probe)) else {
+    let found =
+        chosen_by_sentinels(inputs, shard, plan).or_else(|| promoted_replica(inputs, shard, plan));
+    let Some((new, probe)) = found else {
         return;
     };
-    let is_watched = shard.nodes().any(|(_, seen)| seen.as_ref().is_ok_and(|it| it.sentinels > 0));
-    match seen {
-        _ if is_watched || health.is_down(&old.id) => {}
-        Ok(theirs) if theirs.follows.is_some() => {}
-        Ok(_) => return,
-        Err(_) => return plan.undecided.push(new.id.clone()),
-    }
     let parent = probe.lineage.as_ref().and_then(|it| it.parent.as_ref());
     let shared =
         parent.map(|(_, sequence)| *sequence).or(health.sequence_before(&new.id)).unwrap_or(0);
@@ -44,7 +33,50 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     );
     plan.promote(shard.index, new, shared, text);
     plan.cluster.confirm_master(&new.id);
-    // What an old master that answers has beyond that is counted as it is demoted.
+    // If the old master answers, its own writes are counted when it is demoted.
     let had = health.reading(&old.id).filter(|_| seen.is_err()).map(|it| it.written);
     plan.events.extend(given_up(cluster.engine, shard.index, had, shared).1);
+}
+
+/// The replica that Sentinels with a quorum have made the master, whatever Portolan knows of its data.
+fn chosen_by_sentinels<'a>(
+    inputs: &RoundInputs<'_>,
+    shard: ProbedShard<'a>,
+    plan: &RoundPlan,
+) -> Option<(&'a Node, &'a Probe)> {
+    let followed = shard.master()?.1.as_ref().ok().and_then(|old| old.follows.as_ref());
+    let named = inputs.observation.sentinels.master.as_ref();
+    let mut answers = shard.replicas().filter_map(|(node, seen)| Some((node, seen.as_ref().ok()?)));
+    answers.find(|(node, probe)| {
+        let is_chosen = named == Some(&node.id) || followed == Some(&node.addr);
+        plan.cluster.is_left_to_sentinels && probe.role == Role::Master && is_chosen
+    })
+}
+
+/// The replica that somebody has promoted, if clients may have gone there.
+fn promoted_replica<'a>(
+    inputs: &RoundInputs<'_>,
+    shard: ProbedShard<'a>,
+    plan: &mut RoundPlan,
+) -> Option<(&'a Node, &'a Probe)> {
+    // A node with one of these versions knows that it should be a replica, so it is no former master.
+    let current = shard.shard.forks.newest()..=inputs.cluster.version;
+    let is_promoted = |probe: &Probe| {
+        probe.role == Role::Master
+            && matches!(probe.cluster_state, ClusterState::At(at) if current.contains(&at))
+    };
+    let copies = shard.replicas().filter(|(node, _)| node.has_synced && !node.needs_resync);
+    let mut answers = copies.filter_map(|(node, seen)| Some((node, seen.as_ref().ok()?)));
+    let (new, probe) = answers.find(|(_, probe)| is_promoted(probe))?;
+    let (old, seen) = shard.master()?;
+    let is_watched = shard.nodes().any(|(_, seen)| seen.as_ref().is_ok_and(|it| it.sentinels > 0));
+    let has_clients = match seen {
+        _ if is_watched || inputs.health.is_down(&old.id) => true,
+        Ok(theirs) => theirs.follows.is_some(),
+        Err(_) => {
+            plan.undecided.push(new.id.clone());
+            false
+        }
+    };
+    has_clients.then_some((new, probe))
 }

@@ -1,14 +1,16 @@
-//! What each node needs in order to agree with the stored cluster.
+//! Picks the next command for each node, from the treatment of its state and from what the node already has.
 
 use std::time::Duration;
 
-use portolan_engine::{ClusterState, NodeError, NodeId, Probe, Role};
+use portolan_engine::{ClusterState, NodeId, Probe, Role};
 use portolan_types::{Joined as _, Message, message};
 
 use super::data::was_replaced;
+use super::state::{MasterData, NodeState};
+use super::treatment::{self, Care, Restraint};
 use super::{RoundInputs, RoundPlan};
 use crate::events::EventKind;
-use crate::model::{Cluster, Node, Shard};
+use crate::model::{Cluster, Node, Rival, Shard};
 use crate::probed::{ProbeResult, ProbedShard};
 
 /// How many probes in a row a master must have been well before a replica gives up its own data for a copy.
@@ -18,22 +20,25 @@ const NEAR: u64 = 1_000_000;
 /// The pause between two attempts to resynchronise a node.
 const RESYNC_AGAIN: Duration = Duration::from_secs(20);
 
+/// A replica of Redis or Valkey that lacks keys again after a full copy drops them itself. It gets the next copy after this long.
+const RECOPY_AGAIN: Duration = Duration::from_secs(3_600);
+
 /// What is done at a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::control) enum Repair {
-    /// Give it the topology; this is what it knows of its cluster now.
+    /// Give the node its topology. The argument is what the node knows now.
     Push(ClusterState),
-    /// Compare the content of its topology.
+    /// Compare the content of the node's topology.
     Compare(ClusterState),
-    /// Keep it from its master.
+    /// Keep the replica from its master.
     Hold,
-    /// Keep it from taking writes until the next version.
+    /// Keep the master from taking writes until the next version.
     Fence,
-    /// Keep it from sending a copy of its data, or let it do so again.
+    /// Keep the master from sending a copy of its data, or let it send one again.
     Withhold(bool),
-    /// Let it follow its master again.
+    /// Let the replica follow its master again.
     Release,
-    /// Replace its data with a full copy.
+    /// Replace the replica's data with a full copy.
     Resync,
 }
 
@@ -49,22 +54,41 @@ enum Need {
     Nothing,
 }
 
-/// Whether replicas may copy a master.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum MasterState {
-    /// It has the shard's data.
-    Sound,
-    /// It may have less than its replicas, now or when it returns.
-    Suspect,
-    /// It does not answer here, a majority does not miss it, and nothing has suggested a restart.
-    Elsewhere,
-    Unknown,
+pub(super) fn decide(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
+    let rival = plan.cluster.rival();
+    if rival != Some(Rival::Controller) {
+        renew_version(inputs, plan);
+    }
+    let (cluster, observation) = (&plan.cluster, inputs.observation);
+    // The probes of a round in which somebody else has changed the cluster may show an outdated topology.
+    let is_current = observation.is_settled || cluster.version != inputs.cluster.version;
+    let (mut repairs, mut notices, mut suspects) = (vec![], vec![], vec![]);
+    for shard in cluster.probed(&observation.seen) {
+        let master = MasterData::of(inputs, shard, plan);
+        if master == MasterData::InDoubt {
+            suspects.extend(shard.master().map(|(master, _)| master.id.clone()));
+        }
+        for (node, seen) in shard.nodes() {
+            let state = NodeState::of(shard, (node, seen), master, rival, plan);
+            let (restraints, care) = treatment::of(cluster.engine, cluster.mode, state);
+            let patient = Patient { inputs, shard, node, seen };
+            let restraint = restraints.iter().find_map(|restraint| patient.impose(*restraint));
+            let repair =
+                restraint.or_else(|| is_current.then(|| patient.follow_up(care)).flatten());
+            repairs.extend(repair.map(|repair| (node.clone(), repair)));
+            if is_current && seen.is_ok() && node.version_ahead > Some(cluster.version) {
+                notices.push((EventKind::Conflict, ahead(cluster, node)));
+            }
+        }
+    }
+    (plan.repairs, plan.suspects) = (repairs, suspects);
+    plan.notices.extend(notices);
 }
 
-pub(super) fn decide(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
-    let RoundInputs { observation, health, .. } = inputs;
+/// Publishes the same topology under the next version, if a node needs that.
+fn renew_version(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
     if !inputs.differing.is_empty() && plan.cluster.version == inputs.cluster.version {
-        // Nodes ignore a version that they already have. Forcing it could undo a failover: by the time it arrives,
+        // Nodes ignore a version that they already have. A forced push could undo a failover: by the time it arrives,
         // the node may have a newer version and writes of its own.
         plan.cluster.bump_version();
         let text = message!(
@@ -75,118 +99,71 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
         );
         plan.events.push((EventKind::TopologyPushed, text));
     }
+    // Only a later version lifts the fence of a master that has been checked.
     let is_stuck = |(id, version): (&NodeId, &u64)| {
         *version == plan.cluster.version && !plan.unchecked.contains(id)
     };
-    if observation.holds.fenced.iter().any(is_stuck) {
+    if inputs.observation.holds.fenced.iter().any(is_stuck) {
         plan.cluster.bump_version();
     }
-    let cluster = &plan.cluster;
-    let is_current = observation.is_settled || cluster.version != inputs.cluster.version;
-    let (mut repairs, mut notices, mut suspects) = (vec![], vec![], vec![]);
-    for shard in cluster.probed(&observation.seen) {
-        let master_state = master_state(inputs, shard, plan);
-        if master_state == MasterState::Suspect {
-            suspects.extend(shard.master().map(|(master, _)| master.id.clone()));
-        }
-        for (node, seen) in shard.nodes() {
-            if plan.undecided.contains(&node.id) {
-                continue;
-            }
-            let probe = seen.as_ref().ok();
-            let is_held =
-                probe.is_some_and(|it| it.is_held) || observation.holds.held.contains(&node.id);
-            let is_exposed = match seen {
-                Ok(probe) => {
-                    // Outside cluster mode, one that has forgotten its role would copy its master with the next push.
-                    let has_forgotten =
-                        !cluster.mode.is_sharded() && probe.cluster_state == ClusterState::Outside;
-                    (probe.role == Role::Slave || has_forgotten)
-                        && !probe.is_linked
-                        && !probe.is_held
-                }
-                Err(error) => *error == NodeError::Loading && !is_held,
-            };
-            let has_data = node.role == Role::Slave && node.has_synced;
-            if master_state == MasterState::Suspect && has_data && is_exposed {
-                repairs.push((node.clone(), Repair::Hold));
-                continue;
-            }
-            // A replica that is down cannot be held, and would copy it as soon as it has started.
-            let withholds = observation.holds.withholding.get(&node.id);
-            let may_overwrite = node.role == Role::Master
-                && master_state == MasterState::Suspect
-                && shard.replicas().any(|(it, seen)| it.has_synced && seen.is_err());
-            if may_overwrite
-                && probe.is_some_and(|it| it.lineage.is_some() && withholds != Some(&it.process))
-            {
-                repairs.push((node.clone(), Repair::Withhold(true)));
-                continue;
-            }
-            // What it takes now is lost if a replica replaces it.
-            let is_fenced = observation.holds.fenced.contains_key(&node.id);
-            if plan.unchecked.contains(&node.id) && !is_fenced && !cluster.uses_gossip() {
-                repairs.push((node.clone(), Repair::Fence));
-                continue;
-            }
-            // One that stays although it has lost data goes on serving.
-            let stays = shard.shard.loss.is_some()
-                && probe.is_some_and(|it| {
-                    it.cluster_state != ClusterState::Outside || !cluster.mode.is_sharded()
-                });
-            let is_unchecked =
-                node.role == Role::Master && master_state == MasterState::Suspect && !stays;
-            let Some(probe) = probe.filter(|_| is_current && !is_unchecked) else {
-                continue;
-            };
-            let was_pushed = health.was_pushed(&node.id, cluster.version);
-            let may_follow = matches!(master_state, MasterState::Sound | MasterState::Elsewhere)
-                || probe.is_linked;
-            let repair = match need(cluster, node, seen, inputs.compares && !is_held, was_pushed) {
-                Need::Push => Repair::Push(probe.cluster_state),
-                Need::Compare => Repair::Compare(probe.cluster_state),
-                Need::Explain => {
-                    notices.push((EventKind::Conflict, ahead(cluster, node)));
-                    continue;
-                }
-                // One that is ahead of its master would get a full copy before it is compared.
-                Need::Nothing if is_held && may_follow && node.compare_from.is_none() => {
-                    Repair::Release
-                }
-                Need::Nothing
-                    if (withholds.is_some() || probe.is_withholding)
-                        && master_state == MasterState::Sound =>
-                {
-                    Repair::Withhold(false)
-                }
-                Need::Nothing if is_due_for_resync(inputs, shard, node, probe) => Repair::Resync,
-                Need::Nothing => continue,
-            };
-            repairs.push((node.clone(), repair));
-        }
-    }
-    (plan.repairs, plan.suspects) = (repairs, suspects);
-    plan.notices.extend(notices);
 }
 
-fn master_state(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &RoundPlan) -> MasterState {
-    let evidence = inputs.evidence(shard);
-    let Some((master, seen)) = shard.master().filter(|_| !evidence.is_outdated) else {
-        return MasterState::Unknown;
-    };
-    let is_trusted = |probe: &Probe| {
-        let mut trusted = plan.trusted.iter();
-        inputs.health.is_trusted(&master.id, probe) || trusted.any(|(id, _)| *id == master.id)
-    };
-    match (seen, evidence.votes) {
-        (Ok(probe), _) if !is_trusted(probe) => MasterState::Suspect,
-        (Ok(probe), _) if probe.role == Role::Master => MasterState::Sound,
-        (Err(NodeError::Loading | NodeError::Stranger(_)), _) => MasterState::Suspect,
-        (Err(_), Some(votes)) if votes.is_majority() => MasterState::Suspect,
-        (Err(_), _) if evidence.has_ended => MasterState::Suspect,
-        // The voters may have reached a new process, whose data nobody has checked.
-        (Err(_), Some(_)) if !inputs.health.is_suspect(&master.id) => MasterState::Elsewhere,
-        _ => MasterState::Unknown,
+/// A node that is being treated.
+#[derive(Clone, Copy)]
+struct Patient<'a> {
+    inputs: &'a RoundInputs<'a>,
+    shard: ProbedShard<'a>,
+    node: &'a Node,
+    seen: &'a ProbeResult,
+}
+
+impl Patient<'_> {
+    /// The repair that imposes a restraint, unless the node has it, or the danger that it averts is absent.
+    fn impose(self, restraint: Restraint) -> Option<Repair> {
+        let (holds, id) = (&self.inputs.observation.holds, &self.node.id);
+        match (restraint, self.seen) {
+            (Restraint::Hold, Ok(probe)) => {
+                // Outside cluster mode, a node that has forgotten its role would copy its master with the next push.
+                let has_forgotten = !self.shard.cluster.mode.is_sharded()
+                    && probe.cluster_state == ClusterState::Outside;
+                ((probe.role == Role::Slave || has_forgotten) && !probe.is_held)
+                    .then_some(Repair::Hold)
+            }
+            (Restraint::Hold, Err(_)) => (!holds.held.contains(id)).then_some(Repair::Hold),
+            (Restraint::Withhold, Ok(probe)) => {
+                // A replica that is down cannot be held, and would ask for a copy as soon as it has started.
+                let is_needed =
+                    self.shard.replicas().any(|(it, seen)| it.has_synced && seen.is_err());
+                let lacks_it =
+                    probe.lineage.is_some() && holds.withholding.get(id) != Some(&probe.process);
+                (is_needed && lacks_it).then_some(Repair::Withhold(true))
+            }
+            (Restraint::Fence, Ok(_)) => (!holds.fenced.contains_key(id)).then_some(Repair::Fence),
+            (Restraint::Withhold | Restraint::Fence, Err(_)) => None,
+        }
+    }
+
+    /// The first repair that the node needs, among those that `care` includes.
+    fn follow_up(self, care: Care) -> Option<Repair> {
+        let Self { inputs, shard, node, seen } = self;
+        let probe = seen.as_ref().ok().filter(|_| care >= Care::Topology)?;
+        let holds = &inputs.observation.holds;
+        let is_held = probe.is_held || holds.held.contains(&node.id);
+        let is_withholding = probe.is_withholding || holds.withholding.contains_key(&node.id);
+        let was_pushed = inputs.health.was_pushed(&node.id, shard.cluster.version);
+        match need(shard.cluster, node, seen, inputs.compares && !is_held, was_pushed) {
+            Need::Push => Some(Repair::Push(probe.cluster_state)),
+            Need::Compare => Some(Repair::Compare(probe.cluster_state)),
+            Need::Explain => None,
+            Need::Nothing if care < Care::Release => None,
+            Need::Nothing if is_held => Some(Repair::Release),
+            Need::Nothing if is_withholding => Some(Repair::Withhold(false)),
+            Need::Nothing if node.has_setting_to_restore(shard.cluster) => {
+                Some(Repair::Push(probe.cluster_state))
+            }
+            Need::Nothing => (care == Care::Copy && is_due_for_resync(inputs, shard, node, probe))
+                .then_some(Repair::Resync),
+        }
     }
 }
 
@@ -207,7 +184,9 @@ fn is_due_for_resync(
         && shard.shard.handover.is_none();
     let is_near = probe.is_linked && theirs.sequence.saturating_sub(probe.sequence) < NEAR;
     let is_time = health.resync(&node.id).is_none_or(|(ago, _)| ago >= RESYNC_AGAIN);
-    node.needs_resync && is_safe && is_near && is_time && !was_replaced(node, probe)
+    let is_futile = probe.lineage.is_some()
+        && health.since_resynced(&node.id).is_some_and(|ago| ago < RECOPY_AGAIN);
+    is_safe && is_near && is_time && !is_futile && !was_replaced(node, probe)
 }
 
 fn ahead(cluster: &Cluster, node: &Node) -> Message {
@@ -238,7 +217,7 @@ fn need(
         ClusterState::At(version) if version < cluster.version => Need::Push,
         ClusterState::At(version) if version > cluster.version => Need::Explain,
         ClusterState::At(_) if !cluster.mode.is_sharded() => {
-            // Its probe shows all that it knows.
+            // Outside cluster mode, the probe shows all that a node knows.
             let differs = |shard: &Shard| {
                 shard.is_left_by(probe)
                     || probe.is_fenced != (shard.is_handing_over() && node.role == Role::Master)

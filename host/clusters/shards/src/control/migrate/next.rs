@@ -97,9 +97,9 @@ impl Migrator<'_> {
             Err(error) => return NextStep::Retry(error.to_message()),
         };
         let ends = Endpoints { transfer, from, to };
-        let engine = self.nodes.engine(cluster);
-        // No key moves before this has succeeded: it might overwrite one that has moved already.
-        let reopened = engine.reopen(&ends.transfer).await;
+        let (engine, door) = (self.nodes.engine(cluster), self.nodes.door(cluster));
+        // No key moves before the slots are reopened: it might overwrite one that has moved already.
+        let reopened = door.reopen(&ends.transfer).await;
         let next = match job.state {
             _ if let Ok(conflicts @ 1..) = reopened => return NextStep::Conflicts(conflicts),
             JobState::Starting | JobState::Running
@@ -120,13 +120,15 @@ impl Migrator<'_> {
             }
             JobState::Queued => self.prepare(cluster, job, &ends).await,
             JobState::Starting => self.start(cluster, job, &ends).await,
-            JobState::Cancelling => stop(engine, &ends, JobState::Cancelled).await,
-            JobState::Pausing => stop(engine, &ends, JobState::Paused).await,
+            JobState::Cancelling => self.stop(cluster, &ends, JobState::Cancelled).await,
+            JobState::Pausing => self.stop(cluster, &ends, JobState::Paused).await,
             _ => self.poll(cluster, job, &ends).await,
         };
         // If slots move one by one, those that moved before the failure stay where they are.
         let has_failed = matches!(next, NextStep::Retry(_) | NextStep::GiveUp(_));
         if has_failed && cluster.uses_gossip() {
+            // A slot that stays open is a trouble, so a failure here needs no report.
+            let _ = door.close_untouched(&ends.transfer).await;
             let moved = moved(engine, &ends.transfer).await;
             if let Ok(slots) = moved
                 && !slots.is_empty()
@@ -153,9 +155,10 @@ impl Migrator<'_> {
             Ok(Arrived::Not { was_there }) => was_there,
             Err(reason) => return NextStep::Retry(reason),
         };
-        if let Some(index) =
-            [from, to].into_iter().find(|at| cluster.shards[**at].handover.is_some())
-        {
+        // A master of Redis is paused while it hands over, and aborts if its slots change meanwhile.
+        let is_changing =
+            |shard: &Shard| shard.handover.is_some() || shard.is_switching && cluster.uses_gossip();
+        if let Some(index) = [from, to].into_iter().find(|at| is_changing(&cluster.shards[**at])) {
             return NextStep::Wait(message!(
                 "cluster-shard-changing-master",
                 "shard {index} is changing its master"
@@ -177,6 +180,15 @@ impl Migrator<'_> {
         }
         if let Some(reason) = self.lacks_replica(cluster, job, *to).await {
             return NextStep::Postpone(reason);
+        }
+        if let Some((source, target)) =
+            cluster.shards[*from].master().zip(cluster.shards[*to].master())
+        {
+            match self.nodes.prepare_target(cluster, source, target).await.map(|it| it.refusal) {
+                Ok(None) => {}
+                Ok(Some(refusal)) => return NextStep::GiveUp(refusal),
+                Err(error) => return NextStep::Postpone(error.to_message()),
+            }
         }
         let asked = async {
             let was_sent = engine.was_sent(transfer).await?;
@@ -205,26 +217,26 @@ impl Migrator<'_> {
             return NextStep::Wait(reason);
         }
         let source = &ends.transfer.source.addr;
-        let is_volatile = cluster.shards[ends.from].master().is_some_and(|it| it.is_volatile);
+        let door = self.nodes.door(cluster);
         let asked = async {
-            if is_volatile {
-                engine.persist_topology(&ends.transfer.source, false).await?;
+            if let Some(volatile) = cluster.shards[ends.from].master().filter(|it| it.is_volatile) {
+                door.persist_topology(volatile, false).await?;
             }
             if engine.forgets_open_slots(&ends.transfer.source).await? {
                 self.keep_replicas_from_elections(cluster, ends.from).await;
             }
-            engine.migrate(&ends.transfer).await
+            door.migrate(&ends.transfer).await
         };
         let started = match asked.await {
             Ok(Started::Accepted) => return NextStep::State(JobState::Running),
             Ok(started) => started,
             // The failover takes care of a master that is down.
-            Err(error @ NodeError::Unreachable(_)) => {
+            Err(error) if error.is_absence() => {
                 return NextStep::Wait(message!("{source} {error}"));
             }
             Err(error) => return NextStep::Retry(message!("{source}: {error}")),
         };
-        let status = match engine.poll_migration(&ends.transfer).await {
+        let status = match door.poll_migration(&ends.transfer).await {
             Ok(status) => status.filter(|status| status.slots == ends.transfer.slots),
             Err(NodeError::Refused(reason)) => {
                 return NextStep::Retry(message!("{source}: {reason}"));
@@ -292,15 +304,16 @@ impl Migrator<'_> {
     async fn poll(&self, cluster: &Cluster, job: &Job, ends: &Endpoints) -> NextStep {
         let engine = self.nodes.engine(cluster);
         let source = &ends.transfer.source.addr;
-        let (status, is_silent) = match engine.poll_migration(&ends.transfer).await {
-            Ok(status) => (status, None),
-            // It has come back without its topology. Its keys may have left all the same.
-            Err(NodeError::Refused(_)) if !cluster.uses_gossip() => (None, None),
-            Err(NodeError::Refused(reason)) => {
-                return NextStep::Retry(message!("{source}: {reason}"));
-            }
-            Err(error) => (None, Some(error)),
-        };
+        let (status, is_silent) =
+            match self.nodes.door(cluster).poll_migration(&ends.transfer).await {
+                Ok(status) => (status, None),
+                // The source has come back without its topology. Its keys may have left all the same.
+                Err(NodeError::Refused(_)) if !cluster.uses_gossip() => (None, None),
+                Err(NodeError::Refused(reason)) => {
+                    return NextStep::Retry(message!("{source}: {reason}"));
+                }
+                Err(error) => (None, Some(error)),
+            };
         // A replica that has replaced the source may remember an earlier migration of the same slots.
         let is_same = job.source.as_ref().is_none_or(|id| *id == ends.transfer.source_id);
         let ours = match status.filter(|status| is_same && status.slots == ends.transfer.slots) {
@@ -388,6 +401,32 @@ impl Migrator<'_> {
         !node.needs_resync && shared.is_none_or(|shared| probe.sequence <= shared)
     }
 
+    /// Stops a migration. Slots that have moved stay where they are.
+    async fn stop(&self, cluster: &Cluster, ends: &Endpoints, then: JobState) -> NextStep {
+        let Endpoints { transfer, from, to } = ends;
+        let source = &transfer.source.addr;
+        match self.nodes.door(cluster).stop(transfer).await {
+            Ok(Stopped::Yes) => {}
+            Ok(Stopped::NotYet) => {
+                return NextStep::Wait(message!(
+                    "cluster-is-stopping-it",
+                    "{source} is stopping it"
+                ));
+            }
+            Err(error) => {
+                return NextStep::Wait(message!(
+                    "cluster-cannot-stop-yet",
+                    "{source} cannot stop it yet: it {error}"
+                ));
+            }
+        }
+        let moved = match moved(self.nodes.engine(cluster), transfer).await {
+            Ok(moved) => moved,
+            Err(reason) => return NextStep::Wait(reason),
+        };
+        if moved.is_empty() { NextStep::State(then) } else { NextStep::moving(moved, *from, *to) }
+    }
+
     /// All slots have their new owner. Checks whether it accepts writes to them.
     async fn finish(&self, cluster: &Cluster, job: &Job, to: usize) -> NextStep {
         let done = NextStep::State(JobState::Done);
@@ -431,29 +470,6 @@ async fn arrived(engine: &dyn Engine, job: &Job, ends: &Endpoints) -> Result<Arr
         Arrival::Remembered if was_started && !job.was_there => Arrived::Now(ends.all()),
         arrival => Arrived::Not { was_there: arrival == Arrival::Remembered },
     })
-}
-
-/// Stops a migration. Slots that have moved stay where they are.
-async fn stop(engine: &dyn Engine, ends: &Endpoints, then: JobState) -> NextStep {
-    let Endpoints { transfer, from, to } = ends;
-    let source = &transfer.source.addr;
-    match engine.stop(transfer).await {
-        Ok(Stopped::Yes) => {}
-        Ok(Stopped::NotYet) => {
-            return NextStep::Wait(message!("cluster-is-stopping-it", "{source} is stopping it"));
-        }
-        Err(error) => {
-            return NextStep::Wait(message!(
-                "cluster-cannot-stop-yet",
-                "{source} cannot stop it yet: it {error}"
-            ));
-        }
-    }
-    let moved = match moved(engine, transfer).await {
-        Ok(moved) => moved,
-        Err(reason) => return NextStep::Wait(reason),
-    };
-    if moved.is_empty() { NextStep::State(then) } else { NextStep::moving(moved, *from, *to) }
 }
 
 /// The slots of a transfer that its target serves; an error if it does not say.

@@ -39,8 +39,8 @@ impl Migrator<'_> {
         })
     }
 
-    /// A replica that the nodes elected would serve a half-moved slot as if it had all of its keys. Portolan tells it
-    /// better as it takes over. The pushes undo this after the migration.
+    /// A replica that the nodes elected would serve a half-moved slot as if it had all of its keys. When Portolan
+    /// promotes a replica, it also restores the slot's MIGRATING state. The pushes lift the bar after the migration.
     pub(super) async fn keep_replicas_from_elections(&self, cluster: &Cluster, index: usize) {
         let nodes = cluster.shards[index].nodes.iter();
         for replica in nodes.filter(|it| it.role == Role::Slave && self.store.is_upgraded()) {
@@ -72,8 +72,7 @@ impl Migrator<'_> {
             let (from, to) = job.ends(cluster).filter(|_| job.state.is_under_way())?;
             let (source, target) = (cluster.shards[from].master()?, cluster.shards[to].master()?);
             let transfer = self.nodes.transfer(cluster, job, job.slots, source, target).ok()?;
-            let engine = self.nodes.engine(cluster);
-            let last = engine.poll_migration(&transfer);
+            let last = self.nodes.door(cluster).poll_migration(&transfer);
             let last = self.nodes.in_time(cluster, last).await.ok()??;
             let is_ours = job.source.as_ref() == Some(&source.id) && last.slots == job.slots;
             Some(is_ours && last.state == MigrationState::Failed)

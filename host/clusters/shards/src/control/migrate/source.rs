@@ -34,7 +34,7 @@ impl Migrator<'_> {
         let reason = match engine.arrival(transfer).await {
             Ok(Arrival::Open) => {
                 // A source that was replaced may still be sending. The next look shows whether this has worked.
-                let _ = engine.abort_import(transfer).await;
+                let _ = self.nodes.door(cluster).abort_import(transfer).await;
                 message!("cluster-target-still-importing", "its target {target} is still importing")
             }
             // A process that has ended serves nothing, and will not remember an import.
@@ -169,8 +169,7 @@ impl Migrator<'_> {
         {
             return Ok(false);
         }
-        let (engine, access) = self.nodes.reach(cluster, node)?;
-        engine.persist_topology(&access, true).await.map(|()| true)
+        self.nodes.door(cluster).persist_topology(node, true).await.map(|()| true)
     }
 }
 

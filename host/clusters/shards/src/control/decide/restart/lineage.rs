@@ -24,7 +24,7 @@ pub(super) struct Restarted<'a> {
 }
 
 impl Restarted<'_> {
-    /// How much it has lost since its last reading.
+    /// How much the master has lost since its last reading.
     pub(super) fn lost(self) -> Option<Amount> {
         let (known, is) = (self.known?, self.now);
         let was = known.lineage.as_ref()?;
@@ -46,7 +46,7 @@ impl Restarted<'_> {
         (lost.0 > 0).then_some(if is_inflated { IN_DOUBT } else { lost })
     }
 
-    /// How much a replica has that it lacks, or cannot show that it has.
+    /// How much a replica has that the master lacks, or cannot show that it has.
     pub(super) fn lacks(self, replica: &Probe) -> Option<Amount> {
         let (theirs, sequence) = (replica.lineage.as_ref()?, replica.sequence);
         let keys = Some((self.fewer_keys(theirs), "keys")).filter(|(more, _)| *more > 0);
@@ -77,12 +77,12 @@ impl Restarted<'_> {
         }
     }
 
-    /// How many bytes of writes it has taken since its start, at least.
+    /// How many bytes of writes the master has taken since its start, at least.
     pub(super) fn taken(self) -> u64 {
         self.since_start.map_or(0, |it| it.writes.saturating_mul(SHORTEST_WRITE))
     }
 
-    /// Whether its append-only file has grown by all that a replica has got since the last reading.
+    /// Whether the master's append-only file has grown by all that a replica has got since the last reading.
     fn has_logged(self, known: &DataReading, replica: &Probe) -> bool {
         let before = known.lineage.as_ref().and_then(|it| it.log_bytes);
         let grown = before.and_then(|before| self.now.log_bytes?.checked_sub(before));
@@ -98,13 +98,13 @@ impl Restarted<'_> {
         since_start.writes == 0 && (was_idle || is_covered)
     }
 
-    /// Up to which sequence number it has the history `id`. None if it has read an append-only file.
+    /// Up to which sequence number the master has the history `id`. None if the master has read an append-only file.
     fn retained(self, id: &str) -> Option<u64> {
         let parent = self.now.parent.as_ref().filter(|(parent, _)| parent == id);
         (!self.now.is_logged).then(|| parent.map_or(0, |(_, sequence)| *sequence))
     }
 
-    /// How many keys it lacks. Those that expire may have done so meanwhile, unless it has loaded nothing.
+    /// How many keys the master lacks. Keys with a time to live count only if the master has loaded nothing.
     fn fewer_keys(self, other: &Lineage) -> u64 {
         match self.now.keys == 0 && !self.now.is_logged && self.now.parent.is_none() {
             true => other.keys,
@@ -112,7 +112,7 @@ impl Restarted<'_> {
         }
     }
 
-    /// By how many bytes its append-only file has become shorter.
+    /// By how many bytes the master's append-only file has become shorter.
     fn cut_off(self, was: &Lineage) -> Option<u64> {
         was.log_bytes?.checked_sub(self.now.log_bytes?).filter(|bytes| *bytes > 0)
     }

@@ -1,0 +1,103 @@
+//! Keeps a replaced master in cluster mode from taking writes.
+//!
+//! `CLIENT PAUSE` is no option there: a master that hears of another owner of some of its slots deletes their keys, and
+//! Redis 8 aborts if it is paused at that moment. The master instead has to wait for all other nodes of its shard to
+//! follow it (`min-replicas-to-write`). Its successor never does. If the node becomes the rightful master again, all of them
+//! do, so the fence ends even without Portolan. The low bits of `min-replicas-max-lag` keep the operator's settings.
+
+use redis::Cmd;
+
+use super::Redis;
+use crate::link::{NodeConnections, command};
+use crate::node::{NodeAccess, NodeError};
+use crate::settings::{MAX_LAG, MIN_REPLICAS, OWN_NUMBERS, set};
+
+/// What the operator requires of replicas.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ReplicaQuorum {
+    count: u8,
+    max_lag_s: u16,
+}
+
+impl ReplicaQuorum {
+    /// The operator's settings, whether or not the node is fenced; none if it does not show them.
+    pub(crate) async fn read(
+        links: &NodeConnections,
+        node: &NodeAccess,
+    ) -> Result<Option<Self>, NodeError> {
+        let (max_lag, count) =
+            tokio::try_join!(number(links, node, MAX_LAG), number(links, node, MIN_REPLICAS))?;
+        Ok(max_lag.zip(count).map(|(max_lag, count)| {
+            Self::decode(max_lag).unwrap_or(Self {
+                count: count.try_into().unwrap_or(u8::MAX),
+                max_lag_s: max_lag.try_into().unwrap_or(u16::MAX),
+            })
+        }))
+    }
+
+    /// The commands that fence a master whose shard has so many other nodes.
+    pub(crate) fn fence(self, others: usize) -> [Cmd; 3] {
+        [
+            set(MAX_LAG, &self.encode().to_string()),
+            set(MIN_REPLICAS, &others.max(1).to_string()),
+            // After a cut, it still counts the connection of its successor.
+            command(&["CLIENT", "KILL", "TYPE", "slave"]),
+        ]
+    }
+
+    fn encode(self) -> u64 {
+        OWN_NUMBERS | u64::from(self.count) << 16 | u64::from(self.max_lag_s)
+    }
+
+    fn decode(max_lag: u64) -> Option<Self> {
+        let [.., count, high, low] = max_lag.checked_sub(OWN_NUMBERS)?.to_be_bytes();
+        Some(Self { count, max_lag_s: u16::from_be_bytes([high, low]) })
+    }
+}
+
+impl Redis {
+    pub(super) async fn fence_master(&self, node: &NodeAccess) -> Result<(), NodeError> {
+        let (own, view) =
+            tokio::try_join!(ReplicaQuorum::read(&self.links, node), self.view(node))?;
+        let replicas = view.entries.iter().filter(|it| it.master.as_ref() == Some(&view.me().id));
+        match own.filter(|_| view.me().master.is_none()) {
+            Some(own) => self.links.run(node, own.fence(replicas.count())).await,
+            None => Ok(()),
+        }
+    }
+
+    pub(super) async fn lift_fence(&self, node: &NodeAccess) -> Result<(), NodeError> {
+        let Some(own) = number(&self.links, node, MAX_LAG).await?.and_then(ReplicaQuorum::decode)
+        else {
+            return Ok(());
+        };
+        let restored =
+            [set(MIN_REPLICAS, &own.count.to_string()), set(MAX_LAG, &own.max_lag_s.to_string())];
+        self.links.run(node, restored).await
+    }
+}
+
+async fn number(
+    links: &NodeConnections,
+    node: &NodeAccess,
+    name: &str,
+) -> Result<Option<u64>, NodeError> {
+    Ok(links.setting(node, name).await?.and_then(|it| it.parse().ok()))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn a_fence_keeps_the_settings_of_the_operator(count: u8, max_lag_s: u16) {
+            let own = ReplicaQuorum { count, max_lag_s };
+            prop_assert!(i32::try_from(own.encode()).is_ok());
+            prop_assert_eq!(ReplicaQuorum::decode(own.encode()), Some(own));
+            prop_assert_eq!(ReplicaQuorum::decode(max_lag_s.into()), None);
+        }
+    }
+}

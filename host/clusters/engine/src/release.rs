@@ -1,0 +1,78 @@
+//! The releases of Redis and Valkey, and which of them can load each other's data.
+
+use std::fmt;
+
+use crate::info::field;
+
+/// The newest format of snapshots that both Redis and Valkey write.
+const LAST_COMMON_FORMAT: u32 = 11;
+
+/// A release of Redis or Valkey, without its patch level.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Release {
+    is_valkey: bool,
+    major: u16,
+    minor: u16,
+}
+
+impl Release {
+    /// Reads `INFO`. Valkey also names the release of Redis that it is compatible with.
+    pub fn of(info: &str) -> Option<Self> {
+        let valkey = field(info, "valkey_version");
+        let mut numbers = valkey.or_else(|| field(info, "redis_version"))?.split('.');
+        let mut next = || numbers.next()?.parse().ok();
+        Some(Self { is_valkey: valkey.is_some(), major: next()?, minor: next()? })
+    }
+
+    /// Ranks the format of its snapshots and of `DUMP`. Up to 12, the rank is the server's `RDB_VERSION`. Every later
+    /// minor release of Redis, and major release of Valkey, is assumed to bring a new format.
+    pub fn format(self) -> u32 {
+        match (self.is_valkey, self.major, self.minor) {
+            (false, ..=6, _) => 9,
+            (false, 7, 0) => 10,
+            (false, 7, ..=2) | (true, ..=8, _) => LAST_COMMON_FORMAT,
+            (false, 7, _) | (false, 8, ..=2) => 12,
+            (false, major, minor) => u32::from(major) * 100 + u32::from(minor),
+            (true, major, _) => u32::from(major) * 100,
+        }
+    }
+
+    /// Whether it can load a full copy from `sender`, or keys that `sender` migrates.
+    pub fn can_load(self, sender: Self) -> bool {
+        let is_akin = self.is_valkey == sender.is_valkey || sender.format() <= LAST_COMMON_FORMAT;
+        is_akin && self.format() >= sender.format()
+    }
+}
+
+impl fmt::Display for Release {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let name = if self.is_valkey { "Valkey" } else { "Redis" };
+        write!(f, "{name} {}.{}", self.major, self.minor)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_release_loads_the_formats_of_its_ancestors() {
+        let release = |text: &str| Release::of(&text.replace(' ', "_version:")).unwrap();
+        for (receiver, sender, can_load) in [
+            ("redis 8.8.0", "redis 7.0.15", true),
+            ("redis 7.0.15", "redis 8.8.0", false),
+            ("redis 7.0.1", "redis 7.0.15", true),
+            ("redis 7.4.0", "redis 8.2.1", true),
+            ("redis 7.2.4", "valkey 8.1.0", true),
+            ("valkey 9.1.0", "redis 7.2.4", true),
+            ("valkey 9.1.0", "redis 7.4.0", false),
+            ("redis 10.0.0", "valkey 9.0.0", false),
+        ] {
+            assert_eq!(
+                release(receiver).can_load(release(sender)),
+                can_load,
+                "{receiver} {sender}"
+            );
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! The settings of a node that Portolan replaces for as long as it manages the node.
+//!
+//! The settings behind holds and fences are not among them. Their values contain the operator's, so that no restraint
+//! waits for the store and any member can undo it.
+
+use std::collections::BTreeMap;
+
+use redis::Cmd;
+
+use crate::kind::{ClusterMode, EngineKind};
+use crate::link::{NodeConnections, command};
+use crate::node::{NodeAccess, NodeError};
+use crate::standalone::KVROCKS_MARK;
+
+pub(crate) const MIN_REPLICAS: &str = "min-replicas-to-write";
+pub(crate) const MAX_LAG: &str = "min-replicas-max-lag";
+pub(crate) const REPLICA_MIGRATION: &str = "cluster-allow-replica-migration";
+/// Portolan's own numbers in settings begin here: far above what operators set, and within a C `int`.
+pub(crate) const OWN_NUMBERS: u64 = 1 << 30;
+
+/// After so many seconds without an acknowledgement, a replica does not count for `min-replicas-to-write`. Replicas
+/// acknowledge once a second.
+const MAX_LAG_S: &str = "2";
+
+/// The names of the settings that a push replaces. `requires_replicas` says whether it has a `min_replicas`.
+pub fn replaced_settings(
+    kind: EngineKind,
+    mode: ClusterMode,
+    requires_replicas: bool,
+) -> Vec<&'static str> {
+    let mut names = match (kind, mode) {
+        (EngineKind::Kvrocks, ClusterMode::ReplicaSet) => KVROCKS_MARK.to_vec(),
+        (EngineKind::Redis, ClusterMode::Sharded) => vec![REPLICA_MIGRATION],
+        _ => vec![],
+    };
+    names.extend([MIN_REPLICAS, MAX_LAG].into_iter().filter(|_| requires_replicas));
+    names
+}
+
+/// The commands that have a master of Redis or Valkey refuse writes while fewer replicas follow it.
+pub(crate) fn require_replicas(count: u32) -> [Cmd; 2] {
+    [set(MAX_LAG, MAX_LAG_S), set(MIN_REPLICAS, &count.to_string())]
+}
+
+pub(crate) fn set(name: &str, value: &str) -> Cmd {
+    command(&["CONFIG", "SET", name, value])
+}
+
+/// See [`Engine::original_settings`](crate::Engine::original_settings).
+pub(crate) async fn originals(
+    links: &NodeConnections,
+    node: &NodeAccess,
+    names: &[&str],
+    may_be_replaced: bool,
+) -> Result<BTreeMap<String, String>, NodeError> {
+    let mut values = BTreeMap::new();
+    for name in names {
+        values.extend(links.setting(node, name).await?.map(|value| ((*name).to_owned(), value)));
+    }
+    let is_own = |value: &String| value.parse::<u64>().is_ok_and(|it| it >= OWN_NUMBERS);
+    if values.get(MAX_LAG).is_some_and(|it| is_own(it) || may_be_replaced && it == MAX_LAG_S) {
+        values.retain(|name, _| name != MIN_REPLICAS && name != MAX_LAG);
+    }
+    values.retain(|_, value| !is_own(value));
+    Ok(values)
+}
+
+pub(crate) async fn restore(
+    links: &NodeConnections,
+    node: &NodeAccess,
+    values: &BTreeMap<String, String>,
+) -> Result<(), NodeError> {
+    let commands = Vec::from_iter(values.iter().map(|(name, value)| set(name, value)));
+    links.run(node, commands).await
+}

@@ -1,0 +1,112 @@
+//! Finds out what a replica has that its restarted master lacks.
+
+use portolan_engine::{LogComparison, Probe, Role};
+
+use super::lineage::{Amount, Restarted};
+use crate::control::decide::RoundInputs;
+use crate::control::health::DataReading;
+use crate::model::Node;
+use crate::probed::ProbedShard;
+
+/// How many entries a replica may be ahead of a master that has all of its writes.
+const OWN_ENTRIES: u64 = 8;
+
+/// A replica with writes that its restarted master lacks.
+pub(super) struct ReplicaAhead<'a> {
+    pub(super) node: &'a Node,
+    pub(super) probe: &'a Probe,
+    pub(super) missing: Amount,
+    /// The sequence number up to which both have the same history; 0 if that is not known.
+    pub(super) shared: u64,
+}
+
+/// Whether the logs show that a replica has left its master's history only after the last failover. Then the replica's
+/// further writes come from this master, and it lacks no earlier one.
+pub(super) fn has_its_writes(
+    inputs: &RoundInputs<'_>,
+    shard: ProbedShard<'_>,
+    node: &Node,
+) -> bool {
+    let forks = &shard.shard.forks;
+    let began_at = forks.shared_since(forks.newest().saturating_sub(1));
+    let compared = inputs.evidence(shard).comparison(node);
+    matches!(compared, Some(LogComparison::Diverged { shared, .. }) if shared > began_at)
+}
+
+/// How much a master has lost since its last reading.
+pub(super) fn lost_since(
+    known: &DataReading,
+    now: &Probe,
+    restarted: Option<Restarted<'_>>,
+) -> Option<Amount> {
+    match restarted {
+        Some(restarted) => restarted.lost(),
+        None => Some((known.sequence.saturating_sub(now.sequence), "writes"))
+            .filter(|(count, _)| *count > 0),
+    }
+}
+
+/// What the probes say about a restarted master of Redis or Valkey; none for Kvrocks.
+pub(super) fn restarted<'a>(
+    inputs: &'a RoundInputs<'_>,
+    shard: ProbedShard<'a>,
+) -> Option<Restarted<'a>> {
+    let (master, seen) = shard.master()?;
+    let mut moving = inputs.observation.moving.iter();
+    let is_moving = moving.any(|job| job.concerns(inputs.cluster, shard.index));
+    Some(Restarted {
+        now: seen.as_ref().ok()?.lineage.as_ref()?,
+        known: inputs.health.reading(&master.id),
+        since_start: inputs.evidence(shard).since_start,
+        has_migrated: is_moving || inputs.health.had_other_slots(&master.id, &shard.shard.slots),
+    })
+}
+
+pub(super) fn replica_ahead<'a>(
+    inputs: &RoundInputs<'_>,
+    shard: ProbedShard<'_>,
+    (master, known): (&Probe, Option<&DataReading>),
+    (node, probe): (&'a Node, &'a Probe),
+) -> Option<ReplicaAhead<'a>> {
+    let (missing, shared) = match restarted(inputs, shard).zip(probe.lineage.as_ref()) {
+        Some((restarted, theirs)) => {
+            // A master that was started as a replica has kept the history of its snapshot.
+            let is_same = !inputs.cluster.mode.is_sharded()
+                && master.role == Role::Slave
+                && restarted.now.id == theirs.id;
+            let missing = match is_same {
+                true => Some((probe.sequence.saturating_sub(master.sequence), "bytes"))
+                    .filter(|it| it.0 > 0),
+                false => restarted.lacks(probe),
+            };
+            (missing.filter(|_| !probe.is_linked)?, 0)
+        }
+        None => {
+            // Until a replica has caught up after a failover, it may have writes of the master before.
+            let is_current = node.synced_at >= shard.shard.forks.newest()
+                || shard.shard.replaced.is_none()
+                || shard.shard.has_handed_over(node)
+                || has_its_writes(inputs, shard, node);
+            let ahead = probe.sequence.saturating_sub(master.sequence);
+            let ahead = if probe.is_linked { 0 } else { ahead };
+            if !is_current && known.map_or(ahead == 0, |known| known.sequence <= master.sequence) {
+                return None;
+            }
+            match inputs.evidence(shard).comparison(node) {
+                // A node that compares histories logs an entry of its own whenever it starts.
+                Some(LogComparison::Contained) if ahead <= OWN_ENTRIES => return None,
+                None if ahead <= OWN_ENTRIES && known.is_none() => return None,
+                Some(LogComparison::Diverged { shared, missing }) => {
+                    ((ahead.max(missing), "writes"), shared.unwrap_or(0))
+                }
+                _ => ((ahead, "writes"), 0),
+            }
+        }
+    };
+    (missing.0 > 0 || probe.lineage.is_some()).then_some(ReplicaAhead {
+        node,
+        probe,
+        missing,
+        shared,
+    })
+}

@@ -1,0 +1,101 @@
+//! What a node gets in each state: one table for each kind of server.
+//!
+//! | Restraint | Kvrocks | Redis and Valkey |
+//! |---|---|---|
+//! | `Hold` | follows a master that does not exist | gets a `masterauth` that its master refuses |
+//! | `Withhold` | not possible | delays full copies for decades |
+//! | `Fence` | gives up its slots, or follows a master that does not exist | pauses its writes; in cluster mode, waits for replicas |
+//!
+//! A deposed master is fenced too, by the push that demotes it, because requests push as well. Two more restraints follow from
+//! what an operator or a migration has stored, and not from a state: `is_kept_from_elections` and `is_volatile`.
+
+use portolan_engine::{ClusterMode, EngineKind};
+
+use super::state::NodeState;
+
+/// A way to keep a node from destroying data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Restraint {
+    /// The replica does not connect to its master.
+    Hold,
+    /// The master sends no full copy.
+    Withhold,
+    /// The master takes no writes.
+    Fence,
+}
+
+/// How far a round goes with a node once the node has its restraints. Each step includes those before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Care {
+    /// The node gets no other command.
+    Nothing,
+    /// The node gets its topology, and keeps the restraints that it has.
+    Topology,
+    /// The restraints of the node are lifted.
+    Release,
+    /// The data of the node is replaced by a full copy.
+    Copy,
+}
+
+/// The restraints to impose, in their order, and what follows.
+pub(super) type Treatment = (&'static [Restraint], Care);
+
+pub(super) fn of(kind: EngineKind, mode: ClusterMode, state: NodeState) -> Treatment {
+    match (kind, mode) {
+        (EngineKind::Kvrocks, _) => of_kvrocks(state),
+        (EngineKind::Redis, ClusterMode::ReplicaSet) => of_redis_set(state),
+        (EngineKind::Redis, ClusterMode::Sharded) => of_redis_cluster(state),
+    }
+}
+
+#[rustfmt::skip]
+fn of_kvrocks(state: NodeState) -> Treatment {
+    use NodeState::*;
+    use Restraint::*;
+    match state {
+        Absent | Stranger | Contested => (&[],                Care::Nothing),
+        Unproven                      => (&[Fence],           Care::Nothing),
+        Suspect                       => (&[],                Care::Nothing),
+        Diminished                    => (&[],                Care::Topology),
+        Keeper                        => (&[Hold],            Care::Topology),
+        TakingOver | Waiting          => (&[],                Care::Topology),
+        Serving | Following | Deposed => (&[],                Care::Release),
+        Watched                       => (&[],                Care::Release),
+        NeedsCopy                     => (&[],                Care::Copy),
+    }
+}
+
+#[rustfmt::skip]
+fn of_redis_set(state: NodeState) -> Treatment {
+    use NodeState::*;
+    use Restraint::*;
+    match state {
+        Absent | Stranger | Contested => (&[],                Care::Nothing),
+        Unproven                      => (&[Withhold, Fence], Care::Nothing),
+        Suspect                       => (&[Withhold],        Care::Nothing),
+        Diminished                    => (&[Withhold],        Care::Topology),
+        Keeper                        => (&[Hold],            Care::Topology),
+        TakingOver | Waiting          => (&[],                Care::Topology),
+        Serving | Following | Deposed => (&[],                Care::Release),
+        Watched                       => (&[],                Care::Release),
+        NeedsCopy                     => (&[],                Care::Copy),
+    }
+}
+
+/// In cluster mode, a master takes no writes in its first two seconds, so an unproven one needs no fence.
+#[rustfmt::skip]
+fn of_redis_cluster(state: NodeState) -> Treatment {
+    use NodeState::*;
+    use Restraint::*;
+    match state {
+        Absent | Stranger | Contested => (&[],                Care::Nothing),
+        Unproven                      => (&[Withhold],        Care::Nothing),
+        Suspect                       => (&[Withhold],        Care::Nothing),
+        Diminished                    => (&[Withhold],        Care::Topology),
+        Keeper                        => (&[Hold],            Care::Topology),
+        TakingOver | Waiting          => (&[],                Care::Topology),
+        Serving | Following | Deposed => (&[],                Care::Release),
+        Watched                       => (&[],                Care::Release),
+        NeedsCopy                     => (&[],                Care::Copy),
+    }
+}

@@ -1,0 +1,83 @@
+//! Imposes the restraints of a round, and remembers those that a probe does not show.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use portolan_engine::{NodeError, NodeId};
+
+use crate::model::{Cluster, Node};
+use crate::nodes::Nodes;
+
+/// The replicas that this leader holds. A node does not show its hold while it is linked, or once it is a master.
+#[derive(Debug, Clone, Default)]
+pub(super) struct HoldState {
+    /// The replicas whose hold is requested and not confirmed yet. Kvrocks answers nothing for up to a second
+    /// meanwhile.
+    pub(super) pending: BTreeSet<NodeId>,
+    pub(super) held: BTreeSet<NodeId>,
+    /// Masters that take no writes until their data is checked, with the version of their topology.
+    pub(super) fenced: BTreeMap<NodeId, u64>,
+    /// Masters that send no copy of their data, with their process.
+    pub(super) withholding: BTreeMap<NodeId, Option<String>>,
+}
+
+/// Holds and releases replicas. Clones share what is known.
+#[derive(Clone)]
+pub(super) struct ReplicaHolds {
+    nodes: Nodes,
+    holds: Arc<Mutex<HoldState>>,
+}
+
+impl ReplicaHolds {
+    pub(super) fn new(nodes: Nodes) -> Self {
+        Self { nodes, holds: Arc::default() }
+    }
+
+    pub(super) fn holds(&self) -> HoldState {
+        self.holds.lock().clone()
+    }
+
+    pub(super) async fn hold(&self, cluster: &Cluster, node: &Node) -> Result<(), NodeError> {
+        if !self.holds.lock().pending.insert(node.id.clone()) {
+            return Ok(());
+        }
+        let held = self.nodes.door(cluster).hold(node).await;
+        let mut holds = self.holds.lock();
+        holds.pending.remove(&node.id);
+        if held.is_ok() {
+            holds.held.insert(node.id.clone());
+        }
+        held
+    }
+
+    pub(super) async fn fence(&self, cluster: &Cluster, node: &Node) -> Result<(), NodeError> {
+        // The note comes first: a fence whose answer is lost must be lifted, too.
+        self.holds.lock().fenced.insert(node.id.clone(), cluster.version);
+        self.nodes.door(cluster).fence(node).await
+    }
+
+    pub(super) async fn withhold(
+        &self,
+        cluster: &Cluster,
+        node: &Node,
+        withholds: bool,
+    ) -> Result<(), NodeError> {
+        let process = self.nodes.door(cluster).withhold(node, withholds).await?;
+        let withholding = &mut self.holds.lock().withholding;
+        match withholds {
+            true => withholding.insert(node.id.clone(), process),
+            false => withholding.remove(&node.id),
+        };
+        Ok(())
+    }
+
+    /// Forgets the fences that a later version of the topology lifts.
+    pub(super) fn forget_fences(&self, version: u64) {
+        self.holds.lock().fenced.retain(|_, at| *at >= version);
+    }
+
+    pub(super) fn released(&self, id: &NodeId) {
+        self.holds.lock().held.remove(id);
+    }
+}

@@ -1,0 +1,72 @@
+//! Keeps track of whether Sentinels with a quorum watch a replica set, without holding up its rounds.
+
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use portolan_engine::NodeId;
+use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::model::Cluster;
+use crate::nodes::{Nodes, SentinelSurvey, subscribed_sentinels};
+use crate::probed::ProbeResult;
+
+/// A Sentinel closes the connections of all Sentinels when it changes the role of a node. So their quorum counts as lost
+/// only after this long.
+const RECONNECT: Duration = Duration::from_secs(3);
+
+/// What is known of the Sentinels of a replica set.
+#[derive(Debug, Default)]
+pub(super) struct SentinelVerdict {
+    /// Whether they could replace its master; none while that is in doubt.
+    pub(super) have_quorum: Option<bool>,
+    /// The node that they have named as the master since the last failover that the store knows.
+    pub(super) master: Option<NodeId>,
+}
+
+/// A survey with the version of the last failover before it began.
+type DatedSurvey = (SentinelSurvey, u64);
+
+#[derive(Default)]
+pub(super) struct SentinelWatch {
+    running: Option<AbortOnDropHandle<DatedSurvey>>,
+    last: Option<DatedSurvey>,
+    too_few_since: Option<Instant>,
+}
+
+impl SentinelWatch {
+    /// Takes in the probes of a round. While any Sentinel is connected, one survey follows the other.
+    pub(super) fn verdict(
+        &mut self,
+        nodes: &Nodes,
+        cluster: &Cluster,
+        seen: &[ProbeResult],
+    ) -> SentinelVerdict {
+        let is_concerned = !cluster.mode.is_sharded() && nodes.store.is_at_level_4();
+        let Some(subscribed) = subscribed_sentinels(seen).filter(|_| is_concerned) else {
+            return SentinelVerdict::default();
+        };
+        let forked_at = cluster.shards.first().map_or(0, |shard| shard.forks.newest());
+        if let Some(ended) = self.running.take_if(|it| it.is_finished()) {
+            self.last = ended.now_or_never().and_then(Result::ok);
+        }
+        if subscribed > 0 && self.running.is_none() {
+            let (nodes, cluster) = (nodes.clone(), cluster.clone());
+            let survey = async move { (nodes.survey_sentinels(&cluster).await, forked_at) };
+            self.running = Some(AbortOnDropHandle::new(tokio::spawn(survey)));
+        }
+
+        // The subscription of a Sentinel whose machine is gone stays for minutes, but that Sentinel is not heard.
+        let unknown = SentinelSurvey::default();
+        let survey = self.last.as_ref().map_or(&unknown, |(survey, _)| survey);
+        let are_enough = subscribed.min(survey.heard.unwrap_or(u32::MAX)) >= survey.votes_needed();
+        self.too_few_since = (!are_enough).then(|| self.too_few_since.unwrap_or_else(Instant::now));
+        let is_lost = self.too_few_since.is_some_and(|since| since.elapsed() >= RECONNECT);
+        let current = self.last.as_ref().filter(|(_, began_at)| *began_at == forked_at);
+        let master = current.and_then(|(survey, _)| survey.master.clone());
+        if is_lost && subscribed == 0 {
+            (self.running, self.last) = (None, None);
+        }
+        SentinelVerdict { have_quorum: (are_enough || is_lost).then_some(are_enough), master }
+    }
+}

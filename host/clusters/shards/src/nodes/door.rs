@@ -1,0 +1,363 @@
+//! The one place through which every command that changes a server passes. No other code of this crate can reach
+//! [`EngineCommands`].
+//!
+//! * **Identity.** The server is probed, and must be the node. The command then goes to that process and to no other.
+//! * **Authority.** What Portolan does on its own needs a cluster for which no [`Rival`] decides. An operator's order
+//!   does not, and neither does undoing what Portolan has done.
+//! * **Benefit.** No node is told to copy data that it cannot load. Whether a failover or a restraint helps clients depends on
+//!   the history of the probes, so `control::decide` weighs that.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use portolan_engine::{
+    ClusterMode, EngineCommands, EngineKind, Migration, NodeAccess, NodeError, Probe, Pushed, Role,
+    RoleSwitch, StandingConnection, Started, Stopped, Topology, Transfer,
+};
+use portolan_types::{Message, message};
+
+use super::Nodes;
+use crate::model::{Cluster, Node, Rival};
+
+/// Why a command is sent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Warrant {
+    /// Portolan has decided so.
+    Own,
+    /// An operator has asked for it.
+    Ordered,
+    /// It lifts a restraint, restores a setting, or ends what Portolan has begun.
+    Undo,
+}
+
+impl Warrant {
+    fn to_impose(is_imposed: bool) -> Self {
+        if is_imposed { Self::Own } else { Self::Undo }
+    }
+}
+
+/// The way to the servers of one cluster.
+#[derive(Clone, Copy)]
+pub(crate) struct Door<'a> {
+    nodes: &'a Nodes,
+    cluster: &'a Cluster,
+}
+
+impl Nodes {
+    pub(crate) fn door<'a>(&'a self, cluster: &'a Cluster) -> Door<'a> {
+        Door { nodes: self, cluster }
+    }
+
+    /// Removes what a former cluster has left at a server that an operator has just named as a new node.
+    pub(crate) async fn reset_newcomer(
+        &self,
+        (kind, mode): (EngineKind, ClusterMode),
+        server: &NodeAccess,
+        probe: &Probe,
+    ) -> Result<(), NodeError> {
+        self.engines.commands(kind, mode).reset(&pinned(server.clone(), probe)).await
+    }
+}
+
+/// The checks.
+impl<'a> Door<'a> {
+    fn commands(self) -> &'a dyn EngineCommands {
+        self.nodes.engines.commands(self.cluster.engine, self.cluster.mode)
+    }
+
+    fn check_authority(self, warrant: Warrant) -> Result<(), NodeError> {
+        match self.cluster.rival().filter(|_| warrant == Warrant::Own) {
+            Some(rival) => Err(NodeError::Unsupported(message!(
+                "cluster-node-is-left-alone",
+                "is left alone: {reason}",
+                reason = rival.objection()
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    /// The access to the process that is the node, and its probe. A command may take longer than a probe of the rounds, and so
+    /// may this one.
+    async fn identify(self, node: &Node) -> Result<(NodeAccess, Probe), NodeError> {
+        let (engine, access) = self.nodes.reach(self.cluster, node)?;
+        let probe = self.nodes.identified(self.cluster, node, engine.probe(&access).await).await?;
+        Ok((pinned(access, &probe), probe))
+    }
+
+    async fn admit(self, node: &Node, warrant: Warrant) -> Result<NodeAccess, NodeError> {
+        self.check_authority(warrant)?;
+        Ok(self.identify(node).await?.0)
+    }
+
+    /// The same for the source of a transfer. The engines check the id of its target with each batch.
+    async fn admit_source(
+        self,
+        transfer: &Transfer,
+        warrant: Warrant,
+    ) -> Result<Transfer, NodeError> {
+        let source = self.admit(self.node_of(&transfer.source)?, warrant).await?;
+        Ok(Transfer { source, ..transfer.clone() })
+    }
+
+    fn node_of(self, access: &NodeAccess) -> Result<&'a Node, NodeError> {
+        let found = self.cluster.nodes().find(|(_, node)| node.addr == access.addr);
+        found.map(|(_, node)| node).ok_or_else(|| {
+            NodeError::Refused(message!("node-it-is-not-in-its", "it is not in its topology"))
+        })
+    }
+
+    fn master_of(self, node: &Node) -> Option<&'a Node> {
+        self.cluster.shard_of(&node.id)?.master().filter(|master| master.id != node.id)
+    }
+
+    /// A replica drops its data before it finds out that it cannot load its master's.
+    async fn check_benefit_of_following(
+        self,
+        node: &Node,
+        access: &NodeAccess,
+        probe: &Probe,
+    ) -> Result<(), NodeError> {
+        let turns = |master: &&Node| probe.follows.as_ref() != Some(&master.addr);
+        let is_set = probe.release.is_some() && !self.cluster.mode.is_sharded();
+        let Some(master) = self.master_of(node).filter(turns).filter(|_| is_set) else {
+            return Ok(());
+        };
+        let theirs = self.nodes.probe(self.cluster, master).await.ok();
+        let Some(reason) = theirs.and_then(|theirs| cannot_copy(probe, &theirs)) else {
+            return Ok(());
+        };
+        if probe.role == Role::Master && !probe.is_fenced && node.synced_at > 0 {
+            self.commands().fence(access).await?;
+        }
+        Err(NodeError::Unsupported(reason))
+    }
+}
+
+/// Topologies and roles.
+impl Door<'_> {
+    /// `force` is an operator's order.
+    pub(crate) async fn push(
+        self,
+        node: &Node,
+        topology: &Topology,
+        force: bool,
+    ) -> Result<Pushed, NodeError> {
+        let (access, probe) = self.identify(node).await?;
+        if !force {
+            // Sentinels decide the roles, and a push that keeps a role only renews the tag. They do not know a new node.
+            let is_settled =
+                self.cluster.shard_of(&node.id).is_some_and(|it| it.is_settled_for(node, &probe));
+            if self.cluster.rival() != Some(Rival::Sentinels) || !is_settled {
+                self.check_authority(Warrant::Own)?;
+            }
+            self.check_benefit_of_following(node, &access, &probe).await?;
+        }
+        self.commands().push(&access, &node.id, topology, force).await
+    }
+
+    pub(crate) async fn take_over(self, replica: &Node) -> Result<(), NodeError> {
+        self.commands().take_over(&self.admit(replica, Warrant::Ordered).await?).await
+    }
+
+    pub(crate) async fn switch_roles(self, replica: &Node, master: &Node) -> RoleSwitch {
+        match tokio::try_join!(
+            self.admit(replica, Warrant::Ordered),
+            self.admit(master, Warrant::Ordered)
+        ) {
+            Ok((replica, master)) => self.commands().switch_roles(&replica, &master).await,
+            Err(error) => RoleSwitch { stall: None, error: Some(error) },
+        }
+    }
+
+    pub(crate) async fn resync(self, node: &Node, topology: &Topology) -> Result<u64, NodeError> {
+        self.check_authority(Warrant::Own)?;
+        let master = self.master_of(node).ok_or_else(|| {
+            NodeError::Refused(message!("cluster-it-has-no-master", "it has no master"))
+        })?;
+        let ((replica, ours), (master, theirs)) =
+            tokio::try_join!(self.identify(node), self.identify(master))?;
+        match unreadable_format(&ours, &theirs) {
+            Some(reason) => Err(NodeError::Unsupported(reason)),
+            None => self.commands().resync(&replica, &master, topology).await,
+        }
+    }
+
+    /// Takes a removed node out of the cluster whose other nodes are `rest`.
+    pub(crate) async fn detach(self, node: &Node, rest: &Topology) -> Result<(), NodeError> {
+        self.commands().detach(&self.admit(node, Warrant::Ordered).await?, &node.id, rest).await
+    }
+
+    pub(crate) async fn reset(self, node: &Node) -> Result<(), NodeError> {
+        self.commands().reset(&self.admit(node, Warrant::Undo).await?).await
+    }
+}
+
+/// Restraints and settings.
+impl Door<'_> {
+    /// A replica is also held while it loads its data, if it shows who it is.
+    pub(crate) async fn hold(self, node: &Node) -> Result<(), NodeError> {
+        let access = match self.admit(node, Warrant::Own).await {
+            Err(NodeError::Loading) => {
+                let (engine, access) = self.nodes.reach(self.cluster, node)?;
+                let process = engine.identify_loading(&access, &node.id).await?;
+                NodeAccess { process: Some(process.ok_or(NodeError::Loading)?), ..access }
+            }
+            admitted => admitted?,
+        };
+        self.commands().hold(&access).await
+    }
+
+    pub(crate) async fn release(self, node: &Node, topology: &Topology) -> Result<(), NodeError> {
+        self.commands().release(&self.admit(node, Warrant::Undo).await?, topology).await
+    }
+
+    /// Returns the process that has got the command.
+    pub(crate) async fn withhold(
+        self,
+        node: &Node,
+        withholds: bool,
+    ) -> Result<Option<String>, NodeError> {
+        let access = self.admit(node, Warrant::to_impose(withholds)).await?;
+        self.commands().withhold(&access, withholds).await.map(|()| access.process)
+    }
+
+    pub(crate) async fn fence(self, node: &Node) -> Result<(), NodeError> {
+        self.commands().fence(&self.admit(node, Warrant::Own).await?).await
+    }
+
+    /// Fences a master that has returned as another process than `former`. That races its clients, so the engine checks
+    /// the tag on the connection that carries the fence, and only a server without a tag is probed.
+    pub(crate) async fn fence_restarted(
+        self,
+        node: &Node,
+        former: Option<&str>,
+    ) -> Result<(), NodeError> {
+        self.check_authority(Warrant::Own)?;
+        let (_, unproven) = self.nodes.reach(self.cluster, node)?;
+        match self.commands().fence_restarted(&unproven, &node.id, former).await {
+            Err(NodeError::Stranger(_)) => {
+                let access = self.admit(node, Warrant::Own).await?;
+                self.commands().fence_restarted(&access, &node.id, former).await
+            }
+            fenced => fenced,
+        }
+    }
+
+    /// Opens the connection for [`Door::fence_early`] to the process that has sent `probe` as the node.
+    pub(crate) async fn stand_by(
+        self,
+        node: &Node,
+        probe: &Probe,
+    ) -> Result<Option<StandingConnection>, NodeError> {
+        let (_, access) = self.nodes.reach(self.cluster, node)?;
+        self.commands().stand_by(&pinned(access, probe)).await
+    }
+
+    /// Fences a replaced master that does not answer. The connection is its proof of identity.
+    pub(crate) async fn fence_early(
+        self,
+        node: &Node,
+        connection: &StandingConnection,
+        topology: &Topology,
+    ) -> Result<(), NodeError> {
+        self.check_authority(Warrant::Own)?;
+        let replaced_at = self.cluster.shard_of(&node.id).map_or(0, |shard| shard.forks.newest());
+        connection.fence(&node.id, topology, replaced_at.saturating_sub(1)).await
+    }
+
+    pub(crate) async fn pause(self, node: &Node, time: Duration) -> Result<(), NodeError> {
+        self.commands().pause(&self.admit(node, Warrant::Ordered).await?, time).await
+    }
+
+    pub(crate) async fn resume(self, node: &Node) -> Result<(), NodeError> {
+        self.commands().resume(&self.admit(node, Warrant::Undo).await?).await
+    }
+
+    pub(crate) async fn bar(self, node: &Node, is_barred: bool) -> Result<(), NodeError> {
+        self.commands()
+            .bar(&self.admit(node, Warrant::to_impose(is_barred)).await?, is_barred)
+            .await
+    }
+
+    pub(crate) async fn persist_topology(
+        self,
+        node: &Node,
+        persists: bool,
+    ) -> Result<(), NodeError> {
+        let access = self.admit(node, Warrant::to_impose(!persists)).await?;
+        self.commands().persist_topology(&access, persists).await
+    }
+
+    pub(crate) async fn restore_settings(
+        self,
+        node: &Node,
+        values: &BTreeMap<String, String>,
+    ) -> Result<(), NodeError> {
+        self.commands().restore_settings(&self.admit(node, Warrant::Undo).await?, values).await
+    }
+}
+
+/// Migrations.
+impl Door<'_> {
+    pub(crate) async fn load_functions(self, node: &Node, code: &str) -> Result<(), NodeError> {
+        self.commands().load_functions(&self.admit(node, Warrant::Own).await?, code).await
+    }
+
+    /// The target is checked too: Kvrocks deletes the keys that it has of the slots.
+    pub(crate) async fn migrate(self, transfer: &Transfer) -> Result<Started, NodeError> {
+        let transfer = self.admit_source(transfer, Warrant::Own).await?;
+        let target = self.admit(self.node_of(&transfer.target)?, Warrant::Own).await?;
+        self.commands().migrate(&Transfer { target, ..transfer }).await
+    }
+
+    /// Redis and Valkey move the next keys when they are asked.
+    pub(crate) async fn poll_migration(
+        self,
+        transfer: &Transfer,
+    ) -> Result<Option<Migration>, NodeError> {
+        self.commands().poll_migration(&self.admit_source(transfer, Warrant::Undo).await?).await
+    }
+
+    /// Only Redis and Valkey have half-moved slots.
+    pub(crate) async fn reopen(self, transfer: &Transfer) -> Result<u64, NodeError> {
+        match self.cluster.uses_gossip() {
+            true => self.commands().reopen(&self.admit_source(transfer, Warrant::Own).await?).await,
+            false => Ok(0),
+        }
+    }
+
+    pub(crate) async fn stop(self, transfer: &Transfer) -> Result<Stopped, NodeError> {
+        self.commands().stop(&self.admit_source(transfer, Warrant::Undo).await?).await
+    }
+
+    pub(crate) async fn close_untouched(self, transfer: &Transfer) -> Result<(), NodeError> {
+        self.commands().close_untouched(&self.admit_source(transfer, Warrant::Undo).await?).await
+    }
+
+    pub(crate) async fn abort_import(self, transfer: &Transfer) -> Result<(), NodeError> {
+        let target = self.admit(self.node_of(&transfer.target)?, Warrant::Undo).await?;
+        self.commands().abort_import(&Transfer { target, ..transfer.clone() }).await
+    }
+}
+
+fn pinned(access: NodeAccess, probe: &Probe) -> NodeAccess {
+    NodeAccess { process: probe.process.clone(), ..access }
+}
+
+/// Why a node that needs a full copy in order to follow `master` cannot get one, as the end of a sentence about the node.
+pub(crate) fn cannot_copy(node: &Probe, master: &Probe) -> Option<Message> {
+    let (ours, theirs) = node.lineage.as_ref().zip(master.lineage.as_ref())?;
+    let continues = ours.id == theirs.id || theirs.continues_up_to(ours) >= node.sequence.max(1);
+    unreadable_format(node, master).filter(|_| !continues)
+}
+
+fn unreadable_format(node: &Probe, master: &Probe) -> Option<Message> {
+    let (release, master_release) = node.release.zip(master.release)?;
+    (!release.can_load(master_release)).then(|| {
+        message!(
+            "cluster-cannot-load-data-of-master",
+            "runs {release} and cannot load a copy from its master, which runs {master_release}: upgrade it, or have it try \
+             with `portolan cluster sync --force`, which may empty it"
+        )
+    })
+}

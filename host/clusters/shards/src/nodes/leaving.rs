@@ -1,0 +1,99 @@
+//! Undoes what Portolan has set at nodes that it no longer manages.
+
+use futures_util::future::join_all;
+use portolan_engine::{NodeError, Role, Topology};
+
+use super::{DesiredTopology, Nodes, Unreached};
+use crate::error::ShardsError;
+use crate::model::{Cluster, Node, Shard};
+use crate::names::ClusterRef;
+
+impl Nodes {
+    /// Detaches removed nodes, and returns those that could not be reached.
+    pub(crate) async fn detach_all(
+        &self,
+        cluster_ref: &ClusterRef,
+        cluster: &Cluster,
+        nodes: Vec<&Node>,
+    ) -> Vec<Unreached> {
+        let rest = &self.desired(cluster_ref, cluster).await;
+        let gone = nodes.into_iter().map(|node| async move {
+            match self.detach(node, rest).await {
+                // The node is gone, and the server at its address is none of Portolan's business.
+                Ok(()) | Err(ShardsError::Node { error: NodeError::Stranger(_), .. }) => None,
+                Err(error) => Some(Unreached::new(node, error)),
+            }
+        });
+        join_all(gone).await.into_iter().flatten().collect()
+    }
+
+    /// Detaches one removed node; `rest` is its cluster without it.
+    pub(crate) async fn detach(
+        &self,
+        node: &Node,
+        rest: &DesiredTopology,
+    ) -> Result<(), ShardsError> {
+        let gone = async {
+            self.lift_stored_restraints(&rest.cluster, node).await?;
+            self.door(&rest.cluster).detach(node, &rest.topology).await?;
+            self.restore_originals(&rest.cluster, node, &[]).await
+        };
+        gone.await.map_err(ShardsError::node(&node.addr))
+    }
+
+    /// Releases all nodes of a deleted cluster. They keep their roles and their data.
+    pub(crate) async fn release_all(&self, cluster: &Cluster) {
+        let desired = &DesiredTopology::new(cluster.clone(), vec![]);
+        let released = cluster
+            .nodes()
+            .map(|(index, node)| self.release(desired, &cluster.shards[index], node));
+        for ((_, node), released) in cluster.nodes().zip(join_all(released).await) {
+            if let Err(error) = released {
+                tracing::warn!(addr = %node.addr, %error, "could not check a node of a deleted cluster");
+            }
+        }
+    }
+
+    async fn release(
+        &self,
+        desired: &DesiredTopology,
+        shard: &Shard,
+        node: &Node,
+    ) -> Result<(), NodeError> {
+        let (cluster, door) = (&desired.cluster, self.door(&desired.cluster));
+        let probe = self.probe(cluster, node).await?;
+        self.lift_stored_restraints(cluster, node).await?;
+        // In cluster mode, a former master may still have its fence.
+        if probe.is_held || cluster.uses_gossip() && probe.role == Role::Slave {
+            door.release(node, &desired.topology).await?;
+        }
+        if probe.lineage.is_some() && shard.loss.is_some() {
+            door.withhold(node, false).await?;
+        }
+        if cluster.min_replicas > Some(0) && node.role == Role::Master {
+            let unfenced = Topology { min_replicas: Some(0), ..desired.topology.clone() };
+            door.push(node, &unfenced, false).await?;
+        }
+        // A former master that is fenced has to stay so.
+        let stays_fenced = probe.is_fenced && node.role == Role::Slave;
+        if !cluster.mode.is_sharded() && !stays_fenced {
+            door.reset(node).await?;
+        }
+        self.restore_originals(cluster, node, &[]).await
+    }
+
+    /// Lifts the restraints that only the store knows to be Portolan's.
+    async fn lift_stored_restraints(
+        &self,
+        cluster: &Cluster,
+        node: &Node,
+    ) -> Result<(), NodeError> {
+        if node.is_volatile {
+            self.door(cluster).persist_topology(node, true).await?;
+        }
+        if node.is_kept_from_elections {
+            self.door(cluster).bar(node, false).await?;
+        }
+        Ok(())
+    }
+}

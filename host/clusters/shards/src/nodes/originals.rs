@@ -1,0 +1,142 @@
+//! Stores the values of a node's settings before a push replaces them, and gives them back.
+
+use std::collections::BTreeMap;
+
+use futures_util::future::join_all;
+use portolan_engine::{NodeError, NodeId};
+use portolan_types::{ToMessage as _, message};
+
+use super::Nodes;
+use crate::error::ShardsError;
+use crate::model::{Cluster, Node};
+use crate::names::ClusterRef;
+use crate::sealed::{original_context, original_name};
+
+type Originals = BTreeMap<String, Option<String>>;
+
+impl Node {
+    /// The settings that a push is about to replace, and whose values are not stored yet.
+    fn unrecorded_settings(&self, cluster: &Cluster) -> Vec<&'static str> {
+        let mut names = cluster.replaced_settings();
+        names.retain(|name| !self.originals.contains_key(*name));
+        names
+    }
+
+    /// Whether the store has the value of a setting that Portolan no longer needs.
+    pub(crate) fn has_setting_to_restore(&self, cluster: &Cluster) -> bool {
+        self.originals.keys().any(|name| !cluster.replaced_settings().contains(&name.as_str()))
+    }
+}
+
+impl Nodes {
+    /// Stores the settings of `node` unless that was done, and with them those of all other nodes that answer.
+    pub(super) async fn record_originals(
+        &self,
+        cluster_ref: &ClusterRef,
+        cluster: &Cluster,
+        node: &Node,
+    ) -> Result<(), ShardsError> {
+        if node.unrecorded_settings(cluster).is_empty() || !self.store.is_at_level_4() {
+            return Ok(());
+        }
+        let _turn = self.recording.lock().await;
+        let now = self.store.cluster(cluster_ref).await?.document;
+        let due =
+            now.nodes().map(|(_, it)| it).filter(|it| !it.unrecorded_settings(cluster).is_empty());
+        let due = Vec::from_iter(due.filter(|it| it.id == node.id || it.outage.is_none()));
+        if !due.iter().any(|it| it.id == node.id) {
+            return Ok(());
+        }
+        let mut found: Vec<(&NodeId, Originals)> = vec![];
+        for (other, read) in
+            due.iter().zip(join_all(due.iter().map(|it| self.read_originals(cluster, it))).await)
+        {
+            match read {
+                Ok(originals) => found.push((&other.id, originals)),
+                Err(error) if other.id == node.id => return Err(error),
+                Err(_) => {}
+            }
+        }
+        let recorded = self.store.update(cluster_ref, |cluster| {
+            for (id, originals) in &found {
+                cluster.change_node(id, |node| {
+                    // Another member may have been first, and has replaced the values since.
+                    let first = std::mem::replace(&mut node.originals, originals.clone());
+                    node.originals.extend(first);
+                });
+            }
+            Ok(vec![])
+        });
+        recorded.await.map(drop)
+    }
+
+    async fn read_originals(
+        &self,
+        cluster: &Cluster,
+        node: &Node,
+    ) -> Result<Originals, ShardsError> {
+        let names = node.unrecorded_settings(cluster);
+        // Releases before 0.4.0 have replaced settings without a record.
+        let may_be_replaced = node.adopted.is_none() && node.originals.is_empty();
+        let asked = async {
+            self.probe(cluster, node).await?;
+            let (engine, access) = self.reach(cluster, node)?;
+            self.in_time(cluster, engine.original_settings(&access, &names, may_be_replaced)).await
+        };
+        let values = asked.await.map_err(ShardsError::node(&node.addr))?;
+        let sealed = names.iter().map(|name| {
+            let context = original_context(&node.id, name);
+            let sealed = values.get(*name).map(|value| self.secrets.seal_in(&context, value));
+            Ok(((*name).to_owned(), sealed.transpose()?))
+        });
+        sealed.collect()
+    }
+
+    /// Gives a node those settings back that its cluster no longer needs, and removes them from the store.
+    pub(super) async fn restore_unneeded(
+        &self,
+        cluster_ref: &ClusterRef,
+        cluster: &Cluster,
+        node: &Node,
+    ) -> Result<(), ShardsError> {
+        if !node.has_setting_to_restore(cluster) {
+            return Ok(());
+        }
+        let needed = cluster.replaced_settings();
+        self.restore_originals(cluster, node, &needed)
+            .await
+            .map_err(ShardsError::node(&node.addr))?;
+        let removed = self.store.update(cluster_ref, |cluster| {
+            let needed = cluster.replaced_settings();
+            cluster.change_node(&node.id, |node| {
+                node.originals.retain(|name, _| needed.contains(&name.as_str()))
+            });
+            Ok(vec![])
+        });
+        removed.await.map(drop)
+    }
+
+    /// Gives a node its settings back, but for those in `except`.
+    pub(super) async fn restore_originals(
+        &self,
+        cluster: &Cluster,
+        node: &Node,
+        except: &[&str],
+    ) -> Result<(), NodeError> {
+        let mut values = BTreeMap::new();
+        for (name, sealed) in
+            node.originals.iter().filter(|(name, _)| !except.contains(&name.as_str()))
+        {
+            let Some(sealed) = sealed else { continue };
+            let describe =
+                |reason| message!("{setting}: {reason}", setting = original_name(&node.addr, name));
+            let value = self.secrets.unseal(sealed, &original_context(&node.id, name), describe);
+            let value = value.map_err(|error| NodeError::Password(error.to_message()))?;
+            values.insert(name.clone(), value.to_string());
+        }
+        match values.is_empty() {
+            true => Ok(()),
+            false => self.door(cluster).restore_settings(node, &values).await,
+        }
+    }
+}

@@ -1,0 +1,254 @@
+//! Decides whether a server without an id or a tag is a node that has forgotten them, or somebody else's database.
+//!
+//! A node forgets them if its configuration is generated at each start. Its address and its directory prove nothing, because
+//! containers reuse both. The server is the node if one of these holds:
+//!
+//! 1. Its process is the one that an operator has added or adopted, or that has answered as the node before.
+//! 2. Its replication id is one that the shard has had.
+//! 3. It is set up to follow a node of the shard.
+//! 4. It is empty, and replicates with no other server.
+//! 5. Its data is the shard's: its log has a write that was noted (Kvrocks), or another node has the same keys or writes.
+//! 6. Nothing is left to compare its data with, and that has nearly the size that the node last had.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use portolan_consensus::Consistency;
+use portolan_engine::{ClusterState, NodeError, NodeId, Probe, Role};
+use portolan_types::message;
+use tokio::time::Instant;
+
+use super::Nodes;
+use super::identity::{check_id, node_at};
+use crate::control::{DataReading, Readings};
+use crate::keys;
+use crate::model::{Cluster, Node, Shard};
+use crate::names::ClusterRef;
+
+/// Kvrocks logs an entry of its own at each start, so a server without keys may have this many.
+const OWN_ENTRIES: u64 = 8;
+/// By how much the size of a node's data may differ from its last reading.
+const TOLERANCE_PERCENT: u64 = 10;
+/// A node that was not probed for so long may be forgotten.
+const UNUSED: Duration = Duration::from_secs(24 * 3_600);
+
+struct KnownProcess {
+    /// The last answer that was the node's.
+    reading: Option<DataReading>,
+    /// A process whose data was compared, and is not the shard's.
+    refuted: Option<String>,
+    used_at: Instant,
+}
+
+/// What this member knows of the process of each node. Clones share it.
+#[derive(Clone, Default)]
+pub(super) struct KnownProcesses(Arc<Mutex<HashMap<NodeId, KnownProcess>>>);
+
+impl KnownProcesses {
+    pub(super) fn remember(&self, id: &NodeId, probe: &Probe) {
+        self.with(id, |known| known.reading = Some(probe.into()));
+    }
+
+    fn reading(&self, id: &NodeId) -> Option<DataReading> {
+        self.with(id, |known| known.reading.clone())
+    }
+
+    fn with<T>(&self, id: &NodeId, visit: impl FnOnce(&mut KnownProcess) -> T) -> T {
+        let (mut all, used_at) = (self.0.lock(), Instant::now());
+        if all.len().is_power_of_two() && !all.contains_key(id) {
+            all.retain(|_, known| used_at - known.used_at < UNUSED);
+        }
+        let known =
+            all.entry(id.clone()).or_insert(KnownProcess { reading: None, refuted: None, used_at });
+        known.used_at = used_at;
+        visit(known)
+    }
+}
+
+/// How a write in the log of Kvrocks is noted among the histories of its shard.
+pub(crate) fn log_mark(sequence: u64, digest: &str) -> String {
+    format!("{sequence}:{digest}")
+}
+
+/// A server without an id or a tag at the address of a node.
+#[derive(Clone, Copy)]
+struct Candidate<'a> {
+    nodes: &'a Nodes,
+    cluster: &'a Cluster,
+    shard: &'a Shard,
+    node: &'a Node,
+    probe: &'a Probe,
+}
+
+impl Nodes {
+    /// [`NodeError::Stranger`] unless the server that has sent `probe` can be shown to be the node.
+    pub(super) async fn check_provenance(
+        &self,
+        cluster: &Cluster,
+        node: &Node,
+        probe: &Probe,
+    ) -> Result<(), NodeError> {
+        // A node that was removed has no shard.
+        let no_shard = Shard::default();
+        let shard = cluster.shard_of(&node.id).unwrap_or(&no_shard);
+        match (Candidate { nodes: self, cluster, shard, node, probe }).is_the_node().await? {
+            true => Ok(()),
+            false => Err(unproven()),
+        }
+    }
+}
+
+/// The error for a server that an operator may adopt.
+pub(crate) fn unproven() -> NodeError {
+    NodeError::Stranger(message!(
+        "cluster-server-with-unknown-data",
+        "a server with data of unknown history answers at its address, and is left alone"
+    ))
+}
+
+impl Candidate<'_> {
+    async fn is_the_node(self) -> Result<bool, NodeError> {
+        let Self { nodes, node, probe, .. } = self;
+        let remembered = nodes.known_processes.reading(&node.id);
+        let is_process = |known: &Option<String>| known.is_some() && *known == probe.process;
+        if is_process(&node.adopted)
+            || remembered.as_ref().is_some_and(|it| is_process(&it.process))
+        {
+            return Ok(true);
+        }
+        let stored = self.stored_readings().await;
+        let (last, histories) = (stored.of(&node.id), stored.histories_of(self.shard.id));
+        if last.as_ref().is_some_and(|it| is_process(&it.process))
+            || self.has_known_id(histories)
+            || self.follows_a_node().await
+        {
+            return Ok(true);
+        }
+        if self.is_empty().await? {
+            return Ok(!self.replicates_with_others().await);
+        }
+        if nodes.known_processes.with(&node.id, |known| is_process(&known.refuted)) {
+            return Ok(false);
+        }
+        let verdict = self.compare_data(histories).await;
+        if verdict == Some(false) {
+            nodes.known_processes.with(&node.id, |known| known.refuted = probe.process.clone());
+        }
+        Ok(verdict
+            .unwrap_or_else(|| remembered.iter().chain(&last).any(|it| has_size_of(probe, it))))
+    }
+
+    async fn stored_readings(self) -> Readings {
+        let store = &self.nodes.store;
+        let key = keys::address(&self.node.addr);
+        match store.load::<ClusterRef>(&key, Consistency::Stale).await {
+            Ok(Some(owner)) => Readings::load(store, &owner.document).await,
+            _ => Readings::default(),
+        }
+    }
+
+    fn has_known_id(self, histories: &[String]) -> bool {
+        let Some(own) = &self.probe.lineage else {
+            return false;
+        };
+        let mut remembered = self
+            .shard
+            .nodes
+            .iter()
+            .filter_map(|it| self.nodes.known_processes.reading(&it.id)?.lineage);
+        own.ids().any(|id| histories.contains(id))
+            || remembered.any(|it| it.is_related_to(own) && !self.is_copied_by(&it.id))
+    }
+
+    /// Whether a node with this replication id has copied the candidate, and so is no witness for it.
+    fn is_copied_by(self, history: &str) -> bool {
+        self.probe.role == Role::Master
+            && self.probe.lineage.as_ref().is_some_and(|it| it.id == history)
+    }
+
+    async fn follows_a_node(self) -> bool {
+        match &self.probe.follows {
+            Some(master) => node_at(self.shard.nodes.iter(), master).await.is_some(),
+            None => false,
+        }
+    }
+
+    async fn is_empty(self) -> Result<bool, NodeError> {
+        match (&self.probe.lineage, self.probe.sequence) {
+            (Some(lineage), _) => Ok(lineage.keys == 0),
+            (None, sequence @ ..=OWN_ENTRIES) => {
+                let (engine, access) = self.nodes.reach(self.cluster, self.node)?;
+                Ok(sequence == 0
+                    || self.nodes.in_time(self.cluster, engine.inspect(&access)).await?.is_empty)
+            }
+            (None, _) => Ok(false),
+        }
+    }
+
+    /// Whether it is linked to a foreign master, or has only foreign replicas.
+    async fn replicates_with_others(self) -> bool {
+        for replica in &self.probe.replicas {
+            if node_at(self.shard.nodes.iter(), replica).await.is_some() {
+                return false;
+            }
+        }
+        self.probe.is_linked || !self.probe.replicas.is_empty()
+    }
+
+    /// Whether its data is the shard's; none if nothing can tell.
+    async fn compare_data(self, histories: &[String]) -> Option<bool> {
+        let others = self.shard.nodes.iter().filter(|it| it.id != self.node.id);
+        let (marks, witnesses) = tokio::join!(
+            join_all(histories.iter().map(|mark| self.has_logged(mark))),
+            join_all(others.map(|witness| self.shares_data_with(witness)))
+        );
+        marks.into_iter().chain(witnesses).flatten().max()
+    }
+
+    async fn has_logged(self, mark: &str) -> Option<bool> {
+        let (sequence, digest) = mark.split_once(':')?;
+        let (engine, access) = self.nodes.reach(self.cluster, self.node).ok()?;
+        let asked = engine.digest_at(&access, sequence.parse().ok()?);
+        Some(self.nodes.in_time(self.cluster, asked).await.ok()?? == digest)
+    }
+
+    async fn shares_data_with(self, witness: &Node) -> Option<bool> {
+        let Self { nodes, cluster, .. } = self;
+        let theirs = check_id(cluster, witness, nodes.ask(cluster, witness).await).ok()?;
+        let known = nodes.known_processes.reading(&witness.id).and_then(|it| it.process);
+        let is_identified =
+            theirs.cluster_state != ClusterState::Outside || known == theirs.process;
+        let (has_data, has_copied) = match &theirs.lineage {
+            Some(lineage) => (lineage.keys > 0, self.is_copied_by(&lineage.id)),
+            None => (theirs.sequence > 1, theirs.is_linked && self.node.role == Role::Master),
+        };
+        if !is_identified || !has_data || has_copied {
+            return None;
+        }
+        let (engine, candidate) = nodes.reach(cluster, self.node).ok()?;
+        let (_, witness) = nodes.reach(cluster, witness).ok()?;
+        match nodes.in_time(cluster, engine.shares_data(&candidate, &witness)).await.ok()? {
+            // Logs end after some hours, so those of idle nodes are empty.
+            None if theirs.lineage.is_none() => {
+                has_size_of(self.probe, &(&theirs).into()).then_some(true)
+            }
+            verdict => verdict,
+        }
+    }
+}
+
+fn has_size_of(probe: &Probe, reading: &DataReading) -> bool {
+    let is_near = |now: u64, then: u64| now.abs_diff(then) <= then / 100 * TOLERANCE_PERCENT;
+    match probe.lineage.as_ref().zip(reading.lineage.as_ref()) {
+        Some((now, then)) => {
+            now.is_logged == then.is_logged
+                && is_near(now.lasting_keys(), then.lasting_keys())
+                && now.keys.min(then.keys) > 0
+                && now.log_bytes.zip(then.log_bytes).is_none_or(|(now, then)| is_near(now, then))
+        }
+        None => probe.sequence.abs_diff(reading.sequence) <= OWN_ENTRIES,
+    }
+}

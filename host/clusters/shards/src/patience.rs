@@ -1,0 +1,63 @@
+//! How long a master may be silent before it is replaced.
+//!
+//! A fork, a slow command or a paused machine ends by itself. A failover during such a stall shortens no outage, and can lose
+//! writes. Only refused connections, or the loss of its whole site, prove that a master is dead.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+
+use crate::options::{ClusterSettings, ShardsOptions};
+
+/// The least time without an answer. The probes of `failover_after` have to fail in any case.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Patience {
+    /// For a machine that accepts no connection.
+    pub(crate) silent: Duration,
+    /// For a server that accepts connections.
+    pub(crate) hung: Duration,
+}
+
+impl Patience {
+    const USUAL: Self = Self { silent: Duration::from_secs(5), hung: Duration::from_secs(10) };
+
+    /// None at all if an operator has chosen a number of probes, or quicker probes. `options` include the `settings`.
+    pub(crate) fn of(options: &ShardsOptions, settings: &ClusterSettings) -> Self {
+        let usual = ShardsOptions::default();
+        let is_chosen = settings.failover_after.is_some()
+            || options.failover_after != usual.failover_after
+            || options.probe_interval_ms < usual.probe_interval_ms
+            || options.probe_timeout_ms < usual.probe_timeout_ms;
+        if is_chosen { Self::default() } else { Self::USUAL }
+    }
+}
+
+/// The port to the health checks of sites, which belong to DNS steering.
+#[async_trait]
+pub trait SiteHealth: Send + Sync {
+    /// Whether the checks of a site call it down. A site without checks is not.
+    async fn is_lost(&self, site: &str) -> bool;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_chosen_count_or_quicker_probes_end_the_patience() {
+        let of = |settings: ClusterSettings| {
+            Patience::of(&ShardsOptions::default().with(&settings), &settings)
+        };
+        let none = ClusterSettings::default;
+        assert_eq!(of(none()), Patience::USUAL);
+        assert_eq!(
+            of(ClusterSettings { probe_interval_ms: Some(2_000), ..none() }),
+            Patience::USUAL
+        );
+        assert_eq!(of(ClusterSettings { failover_after: Some(3), ..none() }), Patience::default());
+        assert_eq!(
+            of(ClusterSettings { probe_timeout_ms: Some(200), ..none() }),
+            Patience::default()
+        );
+    }
+}

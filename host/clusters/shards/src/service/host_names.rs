@@ -1,0 +1,30 @@
+//! The nodes of Redis and Valkey list one another by IP address. An operator who uses host names gets to keep them, because
+//! the addresses of pods change.
+
+use std::net::IpAddr;
+
+use futures_util::future::join_all;
+use portolan_engine::{NodeAddr, Peer, Topology};
+
+/// Gives each node of a topology a name that points to it alone: the one that it announces, or else one of the operator's
+/// addresses. If none of those is a name, nothing changes.
+pub(super) async fn keep_names(topology: &mut Topology, peers: &[Peer], given: &[NodeAddr]) {
+    let is_name =
+        |addr: &&NodeAddr| addr.host().parse::<IpAddr>().is_err() && addr.host() != "localhost";
+    if !given.iter().any(|addr| is_name(&addr)) {
+        return;
+    }
+    let announced = peers.iter().filter_map(|peer| peer.name.as_ref());
+    let names = Vec::from_iter(announced.chain(given).filter(is_name));
+    let own = join_all(topology.members.iter().map(|member| member.addr.sockets())).await;
+    let mut is_named = vec![false; own.len()];
+    for (name, sockets) in names.iter().zip(join_all(names.iter().map(|name| name.sockets())).await)
+    {
+        let matching = Vec::from_iter((0..own.len()).filter(|at| !own[*at].is_disjoint(&sockets)));
+        if let [at] = matching[..]
+            && !std::mem::replace(&mut is_named[at], true)
+        {
+            topology.members[at].addr = (*name).clone();
+        }
+    }
+}
