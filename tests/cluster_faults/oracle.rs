@@ -189,12 +189,9 @@ fn no_false_alarm(
         if writes == UNKNOWN && exposure.is_some_and(|it| it.remains != Remains::Fleeting) {
             return Err("an event leaves a loss open that could be counted".to_owned());
         }
-        if writes != UNKNOWN
-            && writes > SERVERS_OWN
-            && found.missing.is_empty()
-            && found.unanswered == 0
-        {
-            return Err(format!("an event reports {writes} lost writes, and none can be"));
+        if writes > SERVERS_OWN && found.missing.is_empty() && found.unanswered == 0 {
+            let amount = if writes == UNKNOWN { "some".to_owned() } else { writes.to_string() };
+            return Err(format!("an event reports {amount} lost writes, and none can be"));
         }
         if count.is_lower_bound && writes > most {
             return Err(format!(

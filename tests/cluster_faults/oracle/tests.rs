@@ -138,4 +138,5 @@ fn a_reported_loss_must_have_happened() {
     assert_eq!(story.loses(50..120, &open), verdict(70, 0));
     story.fails(99..100, &[FAILOVER], "count only 0");
     story.fails(49..120, &open, "another copy");
+    story.fails(0..0, &open, "none can be");
 }
