@@ -39,7 +39,7 @@ pub struct Target {
 }
 
 /// All of them.
-pub static TARGETS: [Target; 19] = [
+pub static TARGETS: [Target; 20] = [
     Target { name: "site", check: sites::body, seeds: || sites::BODIES.map(Into::into).into() },
     Target {
         name: "sentinel",
@@ -51,6 +51,7 @@ pub static TARGETS: [Target; 19] = [
         check: proxy,
         seeds: || vec!["socks5h://[::1]:1080".into(), "HTTP://a.example:3128/".into()],
     },
+    Target { name: "hello", check: sentinel::hello, seeds: || vec![sentinel::HELLO.into()] },
     Target { name: "index", check: plugin_index::read, seeds: || vec![plugin_index::INDEX.into()] },
     Target { name: "form", check: forms::form, seeds: || forms::FORMS.map(Into::into).into() },
     Target {

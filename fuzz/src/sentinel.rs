@@ -1,5 +1,6 @@
-//! What clients send to the Sentinel port.
+//! What clients send to the Sentinel port, and what Sentinels announce at a node.
 
+use portolan_engine::Hello;
 use portolan_sentinel::glob::matches;
 use portolan_sentinel::request::{MAX_BYTES, MAX_WORDS, parse};
 
@@ -25,5 +26,17 @@ pub(crate) fn command(input: &[u8]) -> bool {
             assert!(matches(&[b"*", word].concat(), b"+s+sdown"));
         }
     }
+    true
+}
+
+pub(crate) const HELLO: &str = "10.0.0.1,26379,3f2a,7,mymaster,fd00::2,6379,7";
+
+/// Any client of a node can publish this. The name goes to the announced address, so it must be one short word.
+pub(crate) fn hello(input: &[u8]) -> bool {
+    let Some(hello) = Hello::parse(&String::from_utf8_lossy(input)) else {
+        return false;
+    };
+    assert!(hello.name.len() <= 128 && !hello.name.contains(char::is_whitespace));
+    assert_eq!(hello.sentinel.as_str().parse().as_ref(), Ok(&hello.sentinel));
     true
 }
