@@ -53,6 +53,19 @@ fn the_documents_of_level_3_are_read_whole() {
 }
 
 #[test]
+fn the_documents_of_level_4_are_read_whole_and_their_fields_are_written_only_if_used() {
+    let fixture = include_str!("../tests/level-4.json");
+    is_read_whole_from::<Cluster>(fixture, "cluster/ns/set");
+    is_read_whole_from::<Readings>(fixture, "reached/ns/set");
+    is_read_whole_from::<Journal<EventKind>>(fixture, "events/ns/set");
+    let written = [encode(&cluster(2, 2)), encode(&Readings::default())].concat();
+    let written = String::from_utf8(written).unwrap();
+    for field in ["is_left_to_sentinels", "sentinel_login", "adopted", "originals", "histories"] {
+        assert!(fixture.contains(field) && !written.contains(field), "{field}");
+    }
+}
+
+#[test]
 fn what_level_2_has_added_is_not_written_unless_it_is_used() {
     let mut queue = Migrations::default();
     queue.add("5".parse().unwrap(), 1, false);

@@ -277,6 +277,7 @@ mod tests {
             master_auth: Default::default(),
             created_at: 0,
             needs_resync: false,
+            awaits_adoption: false,
             version_ahead: None,
             site: None,
             priority: None,
@@ -325,6 +326,7 @@ mod tests {
             traits: ShardTraits::default(),
             loss: None,
             unwritable: None,
+            open_slots: Default::default(),
         };
         let view = json!({"name": "c", "version": 4, "engine": "kvrocks", "shards": [shard]});
         serde_json::from_value(view).unwrap()
