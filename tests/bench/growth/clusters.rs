@@ -1,4 +1,4 @@
-//! The real control loop with its default options, over many clusters of twins in memory.
+//! The real control loop over many clusters of twins in memory, which are replaced after three failed probes.
 //!
 //! The group has one member, so nobody else is asked before a failover. No network is measured.
 
@@ -11,7 +11,7 @@ use portolan_consensus::{Space, testing};
 use portolan_engine::twin::Twin;
 use portolan_engine::{Engines, NodeAddr};
 use portolan_shards::{
-    Cluster, Controller, NewCluster, NewNodes, NoPolicies, Shards, ShardsOptions,
+    Cluster, ClusterSettings, Controller, NewCluster, NewNodes, NoPolicies, Shards, ShardsOptions,
 };
 use portolan_tests::PATIENCE;
 use prometheus::Registry;
@@ -50,7 +50,10 @@ pub(super) async fn measure(directory: &Path) -> [Plot; 2] {
         let mut pairs = vec![];
         for number in 0..nodes / NODES_PER_CLUSTER {
             shards.provisioner.create_cluster(NAMESPACE, wanted(&twin, number)).await.unwrap();
-            let key = format!("cluster/{NAMESPACE}/c{number}");
+            let name = format!("c{number}");
+            let settings = ClusterSettings { failover_after: Some(3), ..Default::default() };
+            shards.configurator.set_settings(NAMESPACE, &name, settings).await.unwrap();
+            let key = format!("cluster/{NAMESPACE}/{name}");
             let cluster: Cluster =
                 decode(&key, &member.peek(Space::Shards, &key).unwrap().value).unwrap();
             pairs.push([0, 1].map(|at| cluster.shards[0].nodes[at].addr.clone()));

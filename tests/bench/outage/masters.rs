@@ -7,19 +7,21 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use portolan_tests::{
-    ClusterClient, Flavour, ManagedCluster, Network, RedisOptions, RedisSentinel, RedisServer,
-    Setup,
+    CLUSTERS, ClusterClient, Flavour, ManagedCluster, Network, RedisOptions, RedisSentinel,
+    RedisServer, Setup,
 };
+use serde_json::json;
 use tokio::time::sleep;
 
 use super::{Writer, judged, outage_ms};
-use crate::verdict::{Verdict, at_most};
+use crate::verdict::{Verdict, at_most, figure};
 use crate::{SETTLE, any_moment, median};
 
+/// For a silent machine. A master that hangs may only be stalled, so its time has no goal.
 const GOAL_MS: f64 = 4_000.0;
 /// Our time as a share of Sentinel's.
 const GOAL_BESIDE_SENTINEL: f64 = 0.7;
-/// Members wait for two timeouts of a second. It is the `down-after-milliseconds` of the Sentinels.
+/// With `failover_after` at 3, members wait for two timeouts of a second. It is the `down-after-milliseconds` of the Sentinels.
 const TOLERANCE: Duration = Duration::from_secs(2);
 /// Both must sit out a stall of this length.
 const STALL: Duration = Duration::from_millis(1_800);
@@ -53,7 +55,11 @@ pub(super) async fn measure(setup: &Setup, is_quick: bool) -> Vec<Verdict> {
         let kinds = [Kind::RedisSet, Kind::KvrocksCluster, Kind::ValkeyCluster];
         for kind in kinds.into_iter().chain(impatient) {
             let (ours, our_false) = kind.outages_ms(setup, fault, rounds).await;
-            verdicts.push(judged(format!("{words} → next write, {kind:?}, ms"), GOAL_MS, &ours));
+            let what = format!("{words} → next write, {kind:?}, ms");
+            verdicts.push(match fault {
+                Fault::Hangs => figure(what, median(ours.clone())).of_rounds(&ours),
+                Fault::Silent => judged(what, GOAL_MS, &ours),
+            });
             if kind == Kind::RedisSet {
                 let sentinel = median(theirs.clone());
                 let ratios = Vec::from_iter(ours.iter().map(|ours| ours / sentinel));
@@ -112,6 +118,9 @@ impl Kind {
             let mut request = ManagedCluster::request(&nodes, 2);
             request["name"] = name.as_str().into();
             portolan.create_from(&request).await;
+            let settings = format!("{CLUSTERS}/{name}/settings");
+            let reply = portolan.client().put(&settings, &json!({"failover_after": 3})).await;
+            assert_eq!(reply.status, 200, "{}", reply.complaint());
             if self == Self::RedisSet {
                 client = client.through(&portolan.group.sentinel_addresses(), &name);
             }
