@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_engine::{
-    Engine, NodeAccess, NodeError, NodeId, Pushed, Redis, ReplicaHistory, Role, Topology,
+    Engine, EngineCommands, NodeAccess, NodeError, NodeId, Pushed, Redis, ReplicaHistory, Role,
+    Topology,
 };
 use portolan_tests::{
     Flavour, Network, RedisOptions, RedisServer, Resp, eventually, eventually_within,

@@ -2,7 +2,7 @@
 //! unfinished.
 
 use portolan_engine::{
-    Engine, Migration, MigrationState, NodeAccess, NodeError, Redis, Started, Transfer,
+    EngineCommands, Migration, MigrationState, NodeAccess, NodeError, Redis, Started, Transfer,
 };
 use portolan_tests::{
     Flavour, RedisOptions, RedisServer, Resp, eventually, hash_slot, redis_cluster_by_hand,

@@ -3,9 +3,11 @@
 mod admission;
 mod failures;
 mod operations;
+mod originals;
 mod own_writes;
 mod partition;
 mod rehearsal;
+mod rights;
 mod takeover;
 
 use portolan_tests::{PATIENCE, RedisOptions, RedisServer, RespClient};

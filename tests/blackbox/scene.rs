@@ -61,6 +61,18 @@ impl Scene {
         Self::of(setup, nodes, 2).await
     }
 
+    /// Three shards of two nodes with this many keys, on the hosts 1 to 6 of a network. A [`brisk`] member has host 0.
+    pub(crate) async fn on_own_hosts(options: &RedisOptions, keys: usize) -> (Self, Arc<Network>) {
+        let network = Arc::new(Network::new(7));
+        let nodes = RedisServer::start_on(&network, 1..7, options).await;
+        let setup = Setup { network: Some(Arc::clone(&network)), ..brisk() };
+        let mut scene = Self::of(setup, nodes, 2).await;
+        scene.write(keys).await;
+        scene.is_copy(1, 0).await;
+        scene.probed().await;
+        (scene, network)
+    }
+
     /// A cluster of these servers, in which each replica can take over.
     pub(crate) async fn of(setup: Setup, nodes: Vec<RedisServer>, per_shard: usize) -> Self {
         let stage = RealStage::of(setup, nodes, per_shard).await;

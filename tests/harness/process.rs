@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use rustix::process::{WaitId, WaitIdOptions, waitid};
 
 use crate::wait::eventually_within;
 
@@ -81,6 +82,14 @@ impl Process {
     /// Suspends it (SIGSTOP): it stops answering, and does not notice that time passes.
     pub fn pause(&self) {
         self.signal(Signal::SIGSTOP);
+    }
+
+    /// Suspends it, and waits for that. A process that has only got the signal may still pick up a request.
+    pub(crate) fn pause_now(&self) {
+        self.pause();
+        let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+        let child = WaitId::Pid(rustix::process::Pid::from_child(&self.child));
+        rustix::io::retry_on_intr(|| waitid(child.clone(), options)).expect("wait for the stop");
     }
 
     /// Resumes it.

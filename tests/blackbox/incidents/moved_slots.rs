@@ -1,31 +1,27 @@
-//! A replaced master of a Redis cluster returns after its shard has lost or gained slots, and Portolan reaches it first.
+//! A replaced master of a Redis cluster returns, and Portolan reaches it before the other nodes do. Its shard may have
+//! lost or gained slots by the time that it hears of them.
 
-use std::sync::Arc;
-
-use portolan_tests::{Flavour, Network, RedisOptions, RedisServer, Setup};
+use portolan_tests::{Flavour, RedisOptions};
 use serde_json::{Value, json};
 
-use crate::scene::{Scene, brisk};
+use crate::scene::Scene;
 use crate::stage::config_set;
 
-/// Each push turns it off, after any pause has begun.
+/// Each push turns it off, after any fence is in place.
 const MIGRATES: &str = "cluster-allow-replica-migration";
 
-/// Returns whether it was paused. The member has host 0, and that master host 1.
-async fn follows_its_successor(flavour: Flavour, migration: Option<&Value>) -> bool {
-    let network = Arc::new(Network::new(7));
-    let nodes = RedisServer::start_on(&network, 1..7, &RedisOptions::new(flavour)).await;
-    let setup = Setup { network: Some(Arc::clone(&network)), ..brisk() };
-    let mut scene = Scene::of(setup, nodes, 2).await;
-    scene.write(1_000).await;
-    scene.is_copy(1, 0).await;
-    scene.probed().await;
+/// `before` is a migration while that master is away, and `after` one that is requested once it is fenced.
+async fn follows_its_successor(flavour: Flavour, before: Option<&Value>, after: Option<&Value>) {
+    let (scene, network) = Scene::on_own_hosts(&RedisOptions::new(flavour), 1_000).await;
+    let migrate = async |migration: Option<&Value>| {
+        if let Some(migration) = migration {
+            let id = scene.migrate(migration.clone()).await[0];
+            scene.job_is(id, "done").await;
+        }
+    };
     [0, 2, 3, 4, 5, 6].into_iter().for_each(|host| network.cut(host, 1));
     scene.is_master(0, 1).await;
-    if let Some(migration) = migration {
-        let id = scene.migrate(migration.clone()).await[0];
-        scene.job_is(id, "done").await;
-    }
+    migrate(before).await;
 
     let old = &scene.nodes[0];
     config_set(old, MIGRATES, "yes").await;
@@ -35,6 +31,7 @@ async fn follows_its_successor(flavour: Flavour, migration: Option<&Value>) -> b
         (setting == "no").then_some(()).ok_or(setting)
     };
     scene.until("it is being given its topology", is_pushed).await;
+    migrate(after).await;
     network.mend(2, 1);
     let has_heard = async || {
         let nodes = old.call(&["CLUSTER", "NODES"]).await.text();
@@ -44,15 +41,26 @@ async fn follows_its_successor(flavour: Flavour, migration: Option<&Value>) -> b
     scene.until("it has heard of its successor", has_heard).await;
     (3..7).for_each(|host| network.mend(host, 1));
     scene.is_copy(0, 1).await;
-    assert_eq!(scene.missing().await, 0);
-    old.call(&["INFO", "commandstats"]).await.text().contains("cmdstat_client|pause")
+    scene.probed().await;
+    scene.has_lost_nothing().await;
+    let calls = old.call(&["INFO", "commandstats"]).await.text();
+    assert!(
+        !calls.contains("cmdstat_client|pause"),
+        "Redis 8 aborts if its slots change in a pause"
+    );
+    let is_lifted = async || {
+        let fence =
+            [old.config("min-replicas-to-write").await, old.config("min-replicas-max-lag").await];
+        (fence == ["0", "10"]).then_some(()).ok_or(format!("{fence:?}"))
+    };
+    scene.until("it has its own settings back", is_lifted).await;
 }
 
 #[tokio::test]
 async fn it_becomes_a_whole_copy_if_its_shard_has_lost_slots() {
     let migration = json!({"slot": "0-99", "target": 1});
     for flavour in Flavour::redis_releases() {
-        assert!(!follows_its_successor(flavour, Some(&migration)).await);
+        follows_its_successor(flavour, Some(&migration), None).await;
     }
 }
 
@@ -60,13 +68,33 @@ async fn it_becomes_a_whole_copy_if_its_shard_has_lost_slots() {
 async fn it_becomes_a_whole_copy_if_its_shard_has_gained_slots() {
     let migration = json!({"slot": "16000-16009", "target": 0, "force": true});
     for flavour in Flavour::redis_releases() {
-        assert!(!follows_its_successor(flavour, Some(&migration)).await);
+        follows_its_successor(flavour, Some(&migration), None).await;
     }
 }
 
 #[tokio::test]
-async fn it_is_paused_if_its_shard_has_the_same_slots() {
+async fn it_survives_a_migration_that_is_requested_while_it_is_fenced() {
+    let migration = json!({"slot": "0-9", "target": 1});
     for flavour in Flavour::redis_releases() {
-        assert!(follows_its_successor(flavour, None).await);
+        follows_its_successor(flavour, None, Some(&migration)).await;
+    }
+}
+
+#[tokio::test]
+async fn it_refuses_writes_until_it_has_heard_of_its_successor() {
+    for flavour in Flavour::redis_releases() {
+        let options = RedisOptions { node_timeout_ms: 600_000, ..RedisOptions::new(flavour) };
+        let (mut scene, network) = Scene::on_own_hosts(&options, 100).await;
+        [0, 2, 3, 4, 5, 6].into_iter().for_each(|host| network.cut(host, 1));
+        scene.is_master(0, 1).await;
+        network.mend(0, 1);
+        let old = &scene.nodes[0];
+        let is_fenced = async || {
+            let required = old.config("min-replicas-to-write").await;
+            (required == "1").then_some(()).ok_or(required)
+        };
+        scene.until("it is fenced", is_fenced).await;
+        let refusal = scene.offer(0, "{b}late", "value").await.unwrap_err();
+        assert!(refusal.starts_with("NOREPLICAS"), "{refusal}");
     }
 }

@@ -140,3 +140,56 @@ async fn a_node_that_says_that_its_cluster_is_down_is_trouble() {
     scene.nodes[1].restart().await;
     serves_again(scene).await;
 }
+
+#[tokio::test]
+async fn a_cluster_that_is_imported_by_host_names_keeps_them_when_its_pods_move() {
+    let volumes = TempDir::new().unwrap();
+    let mut nodes = vec![];
+    for node in 0..NODES {
+        let volume = volumes.path().join(node.to_string());
+        fs::create_dir(&volume).unwrap();
+        let options = RedisOptions::new(Flavour::Redis7).with("dir", volume.to_str().unwrap());
+        nodes.push(
+            RedisServer::start(options.with("cluster-announce-hostname", &format!("node-{node}")))
+                .await,
+        );
+    }
+    portolan_tests::redis_cluster_by_hand(&nodes, 1).await;
+    let mut scene = Scene::unmanaged(brisk(), nodes).await;
+    let hosts = volumes.path().join("hosts");
+    point_names_at(&hosts, Ipv4Addr::LOCALHOST);
+    resolve_by(&mut scene, &hosts).await;
+    let seed = format!("node-0:{}", scene.nodes[0].port());
+    scene.answers(201, "POST", "/import", json!({"nodes": [seed]})).await;
+    scene.write(300).await;
+    let view = scene.view().await.to_string();
+    assert!(!view.contains("\"addr\":\"127."), "{view}");
+    scene.all_up().await;
+
+    let elsewhere = Ipv4Addr::new(127, 0, 0, 2);
+    scene.nodes.iter_mut().for_each(RedisServer::kill);
+    for node in &mut scene.nodes {
+        let options = RedisOptions { host: elsewhere.into(), ..node.options().clone() };
+        node.replace(options).await;
+    }
+    point_names_at(&hosts, elsewhere);
+    serves_again(scene).await;
+}
+
+/// The server at the old address goes on answering, so no broken connection tells of the move.
+#[tokio::test]
+async fn a_named_node_is_wherever_its_name_points_now() {
+    let mut scene = Scene::replica_set(&RedisOptions::standalone(Flavour::Redis7), 2).await;
+    let folder = TempDir::new().unwrap();
+    let hosts = folder.path().join("hosts");
+    point_names_at(&hosts, Ipv4Addr::LOCALHOST);
+    resolve_by(&mut scene, &hosts).await;
+    let name = format!("node-1:{}", scene.nodes[1].port());
+    record_address(&scene, scene.shown(1).await["id"].as_str().unwrap(), name.clone()).await;
+    scene.is_calm().await;
+    point_names_at(&hosts, Ipv4Addr::new(127, 0, 0, 2));
+    let trouble = scene.trouble("node-down").await;
+    assert!(trouble.contains(&name), "{trouble}");
+    point_names_at(&hosts, Ipv4Addr::LOCALHOST);
+    scene.is_calm().await;
+}

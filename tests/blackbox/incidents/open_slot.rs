@@ -1,6 +1,7 @@
 //! An end of a migration of Redis fails while a slot is half moved.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use portolan_tests::{Flavour, Network, RedisOptions, RedisServer, Resp, eventually};
 use serde_json::json;
@@ -192,4 +193,56 @@ async fn slots_move_to_a_new_shard_only_when_it_serves() {
     })
     .await;
     assert_eq!(scene.nodes[1].call(&["GET", "{b}"]).await, Resp::Nil);
+}
+
+/// The nodes would elect its replica after `cluster-node-timeout`, if the migration had not barred that.
+#[tokio::test]
+async fn a_source_that_hangs_is_replaced_when_the_nodes_have_given_it_up() {
+    let options = RedisOptions { node_timeout_ms: 2_000, ..RedisOptions::new(Flavour::Redis7) };
+    let (scene, id) = half_moved(RedisServer::start_many(6, &options).await).await;
+    // With these probes, a master that may be stalled gets ten seconds.
+    scene.set(json!({"probe_interval_ms": 1_000})).await;
+    scene.nodes[0].pause();
+    let hung_at = Instant::now();
+    scene.is_master(0, 1).await;
+    // The bound is far from both the 3 to 5 s of an election and the 30 s for which a `MIGRATE` is awaited.
+    assert!(hung_at.elapsed() < Duration::from_secs(20), "{}", scene.story().await);
+
+    scene.nodes[0].resume();
+    scene.job_is(id, "done").await;
+    assert_eq!(count(&scene.nodes[2]).await, COUNTERS as i64);
+}
+
+#[tokio::test]
+async fn a_slot_that_is_left_half_moved_is_a_trouble_until_a_migration_finishes_it() {
+    let mut scene = Scene::new(&RedisOptions::new(Flavour::Redis7), 2, 1).await;
+    scene.write(10).await;
+    scene.offer(0, "{b}here", "1").await.unwrap();
+    let (source, target) = (&scene.nodes[0], &scene.nodes[1]);
+    target.call(&["CLUSTER", "SETSLOT", SLOT, "IMPORTING", &source.id().await]).await;
+    source.call(&["CLUSTER", "SETSLOT", SLOT, "MIGRATING", &target.id().await]).await;
+    let trouble = scene.trouble("migration-stalled").await;
+    assert!(trouble.contains("3300 are half moved"), "{trouble}");
+    let id = scene.migrate(json!({"target": 1, "slot": SLOT})).await[0];
+    scene.job_is(id, "done").await;
+    scene.is_calm().await;
+    scene.has_lost_nothing().await;
+}
+
+#[tokio::test]
+async fn a_failed_attempt_leaves_no_slot_open_of_which_no_key_has_moved() {
+    let mut scene = Scene::new(&RedisOptions::new(Flavour::Redis7), 2, 1).await;
+    scene.write(10).await;
+    scene.offer(0, "{b}here", "1").await.unwrap();
+    scene.nodes[1].call(&["ACL", "SETUSER", "default", "-restore-asking"]).await;
+    scene.set(json!({"accepted_differences": ["users"]})).await;
+    let id = scene.migrate(json!({"target": 1, "slot": SLOT})).await[0];
+    scene.event("migration-failed").await;
+    let path = format!("/migrations/{id}/cancel");
+    scene.answers(200, "POST", &path, json!({})).await;
+    scene.job_is(id, "cancelled").await;
+    for node in &scene.nodes {
+        let view = node.call(&["CLUSTER", "NODES"]).await.text();
+        assert!(!view.contains('['), "{view}");
+    }
 }

@@ -13,7 +13,7 @@ use super::by_hand;
 async fn counted(late: u64) -> u64 {
     let servers = by_hand(&RedisOptions::standalone(Flavour::Valkey9), 2).await;
     let engines = Engines::new("test");
-    let engine = engines.of(EngineKind::Redis, ClusterMode::ReplicaSet);
+    let engine = engines.commands(EngineKind::Redis, ClusterMode::ReplicaSet);
     let nodes = [0, 1].map(|it| NodeAccess {
         process: None,
         addr: servers[it].addr().parse().unwrap(),

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use portolan_tests::{Flavour, RedisOptions, RedisSentinel, RedisServer};
+use portolan_tests::{Flavour, RedisOptions, RedisSentinel, RedisServer, master_named_by};
 use serde_json::json;
 
 use super::by_hand;
-use crate::scene::{Scene, as_sentinels, assert_refused};
+use crate::scene::{Scene, as_sentinels, assert_refused, throughout};
 use crate::stage::CLUSTER;
 
 #[tokio::test]
@@ -44,6 +44,78 @@ async fn sentinels_are_followed_and_warned_of_until_they_stop() {
     scene.successor_of(theirs).await;
     scene.write(20).await;
     scene.has_lost_nothing().await;
+}
+
+/// Three nodes under three Sentinels, imported while clients still ask those. Portolan alone would fail over within 2 s.
+async fn watched(down_after: Duration) -> (Scene, Vec<RedisSentinel>) {
+    let nodes = by_hand(&RedisOptions::standalone(Flavour::Redis7).with_config_file(), 3).await;
+    let sentinels = RedisSentinel::watching(&nodes, "c", 3, down_after).await;
+    let mut scene = Scene::unmanaged(as_sentinels(1), nodes).await;
+    scene.answers(201, "POST", "/import", json!({"nodes": [scene.nodes[0].addr()]})).await;
+    scene.write(20).await;
+    scene.all_follow(0).await;
+    (scene, sentinels)
+}
+
+#[tokio::test]
+async fn a_stall_that_sentinels_sit_out_changes_no_master() {
+    let (scene, sentinels) = watched(Duration::from_secs(30)).await;
+    scene.nodes[0].pause();
+    throughout(Duration::from_secs(5), async || scene.has_no_event("failover").await).await;
+    scene.nodes[0].resume();
+    scene.all_follow(0).await;
+    assert_eq!(master_named_by(&sentinels[0].addr(), "c").await, Ok(scene.nodes[0].addr()));
+    scene.refusal("leaves failovers to them").await;
+    scene.warns("leaves failovers to them", true).await;
+}
+
+#[tokio::test]
+async fn portolan_follows_the_failover_of_sentinels() {
+    let (mut scene, sentinels) = watched(Duration::from_secs(3)).await;
+    scene.nodes[0].kill();
+    let theirs = scene.successor_of(0).await;
+    let event = scene.told("failover").await;
+    assert!(event.contains("as a Sentinel or an operator decided"), "{event}");
+    sentinels_name(&scene, &sentinels, theirs).await;
+    scene.write(20).await;
+    scene.has_lost_nothing().await;
+}
+
+#[tokio::test]
+async fn a_requested_failover_goes_through_the_sentinels_and_loses_nothing() {
+    let (scene, sentinels) = watched(Duration::from_secs(30)).await;
+    scene.event("authority").await;
+    let request = json!({"preferred_node_id": scene.shown(2).await["id"]});
+    assert_refused(&scene.fail_over(0, request).await, "replica-priority");
+    let load = scene.load(Duration::from_millis(5)).await;
+    let reply = scene.fail_over(0, json!({})).await;
+    assert_eq!(reply.status, 200, "{}", reply.body);
+    let theirs = scene.successor_of(0).await;
+    sentinels_name(&scene, &sentinels, theirs).await;
+    scene.has_served(load).await;
+    scene.all_follow(theirs).await;
+}
+
+#[tokio::test]
+async fn one_forgotten_sentinel_disables_nothing() {
+    let (mut scene, mut sentinels) = watched(Duration::from_secs(30)).await;
+    sentinels.truncate(1);
+    scene.nodes[0].kill();
+    scene.successor_of(0).await;
+    let event = scene.told("failover").await;
+    assert!(event.contains("voters cannot reach"), "{event}");
+    scene.write(20).await;
+    scene.has_lost_nothing().await;
+}
+
+async fn sentinels_name(scene: &Scene, sentinels: &[RedisSentinel], master: usize) {
+    for sentinel in sentinels {
+        let names_it = async || {
+            let named = master_named_by(&sentinel.addr(), "c").await?;
+            (named == scene.nodes[master].addr()).then_some(()).ok_or(named)
+        };
+        scene.until("the Sentinel names the same master", names_it).await;
+    }
 }
 
 #[tokio::test]

@@ -215,7 +215,7 @@ impl RedisServer {
 
     /// Suspends it: its connections stay open, and nothing answers.
     pub fn pause(&self) {
-        self.process.pause();
+        self.process.pause_now();
     }
 
     /// Resumes it.

@@ -1,0 +1,189 @@
+//! Another team's server gets the address of a node, with the same `dir`, as containers have. Or a node returns without its tag.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+use std::{fs, io};
+
+use portolan_tests::needs_kvrocks;
+use portolan_tests::{Flavour, RedisOptions, RedisServer};
+use serde_json::json;
+
+use crate::scene::{Scene, portolan, throughout};
+use crate::stage::kvrocks;
+
+const KEYS: usize = 700;
+/// What only somebody sends who manages a server.
+const CHANGES: [&str; 5] = ["slaveof", "replicaof", "config|set", "client|pause", "client|kill"];
+
+fn with_snapshots(flavour: Flavour) -> RedisOptions {
+    RedisOptions::standalone(flavour).with("appendonly", "no")
+}
+
+fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir_all(to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        match entry.file_type()?.is_dir() {
+            true => copy_folder(&entry.path(), &to.join(entry.file_name()))?,
+            false => drop(fs::copy(entry.path(), to.join(entry.file_name()))?),
+        }
+    }
+    Ok(())
+}
+
+/// Replaces the files of a node with those of another team, whose keys have the same names. Returns their contents.
+async fn give_to_another_team(node: &mut RedisServer) -> BTreeMap<String, String> {
+    let mut theirs = RedisServer::start(node.options().clone()).await;
+    if theirs.options().cluster {
+        let (id, addr) = ("f".repeat(40), theirs.addr().replace(':', " "));
+        theirs.call(&["CLUSTERX", "SETNODEID", &id]).await;
+        theirs.call(&["CLUSTERX", "SETNODES", &format!("{id} {addr} master - 0-16383"), "1"]).await;
+    }
+    for n in 0..KEYS {
+        assert_eq!(
+            theirs.call(&["SET", &format!("key:{n}"), &format!("other {n}")]).await.text(),
+            "OK"
+        );
+    }
+    if theirs.flavour() != Flavour::Kvrocks {
+        theirs.call(&["SAVE"]).await;
+    }
+    let contents = theirs.contents().await.unwrap();
+    theirs.kill();
+    node.wipe();
+    copy_folder(&theirs.data(), &node.data()).unwrap();
+    node.restart().await;
+    contents
+}
+
+async fn filled(mut scene: Scene) -> Scene {
+    scene.write(KEYS).await;
+    scene.is_copy(1, 0).await;
+    scene.probed().await;
+    scene
+}
+
+async fn awaits_adoption(scene: &Scene, stranger: &RedisServer) {
+    let consent = format!("portolan node adopt ns/c {}", stranger.addr());
+    let is_named = async || {
+        let troubles = scene.troubles("node-down").await.concat();
+        troubles.contains(&consent).then_some(()).ok_or(troubles)
+    };
+    scene.until("a trouble names the command that consents", is_named).await;
+}
+
+/// Returns the scene, in which the other node is the master.
+async fn is_left_alone(scene: Scene, place: usize) -> Scene {
+    let mut scene = filled(scene).await;
+    let theirs = give_to_another_team(&mut scene.nodes[place]).await;
+    let stranger = &scene.nodes[place];
+    scene.is_master(0, 1 - place).await;
+    throughout(Duration::from_secs(2), async || {
+        assert_eq!(stranger.follows().await, None);
+        assert_eq!(stranger.keys().await.len(), KEYS);
+    })
+    .await;
+    if stranger.options().cluster {
+        assert_eq!(stranger.topology_version().await, -1);
+    } else {
+        assert_eq!(stranger.contents().await.unwrap(), theirs);
+    }
+    let calls = stranger.call(&["INFO", "commandstats"]).await.text();
+    assert!(!CHANGES.iter().any(|it| calls.contains(&format!("cmdstat_{it}:"))), "{calls}");
+    awaits_adoption(&scene, stranger).await;
+    assert_eq!(scene.missing().await, 0);
+    scene
+}
+
+#[tokio::test]
+async fn a_redis_with_other_data_is_left_alone_until_an_operator_adopts_it() {
+    for options in [with_snapshots(Flavour::Redis7), RedisOptions::standalone(Flavour::Valkey9)] {
+        for place in [1, 0] {
+            let scene = is_left_alone(Scene::replica_set(&options, 2).await, place).await;
+            portolan(&scene.group, &format!("node adopt ns/c {}", scene.nodes[place].addr())).await;
+            scene.is_copy(place, 1 - place).await;
+            assert_eq!(scene.missing().await, 0);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_kvrocks_with_other_data_is_left_alone() {
+    needs_kvrocks!();
+    for place in [1, 0] {
+        let options = kvrocks().with("persist-cluster-nodes-enabled", "no");
+        is_left_alone(Scene::new(&options, 1, 2).await, place).await;
+        is_left_alone(
+            Scene::replica_set(&RedisOptions::standalone(Flavour::Kvrocks), 2).await,
+            place,
+        )
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn a_node_that_is_removed_leaves_the_stranger_at_its_address_as_it_is() {
+    let scene =
+        is_left_alone(Scene::replica_set(&with_snapshots(Flavour::Redis7), 2).await, 1).await;
+    let id = scene.shown(1).await["id"].as_str().unwrap().to_owned();
+    portolan(&scene.group, &format!("node delete ns/c 0 {id}")).await;
+    scene.is_calm().await;
+    let calls = scene.nodes[1].call(&["INFO", "commandstats"]).await.text();
+    assert!(!calls.contains("cmdstat_slaveof") && !calls.contains("cmdstat_config|set"), "{calls}");
+}
+
+/// A snapshot names its replication id. An append-only file does not, so a sample of its keys is compared.
+#[tokio::test]
+async fn a_node_that_returns_with_its_data_and_without_its_tag_rejoins_by_itself() {
+    for options in [with_snapshots(Flavour::Redis7), RedisOptions::standalone(Flavour::Valkey9)] {
+        for place in [1, 0] {
+            let mut scene = filled(Scene::replica_set(&options, 2).await).await;
+            scene.nodes[place].call(&["SAVE"]).await;
+            scene.nodes[place].kill();
+            scene.is_master(0, 1 - place).await;
+            scene.write(50).await;
+            // The next leader has only the store to go by.
+            scene.group.kill9_all();
+            scene.nodes[place].restart().await;
+            scene.group.restart_all().await;
+            scene.all_follow(1 - place).await;
+            scene.is_calm().await;
+            assert_eq!(scene.missing().await, 0);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_set_whose_nodes_all_return_without_their_tags_serves_again() {
+    let mut scene =
+        filled(Scene::replica_set(&RedisOptions::standalone(Flavour::Redis7), 2).await).await;
+    scene.set(json!({"failover_after": 40})).await;
+    scene.nodes.iter_mut().for_each(RedisServer::kill);
+    for node in &mut scene.nodes {
+        node.restart().await;
+    }
+    scene.is_calm().await;
+    scene.write(10).await;
+    assert_eq!(scene.missing().await, 0);
+}
+
+#[tokio::test]
+async fn the_log_of_a_lone_kvrocks_tells_it_from_a_stranger() {
+    needs_kvrocks!();
+    let mut scene = Scene::new(&kvrocks().with("persist-cluster-nodes-enabled", "no"), 1, 1).await;
+    scene.write(KEYS).await;
+    // A round stores what it has seen before the next one begins.
+    scene.probed().await;
+    scene.probed().await;
+    scene.group.kill9_all();
+    scene.write(KEYS).await;
+    scene.nodes[0].restart().await;
+    scene.group.restart_all().await;
+    scene.is_calm().await;
+    scene.has_lost_nothing().await;
+
+    give_to_another_team(&mut scene.nodes[0]).await;
+    awaits_adoption(&scene, &scene.nodes[0]).await;
+    assert_eq!(scene.nodes[0].topology_version().await, -1);
+}
