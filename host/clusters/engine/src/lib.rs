@@ -17,7 +17,7 @@
 //! * `tls`: whom Portolan trusts as a node, and its client certificate.
 //! * `clusterx`: pushes, holds and fences, as the engine for Kvrocks and the twin make them.
 //! * `twin` and `suite` (feature `testing`): an in-memory engine with faults on demand, and the tests that
-//!   every engine passes.
+//!   every engine passes. `simulated` has Redis and Valkey servers in memory, for the real engines.
 
 #![forbid(unsafe_code)]
 
@@ -54,6 +54,8 @@ mod tls;
 mod topology;
 mod write_test;
 
+#[cfg(any(test, feature = "testing"))]
+pub mod simulated;
 #[cfg(any(test, feature = "testing"))]
 pub mod suite;
 #[cfg(any(test, feature = "testing"))]

@@ -1,5 +1,5 @@
 //! Resolves the names of nodes and opens connections to them. Nothing else in this crate touches the network, except
-//! the handshakes of `tls`.
+//! the handshakes of `tls`. In tests, a simulated world that is installed on this thread takes the place of the network.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -50,10 +50,18 @@ impl NodeAddr {
 
 /// The socket addresses of a node, in the resolver's order.
 pub(crate) async fn resolve(addr: &NodeAddr) -> io::Result<Vec<SocketAddr>> {
+    #[cfg(any(test, feature = "testing"))]
+    if let Some(world) = crate::simulated::World::installed() {
+        return Ok(vec![world.resolve(addr)?]);
+    }
     Ok(lookup_host((addr.host(), addr.port())).await?.collect())
 }
 
 async fn connect(socket: SocketAddr) -> io::Result<Box<dyn Stream>> {
+    #[cfg(any(test, feature = "testing"))]
+    if let Some(world) = crate::simulated::World::installed() {
+        return world.stream(socket).await;
+    }
     Ok(Box::new(TcpStream::connect(socket).await?))
 }
 

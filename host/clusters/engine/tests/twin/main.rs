@@ -1,6 +1,8 @@
-//! The engine in memory, on which the simulation runs.
+//! The servers in memory, on which the simulations run.
 
 #![allow(clippy::panic, clippy::unwrap_used, reason = "helpers of tests fail like tests")]
 
+mod event_loop;
 mod faults;
+mod simulated;
 mod suite;

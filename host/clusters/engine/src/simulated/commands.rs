@@ -1,0 +1,237 @@
+//! Checks whether a server takes a command, and carries it out. The texts of errors are recorded, as far as the engines
+//! read them.
+
+mod admin;
+mod info;
+mod keys;
+
+use tokio::time::Instant;
+
+use super::resp::{Answer, Command, OK, Reply};
+use super::server::Server;
+use super::state::{ReceivedChange, ServerId, State};
+
+const WRITES: [&str; 5] = ["set", "del", "restore", "restore-asking", "migrate"];
+/// The other commands that change a server or its clients, each with its subcommands that do; none for all.
+const CHANGES: [(&str, &[&str]); 9] = [
+    ("slaveof", &[]),
+    ("replicaof", &[]),
+    ("publish", &[]),
+    ("eval", &[]),
+    ("config", &["set", "rewrite"]),
+    ("client", &["pause", "unpause", "kill"]),
+    ("function", &["load", "restore", "flush", "delete"]),
+    ("sentinel", &["failover"]),
+    (
+        "cluster",
+        &[
+            "addslotsrange",
+            "cancelslotmigrations",
+            "failover",
+            "forget",
+            "meet",
+            "migrateslots",
+            "replicate",
+            "reset",
+            "set-config-epoch",
+            "setslot",
+        ],
+    ),
+];
+/// What a server takes while it loads its data. Valkey also describes its cluster then.
+const WHILE_LOADING: [&str; 14] = [
+    "acl",
+    "auth",
+    "client",
+    "command",
+    "config",
+    "discard",
+    "exec",
+    "info",
+    "multi",
+    "psubscribe",
+    "publish",
+    "pubsub",
+    "select",
+    "subscribe",
+];
+
+/// What a server remembers about a connection.
+#[derive(Debug, Default)]
+pub(super) struct Session {
+    id: u64,
+    is_portolan: bool,
+    is_logged_in: bool,
+    /// Whether its last command was `ASKING`.
+    is_asking: bool,
+    name: String,
+    /// The commands since `MULTI`.
+    queued: Option<Vec<Command>>,
+    pub(super) channels: Vec<String>,
+    pub(super) patterns: Vec<String>,
+}
+
+impl Session {
+    pub(super) fn new(id: u64, is_portolan: bool) -> Self {
+        Self { id, is_portolan, ..Self::default() }
+    }
+
+    /// A session without a connection.
+    pub(super) fn logged_in() -> Self {
+        Self { is_logged_in: true, ..Self::default() }
+    }
+}
+
+/// A command with its name and its first argument in lower case.
+pub(super) struct Request<'a> {
+    pub(super) name: String,
+    pub(super) sub: String,
+    /// All arguments, as they were sent.
+    pub(super) args: Vec<&'a str>,
+}
+
+impl<'a> Request<'a> {
+    fn new(command: &'a Command) -> Self {
+        let lower = |at: usize| command.get(at).map_or(String::new(), |it| it.to_ascii_lowercase());
+        let args = command.iter().skip(1).map(String::as_str).collect();
+        Self { name: lower(0), sub: lower(1), args }
+    }
+
+    /// The arguments after the subcommand.
+    pub(super) fn rest(&self) -> &[&'a str] {
+        self.args.get(1..).unwrap_or_default()
+    }
+
+    pub(super) fn has(&self, option: &str) -> bool {
+        self.args.iter().any(|it| it.eq_ignore_ascii_case(option))
+    }
+
+    fn is_write(&self) -> bool {
+        WRITES.contains(&&*self.name)
+    }
+
+    fn is_change(&self) -> bool {
+        let subs = CHANGES.iter().find(|(name, _)| *name == self.name);
+        self.is_write() || subs.is_some_and(|(_, it)| it.is_empty() || it.contains(&&*self.sub))
+    }
+
+    pub(super) fn unknown(&self) -> Answer {
+        Err(format!("ERR unknown command '{}', with args beginning with: ", self.name))
+    }
+
+    pub(super) fn unknown_subcommand(&self) -> Answer {
+        let name = self.name.to_uppercase();
+        Err(format!("ERR unknown subcommand '{}'. Try {name} HELP.", self.sub))
+    }
+}
+
+impl Server {
+    /// Whether a command waits for the end of a pause. A write that the server would refuse does not.
+    pub(super) fn postpones(&self, session: &Session, command: &Command, now: Instant) -> bool {
+        if !self.is_paused(now) {
+            return false;
+        }
+        let may_replicate =
+            |it: &Request<'_>| it.is_write() || ["publish", "eval"].contains(&&*it.name);
+        let request = Request::new(command);
+        let mut queued = session.queued.iter().flatten().filter(|_| request.name == "exec");
+        (may_replicate(&request) || queued.any(|it| may_replicate(&Request::new(it))))
+            && self.check(session, &request, now).is_ok()
+    }
+
+    fn check(&self, session: &Session, request: &Request<'_>, now: Instant) -> Result<(), String> {
+        let (name, settings) = (&*request.name, &self.process.settings);
+        if !session.is_logged_in && name != "auth" && !settings.text("requirepass").is_empty() {
+            return Err("NOAUTH Authentication required.".into());
+        }
+        if self.setup.is_clustered
+            && let Some(key) = keys::key_of(request)
+        {
+            self.check_slot(key, name == "migrate", session.is_asking || name == "restore-asking")?;
+        }
+        if request.is_write() {
+            if !self.is_master() {
+                return Err("READONLY You can't write against a read only replica.".into());
+            }
+            if self
+                .good_replicas(now)
+                .is_some_and(|it| it < settings.number("min-replicas-to-write"))
+            {
+                return Err("NOREPLICAS Not enough good replicas to write.".into());
+            }
+        }
+        let describes =
+            || name == "cluster" && self.setup.release.is_valkey() && !request.is_change();
+        if self.is_loading(now) && !WHILE_LOADING.contains(&name) && !describes() {
+            return Err("LOADING Redis is loading the dataset in memory".into());
+        }
+        Ok(())
+    }
+
+    fn log_in(&self, session: &mut Session, args: &[&str]) -> Answer {
+        match (self.process.settings.text("requirepass"), args) {
+            ("", [_]) => Err("ERR AUTH <password> called without any password configured for the default user. Are you \
+                              sure your configuration is correct?"
+                .into()),
+            (own, [given] | ["default", given]) if own.is_empty() || own == *given => {
+                session.is_logged_in = true;
+                OK
+            }
+            _ => Err("WRONGPASS invalid username-password pair or user is disabled.".into()),
+        }
+    }
+}
+
+impl State {
+    pub(super) fn execute(&mut self, at: usize, session: &mut Session, command: Command) -> Reply {
+        let request = Request::new(&command);
+        let checked = self.servers[at].check(session, &request, self.now);
+        session.is_asking = request.name == "asking";
+        if let Err(error) = checked {
+            return Reply::Error(error);
+        }
+        if let Some(queued) = &mut session.queued
+            && !["exec", "discard"].contains(&&*request.name)
+        {
+            queued.push(command);
+            return Reply::Status("QUEUED");
+        }
+        if session.is_portolan && request.is_change() {
+            let command = command.join(" ");
+            self.note(at, format_args!("<- {command}"));
+            self.changes.push(ReceivedChange { at: self.now, server: ServerId(at), command });
+        }
+        self.dispatch(at, session, &request).unwrap_or_else(Reply::Error)
+    }
+
+    fn dispatch(&mut self, at: usize, session: &mut Session, request: &Request<'_>) -> Answer {
+        let (now, server) = (self.now, &mut self.servers[at]);
+        match &*request.name {
+            "auth" => server.log_in(session, &request.args),
+            "ping" => Ok(Reply::Status("PONG")),
+            "info" => Ok(Reply::Text(self.info(at, &request.sub))),
+            "client" => server.client(session, request, now),
+            "sentinel" if server.sentinel.is_some() => self.sentinel_command(at, request),
+            _ if server.sentinel.is_some() => request.unknown(),
+            "select" | "asking" => OK,
+            "multi" | "discard" => {
+                session.queued = (request.name == "multi").then(Vec::new);
+                OK
+            }
+            "exec" => {
+                let queued = session.queued.take().ok_or("ERR EXEC without MULTI")?;
+                Ok(Reply::List(
+                    queued.into_iter().map(|it| self.execute(at, session, it)).collect(),
+                ))
+            }
+            "config" => server.config(request),
+            "slaveof" | "replicaof" => self.replica_of(at, request),
+            "subscribe" | "psubscribe" | "publish" | "pubsub" => server.pubsub(session, request),
+            "acl" | "command" | "function" | "module" => admin::catalogue(request, &WRITES),
+            "cluster" if server.setup.is_clustered => self.cluster_command(at, request),
+            "cluster" => Err("ERR This instance has cluster support disabled".into()),
+            "migrate" => self.migrate(at, request),
+            _ => server.key_command(request),
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! The files that outlast a process.
+
+use super::data::{Entry, Keys, Position};
+use super::setup::{Settings, Setup};
+
+/// The size of a snapshot without keys, and what each key adds to it, about.
+const SNAPSHOT_BYTES: (u64, u64) = (89, 48);
+
+/// What a disk loses while its server is down.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Damage {
+    /// So many entries at the end of the append-only file.
+    LogTail(usize),
+    /// The snapshot and the append-only file. The configuration stays, and so does `nodes.conf`.
+    AllData,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Snapshot {
+    pub(super) keys: Keys,
+    /// None if the server had no backlog.
+    pub(super) position: Option<Position>,
+}
+
+/// An append-only file. It does not name its replication history.
+#[derive(Debug, Default)]
+pub(super) struct AppendOnlyFile {
+    base: Keys,
+    entries: Vec<Entry>,
+    entry_bytes: u64,
+}
+
+impl AppendOnlyFile {
+    pub(super) fn rewritten(keys: &Keys) -> Self {
+        Self { base: keys.clone(), ..Self::default() }
+    }
+
+    pub(super) fn append(&mut self, entry: Entry) {
+        self.entry_bytes += entry.bytes();
+        self.entries.push(entry);
+    }
+
+    pub(super) fn base_bytes(&self) -> u64 {
+        SNAPSHOT_BYTES.0 + SNAPSHOT_BYTES.1 * self.base.len() as u64
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.base_bytes() + self.entry_bytes
+    }
+
+    pub(super) fn load(&self) -> Keys {
+        let mut keys = self.base.clone();
+        self.entries.iter().for_each(|entry| entry.apply_to(&mut keys));
+        keys
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Disk {
+    pub(super) snapshot: Snapshot,
+    pub(super) log: AppendOnlyFile,
+    /// The configuration file: its settings, and the host of its `replicaof`.
+    pub(super) settings: Settings,
+    pub(super) replica_of: Option<String>,
+}
+
+impl Disk {
+    pub(super) fn new(setup: &Setup) -> Self {
+        Self {
+            snapshot: Snapshot::default(),
+            log: AppendOnlyFile::default(),
+            settings: setup.settings(),
+            replica_of: setup.replica_of.clone(),
+        }
+    }
+
+    pub(super) fn damage(&mut self, damage: Damage) {
+        let log = &mut self.log;
+        match damage {
+            Damage::LogTail(count) => {
+                log.entries.truncate(log.entries.len().saturating_sub(count));
+                log.entry_bytes = log.entries.iter().map(Entry::bytes).sum();
+            }
+            Damage::AllData => (self.snapshot, *log) = Default::default(),
+        }
+    }
+}

@@ -1,0 +1,240 @@
+//! One machine, and the process that runs on it.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use rand::Rng;
+use rand::rngs::StdRng;
+use tokio::time::Instant;
+
+use super::cluster::NodeTable;
+use super::data::{Entry, HexId, Keys, ReplicationHistory};
+use super::disk::{AppendOnlyFile, Disk, Snapshot};
+use super::event_loop::Connection;
+use super::replication::{Follower, Packet, Upstream};
+use super::resp::Reply;
+use super::sentinel::Sentinel;
+use super::setup::{ConfigFile, Persistence, Settings, Setup};
+
+/// The port of every server, and that of every Sentinel.
+pub(super) const PORT: u16 = 6_379;
+pub(super) const SENTINEL_PORT: u16 = 26_379;
+/// How long a server takes to load its keys, at most.
+const MOST_LOADING_MS: u64 = 300;
+
+/// What `INFO` counts since the start of a process.
+#[derive(Debug, Default)]
+pub(super) struct Counters {
+    pub(super) sets: u64,
+    pub(super) deletes: u64,
+    pub(super) full_copies: u64,
+    pub(super) partial_copies: u64,
+    /// The changes that the last snapshot lacks.
+    pub(super) unsaved: u64,
+}
+
+/// The state that ends with the process.
+#[derive(Debug, Default)]
+pub(super) struct Process {
+    pub(super) run_id: HexId,
+    pub(super) settings: Settings,
+    pub(super) keys: Keys,
+    pub(super) history: ReplicationHistory,
+    /// None for a master.
+    pub(super) upstream: Option<Upstream>,
+    pub(super) followers: Vec<Follower>,
+    /// Whether the stream and the append-only file have had their `SELECT`.
+    pub(super) stream_has_select: bool,
+    pub(super) log_has_select: bool,
+    pub(super) paused_until: Option<Instant>,
+    pub(super) loading_until: Option<Instant>,
+    /// It answers nobody while `MIGRATE` waits for its target.
+    pub(super) busy_until: Option<Instant>,
+    pub(super) counters: Counters,
+    /// How many times its timer has fired.
+    pub(super) ticks: u64,
+}
+
+pub(super) struct Server {
+    pub(super) setup: Setup,
+    pub(super) ip: IpAddr,
+    pub(super) disk: Disk,
+    /// Only used in cluster mode. It is always on the disk, too, as `nodes.conf`.
+    pub(super) table: NodeTable,
+    pub(super) sentinel: Option<Sentinel>,
+    pub(super) process: Process,
+    pub(super) started_at: Instant,
+    pub(super) is_running: bool,
+    pub(super) is_stalled: bool,
+    /// Whether its event loop may have something to do.
+    pub(super) is_due: bool,
+    /// How long its master's stream takes to arrive.
+    pub(super) lag: Duration,
+    /// A connection stays here until both ends have closed it.
+    pub(super) connections: BTreeMap<u64, Connection>,
+    pub(super) random: StdRng,
+}
+
+impl Server {
+    pub(super) fn new(setup: Setup, ip: IpAddr, mut random: StdRng) -> Self {
+        Self {
+            disk: Disk::new(&setup),
+            table: NodeTable::new(HexId(random.random())),
+            sentinel: None,
+            process: Process::default(),
+            started_at: Instant::now(),
+            is_running: false,
+            is_stalled: false,
+            is_due: false,
+            lag: Duration::ZERO,
+            connections: BTreeMap::new(),
+            setup,
+            ip,
+            random,
+        }
+    }
+
+    pub(super) fn port(&self) -> u16 {
+        if self.sentinel.is_some() { SENTINEL_PORT } else { PORT }
+    }
+
+    pub(super) fn new_id(&mut self) -> HexId {
+        HexId(self.random.random())
+    }
+
+    /// Whether its event loop turns.
+    pub(super) fn is_awake(&self, now: Instant) -> bool {
+        self.is_running && !self.is_stalled && self.process.busy_until.is_none_or(|it| it <= now)
+    }
+
+    pub(super) fn is_loading(&self, now: Instant) -> bool {
+        self.process.loading_until.is_some_and(|until| now < until)
+    }
+
+    pub(super) fn is_paused(&self, now: Instant) -> bool {
+        self.process.paused_until.is_some_and(|until| now < until)
+    }
+
+    pub(super) fn is_master(&self) -> bool {
+        self.process.upstream.is_none()
+    }
+
+    /// Starts a process with what is on the disk.
+    pub(super) fn start(&mut self, now: Instant) {
+        if self.setup.file != ConfigFile::Rewritable {
+            self.disk.settings = self.setup.settings();
+            self.disk.replica_of.clone_from(&self.setup.replica_of);
+        }
+        let master = match self.setup.is_clustered {
+            true => self.table.master_host(),
+            false => self.disk.replica_of.clone(),
+        };
+        let Snapshot { keys, position } = match self.setup.persistence {
+            Persistence::AppendOnly => Snapshot { keys: self.disk.log.load(), position: None },
+            _ => self.disk.snapshot.clone(),
+        };
+        let id = self.new_id();
+        let mut history = position.map_or(ReplicationHistory::new(id), ReplicationHistory::at);
+        if position.is_some() && master.is_none() {
+            // Recorded: a master names the history of its snapshot as its parent.
+            history.fork(id);
+        }
+        self.process = Process {
+            run_id: self.new_id(),
+            settings: self.disk.settings.clone(),
+            upstream: master.map(Upstream::new),
+            keys,
+            history,
+            ..Process::default()
+        };
+        (self.is_running, self.is_stalled, self.started_at) = (true, false, now);
+        self.begin_loading(now);
+        if self.setup.is_clustered {
+            self.rejoin_cluster();
+        }
+    }
+
+    pub(super) fn begin_loading(&mut self, now: Instant) {
+        if !self.process.keys.is_empty() {
+            let ms = self.random.random_range(0..MOST_LOADING_MS);
+            self.process.loading_until = Some(now + Duration::from_millis(ms));
+        }
+    }
+
+    /// Ends the process at once.
+    pub(super) fn kill(&mut self) {
+        self.is_running = false;
+        self.process = Process::default();
+        self.connections.values_mut().for_each(Connection::close);
+    }
+
+    /// Writes a snapshot.
+    pub(super) fn save(&mut self) {
+        let Process { keys, history, counters, .. } = &mut self.process;
+        let position = history.has_backlog.then(|| history.position());
+        self.disk.snapshot = Snapshot { keys: keys.clone(), position };
+        counters.unsaved = 0;
+    }
+
+    /// Replaces all keys, in memory and on the disk.
+    pub(super) fn replace_keys(&mut self, keys: Keys) {
+        self.disk.log = AppendOnlyFile::rewritten(&keys);
+        (self.process.keys, self.process.log_has_select) = (keys, false);
+    }
+
+    /// Carries out a command of a client. Only a master passes it on.
+    pub(super) fn originate(&mut self, entry: Entry) {
+        self.apply(&entry);
+        if !self.is_master() || !self.process.history.has_backlog {
+            return;
+        }
+        if !matches!(entry, Entry::Ping) && !self.process.stream_has_select {
+            self.process.stream_has_select = true;
+            self.pass_on(Entry::Select);
+        }
+        self.pass_on(entry);
+    }
+
+    /// Carries out an entry, whether it comes from a client or from the master.
+    pub(super) fn apply(&mut self, entry: &Entry) {
+        let process = &mut self.process;
+        entry.apply_to(&mut process.keys);
+        match entry {
+            Entry::Set(..) => process.counters.sets += 1,
+            Entry::Delete(_) => process.counters.deletes += 1,
+            Entry::Publish(channel, text) => return self.publish(channel, text),
+            Entry::SetSlot(slot, change) => return self.table.change_slot(*slot, *change),
+            Entry::Select | Entry::Ping => {}
+        }
+        process.counters.unsaved += u64::from(entry.is_write());
+        if entry.is_write() && self.setup.persistence == Persistence::AppendOnly {
+            if !std::mem::replace(&mut process.log_has_select, true) {
+                self.disk.log.append(Entry::Select);
+            }
+            self.disk.log.append(entry.clone());
+        }
+    }
+
+    /// Adds an entry to the history, and to the buffers of the replicas.
+    pub(super) fn pass_on(&mut self, entry: Entry) {
+        let Process { followers, history, settings, .. } = &mut self.process;
+        for follower in followers.iter_mut().filter(|it| it.is_online) {
+            follower.unsent.push(Packet::Entry(entry.clone()));
+        }
+        history.append(entry, settings.number("repl-backlog-size"));
+    }
+
+    /// A pattern matches only the channel of its own name.
+    fn publish(&mut self, channel: &str, text: &str) {
+        for connection in self.connections.values_mut().filter(|it| !it.is_closed) {
+            let session = &connection.session;
+            if session.channels.iter().any(|it| it == channel) {
+                connection.unsent.push(Reply::texts(["message", channel, text]));
+            }
+            if session.patterns.iter().any(|it| it == channel) {
+                connection.unsent.push(Reply::texts(["pmessage", channel, channel, text]));
+            }
+        }
+    }
+}
