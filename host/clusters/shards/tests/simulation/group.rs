@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -11,44 +10,50 @@ use futures_util::stream::{self, BoxStream, StreamExt};
 use parking_lot::Mutex;
 use portolan_consensus::documents::DocumentError;
 use portolan_consensus::{ClusterKey, Consistency, Error, Feature, Key, Op, Record, Revision, Txn};
-use portolan_engine::twin::Twin;
-use portolan_engine::{ClusterState, Engine, NodeAccess, NodeId};
-use portolan_shards::{ClusterRef, DownVotes, Event, EventKind, Group, ShardsOptions};
+use portolan_engine::NodeId;
+use portolan_shards::{ClusterRef, DownVotes, Event, EventKind, Group};
 use portolan_types::Message;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use tokio::time::{Instant, sleep, timeout};
-
-use crate::history::History;
+use tokio::time::{Instant, sleep};
 
 const VOTERS: usize = 3;
 /// The time of day at which a run begins.
 const EPOCH_MS: u64 = 1_700_000_000_000;
 
+/// What a group needs from the simulation around it.
+#[async_trait]
+pub(crate) trait Surroundings: Send + Sync {
+    /// Gets every commit with its events.
+    fn committed(&self, change: &Txn, events: &[(EventKind, Message)]);
+
+    /// Whether a voter that does not lead misses a node.
+    async fn misses(&self, node: &NodeId) -> bool;
+
+    /// Whether one of the three voters is gone.
+    fn lacks_voter(&self) -> bool {
+        false
+    }
+
+    fn supports(&self, _: Feature) -> bool {
+        true
+    }
+}
+
 pub(crate) struct MemoryGroup {
     /// The last revision, and the records.
     store: Mutex<(Revision, BTreeMap<Key, Record>)>,
-    history: Arc<History>,
-    twin: Arc<Twin>,
-    password: &'static str,
+    surroundings: Arc<dyn Surroundings>,
     key: ClusterKey,
     random: Mutex<StdRng>,
     start: Instant,
 }
 
 impl MemoryGroup {
-    /// `history` gets every commit and keeps the events. `password` is that of the nodes.
-    pub(crate) fn new(
-        seed: u64,
-        history: Arc<History>,
-        twin: Arc<Twin>,
-        password: &'static str,
-    ) -> Self {
+    pub(crate) fn new(seed: u64, surroundings: Arc<dyn Surroundings>) -> Self {
         Self {
             store: Mutex::default(),
-            history,
-            twin,
-            password,
+            surroundings,
             key: ClusterKey::random(),
             random: Mutex::new(StdRng::seed_from_u64(seed)),
             start: Instant::now(),
@@ -93,15 +98,9 @@ impl MemoryGroup {
         Ok(*revision)
     }
 
-    /// Whether another voter misses a node. An empty server in no cluster is not that node.
-    async fn misses(&self, node: &NodeAccess) -> bool {
+    async fn misses(&self, node: &NodeId) -> bool {
         self.round_trip().await;
-        let patience = Duration::from_millis(ShardsOptions::default().probe_timeout_ms);
-        match timeout(patience, self.twin.probe(node)).await {
-            Ok(Ok(probe)) => probe.cluster_state == ClusterState::Outside && probe.sequence <= 1,
-            Ok(Err(error)) => error.is_absence(),
-            Err(_) => true,
-        }
+        self.surroundings.misses(node).await
     }
 }
 
@@ -133,7 +132,7 @@ impl Group for MemoryGroup {
         self.round_trip().await;
         let applied = self.apply(&change);
         if applied.is_ok() {
-            self.history.committed(&change, events);
+            self.surroundings.committed(&change, events);
         }
         self.round_trip().await;
         Ok(applied?)
@@ -144,35 +143,23 @@ impl Group for MemoryGroup {
     }
 
     async fn votes(&self, _: &ClusterRef, id: &NodeId, patience: Duration) -> DownVotes {
-        let cluster = self.history.cluster();
-        let mut down = 1;
-        if let Some((_, node)) = cluster.nodes().find(|(_, node)| node.id == *id) {
-            let node = NodeAccess {
-                process: None,
-                tls: None,
-                addr: node.addr.clone(),
-                username: None,
-                password: (!self.password.is_empty()).then(|| self.password.to_owned().into()),
-            };
-            let third = async {
-                if self.history.lacks_voter.load(Ordering::Relaxed) {
-                    sleep(patience).await;
-                    return false;
-                }
-                self.misses(&node).await
-            };
-            let (second, third) = tokio::join!(self.misses(&node), third);
-            down += usize::from(second) + usize::from(third);
-        }
-        DownVotes { down, voters: VOTERS }
+        let third = async {
+            if self.surroundings.lacks_voter() {
+                sleep(patience).await;
+                return false;
+            }
+            self.misses(id).await
+        };
+        let (second, third) = tokio::join!(self.misses(id), third);
+        DownVotes { down: 1 + usize::from(second) + usize::from(third), voters: VOTERS }
     }
 
     fn key(&self) -> Option<ClusterKey> {
         Some(self.key.clone())
     }
 
-    fn supports(&self, _: Feature) -> bool {
-        true
+    fn supports(&self, feature: Feature) -> bool {
+        self.surroundings.supports(feature)
     }
 
     fn now_ms(&self) -> u64 {

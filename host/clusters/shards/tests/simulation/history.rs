@@ -20,8 +20,8 @@ use crate::ledger::Ledger;
 use crate::stage::master;
 use crate::trace::Trace;
 
-const CLUSTER_KEY: &str = "cluster/ns/c";
-const QUEUE_KEY: &str = "migrations/ns/c";
+pub(crate) const CLUSTER_KEY: &str = "cluster/ns/c";
+pub(crate) const QUEUE_KEY: &str = "migrations/ns/c";
 /// How long after its recovery a master may still be replaced: a round that has missed it waits for probes and votes.
 const AFTERMATH: Duration = Duration::from_secs(4);
 /// How many migrations of a cluster may run at the same time.
@@ -32,8 +32,8 @@ const UNSEEDED: [&str; 4] =
 
 /// The parts of the migration queue that are checked here.
 #[derive(Serialize, Deserialize)]
-struct Queue {
-    jobs: Vec<Job>,
+pub(crate) struct Queue {
+    pub(crate) jobs: Vec<Job>,
 }
 
 impl Document for Queue {}

@@ -19,9 +19,11 @@ mod group;
 mod history;
 mod ledger;
 mod races;
+mod redis;
 mod silence;
 mod site_loss;
 mod stage;
+mod surroundings;
 mod trace;
 mod writer;
 

@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::group::MemoryGroup;
 use crate::history::History;
+use crate::surroundings::TwinSurroundings;
 use crate::trace::Trace;
 
 pub(crate) const NAMESPACE: &str = "ns";
@@ -41,7 +42,9 @@ impl Stage {
         let log = trace.clone();
         let twin = Twin::seeded(seed, move |line| log.note(line));
         let history = Arc::new(History::new(&twin, &trace));
-        let group = MemoryGroup::new(!seed, history.clone(), twin.clone(), password);
+        let surroundings =
+            TwinSurroundings { history: history.clone(), twin: twin.clone(), password };
+        let group = MemoryGroup::new(!seed, Arc::new(surroundings));
         let shards = Shards::in_group(
             Arc::new(group),
             Engines::only(twin.clone()),

@@ -1,0 +1,145 @@
+//! The real controller and the real engines on simulated Redis and Valkey servers, in replica sets and in cluster mode.
+//!
+//! A seed chooses a `layout` and one of four scenarios:
+//!
+//! * `patience`: stalls and cuts that are shorter than the default patience cause no failover and lose no write.
+//! * `faults`, with strangers: other people's servers get the addresses of nodes, and Portolan leaves them alone.
+//! * `faults`, without: kills, restarts with less data, long stalls, moves, requests, and changes of the leader.
+//! * `sentinels`: Portolan follows the Sentinels that have a quorum, and ignores one that was forgotten.
+//!
+//! `clients` write all the time, and every run ends with the checks of `recovery` and `audit`. A seed repeats its faults
+//! exactly. The controller's part may differ, because the tags of a replica set and Tokio's `select!` are random.
+
+mod audit;
+mod clients;
+mod faults;
+mod journal;
+mod layout;
+mod patience;
+mod recovery;
+mod sentinels;
+mod stage;
+mod strangers;
+
+use std::sync::Arc;
+
+use portolan_engine::simulated::Release;
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+
+use self::layout::Layout;
+use self::stage::RedisStage;
+use crate::driver::Coverage;
+use crate::{from_environment, seeds, simulate};
+
+const SEEDS: u64 = 10;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Scenario {
+    Patience,
+    Strangers,
+    Faults,
+    Sentinels,
+}
+
+impl Scenario {
+    fn of(seed: u64) -> Self {
+        let all = [Self::Patience, Self::Strangers, Self::Faults, Self::Sentinels, Self::Faults];
+        all[seed as usize % all.len()]
+    }
+}
+
+/// A defect that the checks must find. None of them needs a hook in the product.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Defect {
+    /// The group is at the feature level of 0.3.0, which trusts every server without a tag.
+    TrustsUntaggedServers,
+    /// `failover_after` is 3, the default of 0.3.0.
+    Impatient,
+    /// The nodes show no sign of the Sentinels.
+    SentinelsAreHidden,
+    /// No event reaches the operator.
+    EventsAreDropped,
+}
+
+struct Outcome {
+    failure: Option<String>,
+    trace: Vec<String>,
+    coverage: Coverage,
+}
+
+fn run(release: Release, seed: u64, defect: Option<Defect>) -> Outcome {
+    simulate(async {
+        // Each release gets other faults.
+        let mut random = StdRng::seed_from_u64(seed | (release as u64) << 56);
+        let scenario = Scenario::of(seed);
+        let layout = Layout::choose(release, scenario, &mut random);
+        let stage = Arc::new(RedisStage::new(random.random(), layout, defect));
+        stage.trace.note(format!("{scenario:?}: {:?}", stage.layout));
+        match scenario {
+            Scenario::Patience => patience::run(&stage, random).await,
+            Scenario::Strangers => faults::run(&stage, random, true).await,
+            Scenario::Faults => faults::run(&stage, random, false).await,
+            Scenario::Sentinels => sentinels::run(&stage, random).await,
+        }
+        stage.end_tasks();
+        let mut coverage = stage.coverage.lock().clone();
+        for event in stage.journal.events() {
+            *coverage.entry(event.kind.to_string()).or_default() += 1;
+        }
+        Outcome {
+            failure: stage.trace.failure.lock().take(),
+            trace: std::mem::take(&mut stage.trace.lines.lock()),
+            coverage,
+        }
+    })
+}
+
+fn run_all(release: fn(u64) -> Release) {
+    let (mut failures, mut sum) = (vec![], Coverage::new());
+    for seed in seeds(SEEDS) {
+        let outcome = run(release(seed), seed, None);
+        if from_environment("PORTOLAN_SEED").is_some() {
+            println!("{}", outcome.trace.join("\n"));
+        }
+        if let Some(failure) = outcome.failure {
+            println!("PORTOLAN_SEED={seed}: {failure}");
+            failures.push(seed);
+        }
+        for (what, count) in outcome.coverage {
+            *sum.entry(what).or_default() += count;
+        }
+    }
+    println!("{sum:#?}");
+    assert!(failures.is_empty(), "these seeds fail: {failures:?}");
+    if seeds(SEEDS).count() as u64 >= SEEDS {
+        for what in ["failover", "writes kept", "strangers"] {
+            assert!(sum.get(what) > Some(&0), "no {what}");
+        }
+    }
+}
+
+#[test]
+fn no_harm_is_done_to_redis() {
+    run_all(|_| Release::Redis7);
+}
+
+#[test]
+fn no_harm_is_done_to_valkey() {
+    run_all(|seed| if seed % 3 == 0 { Release::Valkey8 } else { Release::Valkey9 });
+}
+
+#[test]
+fn planted_defects_are_found() {
+    for (defect, scenario, finding) in [
+        (Defect::TrustsUntaggedServers, Scenario::Strangers, "has lost or changed its keys"),
+        (Defect::Impatient, Scenario::Patience, "a short fault has caused"),
+        (Defect::SentinelsAreHidden, Scenario::Sentinels, "while Sentinels watch"),
+        (Defect::EventsAreDropped, Scenario::Faults, "no event tells"),
+    ] {
+        let seeds = (0..200).filter(|seed| Scenario::of(*seed) == scenario);
+        let mut failures =
+            seeds.filter_map(|seed| run(Release::Redis7, seed, Some(defect)).failure);
+        assert!(failures.any(|it| it.contains(finding)), "{defect:?}");
+    }
+}

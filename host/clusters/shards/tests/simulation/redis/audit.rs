@@ -1,0 +1,96 @@
+//! What has become of the acknowledged writes, in a cluster that has come to rest.
+//!
+//! Replication is asynchronous and most servers keep little on their disks, so faults do lose writes. Portolan counts
+//! bytes or keys, which are not compared with the writes here. But a later event of the write's shard must tell the
+//! operator: `writes-lost`, a failover that nobody asked for, or the restart of a master.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use portolan_engine::{SlotRange, hash_slot};
+use portolan_shards::EventKind;
+
+use super::clients::Acknowledged;
+use super::journal::StoredEvent;
+use super::stage::RedisStage;
+
+/// A failover is stored before the successor takes over. The old master takes writes until then, for so long at most.
+const TAKING_OVER: Duration = Duration::from_secs(5);
+
+/// The writes that the master of their slot does not have, each with the index of that shard.
+fn missing(stage: &RedisStage) -> Vec<(usize, Acknowledged)> {
+    let cluster = stage.journal.cluster();
+    let masters = (0..cluster.shards.len()).map(|shard| stage.master(shard).unwrap());
+    let contents = Vec::from_iter(masters.map(|master| stage.world.contents(master)));
+    let owner = |key: &str| cluster.owner(SlotRange::single(hash_slot(key)).unwrap()).unwrap();
+    let writes =
+        std::mem::take(&mut *stage.writes.lock()).into_iter().map(|it| (owner(&it.key), it));
+    let (kept, missing): (Vec<_>, _) =
+        writes.partition(|(shard, it)| contents[*shard].contains_key(&*it.key));
+    stage.count("writes kept", kept.len());
+    missing
+}
+
+/// An error that names these writes, unless there are none.
+fn none(stage: &RedisStage, writes: &[(usize, Acknowledged)], what: &str) -> Result<(), String> {
+    let describe =
+        |Acknowledged { key, by, at }: &_| format!("{key} ({by}, {} ms)", stage.trace.ms(*at));
+    match writes.first().zip(writes.last()) {
+        Some(((_, first), (_, last))) => Err(format!(
+            "{what} {} writes, from {} to {}",
+            writes.len(),
+            describe(first),
+            describe(last)
+        )),
+        None => Ok(()),
+    }
+}
+
+pub(super) fn nothing_is_lost(stage: &RedisStage) -> Result<(), String> {
+    none(stage, &missing(stage), "a short fault has caused the loss of")?;
+    match stage.journal.events().iter().find(|it| it.kind == EventKind::WritesLost) {
+        Some(event) => Err(format!("a loss is reported that did not happen: {}", event.text)),
+        None => Ok(()),
+    }
+}
+
+pub(super) fn no_loss_is_silent(stage: &RedisStage) -> Result<(), String> {
+    let (events, mut silent) = (stage.journal.events(), vec![]);
+    for (owner, write) in missing(stage) {
+        let first_owner =
+            stage.servers().iter().position(|it| *it == write.by).unwrap() / stage.layout.per_shard;
+        // A migration may have taken the write through any shard.
+        let shards =
+            match stage.journal.jobs().iter().any(|job| job.slots.overlaps(slot_of(&write))) {
+                true => BTreeSet::from_iter(0..stage.layout.shards),
+                false => BTreeSet::from([owner, first_owner]),
+            };
+        let is_about = |it: &StoredEvent| {
+            shards.iter().any(|shard| it.text.contains(&format!("shard {shard}")))
+        };
+        let is_later = |it: &StoredEvent| {
+            it.at >= write.at || it.kind == EventKind::Failover && write.at - it.at < TAKING_OVER
+        };
+        let later = || events.iter().filter(|it| is_later(it) && is_about(it));
+        if later().any(|it| it.kind == EventKind::WritesLost) {
+            stage.count("writes lost, and reported", 1);
+        } else if later().any(warns_of_loss) {
+            stage.count("writes lost in a reported failover or restart", 1);
+        } else {
+            silent.push((owner, write));
+        }
+    }
+    none(stage, &silent, "no event tells of the loss of")
+}
+
+fn slot_of(write: &Acknowledged) -> SlotRange {
+    SlotRange::single(hash_slot(&write.key)).unwrap()
+}
+
+fn warns_of_loss(event: &StoredEvent) -> bool {
+    match event.kind {
+        EventKind::Failover => !event.text.contains(", as requested"),
+        EventKind::NodeUp => event.text.contains("was restarted"),
+        _ => false,
+    }
+}

@@ -1,0 +1,205 @@
+//! Faults in any number and of any length, with the requests of an operator in between.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use portolan_engine::simulated::{Cut, Damage, ServerId};
+use portolan_engine::{SlotRange, hash_slot};
+use portolan_shards::MigrationRequest;
+use rand::Rng;
+use rand::rngs::StdRng;
+use rand::seq::SliceRandom;
+use tokio::time::sleep;
+
+use super::layout::one_of;
+use super::stage::{RedisStage, WARM_UP, up_to_ms};
+use super::strangers::Stranger;
+use super::{audit, clients, recovery};
+use crate::stage::{CLUSTER, NAMESPACE};
+
+const STEPS: usize = 14;
+/// How many slots a migration moves at most, on each side of a client's slot.
+const MOST_NEIGHBOURS: u16 = 12;
+
+/// A fault that lasts until it is mended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Fault {
+    Killed,
+    Stalled,
+    Cut(Cut),
+    /// Stalled and cut, as a paused machine is.
+    Frozen,
+    /// It is down, and the stranger has this address of its.
+    Displaced(IpAddr),
+}
+
+struct Driver<'a> {
+    stage: &'a Arc<RedisStage>,
+    random: StdRng,
+    faults: BTreeMap<ServerId, Fault>,
+    stranger: Option<Stranger>,
+}
+
+pub(super) async fn run(stage: &Arc<RedisStage>, mut random: StdRng, has_stranger: bool) {
+    let mut stranger = has_stranger.then(|| Stranger::start(stage, &mut random));
+    stage.create(&mut random).await;
+    let clients = clients::start(stage, &mut random);
+    sleep(WARM_UP).await;
+    stranger.iter_mut().for_each(|it| it.fill(stage, &mut random));
+    let mut driver = Driver { stage, random, faults: BTreeMap::new(), stranger };
+    for _ in 0..STEPS {
+        driver.step().await;
+    }
+    while !driver.faults.is_empty() {
+        driver.mend();
+    }
+    stage.trace.note("all faults are mended");
+    sleep(up_to_ms(&mut driver.random, 3_000)).await;
+    drop(clients);
+    // The harm to a stranger is the first thing to report, and an operator could only add to it.
+    let check_stranger =
+        || driver.stranger.iter().for_each(|it| stage.trace.check(it.check(stage)));
+    check_stranger();
+    if !stage.trace.has_failed() && recovery::comes_to_rest(stage).await {
+        check_stranger();
+        stage.trace.check(audit::no_loss_is_silent(stage));
+    }
+}
+
+impl Driver<'_> {
+    async fn step(&mut self) {
+        let server = self.stage.victim(&mut self.random);
+        match self.random.random_range(0..20) {
+            0..7 if !self.faults.is_empty() => self.mend(),
+            0 if self.stage.layout.is_named => self.move_all().await,
+            0..14 if self.faults.contains_key(&server) => {}
+            0..10 if self.can_displace() => self.displace(server).await,
+            0..10 => self.inflict(server),
+            10..14 => self.restart(server).await,
+            14 | 15 => {
+                self.stage.trace.note("the leader dies");
+                self.stage.elect(up_to_ms(&mut self.random, 1_500));
+            }
+            16..19 if self.stage.layout.shards > 1 => self.migrate(),
+            _ => {
+                let (stage, shard) =
+                    (self.stage.clone(), self.random.random_range(0..self.stage.layout.shards));
+                self.stage.on_leader(async move { drop(stage.fail_over(shard).await) });
+            }
+        }
+        let most_ms = one_of(&mut self.random, &[100, 1_000, 4_000, 4_000, 14_000]);
+        sleep(up_to_ms(&mut self.random, most_ms)).await;
+    }
+
+    fn inflict(&mut self, server: ServerId) {
+        use Fault::{Frozen, Killed, Stalled};
+        let (all, some) = (Fault::Cut(Cut::FromAll), Fault::Cut(Cut::FromPortolan));
+        let fault =
+            one_of(&mut self.random, &[Killed, Killed, Stalled, Stalled, Frozen, all, some]);
+        self.stage.trace.note(format!("{server}: {fault:?}"));
+        let world = &self.stage.world;
+        world.set_stalled(server, matches!(fault, Stalled | Frozen));
+        match fault {
+            Fault::Cut(cut) => world.set_cut(server, Some(cut)),
+            Frozen => world.set_cut(server, Some(Cut::FromAll)),
+            Killed => world.kill(server),
+            Stalled | Fault::Displaced(_) => {}
+        }
+        self.faults.insert(server, fault);
+    }
+
+    /// Stops a server and starts it again at once, perhaps with less data. A named one may get another address.
+    async fn restart(&mut self, server: ServerId) {
+        let (world, random) = (&self.stage.world, &mut self.random);
+        let tail = Damage::LogTail(random.random_range(1..30));
+        let damage = one_of(random, &[None, None, Some(tail), Some(Damage::AllData)]);
+        let (is_orderly, moves) =
+            (random.random_ratio(1, 3), self.stage.layout.is_named && random.random());
+        self.stage.trace.note(format!(
+            "{server} restarts: orderly {is_orderly}, moves {moves}, loses {damage:?}"
+        ));
+        match is_orderly {
+            true => world.shut_down(server),
+            false => world.kill(server),
+        }
+        damage.into_iter().for_each(|damage| world.damage(server, damage));
+        sleep(up_to_ms(random, 300)).await;
+        if moves {
+            world.move_to(server, None);
+        }
+        world.restart(server);
+    }
+
+    /// Restarts all servers at other addresses, as when their pods are scheduled anew. Some get the address of another.
+    async fn move_all(&mut self) {
+        let (world, servers) = (&self.stage.world, self.stage.servers());
+        self.stage.trace.note("all servers shut down");
+        servers.iter().for_each(|it| world.shut_down(*it));
+        let mut free = Vec::from_iter(servers.iter().map(|it| world.move_to(*it, None)));
+        free.shuffle(&mut self.random);
+        for server in servers {
+            sleep(up_to_ms(&mut self.random, 500)).await;
+            world.move_to(*server, free.pop().filter(|_| self.random.random()));
+            self.stage.trace.note(format!("{server} starts at {}", world.addr(*server)));
+            world.restart(*server);
+        }
+    }
+
+    fn can_displace(&self) -> bool {
+        self.stranger.is_some() && !self.faults.values().any(|it| matches!(it, Fault::Displaced(_)))
+    }
+
+    /// Stops a server, and gives its address to the stranger. Its name still points there.
+    async fn displace(&mut self, server: ServerId) {
+        let world = &self.stage.world;
+        self.stage.trace.note(format!("{server} is killed"));
+        world.kill(server);
+        let most_ms = one_of(&mut self.random, &[10, 1_000, 6_000]);
+        sleep(up_to_ms(&mut self.random, most_ms)).await;
+        let ip = world.move_to(server, None);
+        world.point_name(server, ip);
+        self.stage.trace.note(format!("the stranger gets {ip}, the address of {server}"));
+        self.stranger.iter().for_each(|it| it.move_to(self.stage, Some(ip)));
+        self.faults.insert(server, Fault::Displaced(ip));
+        self.stage.count("strangers", 1);
+    }
+
+    fn mend(&mut self) {
+        let servers = Vec::from_iter(self.faults.keys().copied());
+        let (server, world) = (one_of(&mut self.random, &servers), &self.stage.world);
+        let fault = self.faults.remove(&server);
+        if let Some(Fault::Displaced(ip)) = fault {
+            // A named node returns at a new address, and the stranger stays.
+            let back_to = (!self.stage.layout.is_named).then_some(ip);
+            self.stranger
+                .iter()
+                .filter(|_| back_to.is_some())
+                .for_each(|it| it.move_to(self.stage, None));
+            world.move_to(server, back_to);
+        }
+        self.stage.trace.note(format!("{server} is mended at {} ({fault:?})", world.addr(server)));
+        world.set_stalled(server, false);
+        world.set_cut(server, None);
+        world.restart(server);
+    }
+
+    /// Moves the slot of a client, and some beside it.
+    fn migrate(&mut self) {
+        let (stage, random) = (self.stage.clone(), &mut self.random);
+        let (slot, neighbours) =
+            (hash_slot(one_of(random, &clients::TAGS)), random.random_range(0..=MOST_NEIGHBOURS));
+        let slots = SlotRange::new(slot - neighbours, slot + neighbours).unwrap();
+        let owner = stage.journal.cluster().owner(SlotRange::single(slot).unwrap()).unwrap();
+        let target = (owner + random.random_range(1..stage.layout.shards)) % stage.layout.shards;
+        self.stage.on_leader(async move {
+            let (shards, request) =
+                (stage.shards(), MigrationRequest { target, ..Default::default() });
+            let answer = shards.migrator.migrate_slots(NAMESPACE, CLUSTER, &[slots], request).await;
+            stage.trace.note(format!(
+                "slots {slots} are to move to shard {target}: {:?}",
+                answer.map(drop)
+            ));
+        });
+    }
+}
