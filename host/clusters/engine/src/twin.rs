@@ -123,6 +123,15 @@ impl Twin {
         self.change(node, |node| node.data.cut(writes));
     }
 
+    /// Kills two nodes, and gives each the address of the other.
+    pub fn swap_addresses(&self, one: &NodeAddr, other: &NodeAddr) {
+        self.kill(one);
+        self.kill(other);
+        if let [Some(one), Some(other)] = self.network.lock().nodes.get_disjoint_mut([one, other]) {
+            std::mem::swap(one, other);
+        }
+    }
+
     /// Makes a node accept connections and answer nothing, or answer again, also what it was asked meanwhile.
     pub fn set_hung(&self, node: &NodeAddr, hung: bool) {
         self.turn(node, if hung { Liveness::Hung } else { Liveness::Up });

@@ -42,7 +42,9 @@ impl Default for TwinNetwork {
 }
 
 impl TwinNetwork {
-    pub(super) fn add(&mut self, node: TwinNode) -> NodeAddr {
+    pub(super) fn add(&mut self, mut node: TwinNode) -> NodeAddr {
+        // No two processes have the same name, whichever address they get.
+        node.starts += u64::from(self.count) << 32;
         loop {
             self.count += 1;
             let ip = Ipv4Addr::from(NETWORK | self.count);

@@ -112,7 +112,7 @@ pub(super) struct TwinNode {
     pub(super) has_topology_on_disk: bool,
     /// Whether its topology names a master that does not exist.
     pub(super) is_held: bool,
-    /// How often it was started.
+    /// Names its process, and grows with each start.
     pub(super) starts: u64,
     /// Grows whenever it closes the connections of its replicas.
     pub(super) feed: u64,

@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use portolan_engine::simulated::{Release, Reply, ServerId, Setup, World};
 use portolan_engine::suite::Stage;
-use portolan_engine::{Engine, EngineKind, NodeAccess, Redis};
+use portolan_engine::{EngineCommands, EngineKind, NodeAccess, Redis};
 
 const PASSWORD: &str = "a password";
 
@@ -38,7 +38,7 @@ impl SimulatedStage {
 
 #[async_trait(?Send)]
 impl Stage for SimulatedStage {
-    fn engine(&self) -> &dyn Engine {
+    fn engine(&self) -> &dyn EngineCommands {
         &self.engine
     }
 
@@ -48,7 +48,8 @@ impl Stage for SimulatedStage {
 
     async fn node(&self) -> NodeAccess {
         let addr = self.world.addr(self.world.start(&self.setup)).parse().unwrap();
-        NodeAccess { addr, username: None, password: Some(PASSWORD.to_owned().into()), tls: None }
+        let password = Some(PASSWORD.to_owned().into());
+        NodeAccess { addr, username: None, password, tls: None, process: None }
     }
 
     async fn write(&self, node: &NodeAccess, key: &str, value: &str) -> Result<(), String> {

@@ -35,9 +35,8 @@ pub(crate) trait Surroundings: Send + Sync {
         false
     }
 
-    fn supports(&self, _: Feature) -> bool {
-        true
-    }
+    /// See [`Group::supports`].
+    fn supports(&self, feature: Feature) -> bool;
 }
 
 pub(crate) struct MemoryGroup {

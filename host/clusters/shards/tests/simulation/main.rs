@@ -4,6 +4,8 @@
 //! One seed is one cluster with its own group, on one thread and on virtual time, so it replays exactly.
 //! `PORTOLAN_SEED=17` runs only that seed and prints what happened, and `PORTOLAN_SEEDS=1000` runs more seeds than
 //! usual.
+//!
+//! `bystanders` adds strangers and a rival controller, and `redis` does all this for Redis and Valkey.
 
 #![allow(
     clippy::expect_used,
@@ -12,6 +14,7 @@
     reason = "helpers of tests fail like tests"
 )]
 
+mod bystanders;
 mod driver;
 mod end;
 mod evacuation;

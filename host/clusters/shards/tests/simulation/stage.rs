@@ -28,6 +28,7 @@ pub(crate) struct Stage {
     pub(crate) twin: Arc<Twin>,
     pub(crate) trace: Arc<Trace>,
     pub(crate) history: Arc<History>,
+    pub(crate) surroundings: Arc<TwinSurroundings>,
     /// The service. It has no state of its own, so it stands for that of every member.
     pub(crate) shards: Arc<Shards>,
     pub(crate) password: &'static str,
@@ -42,9 +43,14 @@ impl Stage {
         let log = trace.clone();
         let twin = Twin::seeded(seed, move |line| log.note(line));
         let history = Arc::new(History::new(&twin, &trace));
-        let surroundings =
-            TwinSurroundings { history: history.clone(), twin: twin.clone(), password };
-        let group = MemoryGroup::new(!seed, Arc::new(surroundings));
+        let surroundings = Arc::new(TwinSurroundings {
+            history: history.clone(),
+            twin: twin.clone(),
+            password,
+            stranger_at: Mutex::default(),
+            lacks_identity: false.into(),
+        });
+        let group = MemoryGroup::new(!seed, surroundings.clone());
         let shards = Shards::in_group(
             Arc::new(group),
             Engines::only(twin.clone()),
@@ -56,6 +62,7 @@ impl Stage {
             twin,
             trace,
             history,
+            surroundings,
             shards: shards.unwrap(),
             password,
             cluster_ref: format!("{NAMESPACE}/{CLUSTER}").parse().unwrap(),

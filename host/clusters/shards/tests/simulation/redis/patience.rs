@@ -12,12 +12,11 @@ use tokio::time::sleep;
 use super::layout::one_of;
 use super::stage::{RedisStage, WARM_UP, up_to_ms};
 use super::{Defect, audit, clients, recovery};
+use crate::bystanders::{CUT_MS, STALL_MS};
 use crate::stage::{CLUSTER, NAMESPACE};
 
 const FAULTS: usize = 4;
-/// The longest stall and the longest cut.
-pub(crate) const STALL_MS: u64 = 9_900;
-pub(crate) const CUT_MS: u64 = 4_900;
+
 /// The least time between two faults. Portolan can tell them apart only if it has got an answer in between.
 const CALM: Duration = Duration::from_secs(3);
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use portolan_engine::simulated::{Reply, ServerId, ServerView};
 use portolan_engine::{Role, SlotRange, hash_slot};
-use portolan_shards::{Cluster, JobAction, JobState, Node, Shard};
+use portolan_shards::{Cluster, JobAction, JobState, Node, Outage, Shard};
 use tokio::time::{Instant, sleep};
 
 use super::stage::RedisStage;
@@ -51,7 +51,18 @@ pub(super) async fn comes_to_rest(stage: &RedisStage) -> bool {
 }
 
 /// Consents to the servers that Portolan takes for strangers, and that are the cluster's own.
-async fn adopt_nodes(_stage: &RedisStage) {}
+async fn adopt_nodes(stage: &RedisStage) {
+    for (_, node) in stage.journal.cluster().nodes() {
+        let is_ours =
+            stage.world.server_at(&node.addr).is_some_and(|it| stage.servers().contains(&it));
+        if is_ours && node.outage == Some(Outage::Stranger) {
+            let answer =
+                stage.shards().configurator.adopt_node(NAMESPACE, CLUSTER, node.id.as_str()).await;
+            stage.trace.note(format!("the operator adopts {}: {answer:?}", node.addr));
+            stage.count("adoptions", usize::from(answer.is_ok()));
+        }
+    }
+}
 
 /// Fails over to a replica that has kept lost writes, and accepts the other losses. What fails is tried again.
 async fn end_losses(stage: &RedisStage) {

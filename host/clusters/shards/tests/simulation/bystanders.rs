@@ -1,0 +1,255 @@
+//! What Portolan must leave alone among Kvrocks twins: a stranger at the address of a node, the topology of another
+//! controller, and a master whose fault is shorter than the default patience. A seed has all three, in any order, and
+//! ends with the checks of `end`.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use portolan_engine::twin::TwinSettings;
+use portolan_engine::{
+    EngineCommands, EngineKind, NodeAccess, NodeAddr, NodeId, Role, SlotSet, Topology, TopologyNode,
+};
+use portolan_shards::{ClusterSettings, EventKind};
+use rand::rngs::StdRng;
+use rand::seq::SliceRandom;
+use rand::{Rng, SeedableRng};
+use tokio::time::sleep;
+
+use crate::stage::{CLUSTER, NAMESPACE, Stage, master};
+use crate::writer::write;
+use crate::{end, from_environment, seeds, simulate};
+
+const SEEDS: u64 = 10;
+/// The longest stall and the longest cut.
+pub(crate) const STALL_MS: u64 = 9_900;
+pub(crate) const CUT_MS: u64 = 4_900;
+/// The time between two incidents.
+const CALM: Duration = Duration::from_secs(6);
+/// By how many versions the rival is ahead.
+const LEAD: u64 = 100;
+
+/// A defect that the checks must find.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Defect {
+    /// The group is at the feature level of 0.3.0, which trusts every server that is in no cluster.
+    TrustsServersWithoutId,
+    /// `failover_after` is 3, the default of 0.3.0.
+    Impatient,
+    /// Somebody forces Portolan's topology on the nodes.
+    OverrulesRival,
+}
+
+#[derive(Clone, Copy)]
+enum Incident {
+    Stranger,
+    Rival,
+    ShortFault,
+}
+
+struct Driver {
+    stage: Arc<Stage>,
+    random: StdRng,
+    settings: TwinSettings,
+    defect: Option<Defect>,
+}
+
+#[test]
+fn no_harm_is_done_to_kvrocks() {
+    let failing = seeds(SEEDS).filter(|seed| {
+        let failure = run(*seed, None);
+        failure.inspect(|failure| println!("PORTOLAN_SEED={seed}: {failure}")).is_some()
+    });
+    assert_eq!(Vec::from_iter(failing), [0; 0], "these seeds fail");
+}
+
+#[test]
+fn planted_defects_are_found() {
+    for (defect, finding) in [
+        (Defect::TrustsServersWithoutId, "the stranger at"),
+        (Defect::Impatient, "a short fault"),
+        (Defect::OverrulesRival, "the rival's topology"),
+    ] {
+        let mut failures = (0..100).filter_map(|seed| run(seed, Some(defect)));
+        assert!(failures.any(|it| it.contains(finding)), "{defect:?}");
+    }
+}
+
+fn run(seed: u64, defect: Option<Defect>) -> Option<String> {
+    simulate(async {
+        let mut random = StdRng::seed_from_u64(seed);
+        let stage = Arc::new(Stage::new(random.random(), ""));
+        let settings =
+            TwinSettings { can_pause: random.random(), compares_histories: random.random() };
+        Driver { stage: stage.clone(), random, settings, defect }.run().await;
+        if from_environment("PORTOLAN_SEED").is_some() {
+            println!("{settings:?}\n{}", stage.trace.lines.lock().join("\n"));
+        }
+        stage.trace.failure.lock().take()
+    })
+}
+
+fn access(addr: &NodeAddr) -> NodeAccess {
+    NodeAccess { addr: addr.clone(), username: None, password: None, tls: None, process: None }
+}
+
+impl Driver {
+    async fn run(mut self) {
+        let stage = self.stage.clone();
+        let (shards, per_shard) =
+            (self.random.random_range(1..=3), self.random.random_range(2..=3));
+        let nodes = Vec::from_iter((0..shards * per_shard).map(|_| self.start()));
+        let trusts = self.defect == Some(Defect::TrustsServersWithoutId);
+        stage.surroundings.lacks_identity.store(trusts, Ordering::Relaxed);
+        stage.create(EngineKind::Kvrocks, &nodes, per_shard).await;
+        if self.defect == Some(Defect::Impatient) {
+            let settings =
+                ClusterSettings { failover_after: Some(3), ..ClusterSettings::default() };
+            stage.shards.configurator.set_settings(NAMESPACE, CLUSTER, settings).await.unwrap();
+        }
+        stage.elect(Duration::ZERO);
+        let writer = tokio::spawn(write(stage.clone(), self.random.random()));
+        let mut incidents = [Incident::Stranger, Incident::Rival, Incident::ShortFault];
+        incidents.shuffle(&mut self.random);
+        for incident in incidents {
+            sleep(CALM + self.up_to_ms(1_000)).await;
+            let checked = match incident {
+                Incident::Stranger => self.stranger().await,
+                Incident::Rival => self.rival().await,
+                Incident::ShortFault => self.short_fault().await,
+            };
+            stage.trace.check(checked);
+        }
+        writer.abort();
+        end::check(&stage).await;
+    }
+
+    fn start(&self) -> NodeAddr {
+        self.stage.twin.start_with("", self.settings).addr
+    }
+
+    fn up_to_ms(&mut self, most: u64) -> Duration {
+        Duration::from_millis(self.random.random_range(0..=most))
+    }
+
+    /// The address of a node, and mostly of a master.
+    fn victim(&mut self) -> NodeAddr {
+        let cluster = self.stage.stored();
+        let at = self.random.random_range(0..cluster.nodes().count());
+        let (shard, node) = cluster.nodes().nth(at).unwrap();
+        if self.random.random() { master(&cluster, shard) } else { &node.addr }.clone()
+    }
+
+    fn count(&self, kind: EventKind) -> usize {
+        self.stage.history.events.lock().iter().filter(|(it, _)| *it == kind).count()
+    }
+
+    /// A server with fewer keys than a node has, or more. It serves no slots, so the clients leave it alone.
+    async fn start_stranger(&mut self) -> NodeAddr {
+        let (addr, id, twin) = (self.start(), NodeId::random(), self.stage.twin.clone());
+        let alone = |version, slots| {
+            let me = TopologyNode {
+                id: id.clone(),
+                addr: addr.clone(),
+                role: Role::Master,
+                master: None,
+                slots,
+            };
+            Topology { version, members: vec![me], ..Topology::default() }
+        };
+        twin.push(&access(&addr), &id, &alone(1, SlotSet::all()), false).await.unwrap();
+        for number in 0..self.random.random_range(1..500) {
+            twin.write(&addr, &format!("theirs-{number}"), "theirs").unwrap();
+        }
+        twin.push(&access(&addr), &id, &alone(2, SlotSet::default()), false).await.unwrap();
+        if self.random.random_ratio(2, 3) {
+            twin.delete_topology(&addr);
+        }
+        addr
+    }
+
+    /// A node stops, and a stranger has its address for a while.
+    async fn stranger(&mut self) -> Result<(), String> {
+        let (aside, node, stage) = (self.start_stranger().await, self.victim(), self.stage.clone());
+        let Stage { twin, history, trace, surroundings, .. } = &*stage;
+        trace.note(format!("{node} is killed"));
+        history.reasons.lock().fault_begins(&node);
+        twin.kill(&node);
+        sleep(self.up_to_ms(4_000)).await;
+        twin.swap_addresses(&node, &aside);
+        twin.restart(&node);
+        *surroundings.stranger_at.lock() = Some(node.clone());
+        let state = || (twin.keys(&node), twin.topology_of(&node));
+        let before = state();
+        trace.note(format!(
+            "a stranger with {} keys and {:?} gets {node}",
+            before.0.len(),
+            before.1
+        ));
+        sleep(self.up_to_ms(12_000)).await;
+        let is_untouched = state() == before;
+        trace.note(format!("{node} is back"));
+        *surroundings.stranger_at.lock() = None;
+        twin.swap_addresses(&node, &aside);
+        twin.restart(&node);
+        history.reasons.lock().fault_ends(&node);
+        is_untouched
+            .then_some(())
+            .ok_or(format!("the stranger at {node} has other keys or another topology"))
+    }
+
+    /// Another controller gives all nodes a higher version. They keep it until an operator decides.
+    async fn rival(&mut self) -> Result<(), String> {
+        let stage = self.stage.clone();
+        let mut theirs = stage.twin.topology_of(master(&stage.stored(), 0)).ok_or("no topology")?;
+        let conflicts = self.count(EventKind::Conflict);
+        theirs.version += LEAD;
+        stage.trace.note(format!("a rival pushes version {}", theirs.version));
+        for member in &theirs.members {
+            stage.twin.push(&access(&member.addr), &member.id, &theirs, false).await.unwrap();
+        }
+        sleep(self.up_to_ms(3_000)).await;
+        if self.random.random() {
+            stage.trace.note("the leader dies");
+            stage.elect(self.up_to_ms(1_500));
+        }
+        let overrule = || stage.shards.provisioner.sync(NAMESPACE, CLUSTER, true);
+        if self.defect == Some(Defect::OverrulesRival) {
+            overrule().await.unwrap();
+        }
+        sleep(CALM).await;
+        let is_theirs = |it: &TopologyNode| {
+            stage.twin.topology_of(&it.addr).is_some_and(|it| it.version == theirs.version)
+        };
+        if !theirs.members.iter().all(is_theirs) || self.count(EventKind::Conflict) == conflicts {
+            return Err("the rival's topology was replaced, or nobody was told of it".into());
+        }
+        overrule()
+            .await
+            .map(drop)
+            .map_err(|error| format!("the operator cannot overrule the rival: {error}"))
+    }
+
+    /// A stall, a cut from Portolan, or both at once.
+    async fn short_fault(&mut self) -> Result<(), String> {
+        let (node, twin) = (self.victim(), self.stage.twin.clone());
+        let (hangs, is_cut) =
+            [(true, false), (false, true), (true, true)][self.random.random_range(0..3)];
+        let time =
+            Duration::from_millis(if is_cut { CUT_MS } else { STALL_MS }) - self.up_to_ms(1_000);
+        let before = [EventKind::Failover, EventKind::WritesLost].map(|kind| self.count(kind));
+        self.stage.trace.note(format!("{node} for {time:?}: hangs {hangs}, cut {is_cut}"));
+        self.stage.history.reasons.lock().fault_begins(&node);
+        twin.set_hung(&node, hangs);
+        twin.set_cut_off(&node, is_cut);
+        sleep(time).await;
+        twin.set_hung(&node, false);
+        twin.set_cut_off(&node, false);
+        self.stage.history.reasons.lock().fault_ends(&node);
+        sleep(CALM / 2).await;
+        let after = [EventKind::Failover, EventKind::WritesLost].map(|kind| self.count(kind));
+        (after == before)
+            .then_some(())
+            .ok_or(format!("a short fault of {node} has caused a failover or a loss"))
+    }
+}
