@@ -33,6 +33,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_consensus::{Member, Revision, Space, Worker};
+use portolan_engine::NodeId;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -83,6 +84,12 @@ impl Controller {
             shutdown.run_until_cancelled(Box::pin(rehearsals::run(&member, &self.shards))),
             member.while_leading("clusters", shutdown.clone(), work),
         );
+    }
+
+    /// This member's vote: whether it reaches a node; none if it does not know the node. [`Controller::run`] answers other
+    /// members with it, and a simulated [`Group`](crate::Group) asks it directly.
+    pub async fn reaches(&self, cluster_ref: &ClusterRef, node: &NodeId) -> Option<bool> {
+        votes::reaches(&self.shards, cluster_ref, node).await
     }
 
     async fn lead(self, member: Member, term: CancellationToken, worker: Worker) {

@@ -81,7 +81,9 @@ pub(super) fn answer(member: &Member, shards: &Arc<Shards>) {
         let shards = shards.clone();
         async move {
             let reaches = match (shards.upgrade(), serde_json::from_slice(&question)) {
-                (Some(shards), Ok(question)) => reaches(&shards, question).await,
+                (Some(shards), Ok(ReachRequest { cluster_ref, node })) => {
+                    reaches(&shards, &cluster_ref, &node).await
+                }
                 _ => None,
             };
             // A plain struct: serde_json cannot fail on it.
@@ -90,10 +92,14 @@ pub(super) fn answer(member: &Member, shards: &Arc<Shards>) {
     });
 }
 
-async fn reaches(shards: &Shards, question: ReachRequest) -> Option<bool> {
-    let mut cluster = shards.store.here(&question.cluster_ref).await.ok()??.document;
+pub(super) async fn reaches(
+    shards: &Shards,
+    cluster_ref: &ClusterRef,
+    id: &NodeId,
+) -> Option<bool> {
+    let mut cluster = shards.store.here(cluster_ref).await.ok()??.document;
     // Its replicas are probed too: they can tell whether it still has its data.
-    let is_asked_for = |node: &Node| node.id == question.node;
+    let is_asked_for = |node: &Node| node.id == *id;
     cluster.shards.retain(|shard| shard.nodes.iter().any(is_asked_for));
     let at = cluster.nodes().position(|(_, node)| is_asked_for(node))?;
     let seen = shards.nodes.probe_all(&cluster).await.swap_remove(at);

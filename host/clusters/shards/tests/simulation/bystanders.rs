@@ -100,7 +100,7 @@ impl Driver {
             (self.random.random_range(1..=3), self.random.random_range(2..=3));
         let nodes = Vec::from_iter((0..shards * per_shard).map(|_| self.start()));
         let trusts = self.defect == Some(Defect::TrustsServersWithoutId);
-        stage.surroundings.lacks_identity.store(trusts, Ordering::Relaxed);
+        stage.history.lacks_identity.store(trusts, Ordering::Relaxed);
         stage.create(EngineKind::Kvrocks, &nodes, per_shard).await;
         if self.defect == Some(Defect::Impatient) {
             let settings =
@@ -171,14 +171,14 @@ impl Driver {
     /// A node stops, and a stranger has its address for a while.
     async fn stranger(&mut self) -> Result<(), String> {
         let (aside, node, stage) = (self.start_stranger().await, self.victim(), self.stage.clone());
-        let Stage { twin, history, trace, surroundings, .. } = &*stage;
+        let Stage { twin, history, trace, .. } = &*stage;
         trace.note(format!("{node} is killed"));
         history.reasons.lock().fault_begins(&node);
         twin.kill(&node);
         sleep(self.up_to_ms(4_000)).await;
         twin.swap_addresses(&node, &aside);
         twin.restart(&node);
-        *surroundings.stranger_at.lock() = Some(node.clone());
+
         let state = || (twin.keys(&node), twin.topology_of(&node));
         let before = state();
         trace.note(format!(
@@ -189,7 +189,7 @@ impl Driver {
         sleep(self.up_to_ms(12_000)).await;
         let is_untouched = state() == before;
         trace.note(format!("{node} is back"));
-        *surroundings.stranger_at.lock() = None;
+
         twin.swap_addresses(&node, &aside);
         twin.restart(&node);
         history.reasons.lock().fault_ends(&node);

@@ -7,7 +7,7 @@ use portolan_shards::{Cluster, JobAction, JobState, MigrationRequest};
 use tokio::time::{Instant, sleep};
 
 use crate::driver::{Coverage, fail_over};
-use crate::stage::{CLUSTER, NAMESPACE, Stage, master};
+use crate::stage::{CLUSTER, NAMESPACE, Stage, awaiting_adoption, master};
 
 const PATIENCE: Duration = Duration::from_secs(120);
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
@@ -15,6 +15,9 @@ const LOOK_AGAIN: Duration = Duration::from_secs(1);
 const RESUMED: usize = 3;
 /// How many checks in a row must succeed.
 const IN_A_ROW: usize = 3;
+
+/// Begins a line of the trace.
+const ADOPTION: &str = "the operator adopts";
 
 /// Waits until the cluster is quiet, then checks everything. Returns what has become of the writes.
 pub(crate) async fn check(stage: &Stage) -> Coverage {
@@ -27,7 +30,9 @@ pub(crate) async fn check(stage: &Stage) -> Coverage {
         return Coverage::new();
     }
     let cluster = stage.stored();
-    let coverage = stage.history.ledger().audit(&cluster);
+    let mut coverage = stage.history.ledger().audit(&cluster);
+    let adoptions = trace.lines.lock().iter().filter(|it| it.contains(ADOPTION)).count();
+    coverage.insert("adoptions".into(), adoptions as u64);
     trace.check(replicas_have_their_masters_keys(stage, &cluster));
     trace.check(every_slot_is_served_once(stage, &cluster));
     trace.check(every_slot_takes_writes(stage, &cluster, &stuck));
@@ -77,6 +82,7 @@ async fn comes_to_rest(stage: &Stage) -> bool {
     let mut in_a_row = 0;
     while in_a_row < IN_A_ROW {
         sleep(LOOK_AGAIN).await;
+
         let (losses, jobs) = (end_losses(stage).await, end_jobs(stage, &mut resumed).await);
         let cluster = stage.stored();
         let quiet = losses
@@ -84,6 +90,9 @@ async fn comes_to_rest(stage: &Stage) -> bool {
             .and_then(|()| every_node_has_the_topology(stage, &cluster))
             .and_then(|()| every_node_is_restored(stage, &cluster));
         in_a_row = if quiet.is_ok() { in_a_row + 1 } else { 0 };
+        if quiet.is_err() {
+            adopt_nodes(stage).await;
+        }
         if let Err(reason) = quiet
             && Instant::now() > deadline
         {
@@ -93,6 +102,14 @@ async fn comes_to_rest(stage: &Stage) -> bool {
     }
     stage.trace.note("quiet");
     true
+}
+
+/// Consents to the nodes that cannot prove their data. At the end, no stranger has the address of a node.
+async fn adopt_nodes(stage: &Stage) {
+    for addr in awaiting_adoption(&stage.shards).await {
+        let answer = stage.shards.configurator.adopt_node(NAMESPACE, CLUSTER, addr.as_str()).await;
+        stage.trace.note(format!("{ADOPTION} {addr}: {answer:?}"));
+    }
 }
 
 /// Fails over to a replica that has kept lost writes, and accepts the other losses. An error if there was one.

@@ -2,7 +2,7 @@
 //! can die before its commit, or after it and before it has acted on it.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -10,9 +10,12 @@ use futures_util::stream::{self, BoxStream, StreamExt};
 use parking_lot::Mutex;
 use portolan_consensus::documents::DocumentError;
 use portolan_consensus::{ClusterKey, Consistency, Error, Feature, Key, Op, Record, Revision, Txn};
-use portolan_engine::NodeId;
-use portolan_shards::{ClusterRef, DownVotes, Event, EventKind, Group};
+use portolan_engine::{Engines, NodeId};
+use portolan_shards::{
+    ClusterRef, Controller, DownVotes, Event, EventKind, Group, NoPolicies, Shards, ShardsOptions,
+};
 use portolan_types::Message;
+use prometheus::Registry;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tokio::time::{Instant, sleep};
@@ -22,13 +25,9 @@ const VOTERS: usize = 3;
 const EPOCH_MS: u64 = 1_700_000_000_000;
 
 /// What a group needs from the simulation around it.
-#[async_trait]
 pub(crate) trait Surroundings: Send + Sync {
     /// Gets every commit with its events.
     fn committed(&self, change: &Txn, events: &[(EventKind, Message)]);
-
-    /// Whether a voter that does not lead misses a node.
-    async fn misses(&self, node: &NodeId) -> bool;
 
     /// Whether one of the three voters is gone.
     fn lacks_voter(&self) -> bool {
@@ -43,6 +42,8 @@ pub(crate) struct MemoryGroup {
     /// The last revision, and the records.
     store: Mutex<(Revision, BTreeMap<Key, Record>)>,
     surroundings: Arc<dyn Surroundings>,
+    /// The service of the two voters that do not lead.
+    voter: Mutex<Weak<Shards>>,
     key: ClusterKey,
     random: Mutex<StdRng>,
     start: Instant,
@@ -53,10 +54,24 @@ impl MemoryGroup {
         Self {
             store: Mutex::default(),
             surroundings,
+            voter: Mutex::default(),
             key: ClusterKey::random(),
             random: Mutex::new(StdRng::seed_from_u64(seed)),
             start: Instant::now(),
         }
+    }
+
+    /// The service of a member, with the default options.
+    pub(crate) fn member(self: &Arc<Self>, engines: Engines) -> Arc<Shards> {
+        let (policies, options) = (Arc::new(NoPolicies), ShardsOptions::default());
+        Shards::in_group(self.clone(), engines, policies, options, &Registry::new()).unwrap()
+    }
+
+    /// The same for the voters that do not lead. They vote until the result is dropped.
+    pub(crate) fn voter(self: &Arc<Self>, engines: Engines) -> Arc<Shards> {
+        let voter = self.member(engines);
+        *self.voter.lock() = Arc::downgrade(&voter);
+        voter
     }
 
     /// A round trip between members. Now and then one is slow.
@@ -97,9 +112,13 @@ impl MemoryGroup {
         Ok(*revision)
     }
 
-    async fn misses(&self, node: &NodeId) -> bool {
+    /// Whether a voter that does not lead misses a node.
+    async fn misses(&self, cluster_ref: &ClusterRef, node: &NodeId) -> bool {
         self.round_trip().await;
-        self.surroundings.misses(node).await
+        let Some(voter) = self.voter.lock().upgrade() else {
+            return false;
+        };
+        Controller::new(voter).reaches(cluster_ref, node).await == Some(false)
     }
 }
 
@@ -141,15 +160,15 @@ impl Group for MemoryGroup {
         stream::pending().boxed()
     }
 
-    async fn votes(&self, _: &ClusterRef, id: &NodeId, patience: Duration) -> DownVotes {
+    async fn votes(&self, cluster_ref: &ClusterRef, id: &NodeId, patience: Duration) -> DownVotes {
         let third = async {
             if self.surroundings.lacks_voter() {
                 sleep(patience).await;
                 return false;
             }
-            self.misses(id).await
+            self.misses(cluster_ref, id).await
         };
-        let (second, third) = tokio::join!(self.misses(id), third);
+        let (second, third) = tokio::join!(self.misses(cluster_ref, id), third);
         DownVotes { down: 1 + usize::from(second) + usize::from(third), voters: VOTERS }
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use portolan_consensus::documents::{Document, decode};
-use portolan_consensus::{Op, Txn};
+use portolan_consensus::{Feature, Op, Txn};
 use portolan_engine::NodeAddr;
 use portolan_engine::twin::Twin;
 use portolan_shards::{Cluster, EventKind, Job};
@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use crate::group::Surroundings;
 use crate::ledger::Ledger;
 use crate::stage::master;
 use crate::trace::Trace;
@@ -79,6 +80,8 @@ pub(crate) struct History {
     pub(crate) changed: Notify,
     /// A planted defect: the events that count lost writes disappear.
     pub(crate) hides_losses: AtomicBool,
+    /// A planted defect: the group is at the feature level of 0.3.0.
+    pub(crate) lacks_identity: AtomicBool,
     /// Whether one of the three voters is gone.
     pub(crate) lacks_voter: AtomicBool,
     cluster: Mutex<Option<Arc<Cluster>>>,
@@ -95,6 +98,7 @@ impl History {
             events: Mutex::default(),
             changed: Notify::new(),
             hides_losses: AtomicBool::new(false),
+            lacks_identity: AtomicBool::new(false),
             lacks_voter: AtomicBool::new(false),
             cluster: Mutex::default(),
             jobs: Mutex::default(),
@@ -131,7 +135,7 @@ impl History {
     }
 
     /// Checks a change at the moment of its commit.
-    pub(crate) fn committed(&self, change: &Txn, events: &[(EventKind, Message)]) {
+    fn check_commit(&self, change: &Txn, events: &[(EventKind, Message)]) {
         for (kind, text) in events {
             self.trace.note(format!("event {kind}: {text}"));
         }
@@ -206,6 +210,20 @@ impl History {
                 self.ledger().handed_over(shard, from);
             }
         }
+    }
+}
+
+impl Surroundings for History {
+    fn committed(&self, change: &Txn, events: &[(EventKind, Message)]) {
+        self.check_commit(change, events);
+    }
+
+    fn lacks_voter(&self) -> bool {
+        self.lacks_voter.load(Ordering::Relaxed)
+    }
+
+    fn supports(&self, feature: Feature) -> bool {
+        feature != Feature::NodeIdentity || !self.lacks_identity.load(Ordering::Relaxed)
     }
 }
 

@@ -26,7 +26,7 @@ mod redis;
 mod silence;
 mod site_loss;
 mod stage;
-mod surroundings;
+
 mod trace;
 mod writer;
 

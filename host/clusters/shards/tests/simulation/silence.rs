@@ -45,14 +45,14 @@ async fn a_master_is_down_when_two_timeouts_have_passed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_master_whose_machine_is_silent_is_replaced_as_soon_as_a_ping_is_missing() {
+async fn a_master_whose_machine_is_silent_is_replaced_soon_after_five_seconds() {
     for ms in moments() {
         let (stage, first) = after(ms).await;
         stage.twin.set_cut_off(&first, true);
         stage.twin.set_hung(&first, true);
-        sleep(Duration::from_secs(3)).await;
+        sleep(Duration::from_secs(5)).await;
         assert_eq!(*master(&stage.stored(), 0), first, "at {ms} ms");
-        sleep(Duration::from_millis(1_400)).await;
+        sleep(Duration::from_millis(2_400)).await;
         assert_ne!(
             *master(&stage.stored(), 0),
             first,

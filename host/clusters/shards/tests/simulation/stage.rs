@@ -8,17 +8,16 @@ use portolan_consensus::Worker;
 use portolan_engine::twin::Twin;
 use portolan_engine::{EngineKind, Engines, NodeAddr};
 use portolan_shards::{
-    Cluster, ClusterAtSites, ClusterRef, Controller, NewCluster, NewNodes, NoPolicies, Shards,
-    ShardsOptions,
+    Cluster, ClusterAtSites, ClusterRef, Controller, NewCluster, NewNodes, Shards,
 };
-use prometheus::Registry;
+
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::group::MemoryGroup;
 use crate::history::History;
-use crate::surroundings::TwinSurroundings;
+
 use crate::trace::Trace;
 
 pub(crate) const NAMESPACE: &str = "ns";
@@ -28,10 +27,11 @@ pub(crate) struct Stage {
     pub(crate) twin: Arc<Twin>,
     pub(crate) trace: Arc<Trace>,
     pub(crate) history: Arc<History>,
-    pub(crate) surroundings: Arc<TwinSurroundings>,
-    /// The service. It has no state of its own, so it stands for that of every member.
+
+    /// The service of every leader.
     pub(crate) shards: Arc<Shards>,
     pub(crate) password: &'static str,
+    _voter: Arc<Shards>,
     cluster_ref: ClusterRef,
     /// What runs on the leader: its controller, and the requests that it serves.
     leader: Mutex<JoinSet<()>>,
@@ -43,27 +43,14 @@ impl Stage {
         let log = trace.clone();
         let twin = Twin::seeded(seed, move |line| log.note(line));
         let history = Arc::new(History::new(&twin, &trace));
-        let surroundings = Arc::new(TwinSurroundings {
-            history: history.clone(),
-            twin: twin.clone(),
-            password,
-            stranger_at: Mutex::default(),
-            lacks_identity: false.into(),
-        });
-        let group = MemoryGroup::new(!seed, surroundings.clone());
-        let shards = Shards::in_group(
-            Arc::new(group),
-            Engines::only(twin.clone()),
-            Arc::new(NoPolicies),
-            ShardsOptions::default(),
-            &Registry::new(),
-        );
+        let group = Arc::new(MemoryGroup::new(!seed, history.clone()));
+        let engines = Engines::only(twin.clone());
         Self {
             twin,
             trace,
             history,
-            surroundings,
-            shards: shards.unwrap(),
+            shards: group.member(engines.clone()),
+            _voter: group.voter(engines),
             password,
             cluster_ref: format!("{NAMESPACE}/{CLUSTER}").parse().unwrap(),
             leader: Mutex::default(),
@@ -133,4 +120,10 @@ pub(crate) fn addrs(cluster: &Cluster, shard: usize) -> Vec<NodeAddr> {
 /// The address of a shard's master.
 pub(crate) fn master(cluster: &Cluster, shard: usize) -> &NodeAddr {
     &cluster.shards[shard].master().unwrap().addr
+}
+
+/// The nodes for which the status advises `portolan node adopt`.
+pub(crate) async fn awaiting_adoption(shards: &Shards) -> Vec<NodeAddr> {
+    let views = shards.inventory.status().await.unwrap().into_iter().flat_map(|it| it.view.shards);
+    views.flat_map(|shard| shard.nodes).filter(|it| it.awaits_adoption).map(|it| it.addr).collect()
 }

@@ -1,16 +1,13 @@
-//! What the group has stored, and what its other voters see.
+//! What the group has stored.
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use parking_lot::Mutex;
 use portolan_consensus::documents::decode;
 use portolan_consensus::{Feature, Op, Txn};
-use portolan_engine::simulated::{ServerId, World};
-use portolan_engine::{Engines, NodeAccess, NodeId};
-use portolan_shards::{Cluster, EventKind, Job, ShardsOptions};
+use portolan_shards::{Cluster, EventKind, Job};
 use portolan_types::Message;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::Defect;
 use crate::group::Surroundings;
@@ -25,34 +22,18 @@ pub(super) struct StoredEvent {
 }
 
 pub(super) struct Journal {
-    /// The servers that are, or were meant to be, the cluster's nodes.
-    pub(super) servers: Vec<ServerId>,
-    world: World,
     trace: Arc<Trace>,
     defect: Option<Defect>,
-    password: &'static str,
-    /// The connections of the voters that do not lead.
-    engines: Engines,
     cluster: Mutex<Option<Arc<Cluster>>>,
     jobs: Mutex<Vec<Job>>,
     events: Mutex<Vec<StoredEvent>>,
 }
 
 impl Journal {
-    pub(super) fn new(
-        world: &World,
-        trace: &Arc<Trace>,
-        servers: Vec<ServerId>,
-        password: &'static str,
-        defect: Option<Defect>,
-    ) -> Self {
+    pub(super) fn new(trace: Arc<Trace>, defect: Option<Defect>) -> Self {
         Self {
-            servers,
-            world: world.clone(),
-            trace: trace.clone(),
+            trace,
             defect,
-            password,
-            engines: Engines::new("voter"),
             cluster: Mutex::default(),
             jobs: Mutex::default(),
             events: Mutex::default(),
@@ -72,7 +53,6 @@ impl Journal {
     }
 }
 
-#[async_trait]
 impl Surroundings for Journal {
     fn committed(&self, change: &Txn, events: &[(EventKind, Message)]) {
         for (kind, text) in events {
@@ -94,30 +74,6 @@ impl Surroundings for Journal {
                 }
                 _ => {}
             }
-        }
-    }
-
-    /// A real voter tells a stranger from a node as the leader does. This one knows which is which.
-    async fn misses(&self, id: &NodeId) -> bool {
-        let cluster = self.cluster();
-        let Some((_, node)) = cluster.nodes().find(|(_, node)| node.id == *id) else {
-            return false;
-        };
-        let password = (!self.password.is_empty()).then(|| self.password.to_owned().into());
-        let access = NodeAccess {
-            process: None,
-            tls: None,
-            addr: node.addr.clone(),
-            username: None,
-            password,
-        };
-        let probe = self.engines.of(cluster.engine, cluster.mode).probe(&access);
-        match timeout(ShardsOptions::default().probe_timeout(), probe).await {
-            Ok(Ok(_)) => {
-                self.world.server_at(&node.addr).is_none_or(|it| !self.servers.contains(&it))
-            }
-            Ok(Err(error)) => error.is_outage(),
-            Err(_) => true,
         }
     }
 

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use portolan_engine::simulated::{Reply, ServerId, ServerView};
 use portolan_engine::{Role, SlotRange, hash_slot};
-use portolan_shards::{Cluster, JobAction, JobState, Node, Outage, Shard};
+use portolan_shards::{Cluster, JobAction, JobState, Node, Shard};
 use tokio::time::{Instant, sleep};
 
 use super::stage::RedisStage;
-use crate::stage::{CLUSTER, NAMESPACE};
+use crate::stage::{CLUSTER, NAMESPACE, awaiting_adoption};
 
 const PATIENCE: Duration = Duration::from_secs(150);
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
@@ -52,13 +52,11 @@ pub(super) async fn comes_to_rest(stage: &RedisStage) -> bool {
 
 /// Consents to the servers that Portolan takes for strangers, and that are the cluster's own.
 async fn adopt_nodes(stage: &RedisStage) {
-    for (_, node) in stage.journal.cluster().nodes() {
-        let is_ours =
-            stage.world.server_at(&node.addr).is_some_and(|it| stage.servers().contains(&it));
-        if is_ours && node.outage == Some(Outage::Stranger) {
-            let answer =
-                stage.shards().configurator.adopt_node(NAMESPACE, CLUSTER, node.id.as_str()).await;
-            stage.trace.note(format!("the operator adopts {}: {answer:?}", node.addr));
+    let shards = stage.shards();
+    for addr in awaiting_adoption(&shards).await {
+        if stage.world.server_at(&addr).is_some_and(|it| stage.servers().contains(&it)) {
+            let answer = shards.configurator.adopt_node(NAMESPACE, CLUSTER, addr.as_str()).await;
+            stage.trace.note(format!("the operator adopts {addr}: {answer:?}"));
             stage.count("adoptions", usize::from(answer.is_ok()));
         }
     }
@@ -131,7 +129,7 @@ fn is_in_place(
         ));
     }
     if node.needs_resync || node.outage.is_some() {
-        return Err(format!("is stored as {node:?}"));
+        return Err(format!("needs a copy ({}), or is out ({:?})", node.needs_resync, node.outage));
     }
     if stage.world.contents(server) != stage.world.contents(master) {
         return Err(format!("has other keys than its master {master}"));

@@ -7,11 +7,8 @@ use parking_lot::Mutex;
 use portolan_consensus::Worker;
 use portolan_engine::Engines;
 use portolan_engine::simulated::{ServerId, World};
-use portolan_shards::{
-    Controller, FailoverRequest, NewCluster, NewNodes, NoPolicies, Shards, ShardsError,
-    ShardsOptions,
-};
-use prometheus::Registry;
+use portolan_shards::{Controller, FailoverRequest, NewCluster, NewNodes, Shards, ShardsError};
+
 use rand::Rng;
 use rand::rngs::StdRng;
 use tokio::task::JoinSet;
@@ -38,15 +35,12 @@ pub(super) struct RedisStage {
     pub(super) journal: Arc<Journal>,
     pub(super) writes: Mutex<Vec<Acknowledged>>,
     pub(super) coverage: Mutex<Coverage>,
+    /// The cluster's own, without strangers and Sentinels.
+    servers: Vec<ServerId>,
     group: Arc<MemoryGroup>,
+    _voter: Arc<Shards>,
     /// The leader's service, and what runs there: its controller, and the requests that it serves.
     leader: Mutex<(Arc<Shards>, JoinSet<()>)>,
-}
-
-fn new_member(group: &Arc<MemoryGroup>) -> Arc<Shards> {
-    let (engines, options) = (Engines::new("portolan"), ShardsOptions::default());
-    Shards::in_group(group.clone(), engines, Arc::new(NoPolicies), options, &Registry::new())
-        .unwrap()
 }
 
 pub(super) fn up_to_ms(random: &mut StdRng, most: u64) -> Duration {
@@ -60,12 +54,13 @@ impl RedisStage {
         let log = trace.clone();
         let world = World::install(seed, move |line| log.note(line));
         let servers = (0..layout.shards * layout.per_shard).map(|_| world.start(&layout.setup));
-        let journal =
-            Journal::new(&world, &trace, servers.collect(), layout.setup.password, defect);
-        let journal = Arc::new(journal);
+        let servers = servers.collect();
+        let journal = Arc::new(Journal::new(trace.clone(), defect));
         let group = Arc::new(MemoryGroup::new(!seed, journal.clone()));
         Self {
-            leader: Mutex::new((new_member(&group), JoinSet::new())),
+            leader: Mutex::new((group.member(Engines::new("leader")), JoinSet::new())),
+            _voter: group.voter(Engines::new("voter")),
+            servers,
             writes: Mutex::default(),
             coverage: Coverage::new().into(),
             layout,
@@ -78,7 +73,7 @@ impl RedisStage {
     }
 
     pub(super) fn servers(&self) -> &[ServerId] {
-        &self.journal.servers
+        &self.servers
     }
 
     pub(super) fn shards(&self) -> Arc<Shards> {
@@ -117,7 +112,7 @@ impl RedisStage {
 
     /// Ends the leader at once. After an `election`, the next one starts with the store and without connections.
     pub(super) fn elect(&self, election: Duration) {
-        *self.leader.lock() = (new_member(&self.group), JoinSet::new());
+        *self.leader.lock() = (self.group.member(Engines::new("leader")), JoinSet::new());
         let controller = Controller::new(self.shards());
         self.on_leader(async move {
             sleep(election).await;
