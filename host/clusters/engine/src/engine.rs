@@ -111,6 +111,12 @@ pub trait Engine: Send + Sync {
         Ok(())
     }
 
+    /// Whether a node whose probe has a lineage is held, and whether it withholds copies. Its probe shows a restraint only
+    /// while that has an effect.
+    async fn dormant_restraints(&self, _: &NodeAccess) -> Result<(bool, bool), NodeError> {
+        Ok((false, false))
+    }
+
     /// What a node whose probe has a lineage has done since its start.
     async fn since_start(&self, _: &NodeAccess) -> Result<SinceStart, NodeError> {
         Ok(SinceStart::default())

@@ -194,6 +194,10 @@ impl Engine for Redis {
         })
     }
 
+    async fn dormant_restraints(&self, node: &NodeAccess) -> Result<(bool, bool), NodeError> {
+        tokio::try_join!(self.is_held(node), self.is_withholding(node))
+    }
+
     async fn since_start(&self, node: &NodeAccess) -> Result<SinceStart, NodeError> {
         self.count_since_start(node).await
     }

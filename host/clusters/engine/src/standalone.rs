@@ -212,6 +212,10 @@ impl Engine for Standalone {
         Ok(())
     }
 
+    async fn dormant_restraints(&self, node: &NodeAccess) -> Result<(bool, bool), NodeError> {
+        self.server().dormant_restraints(node).await
+    }
+
     async fn since_start(&self, node: &NodeAccess) -> Result<SinceStart, NodeError> {
         self.server().since_start(node).await
     }

@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use futures_util::future::join_all;
 use parking_lot::Mutex;
 use portolan_engine::{NodeError, NodeId};
 
 use crate::model::{Cluster, Node};
 use crate::nodes::Nodes;
+use crate::probed::ProbeResult;
 
 /// The replicas that this leader holds. A node does not show its hold while it is linked, or once it is a master.
 #[derive(Debug, Clone, Default)]
@@ -27,22 +29,50 @@ pub(super) struct HoldState {
 pub(super) struct ReplicaHolds {
     nodes: Nodes,
     holds: Arc<Mutex<HoldState>>,
+    /// The nodes whose restraints are all in `holds`.
+    recalled: Arc<Mutex<BTreeSet<NodeId>>>,
 }
 
 impl ReplicaHolds {
     pub(super) fn new(nodes: Nodes) -> Self {
-        Self { nodes, holds: Arc::default() }
+        Self { nodes, holds: Arc::default(), recalled: Arc::default() }
     }
 
     pub(super) fn holds(&self) -> HoldState {
         self.holds.lock().clone()
     }
 
+    /// Asks each node once for the restraints that its probe does not show, so that the rounds lift those of a former leader.
+    pub(super) async fn recall(&self, cluster: &Cluster, seen: &[ProbeResult]) {
+        let asked = cluster.nodes().zip(seen).filter_map(|((_, node), seen)| {
+            let probe = seen.as_ref().ok().filter(|it| it.lineage.is_some())?;
+            (!self.recalled.lock().contains(&node.id)).then_some(())?;
+            let (engine, access) = self.nodes.reach(cluster, node).ok()?;
+            Some(async move {
+                let found = self.nodes.in_time(cluster, engine.dormant_restraints(&access)).await;
+                let (is_held, withholds) = found.ok()?;
+                self.recalled.lock().insert(node.id.clone());
+                let mut holds = self.holds.lock();
+                holds.held.extend(is_held.then(|| node.id.clone()));
+                holds
+                    .withholding
+                    .extend(withholds.then(|| (node.id.clone(), probe.process.clone())));
+                Some(())
+            })
+        });
+        join_all(Vec::from_iter(asked)).await;
+    }
+
+    /// A command whose answer is lost may have been carried out.
+    fn doubt(&self, node: &Node) {
+        self.recalled.lock().remove(&node.id);
+    }
+
     pub(super) async fn hold(&self, cluster: &Cluster, node: &Node) -> Result<(), NodeError> {
         if !self.holds.lock().pending.insert(node.id.clone()) {
             return Ok(());
         }
-        let held = self.nodes.door(cluster).hold(node).await;
+        let held = self.nodes.door(cluster).hold(node).await.inspect_err(|_| self.doubt(node));
         let mut holds = self.holds.lock();
         holds.pending.remove(&node.id);
         if held.is_ok() {
@@ -63,7 +93,8 @@ impl ReplicaHolds {
         node: &Node,
         withholds: bool,
     ) -> Result<(), NodeError> {
-        let process = self.nodes.door(cluster).withhold(node, withholds).await?;
+        let process = self.nodes.door(cluster).withhold(node, withholds).await;
+        let process = process.inspect_err(|_| self.doubt(node))?;
         let withholding = &mut self.holds.lock().withholding;
         match withholds {
             true => withholding.insert(node.id.clone(), process),

@@ -252,6 +252,7 @@ impl<'a> Rounds<'a> {
             self.health.restore_events(events);
             result = result.and(Err(error));
         }
+        self.holder.recall(&probed.document, &observation.seen).await;
         self.keep_answers(&probed, observation.seen, compares).await;
         // The next round decides on what the winner has stored.
         result.or_else(|error| if error.is_lost_race() { Ok(()) } else { Err(error) })
