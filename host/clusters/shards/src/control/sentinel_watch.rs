@@ -31,6 +31,9 @@ type DatedSurvey = (SentinelSurvey, u64);
 pub(super) struct SentinelWatch {
     running: Option<AbortOnDropHandle<DatedSurvey>>,
     last: Option<DatedSurvey>,
+    /// How many Sentinels the survey before the last has heard. A Sentinel's failover also closes the connection on which a
+    /// survey listens, so one survey that hears too few proves nothing.
+    heard_before: Option<u32>,
     too_few_since: Option<Instant>,
 }
 
@@ -48,6 +51,7 @@ impl SentinelWatch {
         };
         let forked_at = cluster.shards.first().map_or(0, |shard| shard.forks.newest());
         if let Some(ended) = self.running.take_if(|it| it.is_finished()) {
+            self.heard_before = self.last.as_ref().and_then(|(survey, _)| survey.heard);
             self.last = ended.now_or_never().and_then(Result::ok);
         }
         if subscribed > 0 && self.running.is_none() {
@@ -59,7 +63,8 @@ impl SentinelWatch {
         // The subscription of a Sentinel whose machine is gone stays for minutes, but that Sentinel is not heard.
         let unknown = SentinelSurvey::default();
         let survey = self.last.as_ref().map_or(&unknown, |(survey, _)| survey);
-        let are_enough = subscribed.min(survey.heard.unwrap_or(u32::MAX)) >= survey.votes_needed();
+        let heard = survey.heard.max(self.heard_before).unwrap_or(u32::MAX);
+        let are_enough = subscribed.min(heard) >= survey.votes_needed();
         self.too_few_since = (!are_enough).then(|| self.too_few_since.unwrap_or_else(Instant::now));
         let is_lost = self.too_few_since.is_some_and(|since| since.elapsed() >= RECONNECT);
         let current = self.last.as_ref().filter(|(_, began_at)| *began_at == forked_at);
