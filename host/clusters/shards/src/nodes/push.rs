@@ -174,8 +174,8 @@ impl Nodes {
             return;
         };
         let theirs = self.probe(cluster, successor).await.ok();
-        // A successor that has not taken over yet needs its link in order to catch up.
-        if theirs.as_ref().is_some_and(|it| it.role == Role::Slave)
+        // A successor that has not taken over yet needs its link in order to catch up. It has none to a master that has restarted.
+        if theirs.as_ref().is_some_and(|it| it.is_linked)
             || self.door(cluster).fence(node).await.is_err()
         {
             return;

@@ -105,6 +105,10 @@ pub(super) fn replace(
         }
         Some(_) if !cluster.mode.is_sharded() => plan.cluster.doubt_history(&master.id, 0, true),
         Some(_) => {
+            // The next push then fences the master, whose further writes nobody would count.
+            if inputs.is_upgraded {
+                plan.cluster.doubt_history(&master.id, 0, true);
+            }
             let writes = inputs.evidence(shard).since_start.map_or(0, |it| it.writes);
             let cause = message!(
                 "cluster-took-after-came-back",
