@@ -103,6 +103,8 @@ pub(super) struct NodeTable {
     pub(super) open: BTreeMap<u16, OpenSlot>,
     /// Whether it is about to tell all others about itself.
     pub(super) has_news: bool,
+    /// It broadcasts once in an instant at most, so that nodes which keep correcting one another let time pass.
+    news_sent_at: Option<Instant>,
     /// `cluster_state:ok`.
     is_ok: bool,
     in_minority_at: Option<Instant>,

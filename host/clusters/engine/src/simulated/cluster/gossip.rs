@@ -264,7 +264,9 @@ impl State {
 
     /// Tells all other nodes about a change of this one.
     pub(in crate::simulated) fn send_news(&mut self, at: usize) {
-        while std::mem::take(&mut self.servers[at].table.has_news) {
+        let table = &mut self.servers[at].table;
+        if table.has_news && table.news_sent_at.replace(self.now) != Some(self.now) {
+            table.has_news = false;
             for index in 1..self.servers[at].table.nodes.len() {
                 self.servers[at].table.nodes[index].contact.is_behind = true;
                 self.ping(at, index);
