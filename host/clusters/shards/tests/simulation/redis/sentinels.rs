@@ -165,7 +165,9 @@ async fn forget_one(stage: &RedisStage, sentinels: &[ServerId]) -> Result<(), St
     let old = stage.master(0).unwrap();
     stage.trace.note(format!("{old} is killed"));
     stage.world.kill(old);
-    sleep(REPLACING).await;
+    // An import from a Sentinel keeps its patience, as a number of probes.
+    let probes = stage.journal.cluster().settings.failover_after.unwrap_or(0);
+    sleep(REPLACING + Duration::from_secs(probes.into())).await;
     let new = stage.master(0).filter(|it| *it != old && stage.world.view(*it).is_master);
     stage.world.restart(old);
     stage.count("forgotten Sentinels", 1);
