@@ -71,6 +71,13 @@ impl FailoverRequest {
     }
 }
 
+/// The offset of a replica says nothing until it has copied a master that has restarted.
+fn has_caught_up(master: &Probe, replica: &Probe) -> bool {
+    let histories = master.lineage.as_ref().zip(replica.lineage.as_ref());
+    replica.sequence >= master.sequence
+        && histories.is_none_or(|(ours, theirs)| ours.is_related_to(theirs))
+}
+
 fn or_default(ms: u64, default: Duration) -> Duration {
     if ms == 0 { default } else { Duration::from_millis(ms) }
 }
@@ -352,8 +359,7 @@ impl Failover<'_> {
     /// Has Redis or Valkey nodes change their roles: the master pauses its writes until the replica has them.
     async fn let_nodes_hand_over(self) -> Result<PushReport, ShardsError> {
         let nodes = &self.failovers.nodes;
-        let (ours, theirs) =
-            self.wait_until(|ours, theirs| theirs.sequence >= ours.sequence).await?;
+        let (ours, theirs) = self.wait_until(has_caught_up).await?;
         let is_behind = theirs.sequence < ours.sequence;
         let had = is_behind.then_some(Some(ours.sequence));
         let after = self.commit(|cluster| self.promote(cluster, theirs.sequence, had)).await?;
