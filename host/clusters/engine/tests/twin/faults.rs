@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use portolan_engine::twin::{Lost, Twin, TwinClientError, TwinSettings};
 use portolan_engine::{
-    ClusterState, Engine, LogComparison, NodeAccess, NodeAddr, NodeError, NodeId, Probe, Pushed,
-    Role, SlotSet, Topology, TopologyNode,
+    ClusterState, Engine, EngineCommands, LogComparison, NodeAccess, NodeAddr, NodeError, NodeId,
+    Probe, Pushed, Role, SlotSet, Topology, TopologyNode,
 };
 use tokio::time::{Instant, sleep, timeout};
 
