@@ -68,7 +68,6 @@ pub(super) struct KnownNode {
     id: HexId,
     /// None after another node has answered there.
     ip: Option<IpAddr>,
-
     master: Option<HexId>,
     /// The same for a master and its replicas. Only Valkey acts on it.
     shard: HexId,

@@ -26,7 +26,6 @@ mod redis;
 mod silence;
 mod site_loss;
 mod stage;
-
 mod trace;
 mod writer;
 

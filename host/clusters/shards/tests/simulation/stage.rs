@@ -17,7 +17,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::group::MemoryGroup;
 use crate::history::History;
-
 use crate::trace::Trace;
 
 pub(crate) const NAMESPACE: &str = "ns";
@@ -27,7 +26,6 @@ pub(crate) struct Stage {
     pub(crate) twin: Arc<Twin>,
     pub(crate) trace: Arc<Trace>,
     pub(crate) history: Arc<History>,
-
     /// The service of every leader.
     pub(crate) shards: Arc<Shards>,
     pub(crate) password: &'static str,

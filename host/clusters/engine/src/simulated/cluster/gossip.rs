@@ -21,7 +21,6 @@ const FORGOTTEN_FOR: Duration = Duration::from_secs(60);
 struct Heartbeat {
     id: HexId,
     ip: IpAddr,
-
     master: Option<HexId>,
     abstains: bool,
     offset: u64,
@@ -87,7 +86,6 @@ impl Server {
         Heartbeat {
             id: table.me().id,
             ip: self.ip,
-
             master: table.me().master,
             abstains: settings.is_on("cluster-replica-no-failover"),
             offset: self.process.history.offset,

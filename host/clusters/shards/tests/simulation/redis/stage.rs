@@ -8,7 +8,6 @@ use portolan_consensus::Worker;
 use portolan_engine::Engines;
 use portolan_engine::simulated::{ServerId, World};
 use portolan_shards::{Controller, FailoverRequest, NewCluster, NewNodes, Shards, ShardsError};
-
 use rand::Rng;
 use rand::rngs::StdRng;
 use tokio::task::JoinSet;
