@@ -14,7 +14,7 @@ use crate::stage::kvrocks;
 
 const KEYS: usize = 700;
 /// What only somebody sends who manages a server.
-const CHANGES: [&str; 5] = ["slaveof", "replicaof", "config|set", "client|pause", "client|kill"];
+const CHANGES: [&str; 4] = ["slaveof", "replicaof", "config|set", "client|kill"];
 
 fn with_snapshots(flavour: Flavour) -> RedisOptions {
     RedisOptions::standalone(flavour).with("appendonly", "no")
@@ -88,9 +88,12 @@ async fn is_left_alone(scene: Scene, place: usize) -> Scene {
         assert_eq!(stranger.topology_version().await, -1);
     } else {
         assert_eq!(stranger.contents().await.unwrap(), theirs);
+        assert_eq!(stranger.call(&["DEL", "absent"]).await.text(), "0", "it takes writes");
     }
     let calls = stranger.call(&["INFO", "commandstats"]).await.text();
     assert!(!CHANGES.iter().any(|it| calls.contains(&format!("cmdstat_{it}:"))), "{calls}");
+    // A server that starts slowly where a master has just ended is paused for a second.
+    assert!(place == 0 || !calls.contains("cmdstat_client|pause:"), "{calls}");
     awaits_adoption(&scene, stranger).await;
     assert_eq!(scene.missing().await, 0);
     scene

@@ -4,11 +4,12 @@
 //! the node's mark and acts on a connection of its own, which is never made again. A change of role and a fence close
 //! the connections of all others, who then have to read anew.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use portolan_types::message;
 use redis::{Cmd, Pipeline};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::Standalone;
 use super::mark::{Mark, check_identity};
@@ -30,6 +31,10 @@ const ATTEMPTS: usize = 4;
 const PAUSE_MS: &str = "31536000000";
 /// The pause of a master that was restarted ends by itself, in case no leader comes to check it.
 const RESTART_PAUSE_MS: &str = "60000";
+/// A server that has just started and is silent for so long loads its data, and may not answer twice before it takes writes.
+const SLOW_START: Duration = Duration::from_millis(100);
+/// Such a server serves nobody yet, and is paused until it has said who it is. No other command goes to an unknown server.
+const FIRST_PAUSE_MS: &str = "1000";
 const NO_ONE: [&str; 2] = ["NO", "ONE"];
 /// Part of Kvrocks' refusal to follow a node that it still lists as its replica.
 const OWN_REPLICA: &str = "your own replicas";
@@ -63,8 +68,16 @@ impl Standalone {
         process: Option<&str>,
     ) -> Result<(), NodeError> {
         let link = NodeConnections::unnamed(node).await?;
-        let Reading { mut mark, probe, info } =
-            read_while_loading(self.kind(), &link, node).await?;
+        let mut asked = pin!(read_while_loading(self.kind(), &link, node));
+        let reading = match timeout(SLOW_START, &mut asked).await {
+            Ok(reading) => reading,
+            // Nobody ends this pause, which would end another's too. If it is refused, so is the one below.
+            Err(_) => {
+                let first = [command(&["CLIENT", "PAUSE", FIRST_PAUSE_MS, "WRITE"])];
+                tokio::join!(link.run(node, first), asked).1
+            }
+        };
+        let Reading { mut mark, probe, info } = reading?;
         check_identity(id, &probe)?;
         if field(&info, "run_id") == process || probe.role == Role::Slave {
             return Ok(());
