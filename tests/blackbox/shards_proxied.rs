@@ -284,7 +284,12 @@ async fn slots_that_have_arrived_are_not_sent_again_though_their_source_knows_no
     assert_eq!(asked.iter().filter(asks).count(), 1, "{asked:?}");
     // The source came back without a topology, so it never took writes to these slots again.
     assert_eq!(stage.count_events("conflict").await, 0);
-    let moved = set(source, &key, "stale").await.text();
+    // The job may have ended before the source was back.
+    let moved = eventually("the source has a topology", async || {
+        let reply = set(source, &key, "stale").await.text();
+        if reply.starts_with("CLUSTERDOWN") { Err(reply) } else { Ok(reply) }
+    })
+    .await;
     assert_eq!(moved, format!("MOVED 5 {}", target.addr()));
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use portolan_tests::{Flavour, RedisOptions, RedisServer, needs_kvrocks};
 
 use super::{idle_client, is_disconnected};
-use crate::scene::Scene;
+use crate::scene::{Scene, portolan};
 use crate::stage::{config_set, put};
 
 async fn outlives_its_masters(options: RedisOptions) {
@@ -100,6 +100,15 @@ async fn what_a_replaced_kvrocks_takes_after_an_empty_restart_is_counted_without
         put(&scene.nodes[0], &format!("stray:{number}"), "lost").await;
     }
     scene.daemon().resume();
+    // Nothing shows whose keys these are.
+    let consent = format!("node adopt ns/c {}", scene.nodes[0].addr());
+    scene
+        .until("a trouble asks for consent", async || {
+            let troubles = scene.troubles("node-down").await.concat();
+            troubles.contains(&consent).then_some(()).ok_or(troubles)
+        })
+        .await;
+    portolan(&scene.group, &consent).await;
     let told = scene.told("writes-lost").await;
     assert!(told.contains("up to 5 writes"), "{told}");
     scene.all_follow(1).await;
