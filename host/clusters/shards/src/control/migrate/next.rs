@@ -324,6 +324,12 @@ impl Migrator<'_> {
         };
         let reason = match ours {
             Some(ours) if ours.state == MigrationState::Succeeded => {
+                // The source of Kvrocks still has the keys, which a target that has just restarted may have lost.
+                if !cluster.uses_gossip()
+                    && let Some(reason) = self.unchecked(cluster, ends.to).await
+                {
+                    return NextStep::Wait(reason);
+                }
                 return NextStep::Move {
                     slots: ends.transfer.slots.into(),
                     from: ends.from,
