@@ -81,6 +81,20 @@ impl<'a> ProbedShard<'a> {
         replica.is_linked && ours.id == theirs.id && missing > theirs.lasting_keys() / 10
     }
 
+    /// Whether a replica names its master, and is linked to another server. A link outlasts a change of the name's address.
+    pub(crate) fn copies_another(self, replica: &Probe) -> bool {
+        let master = self.master().and_then(|(_, seen)| seen.as_ref().ok()?.lineage.as_ref());
+        let is_foreign = replica
+            .lineage
+            .as_ref()
+            .zip(master)
+            .is_some_and(|(ours, theirs)| !ours.is_related_to(theirs));
+        replica.is_linked
+            && replica.follows.is_some()
+            && !self.shard.is_left_by(replica)
+            && is_foreign
+    }
+
     /// The nodes that should be replicas.
     pub fn replicas(self) -> impl Iterator<Item = (&'a Node, &'a ProbeResult)> {
         self.nodes().filter(|(node, _)| node.role == Role::Slave)

@@ -95,8 +95,8 @@ struct NodeHealth {
     /// Whether its address has accepted a connection during these misses. A stalled server stops doing that once its queue
     /// of connections is full.
     has_accepted: bool,
-    /// As a replica: probes in which it lacked many keys of its master.
-    short_of_keys: Streak,
+    /// As a replica: probes in which it lacked many keys of its master, or its history.
+    unlike_master: Streak,
     /// When its last resynchronisation was complete.
     resynced_at: Option<Instant>,
     /// As a master: probes in which it refused writes, and in which it was well.
@@ -293,9 +293,12 @@ impl ProbeHistory {
             health.appointed.note(node.is_appointed(), self.now, spacing);
             health.refusals.note(is_master && refuses == Some(true), self.now, spacing);
             health.stable.note(is_master && refuses == Some(false), self.now, spacing);
-            let is_short =
-                master.is_some() && seen.as_ref().is_ok_and(|probe| shard.lacks_keys(probe));
-            health.short_of_keys.note(is_short, self.now, spacing);
+            let differs = |probe| shard.lacks_keys(probe) || shard.copies_another(probe);
+            health.unlike_master.note(
+                master.is_some() && seen.as_ref().is_ok_and(differs),
+                self.now,
+                spacing,
+            );
             health.apart.note(is_apart && master.is_some(), self.now, spacing);
         }
     }
@@ -398,9 +401,9 @@ impl ProbeHistory {
         self.nodes.get(id)?.as_master.as_ref()
     }
 
-    /// The number of probes in a row in which a replica has lacked many keys of its master.
-    pub(super) fn short_of_keys(&self, id: &NodeId) -> u32 {
-        self.of(id, |node| node.short_of_keys.count)
+    /// The number of probes in a row in which a linked replica has lacked many keys of its master, or its history.
+    pub(super) fn unlike_master(&self, id: &NodeId) -> u32 {
+        self.of(id, |node| node.unlike_master.count)
     }
 
     /// How long ago this leader has seen a resynchronisation of a node complete.

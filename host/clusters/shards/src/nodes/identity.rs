@@ -183,7 +183,7 @@ mod tests {
         let node = &cluster.shards[0].nodes[0];
         let other = NodeId::random();
         let judged =
-            |id, cluster_state| check_identity(node, says(id, cluster_state, Role::Master, 5));
+            |id, cluster_state| check_id(&cluster, node, says(id, cluster_state, Role::Master, 5));
         assert!(judged(Some(&node.id), ClusterState::Gossip).is_ok());
         assert!(judged(Some(&other), ClusterState::Outside).is_ok(), "it is told its id");
         assert!(judged(None, ClusterState::Outside).is_ok());

@@ -109,7 +109,12 @@ pub(crate) fn unproven() -> NodeError {
     ))
 }
 
-impl Candidate<'_> {
+impl<'a> Candidate<'a> {
+    /// The nodes whose data is the shard's. Any other may have copied a stranger.
+    fn witnesses(self) -> impl Iterator<Item = &'a Node> {
+        self.shard.nodes.iter().filter(|it| it.role == Role::Master || it.has_synced)
+    }
+
     async fn is_the_node(self) -> Result<bool, NodeError> {
         let Self { nodes, node, probe, .. } = self;
         let remembered = nodes.known_processes.reading(&node.id);
@@ -154,11 +159,8 @@ impl Candidate<'_> {
         let Some(own) = &self.probe.lineage else {
             return false;
         };
-        let mut remembered = self
-            .shard
-            .nodes
-            .iter()
-            .filter_map(|it| self.nodes.known_processes.reading(&it.id)?.lineage);
+        let mut remembered =
+            self.witnesses().filter_map(|it| self.nodes.known_processes.reading(&it.id)?.lineage);
         own.ids().any(|id| histories.contains(id))
             || remembered.any(|it| it.is_related_to(own) && !self.is_copied_by(&it.id))
     }
@@ -200,7 +202,7 @@ impl Candidate<'_> {
 
     /// Whether its data is the shard's; none if nothing can tell.
     async fn compare_data(self, histories: &[String]) -> Option<bool> {
-        let others = self.shard.nodes.iter().filter(|it| it.id != self.node.id);
+        let others = self.witnesses().filter(|it| it.id != self.node.id);
         let (marks, witnesses) = tokio::join!(
             join_all(histories.iter().map(|mark| self.has_logged(mark))),
             join_all(others.map(|witness| self.shares_data_with(witness)))

@@ -129,6 +129,14 @@ fn no_harm_is_done_to_valkey() {
     run_all(|seed| if seed % 3 == 0 { Release::Valkey8 } else { Release::Valkey9 });
 }
 
+/// In these runs, a stranger gets the address of a dead master, whose replica then follows it by name.
+#[test]
+fn a_replica_neither_stays_with_a_stranger_nor_vouches_for_it() {
+    for seed in [166, 216, 231, 311, 411] {
+        assert_eq!(run(Release::Redis7, seed, None).failure, None, "{seed}");
+    }
+}
+
 #[test]
 fn planted_defects_are_found() {
     for (defect, scenario, finding) in [

@@ -19,8 +19,8 @@ use crate::probed::{ProbeResult, ProbedShard};
 /// may have died between the two probes.
 const APART: u32 = 2;
 
-/// After so many probes in which a replica lacks many keys, replication is not going to bring them.
-const SHORT_OF_KEYS: u32 = 3;
+/// After so many probes in which a linked replica is unlike its master, replication is not going to mend that.
+const UNLIKE_MASTER: u32 = 3;
 
 /// What a round of probes says about a node's data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,8 +37,8 @@ enum DataFinding {
     Overwritten,
     /// The node does not follow its master while slots arrive there.
     MissesImport,
-    /// The node has its master's sequence number, and far fewer keys.
-    LacksKeys,
+    /// The node is linked, and has far fewer keys than its master, or another history.
+    UnlikeMaster,
     /// The node is a replica that has come back with less data, or that somebody has given another master.
     WentBack,
 }
@@ -56,10 +56,10 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             Some(DataFinding::Copied)
         } else if node.has_synced && health.apart(&node.id) >= APART && inputs.imports(shard) {
             Some(DataFinding::MissesImport)
-        } else if !node.needs_resync && health.short_of_keys(&node.id) >= SHORT_OF_KEYS {
-            Some(DataFinding::LacksKeys)
+        } else if !node.needs_resync && health.unlike_master(&node.id) >= UNLIKE_MASTER {
+            Some(DataFinding::UnlikeMaster)
         } else {
-            let goal = goal.filter(|_| health.short_of_keys(&node.id) == 0);
+            let goal = goal.filter(|_| health.unlike_master(&node.id) == 0);
             finding(cluster.version, shard, (node, seen), before(&node.id), goal)
         };
         if seen.as_ref().is_ok_and(|probe| shard.shard.is_followed_by(probe))
@@ -77,7 +77,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             DataFinding::Fresh => {
                 (node.has_synced, node.synced_at, node.needs_resync) = (false, 0, false);
             }
-            DataFinding::LacksKeys => {
+            DataFinding::UnlikeMaster => {
                 node.has_synced = false;
                 node.require_resync();
             }
@@ -90,12 +90,19 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
                 node.has_synced = false
             }
         });
-        if finding == DataFinding::LacksKeys {
-            let text = message!(
-                "cluster-replica-lacks-keys",
-                "{addr} follows its master and has far fewer keys: it cannot become the master until it has a full copy",
-                addr = node.addr
-            );
+        if finding == DataFinding::UnlikeMaster {
+            let text = match seen.as_ref().is_ok_and(|probe| shard.copies_another(probe)) {
+                true => message!(
+                    "cluster-replica-copies-another",
+                    "{addr} is linked to another server than its master: it cannot become the master until it has a full copy",
+                    addr = node.addr
+                ),
+                false => message!(
+                    "cluster-replica-lacks-keys",
+                    "{addr} follows its master and has far fewer keys: it cannot become the master until it has a full copy",
+                    addr = node.addr
+                ),
+            };
             plan.events.push((EventKind::NeedsResync, text));
         }
         if finding == DataFinding::Overwritten {

@@ -15,7 +15,7 @@ use crate::probed::{ProbeResult, ProbedShard};
 
 /// How many probes in a row a master must have been well before a replica gives up its own data for a copy.
 const STABLE: u32 = 3;
-/// A replica that is further behind catches up first, because it has to overtake its master to get a full copy.
+/// A Kvrocks replica that is further behind catches up first, because it has to overtake its master to get a full copy.
 const NEAR: u64 = 1_000_000;
 /// The pause between two attempts to resynchronise a node.
 const RESYNC_AGAIN: Duration = Duration::from_secs(20);
@@ -182,7 +182,8 @@ fn is_due_for_resync(
     let is_safe = health.stability(&master.id) >= STABLE
         && shard.shard.loss.is_none()
         && shard.shard.handover.is_none();
-    let is_near = probe.is_linked && theirs.sequence.saturating_sub(probe.sequence) < NEAR;
+    let is_near = probe.is_linked
+        && (probe.lineage.is_some() || theirs.sequence.saturating_sub(probe.sequence) < NEAR);
     let is_time = health.resync(&node.id).is_none_or(|(ago, _)| ago >= RESYNC_AGAIN);
     let is_futile = probe.lineage.is_some()
         && health.since_resynced(&node.id).is_some_and(|ago| ago < RECOPY_AGAIN);
@@ -240,6 +241,8 @@ fn need(
 
 #[cfg(test)]
 mod tests {
+    use portolan_engine::NodeError;
+
     use super::*;
     use crate::model::samples::cluster;
 

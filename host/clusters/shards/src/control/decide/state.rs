@@ -85,8 +85,11 @@ impl NodeState {
         rival: Option<Rival>,
         plan: &RoundPlan,
     ) -> Self {
-        let is_keeper =
-            node.role == Role::Slave && node.has_synced && master == MasterData::InDoubt;
+        let has_keys =
+            seen.as_ref().is_ok_and(|it| it.lineage.as_ref().is_some_and(|it| it.keys > 0));
+        let is_keeper = node.role == Role::Slave
+            && (node.has_synced || has_keys)
+            && master == MasterData::InDoubt;
         match (seen, rival) {
             (Err(NodeError::Stranger(_)), _) => Self::Stranger,
             (Err(NodeError::Loading), None) if is_keeper => Self::Keeper,
