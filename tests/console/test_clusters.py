@@ -40,6 +40,7 @@ def test_a_plan_is_explained_applied_and_paused(world, visit):
     expect(card(page, "Moves").locator("td.prose")).to_contain_text(["shard"] * 3)
     # The new shard refuses its slots for now, or they would have moved before anybody can pause them.
     target = world.nodes[-1]
+    world.call("PUT", f"{CART}/settings", {"accepted_differences": ["users"]})
     assert target.ask("acl", "setuser", "default", "-cluster|setslot") == "OK"
     confirm(page, "Apply")
     jobs = card(page, "Migrations").locator("tbody tr")
@@ -49,6 +50,7 @@ def test_a_plan_is_explained_applied_and_paused(world, visit):
     target.ask("acl", "setuser", "default", "+@all")
     expect(jobs.first.locator("progress")).not_to_have_attribute("value", "0")
     expect(jobs.first).to_contain_text("done")
+    world.call("PUT", f"{CART}/settings", {})
 
 
 def test_a_failover_is_seen_live_and_does_not_disturb_typing(world, visit):
