@@ -184,12 +184,16 @@ fn version(info: &str) -> String {
     format!("{server} {without_patch}")
 }
 
-/// A line of `ACL LIST`. The order of passwords has no meaning, while that of other rules has.
+/// A line of `ACL LIST`. The order of passwords has no meaning, and Redis 7.0 lists single commands in a random one.
 fn user(line: &str) -> Option<(String, String)> {
     let mut words = line.split(' ').skip(1);
     let name = words.next()?.to_owned();
     let (passwords, mut rules): (Vec<_>, Vec<_>) =
         words.filter(|it| !IMPLIED.contains(it)).partition(|it| it.starts_with('#'));
+    let is_command = |rule: &str| rule.starts_with(['+', '-']) && !rule.contains('@');
+    for run in rules.chunk_by_mut(|one, next| is_command(one) && is_command(next)) {
+        run.sort_by_key(|rule| rule.trim_start_matches(['+', '-']));
+    }
     rules.extend(BTreeSet::from_iter(passwords));
     Some((name, rules.join(" ")))
 }
@@ -216,6 +220,7 @@ mod tests {
         let plain = user("user app on #b #a ~* +@all -del");
         assert_eq!(plain, user("user app on sanitize-payload #a #b ~* resetchannels +@all -del"));
         assert_ne!(plain, user("user app on #b #a ~* -del +@all"));
+        assert_eq!(user("user a +@all -info -cluster"), user("user a +@all -cluster -info"));
     }
 
     #[test]
