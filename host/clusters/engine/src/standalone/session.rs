@@ -68,14 +68,13 @@ impl Standalone {
         process: Option<&str>,
     ) -> Result<(), NodeError> {
         let link = NodeConnections::unnamed(node).await?;
+        let pause_briefly =
+            || link.run(node, [command(&["CLIENT", "PAUSE", FIRST_PAUSE_MS, "WRITE"])]);
         let mut asked = pin!(read_while_loading(self.kind(), &link, node));
         let reading = match timeout(SLOW_START, &mut asked).await {
             Ok(reading) => reading,
             // Nobody ends this pause, which would end another's too. If it is refused, so is the one below.
-            Err(_) => {
-                let first = [command(&["CLIENT", "PAUSE", FIRST_PAUSE_MS, "WRITE"])];
-                tokio::join!(link.run(node, first), asked).1
-            }
+            Err(_) => tokio::join!(pause_briefly(), asked).1,
         };
         let Reading { mut mark, probe, info } = reading?;
         check_identity(id, &probe)?;
@@ -83,6 +82,10 @@ impl Standalone {
             return Ok(());
         }
         if probe.cluster_state == ClusterState::Outside && node.process.is_none() {
+            // Only its data can show whose it is. The caller asks again, so the pause lasts until that is loaded.
+            if field(&info, "loading") == Some("1") {
+                return pause_briefly().await.and(Err(NodeError::Loading));
+            }
             return Err(NodeError::Stranger(message!("node-has-no-tag", "it has no tag")));
         }
         mark.is_paused = true;

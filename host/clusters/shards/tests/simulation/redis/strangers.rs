@@ -11,6 +11,9 @@ use rand::rngs::StdRng;
 
 use super::stage::RedisStage;
 
+/// What any server gets that loads its data where a master has just ended.
+const WHILE_LOADING: &str = "CLIENT PAUSE 1000 WRITE";
+
 pub(super) struct Stranger {
     pub(super) server: ServerId,
     keys: BTreeMap<Arc<str>, Arc<str>>,
@@ -49,13 +52,14 @@ impl Stranger {
         stage.world.restart(self.server);
     }
 
-    /// It has its keys and no others, and Portolan has sent it nothing that changes a server.
+    /// It has its keys and no others, and Portolan has sent it nothing else that changes a server.
     pub(super) fn check(&self, stage: &RedisStage) -> Result<(), String> {
         let server = self.server;
         if stage.world.contents(server) != self.keys {
             return Err(format!("the stranger {server} has lost or changed its keys"));
         }
-        match stage.world.changes().into_iter().find(|it| it.server == server) {
+        let mut changes = stage.world.changes().into_iter();
+        match changes.find(|it| it.server == server && it.command != WHILE_LOADING) {
             Some(change) => Err(format!("the stranger {server} has got {}", change.command)),
             None => Ok(()),
         }
