@@ -322,6 +322,17 @@ impl Scene {
         text(&self.event(kind).await["text"])
     }
 
+    /// Waits until a trouble asks for consent to the server at a node's address, and returns that command.
+    pub(crate) async fn awaits_adoption(&self, node: usize) -> String {
+        let consent = format!("node adopt ns/c {}", self.nodes[node].addr());
+        let is_named = async || {
+            let troubles = self.troubles("node-down").await.concat();
+            troubles.contains(&format!("portolan {consent}")).then_some(()).ok_or(troubles)
+        };
+        self.until("a trouble names the command that consents", is_named).await;
+        consent
+    }
+
     pub(crate) async fn has_no_event(&self, kind: &str) {
         let count = self.count_events(kind).await;
         assert_eq!(count, 0, "events {kind}\n{}", self.story().await);

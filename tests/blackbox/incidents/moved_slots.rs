@@ -57,6 +57,13 @@ async fn follows_its_successor(flavour: Flavour, before: Option<&Value>, after: 
 }
 
 #[tokio::test]
+async fn it_becomes_a_whole_copy_if_its_shard_has_the_same_slots() {
+    for flavour in Flavour::redis_releases() {
+        follows_its_successor(flavour, None, None).await;
+    }
+}
+
+#[tokio::test]
 async fn it_becomes_a_whole_copy_if_its_shard_has_lost_slots() {
     let migration = json!({"slot": "0-99", "target": 1});
     for flavour in Flavour::redis_releases() {

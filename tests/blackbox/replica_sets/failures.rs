@@ -101,13 +101,7 @@ async fn what_a_replaced_kvrocks_takes_after_an_empty_restart_is_counted_without
     }
     scene.daemon().resume();
     // Nothing shows whose keys these are.
-    let consent = format!("node adopt ns/c {}", scene.nodes[0].addr());
-    scene
-        .until("a trouble asks for consent", async || {
-            let troubles = scene.troubles("node-down").await.concat();
-            troubles.contains(&consent).then_some(()).ok_or(troubles)
-        })
-        .await;
+    let consent = scene.awaits_adoption(0).await;
     portolan(&scene.group, &consent).await;
     let told = scene.told("writes-lost").await;
     assert!(told.contains("up to 5 writes"), "{told}");
