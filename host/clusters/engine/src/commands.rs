@@ -62,7 +62,7 @@ pub trait EngineCommands: Engine {
     }
 
     /// Makes a replica the master without its master's consent, if its kind of server would ask for that.
-    async fn take_over(&self, _: &NodeAccess) -> Result<(), NodeError> {
+    async fn take_over(&self, _: &NodeAccess, _: &Topology) -> Result<(), NodeError> {
         Ok(())
     }
 

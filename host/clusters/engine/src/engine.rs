@@ -13,6 +13,7 @@ use crate::migration::{Arrival, Transfer};
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{Inspection, NodeAccess, NodeError, Peer, Probe, SinceStart, Statistics};
 use crate::profile::Profile;
+use crate::sample::{KeySample, SampleMatch};
 use crate::slots::{SlotRange, SlotSet};
 use crate::topology::Topology;
 
@@ -43,6 +44,16 @@ pub trait Engine: Send + Sync {
         self.logs_agree(candidate, witness).await
     }
 
+    /// Some keys by which the data of a node can be recognised later; none for servers that have a better proof.
+    async fn sample_keys(&self, _: &NodeAccess) -> Result<Option<KeySample>, NodeError> {
+        Ok(None)
+    }
+
+    /// Looks for the keys of a sample at a node.
+    async fn find_sample(&self, _: &NodeAccess, _: &KeySample) -> Result<SampleMatch, NodeError> {
+        Ok(SampleMatch::default())
+    }
+
     /// [`Engine::shares_data`] for servers whose logs can be compared.
     async fn logs_agree(
         &self,
@@ -50,7 +61,9 @@ pub trait Engine: Send + Sync {
         witness: &NodeAccess,
     ) -> Result<Option<bool>, NodeError> {
         let (ours, theirs) = (self.probe(candidate).await?, self.probe(witness).await?);
-        let compared = self.compare(witness, candidate, ours.sequence.min(theirs.sequence).max(1));
+        // The last entries may be those that the candidate has logged as it started, which no other log has.
+        let from = ours.sequence.min(theirs.sequence).saturating_sub(16).max(1);
+        let compared = self.compare(witness, candidate, from);
         Ok(compared.await?.map(LogComparison::is_exact))
     }
 

@@ -81,6 +81,7 @@ pub use self::node::{
 pub use self::profile::{Difference, Profile, Severity};
 pub use self::redis::Redis;
 pub use self::release::Release;
+pub use self::sample::{KeySample, SampleMatch};
 pub use self::sentinel::{
     Hello, WatchedMaster, fail_over_by_sentinel, listen_to_sentinels, votes_needed,
     watched_by_sentinel,

@@ -147,7 +147,7 @@ impl NodeConnections {
         let standing = Self { aborts: true, ..Self::patient(client_name, STANDING_TIMEOUT) };
         let checked = async {
             let standing = standing.only(node).await?;
-            standing.run(node, [command(&["INFO", "server"])]).await.map(|()| standing)
+            standing.run(node, [command(&["PING"])]).await.map(|()| standing)
         };
         let late = || unreachable(&std::io::Error::from(std::io::ErrorKind::TimedOut).into());
         timeout(CONNECT_TIMEOUT + ANSWER_TIMEOUT, checked).await.unwrap_or_else(|_| Err(late()))

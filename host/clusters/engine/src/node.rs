@@ -203,9 +203,20 @@ impl Probe {
     pub fn written(&self) -> u64 {
         self.last_write.unwrap_or(self.sequence)
     }
+
+    /// Whether both sequence numbers count the same history. Kvrocks names no history, and gets the benefit of the doubt.
+    pub fn shares_history_with(&self, other: &Self) -> bool {
+        let both = self.lineage.as_ref().zip(other.lineage.as_ref());
+        both.is_none_or(|(ours, theirs)| ours.id == theirs.id)
+    }
+
+    /// Whether this replica has all writes of its master. Its offset says nothing until it has copied a restarted master.
+    pub fn has_caught_up_with(&self, master: &Self) -> bool {
+        self.shares_history_with(master) && self.sequence >= master.sequence
+    }
 }
 
-/// What a process of Redis or Valkey has done since it has loaded its data.
+/// What a process of Redis or Valkey has done since it has loaded its data. Kvrocks in a replica set counts only its writes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SinceStart {
     /// How many commands that write it has carried out.

@@ -8,6 +8,7 @@
 mod batches;
 mod fence;
 mod hold;
+mod inheritance;
 mod key_by_key;
 mod migrate;
 mod open_slots;
@@ -261,7 +262,7 @@ impl Engine for Redis {
 impl EngineCommands for Redis {
     async fn switch_roles(&self, replica: &NodeAccess, master: &NodeAccess) -> RoleSwitch {
         let mut stall = None;
-        let error = self.switch_in_turn(replica, master, false, &mut stall).await.err();
+        let error = self.switch_in_turn(replica, master, None, &mut stall).await.err();
         RoleSwitch { stall, error }
     }
 
@@ -321,8 +322,8 @@ impl EngineCommands for Redis {
         self.execute(node, &["CONFIG", "SET", "cluster-replica-no-failover", value]).await
     }
 
-    async fn take_over(&self, node: &NodeAccess) -> Result<(), NodeError> {
-        self.force_failover(node).await.map(drop)
+    async fn take_over(&self, node: &NodeAccess, topology: &Topology) -> Result<(), NodeError> {
+        self.force_failover(node, topology).await.map(drop)
     }
 
     async fn push(

@@ -4,6 +4,7 @@
 //! rehearsal makes a new one. Redis and Valkey check the name of a command and the user's rights as they queue it in a
 //! transaction, which is never carried out. The arguments are invalid all the same, for a user who has no `MULTI`.
 
+use futures_util::future::join_all;
 use portolan_types::message;
 use redis::{Pipeline, Value};
 use zeroize::Zeroizing;
@@ -188,11 +189,8 @@ async fn may_run(
     user: &str,
     commands: &[&[&str]],
 ) -> bool {
-    for words in commands {
-        let dry_run = command(&[&["ACL", "DRYRUN", user], *words].concat());
-        if links.ask::<String>(node, &dry_run).await.is_ok_and(|verdict| verdict != "OK") {
-            return false;
-        }
-    }
-    true
+    let verdicts = commands.iter().map(|words| async move {
+        links.ask::<String>(node, &command(&[&["ACL", "DRYRUN", user], *words].concat())).await
+    });
+    join_all(Vec::from_iter(verdicts)).await.iter().flatten().all(|verdict| verdict == "OK")
 }

@@ -1,6 +1,10 @@
 //! Tells from a sample of keys whether one server has the data of another. It only reads, and never a whole value.
 
-use redis::{Cmd, Value};
+use std::collections::BTreeMap;
+
+use redis::{Cmd, ToRedisArgs, Value};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 
 use crate::info::databases;
 use crate::link::{NodeConnections, command};
@@ -14,36 +18,109 @@ const EQUAL_PERCENT: usize = 90;
 /// The index of the last byte of a string that is compared.
 const LAST_BYTE: &str = "255";
 
+/// A sample that is stored has so many keys, whose names have so many bytes at most.
+const STORED: (usize, usize) = (16, 128);
+
+/// Some keys of a server by their database, each with a digest of its outline.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeySample(BTreeMap<u32, Vec<(String, u32)>>);
+
+/// How many keys of a sample a server has.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct SampleMatch {
+    pub equal: u64,
+    pub different: u64,
+    pub absent: u64,
+}
+
+impl KeySample {
+    /// None if the node has no key with a short name in UTF-8.
+    pub(crate) async fn take(
+        links: &NodeConnections,
+        node: &NodeAccess,
+    ) -> Result<Option<Self>, NodeError> {
+        let (mut sample, databases) = (Self::default(), used_databases(links, node).await?);
+        for database in databases.iter().copied() {
+            let keys = first_keys(links, node, database, STORED.0 / databases.len()).await?;
+            let short = keys.into_iter().filter(|key| key.len() <= STORED.1);
+            let names = Vec::from_iter(short.flat_map(String::from_utf8));
+            for (name, outline) in names.iter().zip(outlines(links, node, database, &names).await?)
+            {
+                if let Some(outline) = outline {
+                    sample.0.entry(database).or_default().push((name.clone(), outline));
+                }
+            }
+        }
+        Ok((!sample.0.is_empty()).then_some(sample))
+    }
+
+    pub(crate) async fn find_at(
+        &self,
+        links: &NodeConnections,
+        node: &NodeAccess,
+    ) -> Result<SampleMatch, NodeError> {
+        let mut found = SampleMatch::default();
+        for (database, keys) in &self.0 {
+            let names = Vec::from_iter(keys.iter().map(|(name, _)| name));
+            for ((_, was), is) in keys.iter().zip(outlines(links, node, *database, &names).await?) {
+                match is {
+                    Some(is) if is == *was => found.equal += 1,
+                    Some(_) => found.different += 1,
+                    None => found.absent += 1,
+                }
+            }
+        }
+        Ok(found)
+    }
+}
+
 /// Whether nearly all sampled keys of `candidate` are the same at `witness`; none if no key could be read.
 pub(crate) async fn is_found_at(
     links: &NodeConnections,
     candidate: &NodeAccess,
     witness: &NodeAccess,
 ) -> Result<Option<bool>, NodeError> {
-    let info: String = links.ask(candidate, &command(&["INFO", "keyspace"])).await?;
     let (mut sampled, mut equal) = (0, 0);
-    for database in databases(&info).into_iter().take(DATABASES) {
-        let scan = command(&["SCAN", "0", "COUNT", &KEYS.to_string()]);
-        let ((_, mut keys),): ((String, Vec<Vec<u8>>),) =
-            links.within(candidate, database, [scan]).await?;
-        keys.truncate(KEYS);
+    for database in used_databases(links, candidate).await? {
+        let keys = first_keys(links, candidate, database, KEYS).await?;
         let (ours, theirs) = tokio::try_join!(
             outlines(links, candidate, database, &keys),
             outlines(links, witness, database, &keys)
         )?;
-        sampled += keys.len();
-        equal += ours.iter().zip(&theirs).filter(|(ours, theirs)| ours == theirs).count();
+        sampled += ours.iter().flatten().count();
+        equal += ours
+            .iter()
+            .zip(&theirs)
+            .filter(|(ours, theirs)| ours.is_some() && ours == theirs)
+            .count();
     }
     Ok((sampled > 0).then_some(equal * 100 >= sampled * EQUAL_PERCENT))
 }
 
-/// For each key: its type, its size, and how a string begins.
+async fn used_databases(links: &NodeConnections, node: &NodeAccess) -> Result<Vec<u32>, NodeError> {
+    let info: String = links.ask(node, &command(&["INFO", "keyspace"])).await?;
+    Ok(databases(&info).into_iter().take(DATABASES).collect())
+}
+
+async fn first_keys(
+    links: &NodeConnections,
+    node: &NodeAccess,
+    database: u32,
+    count: usize,
+) -> Result<Vec<Vec<u8>>, NodeError> {
+    let scan = command(&["SCAN", "0", "COUNT", &count.to_string()]);
+    let ((_, mut keys),): ((String, Vec<Vec<u8>>),) = links.within(node, database, [scan]).await?;
+    keys.truncate(count);
+    Ok(keys)
+}
+
+/// For each key that exists, a digest of its type, its size, and how a string begins.
 async fn outlines(
     links: &NodeConnections,
     node: &NodeAccess,
     database: u32,
-    keys: &[Vec<u8>],
-) -> Result<Vec<(String, Vec<Value>)>, NodeError> {
+    keys: &[impl ToRedisArgs + Sync],
+) -> Result<Vec<Option<u32>>, NodeError> {
     let types = keys.iter().map(|key| about(key, "TYPE", &[]));
     let types: Vec<String> = links.within(node, database, types).await?;
     let questions =
@@ -58,11 +135,21 @@ async fn outlines(
         }));
     let answers: Vec<Value> = links.within(node, database, questions.concat()).await?;
     let mut answers = answers.into_iter();
-    let details = questions.iter().map(|asked| answers.by_ref().take(asked.len()).collect());
-    Ok(types.into_iter().zip(details).collect())
+    let digests = types.iter().zip(&questions).map(|(kind, asked)| {
+        let mut digest = Sha256::new_with_prefix(kind);
+        for answer in answers.by_ref().take(asked.len()) {
+            match answer {
+                Value::Int(size) => digest.update(size.to_be_bytes()),
+                Value::BulkString(start) => digest.update(start),
+                _ => {}
+            }
+        }
+        digest.finalize().first_chunk().copied().map(u32::from_be_bytes).filter(|_| kind != "none")
+    });
+    Ok(digests.collect())
 }
 
-fn about(key: &[u8], name: &str, arguments: &[&str]) -> Cmd {
+fn about(key: &impl ToRedisArgs, name: &str, arguments: &[&str]) -> Cmd {
     let mut question = command(&[name]);
     question.arg(key).arg(arguments);
     question

@@ -33,6 +33,7 @@ use crate::names::NodeId;
 use crate::node::{ClusterState, Inspection, NodeAccess, NodeError, Probe, SinceStart, Statistics};
 use crate::profile::Profile;
 use crate::redis::Redis;
+use crate::sample::{KeySample, SampleMatch};
 use crate::slots::{SlotRange, SlotSet};
 use crate::standing::{EarlyFence, StandingConnection};
 use crate::topology::{Pushed, Role, Topology};
@@ -166,6 +167,21 @@ impl Engine for Standalone {
         }
     }
 
+    async fn sample_keys(&self, node: &NodeAccess) -> Result<Option<KeySample>, NodeError> {
+        match self {
+            Self::Kvrocks(_) => Ok(None),
+            Self::Redis(_) => KeySample::take(self.links(), node).await,
+        }
+    }
+
+    async fn find_sample(
+        &self,
+        node: &NodeAccess,
+        sample: &KeySample,
+    ) -> Result<SampleMatch, NodeError> {
+        sample.find_at(self.links(), node).await
+    }
+
     async fn digest_at(
         &self,
         node: &NodeAccess,
@@ -217,7 +233,12 @@ impl Engine for Standalone {
     }
 
     async fn since_start(&self, node: &NodeAccess) -> Result<SinceStart, NodeError> {
-        self.server().since_start(node).await
+        match self {
+            Self::Kvrocks(_) => {
+                Ok(SinceStart { writes: self.kvrocks_writes(node).await?, ..SinceStart::default() })
+            }
+            Self::Redis(redis) => redis.since_start(node).await,
+        }
     }
 
     async fn rehearse(&self, node: &NodeAccess) -> Result<Option<NodeAccess>, NodeError> {
@@ -265,9 +286,13 @@ impl Engine for Standalone {
 #[async_trait]
 impl EngineCommands for Standalone {
     async fn hold(&self, node: &NodeAccess) -> Result<(), NodeError> {
-        match self {
-            Self::Kvrocks(_) => self.change(node, Change::Hold).await.map(drop),
-            Self::Redis(redis) => redis.hold(node).await,
+        if let Self::Redis(redis) = self {
+            redis.hold(node).await?;
+        }
+        match (self, self.change(node, Change::Hold).await) {
+            // The password alone keeps Redis from every further attempt.
+            (Self::Redis(_), _) | (_, Ok(_)) => Ok(()),
+            (_, Err(error)) => Err(error),
         }
     }
 
@@ -322,11 +347,7 @@ impl EngineCommands for Standalone {
         let probe = self.probe(replica).await?;
         id_at(&probe, topology)?;
         let Self::Kvrocks(kvrocks) = self else {
-            // As a master for an instant, the replica begins a history that its own master cannot continue.
-            let port = master.addr.port().to_string();
-            let follow = |whom: [&str; 2]| command(&["SLAVEOF", whom[0], whom[1]]);
-            let commands = [follow(["NO", "ONE"]), follow([master.addr.host(), &port])];
-            return self.links().run(replica, commands).await.map(|()| 0);
+            return self.change(replica, Change::CopyAnew(topology)).await.map(|_| 0);
         };
         let id = member_at(replica, topology)?;
         self.change(replica, Change::Unlink).await?;

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::forks::Forks;
 use crate::names::{NodeAddr, NodeId};
-use crate::slots::SlotSet;
+use crate::slots::{SlotRange, SlotSet};
 
 /// The role of a node in its shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -82,6 +82,10 @@ pub struct Topology {
     pub removed: Vec<NodeId>,
     /// Slots in a migration. If the nodes manage slots on their own, a topology does not say who owns these.
     pub migrating: SlotSet,
+    /// The slots that may be half moved, each range with the master of its target. Stopped migrations count, too.
+    pub imports: Vec<(SlotRange, NodeId)>,
+    /// The slots whose last migration has moved all of their keys.
+    pub migrated: SlotSet,
     /// Masters that Portolan has chosen and that have not reported to be masters since. If nodes replace
     /// masters on their own, only these are made masters: otherwise the nodes' decision stands.
     pub appointed: Vec<NodeId>,

@@ -25,6 +25,7 @@ mod rehearsals;
 mod removed;
 mod repairs;
 mod round;
+mod sampler;
 mod sentinel_watch;
 mod votes;
 
@@ -40,6 +41,7 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::decide::{
     candidate, complete_handover, given_up, is_barred, note_versions, peers_object,
+    taken_since_start,
 };
 pub use self::forecast::SiteLoss;
 pub(crate) use self::health::DataReading;

@@ -60,7 +60,14 @@ fn the_documents_of_level_4_are_read_whole_and_their_fields_are_written_only_if_
     is_read_whole_from::<Journal<EventKind>>(fixture, "events/ns/set");
     let written = [encode(&cluster(2, 2)), encode(&Readings::default())].concat();
     let written = String::from_utf8(written).unwrap();
-    for field in ["is_left_to_sentinels", "sentinel_login", "adopted", "originals", "histories"] {
+    for field in [
+        "is_left_to_sentinels",
+        "sentinel_login",
+        "adopted",
+        "originals",
+        "histories",
+        "sealed_sample",
+    ] {
         assert!(fixture.contains(field) && !written.contains(field), "{field}");
     }
 }

@@ -19,7 +19,7 @@ mod reserved;
 mod sentinels;
 mod suitability;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, OnceLock};
 
 use futures_util::future::join_all;
@@ -62,6 +62,14 @@ const NAMED: usize = 3;
 /// Whether a probe has waited for as long as it may.
 pub(crate) fn has_timed_out(seen: &ProbeResult) -> bool {
     matches!(seen, Err(NodeError::Unreachable(why)) if why.id() == Some("dial-no-answer-within-ms"))
+}
+
+/// Drops the unused entries of a map that is about to grow. The map then gets room for as many again, so scans stay rare.
+fn prune_if_full<T>(by_node: &mut HashMap<NodeId, T>, is_used: impl Fn(&T) -> bool) {
+    if by_node.len() == by_node.capacity() {
+        by_node.retain(|_, entry| is_used(entry));
+        by_node.reserve(by_node.len());
+    }
 }
 
 /// Reaches nodes with their stored credentials. Clones share the connections.

@@ -9,7 +9,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use parking_lot::Mutex;
 use portolan_consensus::ClusterKey;
-use portolan_engine::{NodeAccess, NodeId, NodeTls, TlsSettings};
+use portolan_engine::{KeySample, NodeAccess, NodeId, NodeTls, TlsSettings};
 use portolan_types::{Message, message};
 use tokio::time::Instant;
 use zeroize::Zeroizing;
@@ -21,6 +21,8 @@ use crate::sealed::{TLS_CONTEXT, context};
 
 /// Settings for TLS that were not used for so long leave the memory when others are opened.
 const UNUSED: Duration = Duration::from_secs(600);
+
+const SAMPLE_CONTEXT: &str = "shards/key-sample";
 
 /// Seals and opens secrets.
 #[derive(Clone)]
@@ -59,6 +61,15 @@ impl NodeSecrets {
             )
         })
         .map(Some)
+    }
+
+    /// The names of keys may be secrets, such as the ids of sessions.
+    pub(crate) fn seal_sample(&self, sample: &KeySample) -> Option<String> {
+        self.seal_in(SAMPLE_CONTEXT, &serde_json::to_string(sample).ok()?).ok()
+    }
+
+    pub(crate) fn open_sample(&self, sealed: &str) -> Option<KeySample> {
+        serde_json::from_str(&self.unseal(sealed, SAMPLE_CONTEXT, |reason| reason).ok()?).ok()
     }
 
     /// Checks and seals settings for TLS.

@@ -157,11 +157,15 @@ impl ClusterStore {
 
     /// The migrations that are under way, as this member has them.
     pub(crate) async fn under_way(&self, cluster_ref: &ClusterRef) -> Vec<Job> {
+        self.jobs(cluster_ref).await.into_iter().filter(|job| job.state.is_under_way()).collect()
+    }
+
+    /// All migrations of a cluster, as this member knows them.
+    pub(crate) async fn jobs(&self, cluster_ref: &ClusterRef) -> Vec<Job> {
         let key = keys::migrations(cluster_ref);
         let queue = self.load::<Migrations>(&key, Consistency::Stale).await;
         let queue = queue.ok().flatten().into_iter();
-        let jobs = queue.flat_map(|stored| stored.document.jobs);
-        jobs.filter(|job| job.state.is_under_way()).collect()
+        queue.flat_map(|stored| stored.document.jobs).collect()
     }
 
     pub(crate) async fn commit(&self, change: Txn) -> Result<Revision, DocumentError> {

@@ -17,31 +17,35 @@ use crate::migration::{CONFLICT_PREFIX, Transfer};
 use crate::names::NodeId;
 use crate::node::{NodeAccess, NodeError};
 use crate::slots::SlotRange;
-use crate::topology::{Pushed, Role, Topology};
+use crate::topology::{Pushed, Role, Topology, TopologyNode};
 
 /// How many keys one request asks about.
 const KEYS_AT_ONCE: usize = 1_000;
 
 impl Redis {
-    /// The commands that mark the slots of a replica's master which other masters are importing.
-    pub(super) async fn marks_for(&self, replica: &NodeAccess, view: &GossipView) -> Vec<Cmd> {
+    /// The commands that mark those slots of a replica's master which the target of a migration is importing. Other masters
+    /// do not count: Redis also calls a slot *importing* if it starts with keys of it, as from an old snapshot.
+    pub(super) async fn marks_for(
+        &self,
+        replica: &NodeAccess,
+        view: &GossipView,
+        imports: &[(SlotRange, NodeId)],
+    ) -> Vec<Cmd> {
         let Some(old) = view.me().master.as_ref().and_then(|id| view.get(id)) else {
             return vec![];
         };
-        let others = view
-            .entries
-            .iter()
-            .filter(|it| it.role == Role::Master && it.id != old.id && it.is_there());
-        let asked = others.map(|other| async move {
-            let access = replica.to(other.addr.as_ref()?);
-            let theirs = timeout(PING, self.view_of(&access, &other.id)).await.ok()?.ok()?;
-            let mark = |slot| set_slot(slot, "MIGRATING", &other.id);
-            Some(Vec::from_iter(theirs.me().importing.common(&old.slots).iter().map(mark)))
+        let asked = imports.iter().map(|(slots, target)| async move {
+            let leaving = Some(old.slots.common(&(*slots).into())).filter(|it| !it.is_empty())?;
+            let access = replica.to(view.get(target).filter(|it| it.is_there())?.addr.as_ref()?);
+            let theirs = timeout(PING, self.view_of(&access, target)).await.ok()?.ok()?;
+            let mark = |slot| set_slot(slot, "MIGRATING", target);
+            Some(Vec::from_iter(theirs.me().importing.common(&leaving).iter().map(mark)))
         });
         join_all(asked).await.into_iter().flatten().flatten().collect()
     }
 
-    /// Tells a master who owns the slots that it imports, where their owner has been replaced.
+    /// Tells a master who owns the slots that it imports, where their owner has been replaced. Closes those that it only
+    /// seems to import.
     pub(super) async fn follow_sources(
         &self,
         node: &NodeAccess,
@@ -49,17 +53,39 @@ impl Redis {
         topology: &Topology,
     ) -> Result<Pushed, NodeError> {
         let mut pushed = Pushed::Unchanged;
-        for slot in view.me().importing.iter() {
+        // The replicas of Valkey show the marks of their master, and refuse to change them.
+        for slot in view.me().importing.iter().filter(|_| view.me().role == Role::Master) {
             let range = SlotRange::single(slot);
             let mut members = topology.members.iter();
             let owner = members.find(|it| range.is_some_and(|range| it.slots.contains(range)));
-            if let Some(owner) = owner
-                && self.name_source(node, view, slot, &owner.id).await?
+            let Some(owner) = owner else { continue };
+            if self.name_source(node, view, slot, &owner.id).await? {
+                pushed = Pushed::Changed;
+            }
+            if let Some(range) = range.filter(|it| topology.migrated.contains(*it))
+                && (view.me().slots.contains(range) || self.is_leftover(node, owner, range).await?)
             {
+                self.execute(node, &["CLUSTER", "SETSLOT", &slot.to_string(), "STABLE"]).await?;
                 pushed = Pushed::Changed;
             }
         }
         Ok(pushed)
+    }
+
+    /// Whether a node has keys of a slot that the owner is not sending. They are from before the slot has left the node, and a
+    /// migration that took them for moved keys would prefer them to the owner's.
+    async fn is_leftover(
+        &self,
+        node: &NodeAccess,
+        owner: &TopologyNode,
+        slot: SlotRange,
+    ) -> Result<bool, NodeError> {
+        if self.keys_in(node, 0, &slot.into()).await? == 0 {
+            return Ok(false);
+        }
+        let theirs = self.view_beside(node, owner).await;
+        Ok(theirs
+            .is_some_and(|it| it.me().slots.contains(slot) && !it.me().migrating.contains(slot)))
     }
 
     /// Returns whether the target had to be told.
@@ -159,6 +185,6 @@ impl Redis {
     }
 }
 
-fn set_slot(slot: u16, state: &str, node: &NodeId) -> Cmd {
+pub(super) fn set_slot(slot: u16, state: &str, node: &NodeId) -> Cmd {
     command(&["CLUSTER", "SETSLOT", &slot.to_string(), state, node.as_str()])
 }

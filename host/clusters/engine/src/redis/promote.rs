@@ -20,7 +20,8 @@ use crate::commands::EngineCommands;
 use crate::engine::Engine;
 use crate::link::command;
 use crate::names::{NodeAddr, NodeId};
-use crate::node::{NodeAccess, NodeError, Probe};
+use crate::node::{NodeAccess, NodeError};
+use crate::slots::SlotRange;
 use crate::topology::{Pushed, Role, Topology};
 
 /// How long a node may take to show that it is up.
@@ -55,8 +56,8 @@ struct Successor {
     view: GossipView,
     /// Whether it should try an election first.
     tries_election: bool,
-    /// Whether it has to be told which slots are half moved.
-    forgets_open_slots: bool,
+    /// The migrations whose half-moved slots it has to be told: see [`Topology::imports`].
+    imports: Vec<(SlotRange, NodeId)>,
 }
 
 impl Redis {
@@ -75,7 +76,7 @@ impl Redis {
         let old = view.me().master.as_ref().and_then(|id| view.get(id));
         // If the old master no longer has an address, another server runs there.
         let Some((old, addr)) = old.and_then(|old| Some((old, old.addr.as_ref()?))) else {
-            return self.force_failover(node).await;
+            return self.force_failover(node, topology).await;
         };
         if old.is_there() && !is_decided {
             return Err(replaced_by(addr));
@@ -87,7 +88,7 @@ impl Redis {
         let is_lost = async { is_given_up && self.is_silent(addr).await };
         let (found, is_lost) = tokio::join!(self.who_is_at(addr, &old.id, node), is_lost);
         match found {
-            OldMaster::Itself if is_decided => self.hand_over(node, &node.to(addr)).await,
+            OldMaster::Itself if is_decided => self.hand_over(node, &node.to(addr), topology).await,
             OldMaster::Itself => Err(replaced_by(addr)),
             OldMaster::Silent if old.is_there() && !is_lost && !self.has_ended(addr).await => {
                 Err(NodeError::Refused(message!(
@@ -103,7 +104,7 @@ impl Redis {
                 let heir = old.slots.iter().next().and_then(|slot| now.get(now.owner(slot)?));
                 match heir.filter(|heir| heir.id != old.id && heir.id != now.me().id) {
                     Some(heir) => Err(replaced_by(heir.addr.as_ref().unwrap_or(addr))),
-                    None => self.force_failover(node).await,
+                    None => self.force_failover(node, topology).await,
                 }
             }
         }
@@ -124,31 +125,45 @@ impl Redis {
         }
     }
 
-    async fn hand_over(&self, node: &NodeAccess, old: &NodeAccess) -> Result<Pushed, NodeError> {
+    async fn hand_over(
+        &self,
+        node: &NodeAccess,
+        old: &NodeAccess,
+        topology: &Topology,
+    ) -> Result<Pushed, NodeError> {
         let (ours, theirs) = (self.probe(node).await?, self.probe(old).await);
         // A master that was restarted hands over only after the replica has copied it, with whatever it has left.
         let has_restarted = match theirs {
             Err(NodeError::Loading) => true,
-            theirs => !shares_history(&ours, &theirs?),
+            theirs => !ours.shares_history_with(&theirs?),
         };
         if !ours.is_linked && has_restarted {
-            return self.force_failover(node).await;
+            // An election takes long enough for a full copy.
+            let is_held_here = !ours.is_held && self.invalidate_password(node).await.is_ok();
+            let forced = self.force_failover(node, topology).await;
+            if is_held_here {
+                self.restore_password(node).await?;
+            }
+            return forced;
         }
-        self.switch_in_turn(node, old, true, &mut None).await
+        // A held replica could never get the last writes, and its master would be paused again and again.
+        if ours.is_held {
+            self.restore_password(node).await?;
+        }
+        self.switch_in_turn(node, old, Some(topology), &mut None).await
     }
 
     /// Pauses a master, and has its replica take over with all writes. `stall` gets the length of the pause.
-    /// Unless the shard `may_migrate` slots, no election is tried: clients would wait until most masters have saved a vote.
+    /// A shard that takes part in no migration needs no `topology`. No election is tried then, because clients
+    /// would wait until most masters have saved a vote.
     pub(super) async fn switch_in_turn(
         &self,
         node: &NodeAccess,
         old: &NodeAccess,
-        may_migrate: bool,
+        topology: Option<&Topology>,
         stall: &mut Option<Duration>,
     ) -> Result<Pushed, NodeError> {
-        let mut successor = self.prepare_takeover(node).await?;
-        successor.tries_election &= may_migrate;
-        successor.forgets_open_slots &= may_migrate;
+        let successor = self.prepare_takeover(node, topology).await?;
         let view = &successor.view;
         let id = &view.me().id;
         let cluster = view.entries.iter().map(|it| &it.id).min().unwrap_or(id);
@@ -210,7 +225,7 @@ impl Redis {
                 let addr = view.get(master).and_then(|it| it.addr.as_ref());
                 return Err(replaced_by(addr.unwrap_or(&old.addr)));
             }
-            let has_all = shares_history(&ours, &theirs) && ours.sequence >= theirs.sequence;
+            let has_all = ours.has_caught_up_with(&theirs);
             // An old master that has stepped down is followed by nobody a moment later.
             if has_all && theirs.role == Role::Master || ours.role == Role::Master {
                 return Ok(());
@@ -227,16 +242,30 @@ impl Redis {
     }
 
     /// Makes a replica the master under a new epoch, with or without anybody's consent.
-    pub(super) async fn force_failover(&self, node: &NodeAccess) -> Result<Pushed, NodeError> {
-        self.seize(node, &self.prepare_takeover(node).await?).await
+    pub(super) async fn force_failover(
+        &self,
+        node: &NodeAccess,
+        topology: &Topology,
+    ) -> Result<Pushed, NodeError> {
+        self.seize(node, &self.prepare_takeover(node, Some(topology)).await?).await
     }
 
-    async fn prepare_takeover(&self, node: &NodeAccess) -> Result<Successor, NodeError> {
+    async fn prepare_takeover(
+        &self,
+        node: &NodeAccess,
+        topology: Option<&Topology>,
+    ) -> Result<Successor, NodeError> {
         let (valkey, view) = tokio::try_join!(self.valkey_release(node), self.view(node))?;
+        if let Some(topology) = topology {
+            self.disclaim_lost_slots(node, &view, topology).await?;
+        }
         let masters = view.entries.iter().filter(|it| !it.slots.is_empty());
+        let forgets_open_slots = valkey < Some(REPLICATES_OPEN_SLOTS);
         Ok(Successor {
-            tries_election: valkey >= Some(9) && masters.count() > 1,
-            forgets_open_slots: valkey < Some(REPLICATES_OPEN_SLOTS),
+            tries_election: topology.is_some() && valkey >= Some(9) && masters.count() > 1,
+            imports: topology
+                .filter(|_| forgets_open_slots)
+                .map_or(vec![], |it| it.imports.clone()),
             view,
         })
     }
@@ -254,10 +283,7 @@ impl Redis {
                 return Err(replaced_by(addr));
             }
         }
-        let marks = match successor.forgets_open_slots {
-            true => self.marks_for(node, before).await,
-            false => vec![],
-        };
+        let marks = self.marks_for(node, before, &successor.imports).await;
         self.fail_over(node, &["TAKEOVER"], marks, TAKE_OVER).await
     }
 
@@ -304,11 +330,6 @@ impl Redis {
             sleep(WHILE_PAUSED).await;
         }
     }
-}
-
-fn shares_history(one: &Probe, other: &Probe) -> bool {
-    let ids = one.lineage.as_ref().zip(other.lineage.as_ref());
-    ids.is_some_and(|(one, other)| one.id == other.id)
 }
 
 fn replaced_by(master: &NodeAddr) -> NodeError {

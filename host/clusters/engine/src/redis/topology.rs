@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use portolan_types::{Message, message};
 use redis::Cmd;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
-use super::promote::PING;
 use super::view::GossipView;
 use super::{LOOK_AGAIN, Redis};
 use crate::link::command;
@@ -218,8 +217,7 @@ impl Redis {
             if entry.is_some_and(|entry| entry.is_connected && entry.is_there()) {
                 continue;
             }
-            let access = node.to(&member.addr);
-            let Ok(Ok(there)) = timeout(PING, self.view_of(&access, &member.id)).await else {
+            let Some(there) = self.view_beside(node, member).await else {
                 continue;
             };
             let ip = resolve(&member.addr).await?;
@@ -245,6 +243,9 @@ impl Redis {
         member: &TopologyNode,
         topology: &Topology,
     ) -> Result<Pushed, NodeError> {
+        if self.claim_late_slots(node, view, member, topology).await? == Pushed::Changed {
+            return Ok(Pushed::Changed);
+        }
         let desired = member.slots.without(&topology.migrating);
         let free = desired.without(&view.served());
         if !free.is_empty() {

@@ -156,6 +156,8 @@ impl GossipView {
             members: members.collect(),
             removed: lost.map(|entry| entry.id.clone()).collect(),
             migrating: self.open(),
+            imports: vec![],
+            migrated: SlotSet::default(),
             appointed: vec![],
             histories: vec![],
         }

@@ -26,6 +26,7 @@ const CHANGES: [(&str, &[&str]); 9] = [
         "cluster",
         &[
             "addslotsrange",
+            "delslotsrange",
             "cancelslotmigrations",
             "failover",
             "forget",

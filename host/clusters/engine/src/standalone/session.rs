@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 use super::Standalone;
 use super::mark::{Mark, check_identity};
 use super::probe::{FENCED, HELD, Reading, read, read_while_loading};
-use crate::clusterx::{Applied, PushMode};
+use crate::clusterx::{Applied, PushMode, id_at};
 use crate::engine::Engine;
 use crate::info::{field, replication};
 use crate::link::{NodeConnections, command};
@@ -47,12 +47,14 @@ const UNLISTING: (usize, Duration) = (20, Duration::from_millis(100));
 pub(super) enum Change<'a> {
     /// Give it its place in a topology.
     Apply { id: &'a NodeId, topology: &'a Topology, mode: PushMode },
-    /// Keep a Kvrocks replica from its master.
+    /// Keep a Kvrocks replica from its master. Redis and Valkey give up a full copy that they have asked for already.
     Hold,
     /// Keep a master from taking writes.
     Fence,
     /// Have it follow nobody.
     Unlink,
+    /// Have a Redis or Valkey replica ask for a full copy, if it still has this topology.
+    CopyAnew(&'a Topology),
     /// Write its role and its mark to its configuration file.
     Persist,
     /// Remove what Portolan has set.
@@ -140,9 +142,20 @@ impl Session<'_> {
         let is_replica = !is_master || self.before.cluster_state == ClusterState::Outside;
         match change {
             Change::Apply { id, topology, mode } => self.apply(id, topology, mode).await,
+            Change::Hold if matches!(self.engine, Standalone::Redis(_)) => {
+                match self.before.is_linked {
+                    true => Ok(()),
+                    false => self.reconnect_by(HELD).await,
+                }
+            }
             Change::Hold if is_replica && !self.before.is_held => self.follow(HELD).await,
             Change::Fence if is_master => self.fence().await,
             Change::Unlink => self.follow(NO_ONE).await,
+            Change::CopyAnew(topology) => {
+                id_at(&self.before, topology)?;
+                // As a master for an instant, the replica begins a history that its own master cannot continue.
+                self.reconnect_by(NO_ONE).await
+            }
             Change::Persist if !self.before.is_fenced => self.persist().await,
             Change::Unmark => {
                 self.mark.clear();
@@ -197,6 +210,15 @@ impl Session<'_> {
             true => Ok(()),
             false => self.persist().await,
         }
+    }
+
+    /// Has a replica follow `other` for an instant, and then its own master again.
+    async fn reconnect_by(&self, other: [&str; 2]) -> Result<(), NodeError> {
+        let Some(master) = &self.before.follows else {
+            return Ok(());
+        };
+        let follow = |[host, port]: [&str; 2]| command(&["SLAVEOF", host, port]);
+        self.send([follow(other), follow([master.host(), &master.port().to_string()])]).await
     }
 
     /// Makes the node a master, and ends its hold.

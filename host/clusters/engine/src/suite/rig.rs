@@ -70,6 +70,8 @@ impl<'a> Rig<'a> {
                 members,
                 removed: vec![],
                 migrating: SlotSet::default(),
+                imports: vec![],
+                migrated: SlotSet::default(),
                 appointed: vec![],
                 histories: vec![],
             },

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
-use portolan_engine::{NodeAddr, NodeError, NodeId, Probe, Role, StandingConnection};
+use portolan_engine::{NodeAddr, NodeError, NodeId, Role, StandingConnection};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -21,7 +21,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::health::ProbeHistory;
 use super::holds::ReplicaHolds;
-use crate::model::{Cluster, Node};
+use crate::model::{Cluster, Node, Shard};
 use crate::names::ClusterRef;
 use crate::nodes::{FenceOrder, Nodes};
 use crate::probed::ProbeResult;
@@ -69,6 +69,26 @@ impl ExitWatchers {
         Self { context, watchers: BTreeMap::new() }
     }
 
+    /// Starts the watchers of masters that are new to this leader, before a round that may wait seconds for other nodes.
+    pub(super) fn watch_new_masters(
+        &mut self,
+        cluster: &Cluster,
+        known: &[NodeId],
+        health: &ProbeHistory,
+    ) {
+        let masters =
+            cluster.shards.iter().filter(|it| it.nodes.len() > 1).filter_map(Shard::master);
+        for master in masters.filter(|it| !known.contains(&it.id)) {
+            if let Some(reading) = health.reading(&master.id)
+                && !self.watchers.contains_key(&master.id)
+            {
+                let watcher =
+                    self.context.spawn_watcher(cluster, master, reading.process.clone(), false);
+                self.watchers.insert(master.id.clone(), watcher);
+            }
+        }
+    }
+
     /// Starts a watcher for each master that answers and has none, and has those fenced that were replaced while down.
     pub(super) async fn watch(
         &mut self,
@@ -86,8 +106,21 @@ impl ExitWatchers {
                     // A fence that has not arrived by the time of an answer would hit the node too late.
                     (Role::Master, Ok(probe)) => watcher
                         .filter(|it| it.process == probe.process && !it.order.initialized())
-                        .or_else(|| Some(self.context.spawn_watcher(cluster, node, probe))),
+                        .or_else(|| {
+                            Some(self.context.spawn_watcher(
+                                cluster,
+                                node,
+                                probe.process.clone(),
+                                true,
+                            ))
+                        }),
                     (Role::Master, Err(_)) => watcher,
+                    // A master that was replaced while it answered may stall before it hears of its successor.
+                    (Role::Slave, Ok(probe))
+                        if probe.role == Role::Master && cluster.uses_gossip() =>
+                    {
+                        watcher.filter(|it| it.process == probe.process && !it.order.initialized())
+                    }
                     (Role::Slave, Ok(_) | Err(NodeError::Stranger(_))) => None,
                     (Role::Slave, Err(_)) => {
                         if watcher.is_some()
@@ -107,23 +140,46 @@ impl ExitWatchers {
 }
 
 impl Context {
-    fn spawn_watcher(&self, cluster: &Cluster, master: &Node, probe: &Probe) -> Watcher {
+    fn spawn_watcher(
+        &self,
+        cluster: &Cluster,
+        master: &Node,
+        process: Option<String>,
+        has_answered: bool,
+    ) -> Watcher {
         let order = self.nodes.early_fences.register(&master.id);
         // The watchers of a large cluster would otherwise each keep a copy of all shards.
         let shards = Vec::from_iter(cluster.shard_of(&master.id).cloned());
         let own = Cluster { shards, ..cluster.clone() };
-        let watch = self.clone().watch(own, master.clone(), probe.clone(), Arc::clone(&order));
+        let (context, node, expected, ordered) =
+            (self.clone(), master.clone(), process.clone(), Arc::clone(&order));
+        let watch = async move {
+            // A connection that fails shows an exit only if the master could be reached just before.
+            if has_answered
+                || Box::pin(context.nodes.probe(&own, &node))
+                    .await
+                    .is_ok_and(|it| it.process == expected)
+            {
+                context.watch(own, node, expected, ordered).await;
+            }
+        };
         Watcher {
             addr: master.addr.clone(),
-            process: probe.process.clone(),
+            process,
             order,
             task: AbortOnDropHandle::new(tokio::spawn(watch)),
         }
     }
 
-    async fn watch(self, mut cluster: Cluster, master: Node, probe: Probe, order: FenceOrder) {
+    async fn watch(
+        self,
+        mut cluster: Cluster,
+        master: Node,
+        process: Option<String>,
+        order: FenceOrder,
+    ) {
         for _ in 0..CLOSES {
-            if !self.until_closed(&cluster, &master, &probe, &order).await {
+            if !self.until_closed(&cluster, &master, process.as_deref(), &order).await {
                 return;
             }
             let Ok(Some(stored)) = self.nodes.store.here(&self.cluster_ref).await else {
@@ -131,24 +187,12 @@ impl Context {
             };
             cluster = stored.document;
             // A server also closes connections that are idle or too many, and all when its role changes.
-            if !self
-                .nodes
-                .probe(&cluster, &master)
-                .await
-                .is_ok_and(|now| now.process == probe.process)
-            {
+            if !self.nodes.probe(&cluster, &master).await.is_ok_and(|now| now.process == process) {
                 let mut reactions = self.reactions.lock();
                 while reactions.try_join_next().is_some() {}
                 let (nodes, holder, wake_up) =
                     (self.nodes.clone(), self.holder.clone(), Arc::clone(&self.wake_up));
-                reactions.spawn(react_to_exit(
-                    nodes,
-                    holder,
-                    wake_up,
-                    cluster,
-                    master,
-                    probe.process,
-                ));
+                reactions.spawn(react_to_exit(nodes, holder, wake_up, cluster, master, process));
                 return;
             }
         }
@@ -159,10 +203,10 @@ impl Context {
         &self,
         cluster: &Cluster,
         master: &Node,
-        probe: &Probe,
+        process: Option<&str>,
         order: &FenceOrder,
     ) -> bool {
-        let connect = || Box::pin(self.nodes.door(cluster).stand_by(master, probe));
+        let connect = || Box::pin(self.nodes.door(cluster).stand_by(master, process));
         let mut connection = connect().await.ok().flatten();
         loop {
             let closed = async {

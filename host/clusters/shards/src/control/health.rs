@@ -3,12 +3,13 @@
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-use portolan_engine::{Lineage, NodeError, NodeId, Probe, Role, SlotSet};
+use portolan_engine::{ClusterState, Lineage, NodeError, NodeId, Probe, Role, SlotSet};
 use portolan_types::{Message, message};
 use tokio::time::Instant;
 
 use crate::events::{EventKind, NewEvent};
 use crate::model::{Cluster, Node, Shard};
+use crate::nodes::has_timed_out;
 use crate::options::ShardsOptions;
 use crate::probed::{ProbeResult, ProbedShard};
 
@@ -40,6 +41,14 @@ impl From<&Probe> for DataReading {
 }
 
 impl DataReading {
+    /// Whether the replication ids of Redis or Valkey show that a node has a part of this history.
+    pub(crate) fn is_related_to(&self, node: &Probe) -> bool {
+        self.lineage
+            .as_ref()
+            .zip(node.lineage.as_ref())
+            .is_some_and(|(ours, theirs)| ours.is_related_to(theirs))
+    }
+
     /// The sequence number that a replica needs in order to have all of this data; none if it counts another history.
     pub(crate) fn goal_for(&self, replica: &Probe) -> Option<u64> {
         match self.lineage.as_ref().zip(replica.lineage.as_ref()) {
@@ -108,6 +117,8 @@ struct NodeHealth {
     failed_at: Option<Instant>,
     /// Whether it was a replica at its last answer.
     was_replica: bool,
+    /// Whether this leader has seen it as the master, and nothing but refused connections since.
+    has_only_ended: bool,
     /// Its last answer as the master, and the slots that it had then.
     as_master: Option<(DataReading, SlotSet)>,
     /// As a replica: the last answer before its restart, until it has another position.
@@ -133,8 +144,19 @@ struct NodeHealth {
 }
 
 /// Whether a node is the master, or may be the master again because its successor has not taken over.
-pub(super) fn leads(shard: &Shard, node: &Node) -> bool {
-    node.role == Role::Master || shard.announced_master().is_some_and(|it| it.id == node.id)
+pub(super) fn leads(cluster: &Cluster, shard: &Shard, node: &Node) -> bool {
+    let may_stay =
+        cluster.uses_gossip() && shard.is_switching && shard.replaced.as_ref() == Some(&node.id);
+    may_stay
+        || node.role == Role::Master
+        || shard.announced_master().is_some_and(|it| it.id == node.id)
+}
+
+/// Whether a replaced master in cluster mode has not heard of its successor yet.
+fn is_deposed(node: &Node, probe: &Probe) -> bool {
+    probe.cluster_state == ClusterState::Gossip
+        && (node.role, probe.role) == (Role::Slave, Role::Master)
+        && !node.has_synced
 }
 
 /// What the leader remembers of a cluster's probes, for as long as it leads.
@@ -167,7 +189,7 @@ impl ProbeHistory {
                 continue;
             };
             let known = health.reading.as_ref().filter(|it| it.process != probe.process);
-            if known.is_some() && !leads(&cluster.shards[index], node) {
+            if known.is_some() && !leads(cluster, &cluster.shards[index], node) {
                 health.before_restart = known.cloned();
             }
             let has_position =
@@ -199,10 +221,11 @@ impl ProbeHistory {
         for shard in cluster.probed(seen) {
             for (node, seen) in shard.nodes() {
                 if seen.is_ok() || !excused(&node.id) {
+                    self.report_restart_of_deposed(shard, node, seen);
                     self.record_presence(node, seen, options.failover_after, spacing);
                 }
                 if let Ok(probe) = seen {
-                    self.record_data(node, probe, shard.shard);
+                    self.record_data(node, probe, shard);
                 }
             }
             self.record_service(shard, spacing);
@@ -261,14 +284,52 @@ impl ProbeHistory {
         }
     }
 
-    fn record_data(&mut self, node: &Node, probe: &Probe, shard: &Shard) {
-        if leads(shard, node) && !self.is_trusted(&node.id, probe) {
+    /// Reports the restart of a replaced Redis or Valkey master that may have gone on taking writes. Only its process could count them.
+    fn report_restart_of_deposed(
+        &mut self,
+        shard: ProbedShard<'_>,
+        node: &Node,
+        seen: &ProbeResult,
+    ) {
+        let health = self.nodes.entry(node.id.clone()).or_default();
+        let Ok(probe) = seen else {
+            health.has_only_ended &=
+                !has_timed_out(seen) && !matches!(seen, Err(NodeError::Stranger(_)));
+            return;
+        };
+        let is_restarted = health
+            .reading
+            .as_ref()
+            .is_some_and(|it| it.lineage.is_some() && it.process != probe.process);
+        let is_leading = leads(shard.cluster, shard.shard, node);
+        if is_restarted && is_deposed(node, probe) {
+            health.has_only_ended &= probe.is_cluster_down;
+            return;
+        }
+        if is_restarted && !is_leading && !health.was_replica && !health.has_only_ended {
+            let text = message!(
+                "cluster-former-master-restarted",
+                "{addr}, a former master of shard {index}, was restarted; if it took writes after it was replaced, they are lost",
+                addr = node.addr,
+                index = shard.index
+            );
+            self.events.push((EventKind::NodeUp, text));
+        }
+        health.has_only_ended = is_leading;
+    }
+
+    fn record_data(&mut self, node: &Node, probe: &Probe, probed: ProbedShard<'_>) {
+        let (shard, is_restarted) = (probed.shard, !self.is_trusted(&node.id, probe));
+        let is_unreported = is_deposed(node, probe) && self.reading(&node.id).is_some();
+        if is_restarted && (leads(probed.cluster, shard, node) || is_unreported) {
             return;
         }
         let (health, slots) = (self.nodes.entry(node.id.clone()).or_default(), &shard.slots);
         if node.role == Role::Master {
             health.as_master = Some((probe.into(), slots.clone()));
         }
+        // A restart can remove the mark of a resynchronisation, as the full copy would.
+        health.resync.take_if(|_| is_restarted);
         (health.is_suspect, health.read_at) = (false, Some(self.now));
         health.before = health.reading.replace(probe.into()).map(|it| it.sequence);
         if health.before != Some(probe.sequence) {

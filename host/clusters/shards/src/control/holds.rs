@@ -6,9 +6,10 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use portolan_engine::{NodeError, NodeId};
+use tokio::time::Instant;
 
 use crate::model::{Cluster, Node};
-use crate::nodes::Nodes;
+use crate::nodes::{DesiredTopology, Nodes};
 use crate::probed::ProbeResult;
 
 /// The replicas that this leader holds. A node does not show its hold while it is linked, or once it is a master.
@@ -31,11 +32,13 @@ pub(super) struct ReplicaHolds {
     holds: Arc<Mutex<HoldState>>,
     /// The nodes whose restraints are all in `holds`.
     recalled: Arc<Mutex<BTreeSet<NodeId>>>,
+    /// When the last hold of each replica was requested.
+    held_at: Arc<Mutex<BTreeMap<NodeId, Instant>>>,
 }
 
 impl ReplicaHolds {
     pub(super) fn new(nodes: Nodes) -> Self {
-        Self { nodes, holds: Arc::default(), recalled: Arc::default() }
+        Self { nodes, holds: Arc::default(), recalled: Arc::default(), held_at: Arc::default() }
     }
 
     pub(super) fn holds(&self) -> HoldState {
@@ -69,6 +72,7 @@ impl ReplicaHolds {
     }
 
     pub(super) async fn hold(&self, cluster: &Cluster, node: &Node) -> Result<(), NodeError> {
+        self.held_at.lock().insert(node.id.clone(), Instant::now());
         if !self.holds.lock().pending.insert(node.id.clone()) {
             return Ok(());
         }
@@ -108,7 +112,24 @@ impl ReplicaHolds {
         self.holds.lock().fenced.retain(|_, at| *at >= version);
     }
 
-    pub(super) fn released(&self, id: &NodeId) {
-        self.holds.lock().held.remove(id);
+    /// Releases a replica whose master was well at `probed_at`. A later hold stays, because that master has ended since.
+    pub(super) async fn release(
+        &self,
+        desired: &DesiredTopology,
+        node: &Node,
+        probed_at: Instant,
+    ) -> Result<(), NodeError> {
+        let is_outdated = || self.held_at.lock().get(&node.id).is_some_and(|at| *at >= probed_at);
+        if is_outdated() {
+            return Ok(());
+        }
+        let door = self.nodes.door(&desired.cluster);
+        door.release(node, &desired.topology).await?;
+        if is_outdated() {
+            return door.hold(node).await;
+        }
+        self.held_at.lock().remove(&node.id);
+        self.holds.lock().held.remove(&node.id);
+        Ok(())
     }
 }

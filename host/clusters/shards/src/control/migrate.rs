@@ -132,12 +132,24 @@ impl<'a> Migrator<'a> {
         let forgotten = self.was_forgotten(&cluster.document, &job, &next).await;
         let demoted = self.demoted_sender(&cluster.document, &job, &next).await;
         let is_known = self.has_known_end(&cluster.document, &job, &next).await;
+        // A Kvrocks source that has sent slots redirects their clients, and deletes their keys when it is fenced. Only a new
+        // version in which it owns them ends that.
+        let is_abandoned = !is_known
+            && !cluster.document.uses_gossip()
+            && matches!(
+                (&next, job.state),
+                (NextStep::Retry(_), JobState::Running) | (NextStep::GiveUp(_), JobState::Starting)
+            );
         let Some(entry) = queue.document.get_mut(job.id) else {
             return Ok(false);
         };
         entry.receiver.take_if(|_| is_known);
         let mut outcome = apply(next, entry, &cluster.document, now_ms);
         outcome.events.extend(forgotten);
+        if is_abandoned {
+            outcome.cluster.insert(cluster.document.clone()).bump_version();
+            outcome.needs_push = true;
+        }
         if let Some(after) = &mut outcome.cluster {
             for (id, has_slots) in copies {
                 after.change_node(&id, |node| node.has_synced = has_slots);
@@ -204,7 +216,8 @@ fn apply(next: NextStep, entry: &mut Job, cluster: &Cluster, now_ms: u64) -> Ste
             entry.enter(state);
         }
         NextStep::WriteForbidden(slots) => {
-            let detour = detour(cluster, entry, slots);
+            let detour =
+                cluster.index_of(entry.target).and_then(|to| detour(cluster, entry, to, slots));
             let text = write_forbidden_text(entry, detour.as_ref());
             entry.reason = detour.is_none().then(|| text.clone());
             entry.enter(JobState::Done);
@@ -264,6 +277,11 @@ fn apply(next: NextStep, entry: &mut Job, cluster: &Cluster, now_ms: u64) -> Ste
         NextStep::Retry(reason) => {
             entry.failed(reason, now_ms);
             add_event(EventKind::MigrationFailed, failure(entry));
+        }
+        NextStep::RetryAfter(detour, reason) => {
+            entry.failed(reason, now_ms);
+            add_event(EventKind::MigrationFailed, failure(entry));
+            outcome.detour = Some(detour);
         }
         NextStep::GiveUp(reason) => {
             entry.enter(JobState::Failed);

@@ -155,7 +155,10 @@ impl Observer<'_> {
             let unanswered = self.unanswered.get_or_init(asked).await;
             evidence.is_silent_for_peers = unanswered.contains(&master.id);
         }
-        if is_new && let Ok((_, access)) = self.nodes.reach(self.cluster, master) {
+        if is_new
+            && restarted.is_some_and(|it| it.lineage.is_some())
+            && let Ok((_, access)) = self.nodes.reach(self.cluster, master)
+        {
             evidence.since_start =
                 self.nodes.in_time(self.cluster, engine.since_start(&access)).await.ok();
         }

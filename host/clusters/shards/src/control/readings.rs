@@ -7,12 +7,13 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use portolan_consensus::documents::{Document, Stored, encode};
 use portolan_consensus::{Consistency, Space, Txn};
-use portolan_engine::{Lineage, NodeAccess, NodeId, PING_BYTES, Probe};
+use portolan_engine::{EngineKind, Lineage, NodeAccess, NodeId, PING_BYTES, Probe};
 use portolan_types::{Message, message};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::health::{DataReading, ProbeHistory, leads};
+use super::sampler::Sampler;
 use crate::keys;
 use crate::model::{Cluster, Node};
 use crate::names::ClusterRef;
@@ -42,6 +43,9 @@ pub(crate) struct Readings {
     /// From feature level 4.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     histories: BTreeMap<u64, Vec<String>>,
+    /// Some keys of a replica set, sealed with the cluster key. From feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) sealed_sample: Option<String>,
 }
 
 impl Document for Readings {}
@@ -77,6 +81,7 @@ impl Readings {
         let (ours, theirs) = (self.lineages.values(), earlier.lineages.values());
         self.processes == earlier.processes
             && self.histories == earlier.histories
+            && self.sealed_sample == earlier.sealed_sample
             && ours.map(|it| &it.id).eq(theirs.map(|it| &it.id))
     }
 
@@ -137,6 +142,7 @@ pub(super) struct StoredReadings {
     histories: BTreeMap<u64, Vec<String>>,
     /// When the log of each shard was last asked for a mark, and at which sequence number.
     marked: BTreeMap<u64, (Instant, u64)>,
+    sampler: Sampler,
 }
 
 impl StoredReadings {
@@ -150,7 +156,8 @@ impl StoredReadings {
         for (master, reading) in readings.by_master() {
             health.trust(&master, reading);
         }
-        Self { histories: readings.histories.clone(), readings, ..Self::default() }
+        let sampler = Sampler::new(readings.sealed_sample.clone());
+        Self { histories: readings.histories.clone(), sampler, readings, ..Self::default() }
     }
 
     /// Adds the present history of each shard whose master has answered.
@@ -203,10 +210,21 @@ impl StoredReadings {
         let (store, cluster) = (&nodes.store, &stored.document);
         if store.is_at_level_4() {
             self.note_histories(nodes, cluster, health).await;
+            self.sampler.renew(nodes, cluster, health).await;
         }
-        let mut readings = Readings { histories: self.histories.clone(), ..Readings::default() };
+        let mut readings = Readings {
+            histories: self.histories.clone(),
+            sealed_sample: self.sampler.sealed.clone(),
+            ..Readings::default()
+        };
         let is_upgraded = store.is_upgraded();
-        for (_, master) in cluster.nodes().filter(|(index, it)| leads(&cluster.shards[*index], it))
+        // A replaced master of Redis or Valkey stays until it is seen as a replica, so that any leader notices its restart.
+        let is_deposed = |node: &Node| {
+            cluster.engine == EngineKind::Redis && !node.has_synced && !health.was_replica(&node.id)
+        };
+        for (_, master) in cluster
+            .nodes()
+            .filter(|(index, it)| leads(cluster, &cluster.shards[*index], it) || is_deposed(it))
         {
             let Some(reading) = health.reading(&master.id).cloned() else {
                 continue;

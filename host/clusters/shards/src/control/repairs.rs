@@ -6,6 +6,7 @@ use std::sync::Arc;
 use portolan_engine::{ClusterState, NodeError, NodeId, Pushed, Topology, TopologyNode};
 use portolan_types::{Joined as _, Message, ToMessage as _, message};
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use super::decide::Repair;
 use super::health::ProbeHistory;
@@ -124,7 +125,12 @@ impl RepairTasks {
     }
 
     /// Starts repairs, except at nodes whose last one is still running.
-    pub(super) async fn start(&mut self, cluster: &Cluster, mut repairs: Vec<(Node, Repair)>) {
+    pub(super) async fn start(
+        &mut self,
+        cluster: &Cluster,
+        mut repairs: Vec<(Node, Repair)>,
+        probed_at: Instant,
+    ) {
         repairs.retain(|(node, _)| !self.busy.contains(&node.id));
         if repairs.is_empty() {
             return;
@@ -135,7 +141,7 @@ impl RepairTasks {
             self.busy.insert(node.id.clone());
             let (repairer, desired) = (self.repairer.clone(), Arc::clone(&desired));
             self.tasks.spawn(async move {
-                let outcome = repairer.run(repair, &desired, &node).await;
+                let outcome = repairer.run(repair, &desired, &node, probed_at).await;
                 (node.id, desired.cluster.version, outcome)
             });
         }
@@ -151,7 +157,13 @@ struct Repairer {
 }
 
 impl Repairer {
-    async fn run(&self, repair: Repair, desired: &DesiredTopology, node: &Node) -> RepairResult {
+    async fn run(
+        &self,
+        repair: Repair,
+        desired: &DesiredTopology,
+        node: &Node,
+        probed_at: Instant,
+    ) -> RepairResult {
         let addr = &node.addr;
         match repair {
             Repair::Push(cluster_state) => self.push(desired, node, &describe(cluster_state)).await,
@@ -169,7 +181,7 @@ impl Repairer {
                 Ok(()) | Err(NodeError::Unreachable(_) | NodeError::Stranger(_) | NodeError::Loading) => RepairResult::Nothing,
                 Err(error) => RepairResult::Conflict(message!("cluster-cannot-told-whether-send-copies", "{addr} cannot be told whether to send copies of its data: it {error}")),
             },
-            Repair::Release => match self.release(desired, node).await {
+            Repair::Release => match self.holder.release(desired, node, probed_at).await {
                 Ok(()) | Err(NodeError::Unreachable(_) | NodeError::Stranger(_) | NodeError::Loading) => RepairResult::Nothing,
                 Err(error) => RepairResult::Conflict(message!("cluster-still-kept-master", "{addr} is still kept from its master: it {error}")),
             },
@@ -237,12 +249,6 @@ impl Repairer {
             Err(_) => RepairResult::Nothing,
         }
     }
-
-    async fn release(&self, desired: &DesiredTopology, node: &Node) -> Result<(), NodeError> {
-        self.nodes.door(&desired.cluster).release(node, &desired.topology).await?;
-        self.holder.released(&node.id);
-        Ok(())
-    }
 }
 
 fn describe(cluster_state: ClusterState) -> Message {
@@ -286,6 +292,8 @@ mod tests {
             members: vec![member("a", roles[0]), member("b", roles[1])],
             removed: vec![],
             migrating: SlotSet::default(),
+            imports: vec![],
+            migrated: SlotSet::default(),
             appointed: vec![],
             histories: vec![],
         };

@@ -194,7 +194,10 @@ impl<'a> Rounds<'a> {
     ) -> Result<(), ShardsError> {
         self.count += 1;
         let began_ms = now_ms();
-        self.masters = masters(&probed.document).cloned().collect();
+        if !masters(&probed.document).eq(&self.masters) {
+            self.exit_watchers.watch_new_masters(&probed.document, &self.masters, &self.health);
+            self.masters = masters(&probed.document).cloned().collect();
+        }
         let Some((mut stored, observation)) = self.observe(&probed, options, began).await? else {
             return Ok(());
         };
@@ -243,7 +246,7 @@ impl<'a> Rounds<'a> {
         });
         // The early fence of a replaced master leaves before its successor is promoted.
         self.exit_watchers.watch(&stored.document, &observation.seen, &self.health).await;
-        self.repairs.start(&stored.document, plan.repairs).await;
+        self.repairs.start(&stored.document, plan.repairs, began).await;
         self.known = Some(stored);
         let events = self.health.take_events();
         if !events.is_empty()

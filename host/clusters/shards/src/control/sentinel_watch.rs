@@ -15,6 +15,9 @@ use crate::probed::ProbeResult;
 /// only after this long.
 const RECONNECT: Duration = Duration::from_secs(3);
 
+/// How often Sentinels are surveyed that are too few for a quorum. An operator may lower the quorum.
+const LEFTOVER_EVERY: Duration = Duration::from_secs(60);
+
 /// What is known of the Sentinels of a replica set.
 #[derive(Debug, Default)]
 pub(super) struct SentinelVerdict {
@@ -35,10 +38,11 @@ pub(super) struct SentinelWatch {
     /// survey listens, so one survey that hears too few proves nothing.
     heard_before: Option<u32>,
     too_few_since: Option<Instant>,
+    surveyed_at: Option<Instant>,
 }
 
 impl SentinelWatch {
-    /// Takes in the probes of a round. While any Sentinel is connected, one survey follows the other.
+    /// Takes in the probes of a round. While enough Sentinels are connected, one survey follows the other.
     pub(super) fn verdict(
         &mut self,
         nodes: &Nodes,
@@ -54,7 +58,12 @@ impl SentinelWatch {
             self.heard_before = self.last.as_ref().and_then(|(survey, _)| survey.heard);
             self.last = ended.now_or_never().and_then(Result::ok);
         }
-        if subscribed > 0 && self.running.is_none() {
+        let is_leftover =
+            self.last.as_ref().is_some_and(|(it, _)| {
+                it.heard >= Some(subscribed) && subscribed < it.votes_needed()
+            }) && self.surveyed_at.is_some_and(|at| at.elapsed() < LEFTOVER_EVERY);
+        if subscribed > 0 && !is_leftover && self.running.is_none() {
+            self.surveyed_at = Some(Instant::now());
             let (nodes, cluster) = (nodes.clone(), cluster.clone());
             let survey = async move { (nodes.survey_sentinels(&cluster).await, forked_at) };
             self.running = Some(AbortOnDropHandle::new(tokio::spawn(survey)));
@@ -63,7 +72,8 @@ impl SentinelWatch {
         // The subscription of a Sentinel whose machine is gone stays for minutes, but that Sentinel is not heard.
         let unknown = SentinelSurvey::default();
         let survey = self.last.as_ref().map_or(&unknown, |(survey, _)| survey);
-        let heard = survey.heard.max(self.heard_before).unwrap_or(u32::MAX);
+        let heard =
+            survey.heard.zip(self.heard_before).map_or(u32::MAX, |(last, before)| last.max(before));
         let are_enough = subscribed.min(heard) >= survey.votes_needed();
         self.too_few_since = (!are_enough).then(|| self.too_few_since.unwrap_or_else(Instant::now));
         let is_lost = self.too_few_since.is_some_and(|since| since.elapsed() >= RECONNECT);

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use portolan_engine::{NodeId, ReplicaHistory, Role, SlotRange, SlotSet, Topology, TopologyNode};
 
-use crate::migration::Job;
+use crate::migration::{Job, JobState};
 use crate::model::Cluster;
 
 /// A cluster as its nodes should know it.
@@ -16,10 +16,11 @@ pub(crate) struct DesiredTopology {
 }
 
 impl DesiredTopology {
-    /// `moving` are the migrations that are under way.
-    pub(crate) fn new(cluster: Cluster, moving: Vec<Job>) -> Self {
-        let ranges: Vec<SlotRange> = moving.iter().map(|job| job.slots).collect();
-        Self { topology: topology_of(&cluster, ranges.into()), cluster, moving }
+    /// `jobs` are the cluster's migrations.
+    pub(crate) fn new(cluster: Cluster, mut jobs: Vec<Job>) -> Self {
+        let topology = topology_of(&cluster, &jobs);
+        jobs.retain(|job| job.state.is_under_way());
+        Self { topology, cluster, moving: jobs }
     }
 
     /// The topology of one node. For a master in a handover, its successor owns its slots already.
@@ -70,7 +71,26 @@ fn appointed(cluster: &Cluster) -> Vec<NodeId> {
     masters.map(|master| master.id.clone()).collect()
 }
 
-fn topology_of(cluster: &Cluster, migrating: SlotSet) -> Topology {
+fn imports(cluster: &Cluster, jobs: &[Job]) -> Vec<(SlotRange, NodeId)> {
+    let begun =
+        jobs.iter().filter(|job| job.started_at_ms.is_some() && job.state != JobState::Done);
+    let target = |job: &Job| cluster.shards[cluster.index_of(job.target)?].master();
+    begun.filter_map(|job| Some((job.slots, target(job)?.id.clone()))).collect()
+}
+
+fn migrated(jobs: &[Job]) -> SlotSet {
+    let mut slots = SlotSet::default();
+    for job in jobs.iter().filter(|job| job.started_at_ms.is_some()) {
+        match job.state {
+            JobState::Done => slots.insert(job.slots),
+            _ => slots.remove(job.slots),
+        }
+    }
+    slots
+}
+
+fn topology_of(cluster: &Cluster, jobs: &[Job]) -> Topology {
+    let moving = jobs.iter().filter(|job| job.state.is_under_way());
     let members = cluster.nodes().map(|(index, node)| {
         let shard = &cluster.shards[index];
         let is_master = node.role == Role::Master;
@@ -86,7 +106,9 @@ fn topology_of(cluster: &Cluster, migrating: SlotSet) -> Topology {
         version: cluster.version,
         members: members.collect(),
         removed: cluster.removed.iter().cloned().collect(),
-        migrating,
+        migrating: Vec::from_iter(moving.map(|job| job.slots)).into(),
+        imports: imports(cluster, jobs),
+        migrated: migrated(jobs),
         appointed: appointed(cluster),
         histories: histories(cluster),
         min_replicas: cluster.min_replicas,
@@ -118,7 +140,7 @@ mod tests {
     #[test]
     fn only_a_master_that_was_appointed_here_and_not_seen_since_is_to_be_made_one() {
         let mut cluster = cluster(2, 2);
-        let appointed = |cluster: &Cluster| topology_of(cluster, SlotSet::default()).appointed;
+        let appointed = |cluster: &Cluster| topology_of(cluster, &[]).appointed;
         assert_eq!(appointed(&cluster), []);
         let replica = cluster.shards[1].nodes[1].id.clone();
         cluster.promote(1, &replica, None).unwrap();

@@ -155,8 +155,12 @@ impl Door<'_> {
         self.commands().push(&access, &node.id, topology, force).await
     }
 
-    pub(crate) async fn take_over(self, replica: &Node) -> Result<(), NodeError> {
-        self.commands().take_over(&self.admit(replica, Warrant::Ordered).await?).await
+    pub(crate) async fn take_over(
+        self,
+        replica: &Node,
+        topology: &Topology,
+    ) -> Result<(), NodeError> {
+        self.commands().take_over(&self.admit(replica, Warrant::Ordered).await?, topology).await
     }
 
     pub(crate) async fn switch_roles(self, replica: &Node, master: &Node) -> RoleSwitch {
@@ -239,18 +243,24 @@ impl Door<'_> {
                 let access = self.admit(node, Warrant::Own).await?;
                 self.commands().fence_restarted(&access, &node.id, former).await
             }
+            Err(error @ NodeError::Unreachable(_)) => {
+                self.nodes.known_processes.note_vacant(&node.id);
+                Err(error)
+            }
             fenced => fenced,
         }
     }
 
-    /// Opens the connection for [`Door::fence_early`] to the process that has sent `probe` as the node.
+    /// Opens the connection for [`Door::fence_early`] to a process that has answered as the node.
     pub(crate) async fn stand_by(
         self,
         node: &Node,
-        probe: &Probe,
+        process: Option<&str>,
     ) -> Result<Option<StandingConnection>, NodeError> {
         let (_, access) = self.nodes.reach(self.cluster, node)?;
-        self.commands().stand_by(&pinned(access, probe)).await
+        self.commands()
+            .stand_by(&NodeAccess { process: process.map(str::to_owned), ..access })
+            .await
     }
 
     /// Fences a replaced master that does not answer. The connection is its proof of identity.

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use portolan_engine::NodeId;
 use tokio::sync::SetOnce;
 
-use super::{DesiredTopology, Nodes};
+use super::{DesiredTopology, Nodes, prune_if_full};
 use crate::model::Cluster;
 use crate::names::ClusterRef;
 
@@ -24,9 +24,7 @@ impl EarlyFences {
     #[must_use]
     pub(crate) fn register(&self, master: &NodeId) -> FenceOrder {
         let (order, mut all) = (FenceOrder::default(), self.0.lock());
-        if all.len().is_power_of_two() {
-            all.retain(|_, order| order.strong_count() > 0);
-        }
+        prune_if_full(&mut all, |order| order.strong_count() > 0);
         all.insert(master.clone(), Arc::downgrade(&order));
         order
     }

@@ -6,9 +6,10 @@
 //! 1. Its process is the one that an operator has added or adopted, or that has answered as the node before.
 //! 2. Its replication id is one that the shard has had.
 //! 3. It is set up to follow a node of the shard.
-//! 4. It is empty, and replicates with no other server.
+//! 4. It is empty, and replicates with no other server. A master also counts as empty if it has just started so.
 //! 5. Its data is the shard's: its log has a write that was noted (Kvrocks), or another node has the same keys or writes.
-//! 6. Nothing is left to compare its data with, and that has nearly the size that the node last had.
+//! 6. No other node can tell, and it has most keys of the stored sample (Redis and Valkey).
+//! 7. Nothing else can tell, and its data has nearly the size that the node last had.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,12 +18,12 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use portolan_consensus::Consistency;
-use portolan_engine::{ClusterState, NodeError, NodeId, Probe, Role};
+use portolan_engine::{ClusterState, Lineage, NodeError, NodeId, Probe, Role, SampleMatch};
 use portolan_types::message;
 use tokio::time::Instant;
 
-use super::Nodes;
 use super::identity::{check_id, node_at};
+use super::{Nodes, prune_if_full};
 use crate::control::{DataReading, Readings};
 use crate::keys;
 use crate::model::{Cluster, Node, Shard};
@@ -32,6 +33,10 @@ use crate::names::ClusterRef;
 const OWN_ENTRIES: u64 = 8;
 /// By how much the size of a node's data may differ from its last reading.
 const TOLERANCE_PERCENT: u64 = 10;
+/// Known keys vouch for twice as many, and for so many more.
+const FEW_KEYS: u64 = 100;
+/// A server has just started if a connection to its address has failed so short a time ago.
+const JUST_NOW: Duration = Duration::from_millis(1_500);
 /// A node that was not probed for so long may be forgotten.
 const UNUSED: Duration = Duration::from_secs(24 * 3_600);
 
@@ -40,6 +45,8 @@ struct KnownProcess {
     reading: Option<DataReading>,
     /// A process whose data was compared, and is not the shard's.
     refuted: Option<String>,
+    /// When a connection to its address has last failed at once.
+    vacant_at: Option<Instant>,
     used_at: Instant,
 }
 
@@ -52,17 +59,23 @@ impl KnownProcesses {
         self.with(id, |known| known.reading = Some(probe.into()));
     }
 
+    pub(super) fn note_vacant(&self, id: &NodeId) {
+        self.with(id, |known| known.vacant_at = Some(Instant::now()));
+    }
+
     fn reading(&self, id: &NodeId) -> Option<DataReading> {
         self.with(id, |known| known.reading.clone())
     }
 
     fn with<T>(&self, id: &NodeId, visit: impl FnOnce(&mut KnownProcess) -> T) -> T {
         let (mut all, used_at) = (self.0.lock(), Instant::now());
-        if all.len().is_power_of_two() && !all.contains_key(id) {
-            all.retain(|_, known| used_at - known.used_at < UNUSED);
-        }
-        let known =
-            all.entry(id.clone()).or_insert(KnownProcess { reading: None, refuted: None, used_at });
+        prune_if_full(&mut all, |known| used_at - known.used_at < UNUSED);
+        let known = all.entry(id.clone()).or_insert(KnownProcess {
+            reading: None,
+            refuted: None,
+            vacant_at: None,
+            used_at,
+        });
         known.used_at = used_at;
         visit(known)
     }
@@ -126,21 +139,26 @@ impl<'a> Candidate<'a> {
         }
         let stored = self.stored_readings().await;
         let (last, histories) = (stored.of(&node.id), stored.histories_of(self.shard.id));
-        if last.as_ref().is_some_and(|it| is_process(&it.process))
-            || self.has_known_id(histories)
-            || self.follows_a_node().await
-        {
+        if last.as_ref().is_some_and(|it| is_process(&it.process)) {
             return Ok(true);
         }
-        if self.is_empty().await? {
+        if self.is_origin_of_shard(histories) {
+            return Ok(false);
+        }
+        if self.has_known_id(histories) || self.follows_a_node().await {
+            return Ok(true);
+        }
+        if self.is_empty().await? || self.has_just_started_empty().await? {
             return Ok(!self.replicates_with_others().await);
         }
         if nodes.known_processes.with(&node.id, |known| is_process(&known.refuted)) {
             return Ok(false);
         }
-        let verdict = self.compare_data(histories).await;
+        let mut verdict = self.compare_data(histories, remembered.as_ref().or(last.as_ref())).await;
         if verdict == Some(false) {
             nodes.known_processes.with(&node.id, |known| known.refuted = probe.process.clone());
+        } else if verdict.is_none() {
+            verdict = self.has_sample(&stored).await;
         }
         Ok(verdict
             .unwrap_or_else(|| remembered.iter().chain(&last).any(|it| has_size_of(probe, it))))
@@ -153,6 +171,14 @@ impl<'a> Candidate<'a> {
             Ok(Some(owner)) => Readings::load(store, &owner.document).await,
             _ => Readings::default(),
         }
+    }
+
+    /// Whether the shard has its data from this very process. A master of ours begins a new history when it restarts, so this is a
+    /// stranger whose copy was promoted, and equal data proves nothing.
+    fn is_origin_of_shard(self, histories: &[String]) -> bool {
+        let master =
+            self.shard.master().and_then(|it| self.nodes.known_processes.reading(&it.id)?.lineage);
+        histories.iter().chain(master.iter().flat_map(Lineage::ids)).any(|id| self.is_copied_by(id))
     }
 
     fn has_known_id(self, histories: &[String]) -> bool {
@@ -190,6 +216,23 @@ impl<'a> Candidate<'a> {
         }
     }
 
+    /// The clients of a master write to it before any probe can find it empty. It then has no more keys than it has taken writes.
+    async fn has_just_started_empty(self) -> Result<bool, NodeError> {
+        let Self { nodes, cluster, node, probe, .. } = self;
+        let vacant_at = nodes.known_processes.with(&node.id, |known| known.vacant_at);
+        let had_clients = node.role == Role::Master && !cluster.mode.is_sharded();
+        if !had_clients || vacant_at.is_none_or(|at| at.elapsed() > JUST_NOW) {
+            return Ok(false);
+        }
+        let (engine, access) = nodes.reach(cluster, node)?;
+        let writes = nodes.in_time(cluster, engine.since_start(&access)).await?.writes;
+        Ok(match &probe.lineage {
+            Some(lineage) => lineage.parent.is_none() && lineage.keys <= writes,
+            // Kvrocks may log one entry as it starts.
+            None => probe.sequence <= writes + 1,
+        })
+    }
+
     /// Whether it is linked to a foreign master, or has only foreign replicas.
     async fn replicates_with_others(self) -> bool {
         for replica in &self.probe.replicas {
@@ -201,13 +244,35 @@ impl<'a> Candidate<'a> {
     }
 
     /// Whether its data is the shard's; none if nothing can tell.
-    async fn compare_data(self, histories: &[String]) -> Option<bool> {
+    async fn compare_data(self, histories: &[String], last: Option<&DataReading>) -> Option<bool> {
         let others = self.witnesses().filter(|it| it.id != self.node.id);
         let (marks, witnesses) = tokio::join!(
             join_all(histories.iter().map(|mark| self.has_logged(mark))),
-            join_all(others.map(|witness| self.shares_data_with(witness)))
+            join_all(others.map(|witness| self.shares_data_with(witness, last)))
         );
         marks.into_iter().chain(witnesses).flatten().max()
+    }
+
+    /// Two databases of one application may have some keys in common, so a few keys do not vouch for many.
+    fn may_have_grown_from(self, keys: u64) -> bool {
+        self.probe.lineage.as_ref().is_some_and(|it| it.keys <= 2 * keys + FEW_KEYS)
+    }
+
+    async fn has_sample(self, stored: &Readings) -> Option<bool> {
+        let had = stored.of(&self.shard.master()?.id)?.lineage?.keys;
+        self.may_have_grown_from(had).then_some(())?;
+        let sample = self.nodes.secrets.open_sample(stored.sealed_sample.as_ref()?)?;
+        let (engine, access) = self.nodes.reach(self.cluster, self.node).ok()?;
+        // A server that refuses to show the keys has not proved anything, whatever its size.
+        let found = self.nodes.in_time(self.cluster, engine.find_sample(&access, &sample)).await;
+        let SampleMatch { equal, different, absent } = found.unwrap_or_default();
+        let (sampled, keys) = (equal + different + absent, self.probe.lineage.as_ref()?.keys);
+        // An older snapshot lacks the newer keys, and needs half of the share that its size suggests.
+        let is_older = self.node.role == Role::Master
+            && different == 0
+            && equal > 1
+            && 2 * equal * had > sampled * keys;
+        (equal == 0 || 2 * equal > sampled || is_older).then_some(equal > 0)
     }
 
     async fn has_logged(self, mark: &str) -> Option<bool> {
@@ -217,7 +282,7 @@ impl<'a> Candidate<'a> {
         Some(self.nodes.in_time(self.cluster, asked).await.ok()?? == digest)
     }
 
-    async fn shares_data_with(self, witness: &Node) -> Option<bool> {
+    async fn shares_data_with(self, witness: &Node, last: Option<&DataReading>) -> Option<bool> {
         let Self { nodes, cluster, .. } = self;
         let theirs = check_id(cluster, witness, nodes.ask(cluster, witness).await).ok()?;
         let known = nodes.known_processes.reading(&witness.id).and_then(|it| it.process);
@@ -237,9 +302,25 @@ impl<'a> Candidate<'a> {
             None if theirs.lineage.is_none() => {
                 has_size_of(self.probe, &(&theirs).into()).then_some(true)
             }
+            Some(false)
+                if self.node.role == Role::Master
+                    && let Some(lineage) = &theirs.lineage =>
+            {
+                // A master may have got further keys since its start, and a replica that was far behind cannot refute it.
+                let has_all = nodes.in_time(cluster, engine.shares_data(&witness, &candidate));
+                let has_grown =
+                    self.may_have_grown_from(lineage.keys) && has_all.await == Ok(Some(true));
+                (has_grown || !last.is_some_and(|it| lacks_keys_of(&theirs, it)))
+                    .then_some(has_grown)
+            }
             verdict => verdict,
         }
     }
+}
+
+fn lacks_keys_of(replica: &Probe, master: &DataReading) -> bool {
+    let both = replica.lineage.as_ref().zip(master.lineage.as_ref());
+    both.is_some_and(|(ours, theirs)| ours.keys < theirs.keys - theirs.keys / 20)
 }
 
 fn has_size_of(probe: &Probe, reading: &DataReading) -> bool {

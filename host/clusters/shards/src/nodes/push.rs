@@ -69,7 +69,7 @@ impl Nodes {
         cluster_ref: &ClusterRef,
         cluster: &Cluster,
     ) -> DesiredTopology {
-        DesiredTopology::new(cluster.clone(), self.store.under_way(cluster_ref).await)
+        DesiredTopology::new(cluster.clone(), self.store.jobs(cluster_ref).await)
     }
 
     /// Pushes to all nodes in parallel, so an unreachable node does not delay the others.
@@ -299,9 +299,15 @@ impl Nodes {
             }
             note().await?;
         }
-        self.door(cluster).bar(node, is_barred).await.map_err(ShardsError::node(&node.addr))?;
+        // A migration may bar the node while a push lifts the last bar. Every bar is followed by its note, and every removal of
+        // the note by a lift, so no order of the two leaves a bar without a note.
+        let bar = async || {
+            self.door(cluster).bar(node, is_barred).await.map_err(ShardsError::node(&node.addr))
+        };
+        bar().await?;
+        note().await?;
         if !is_barred {
-            note().await?;
+            bar().await?;
         }
         Ok(())
     }
@@ -357,9 +363,11 @@ impl Nodes {
                 return Ok(vec![]);
             }
             let mut events = vec![(EventKind::NeedsResync, text.clone())];
-            // The writes of a node that never had the shard's data were not the shard's. A master that has handed
+            // The writes of a node that never had the shard's data were not the shard's. A Kvrocks master that has handed
             // over has acknowledged none since: what it has is the rest of an import.
-            if node.synced_at > 0 && !cluster.shards[index].has_handed_over(now) {
+            let is_import =
+                kind == EngineKind::Kvrocks && cluster.shards[index].has_handed_over(now);
+            if node.synced_at > 0 && !is_import {
                 let cause = message!(
                     "cluster-only-another-node-master",
                     "only {addr} has them, and another node is the master"

@@ -12,7 +12,8 @@ use tokio::time::{Instant, sleep};
 
 use super::PushReport;
 use crate::control::{
-    candidate, given_up, is_barred, note_versions, peers_object, stored_readings, unchecked,
+    candidate, given_up, is_barred, note_versions, peers_object, stored_readings,
+    taken_since_start, unchecked,
 };
 use crate::error::ShardsError;
 use crate::events::{EventKind, NewEvent};
@@ -69,13 +70,6 @@ impl FailoverRequest {
     pub(super) fn pause_timeout(&self) -> Duration {
         or_default(self.pause_timeout_ms, PAUSE)
     }
-}
-
-/// The offset of a replica says nothing until it has copied a master that has restarted.
-fn has_caught_up(master: &Probe, replica: &Probe) -> bool {
-    let histories = master.lineage.as_ref().zip(replica.lineage.as_ref());
-    replica.sequence >= master.sequence
-        && histories.is_none_or(|(ours, theirs)| ours.is_related_to(theirs))
 }
 
 fn or_default(ms: u64, default: Duration) -> Duration {
@@ -338,15 +332,29 @@ impl Failover<'_> {
         let mut readings = stored_readings(store, self.cluster_ref).await.into_iter();
         let known = readings.find(|(id, _)| *id == self.master.id);
         let (sequence, had) = (theirs.sequence, known.and_then(|(_, it)| it.goal_for(theirs)));
+        let mut taken = None;
+        if !is_down
+            && self.cluster.uses_gossip()
+            && let Ok((engine, access)) = nodes.reach(self.cluster, self.master)
+        {
+            // Without the fence, the count is too low. If the failover is not stored, the next push lifts the fence.
+            let _ = nodes.door(self.cluster).fence(self.master).await;
+            let since_start = nodes.in_time(self.cluster, engine.since_start(&access)).await;
+            taken =
+                taken_since_start(self.index, self.master, since_start.map_or(0, |it| it.writes));
+        }
         let after = self.commit(|cluster| {
             let loss = cluster.shards[self.index].loss.as_ref();
-            if loss.is_some_and(|loss| loss.kept_by.is_some()) {
+            let was_restarted = loss.is_some_and(|loss| loss.kept_by.is_some());
+            if was_restarted {
                 cluster.doubt_history(&self.master.id, 0, true);
             } else if cluster.uses_gossip() && store.is_upgraded() {
                 // It may be alive, and taking writes.
                 cluster.doubt_history(&self.master.id, sequence, true);
             }
-            self.promote(cluster, sequence, Some(had))
+            let mut events = self.promote(cluster, sequence, Some(had))?;
+            events.extend(taken.clone().filter(|_| was_restarted));
+            Ok(events)
         });
         let after = after.await?;
         if is_down {
@@ -359,13 +367,15 @@ impl Failover<'_> {
     /// Has Redis or Valkey nodes change their roles: the master pauses its writes until the replica has them.
     async fn let_nodes_hand_over(self) -> Result<PushReport, ShardsError> {
         let nodes = &self.failovers.nodes;
-        let (ours, theirs) = self.wait_until(has_caught_up).await?;
-        let is_behind = theirs.sequence < ours.sequence;
+        let (ours, theirs) =
+            self.wait_until(|ours, theirs| theirs.has_caught_up_with(ours)).await?;
+        let is_behind = !theirs.has_caught_up_with(&ours);
         let had = is_behind.then_some(Some(ours.sequence));
         let after = self.commit(|cluster| self.promote(cluster, theirs.sequence, had)).await?;
         if is_behind {
+            let desired = nodes.desired(self.cluster_ref, &after).await;
             // If this fails, the push tries the other way, and says why that fails.
-            let _ = nodes.door(&after).take_over(self.replica).await;
+            let _ = nodes.door(&after).take_over(self.replica, &desired.topology).await;
         }
         self.has_taken_over(nodes.push_to_all(self.cluster_ref, &after, false).await).await
     }
@@ -384,7 +394,20 @@ impl Failover<'_> {
             return Ok(pushed);
         }
         let probe = self.failovers.nodes.probe(self.cluster, replica).await;
-        if probe.is_ok_and(|probe| probe.role == Role::Master) {
+        let has_switched = match probe {
+            Ok(probe) => probe.role == Role::Master,
+            // The replica may have died as the master. The rounds then replace it.
+            Err(_) => {
+                uses_gossip
+                    && self
+                        .failovers
+                        .nodes
+                        .probe(self.cluster, self.master)
+                        .await
+                        .is_ok_and(|it| it.role == Role::Slave)
+            }
+        };
+        if has_switched {
             return Ok(pushed);
         }
         let failed = pushed.failed.iter().find(|failed| failed.addr == replica.addr);

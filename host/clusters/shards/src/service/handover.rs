@@ -86,7 +86,7 @@ impl Failover<'_> {
 
     async fn switch_unfenced(self) -> Result<Cluster, ShardsError> {
         let (ours, theirs) =
-            self.wait_until(|ours, theirs| theirs.sequence >= ours.sequence).await?;
+            self.wait_until(|ours, theirs| theirs.has_caught_up_with(ours)).await?;
         let had = (theirs.sequence < ours.sequence).then_some(Some(ours.sequence));
         self.commit(|cluster| self.promote(cluster, theirs.sequence, had)).await
     }
@@ -181,7 +181,7 @@ impl Failover<'_> {
                 && (ours.is_fenced || fenced.mode.is_sharded())
         };
         let waited = self.wait_until(|ours, theirs| {
-            !is_fenced(ours) || theirs.is_linked && theirs.sequence >= ours.sequence
+            !is_fenced(ours) || theirs.is_linked && theirs.has_caught_up_with(ours)
         });
         let (ours, theirs) = waited.await?;
         if ours.process != before.process {

@@ -125,7 +125,7 @@ async fn promoted<'a>(
 ) -> Result<(Failover<'a>, Probe), ShardsError> {
     for failover in failovers.iter().filter(|_| is_paused) {
         failover
-            .wait_until(|ours, theirs| theirs.is_linked && theirs.sequence >= ours.sequence)
+            .wait_until(|ours, theirs| theirs.is_linked && theirs.has_caught_up_with(ours))
             .await?;
     }
     let sentinel = &survey.answering[0];

@@ -40,6 +40,11 @@ impl State {
             }
             ("set-config-epoch", [epoch]) => server.table.set_first_epoch(number(epoch)?),
             ("addslotsrange", bounds) => server.table.add_slots(bounds),
+            ("delslotsrange", [first, last]) => {
+                let range = range(first, last)?;
+                server.table.nodes.iter_mut().for_each(|node| node.slots.remove(range));
+                OK
+            }
             ("forget", [id]) => server.table.forget(id, now),
             ("replicate", [id]) => server.follow_node(id),
             ("reset", _) => server.reset_cluster(),

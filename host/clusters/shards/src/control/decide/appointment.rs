@@ -1,18 +1,25 @@
 //! Takes back a failover in a replica set whose successor does not become the master. No client was sent there, and
 //! no other node was told to follow it. The next rounds try another replica.
+//!
+//! In the cluster mode of Redis and Valkey, the same happens where a late takeover would destroy data: the successor was
+//! restarted, or it is down and the old master serves clients again.
 
-use portolan_engine::Role;
+use portolan_engine::{NodeError, Role};
 use portolan_types::{ToMessage as _, message};
 
-use super::{RoundInputs, RoundPlan};
+use super::{RoundInputs, RoundPlan, deposed};
 use crate::events::EventKind;
+use crate::model::Node;
 use crate::probed::ProbedShard;
 
 /// How many probes a successor gets at least.
 const LEAST_PROBES: u32 = 3;
 
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
-    let Some((successor, seen)) = shard.master().filter(|(it, _)| it.is_appointed()) else {
+    let is_pending = shard.shard.is_switching
+        && (deposed::is_undecided(inputs, shard) || is_overtaken(inputs, shard));
+    let Some((successor, seen)) = shard.master().filter(|(it, _)| it.is_appointed() || is_pending)
+    else {
         return;
     };
     let (health, id) = (inputs.health, &successor.id);
@@ -20,12 +27,16 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         Ok(probe) if health.reading(id).is_some() && !health.is_trusted(id, probe) => {
             message!("cluster-was-restarted", "was restarted")
         }
+        Ok(_) if is_pending => return,
+        Err(error) if is_pending => error.to_message(),
         Ok(probe) if probe.role == Role::Master && !probe.is_fenced => return,
         _ if health.waits_for_role(id) <= inputs.options.failover_after.min(LEAST_PROBES) => return,
         Ok(_) => message!("cluster-is-still-replica", "is still a replica"),
         Err(error) => error.to_message(),
     };
-    let has_choice = shard.replicas().any(|(_, seen)| seen.is_ok());
+    // A successor that is no longer held would copy a stranger at the old master's address.
+    let has_choice = is_pending
+        || shard.replicas().any(|(_, seen)| matches!(seen, Ok(_) | Err(NodeError::Stranger(_))));
     if has_choice && let Some(old) = plan.cluster.revert_failover(shard.index, id) {
         let text = message!(
             "cluster-not-taken-over-shard-still",
@@ -38,4 +49,19 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         plan.failed_successors.push(id.clone());
         plan.is_urgent = true;
     }
+}
+
+/// Whether the successor is down, and the master that it should replace still has its slots and reaches the other masters.
+fn is_overtaken(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) -> bool {
+    let old = shard.shard.replaced.as_ref().and_then(|id| shard.node(id));
+    let (Some((successor, Err(_))), Some((old, Ok(probe)))) = (shard.master(), old) else {
+        return false;
+    };
+    let peers = || inputs.evidence(shard).views.values().flatten();
+    let has_slots = |node: &Node| peers().any(|it| it.id == node.id && !it.slots.is_empty());
+    inputs.health.is_down(&successor.id)
+        && probe.role == Role::Master
+        && !probe.is_cluster_down
+        && has_slots(old)
+        && !has_slots(successor)
 }

@@ -54,6 +54,10 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     for (node, seen) in shard.nodes() {
         let finding = if inputs.evidence(shard).resynced.contains(&node.id) {
             Some(DataFinding::Copied)
+        } else if node.has_synced
+            && seen.as_ref().is_ok_and(|it| has_copied_stranger(inputs, shard, it))
+        {
+            Some(DataFinding::Overwritten)
         } else if node.has_synced && health.apart(&node.id) >= APART && inputs.imports(shard) {
             Some(DataFinding::MissesImport)
         } else if !node.needs_resync && health.unlike_master(&node.id) >= UNLIKE_MASTER {
@@ -133,6 +137,15 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             plan.events.push((EventKind::Resynced, text));
         }
     }
+}
+
+/// Whether a replica of Redis or Valkey is linked to the stranger at its master's address, as its replication id shows.
+fn has_copied_stranger(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, replica: &Probe) -> bool {
+    let Some((master, Err(NodeError::Stranger(_)))) = shard.master() else {
+        return false;
+    };
+    let is_foreign = inputs.health.reading(&master.id).is_none_or(|it| !it.is_related_to(replica));
+    replica.is_linked && replica.lineage.is_some() && is_foreign
 }
 
 /// Records which nodes have a higher version than the cluster: the next change must have a version above

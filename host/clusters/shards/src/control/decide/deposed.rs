@@ -9,6 +9,7 @@ use portolan_types::{Message, message};
 use super::{RoundInputs, RoundPlan};
 use crate::control::health::DataReading;
 use crate::events::{unknown_amount, writes_lost};
+use crate::model::Node;
 use crate::probed::ProbedShard;
 
 /// Notes that the master of a shard, which is being replaced, may go on from the sequence number `shared`.
@@ -46,7 +47,9 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             *slots != shard.shard.slots && has_only_dropped_keys(was, probe)
         });
         let shared = node.shared_up_to.filter(|_| !was_restarted && !is_explained);
-        if let Some(amount) = shared.and_then(|shared| own_writes(inputs, shard, probe, shared)) {
+        if let Some(amount) =
+            shared.and_then(|shared| own_writes(inputs, shard, (node, probe), shared))
+        {
             let cause = message!(
                 "cluster-went-master-after-replaced",
                 "{addr} went on as a master after it was replaced",
@@ -69,7 +72,7 @@ fn has_only_dropped_keys(was: &DataReading, now: &Probe) -> bool {
 fn own_writes(
     inputs: &RoundInputs<'_>,
     shard: ProbedShard<'_>,
-    probe: &Probe,
+    (node, probe): (&Node, &Probe),
     shared: u64,
 ) -> Option<Message> {
     let own = probe.lineage.as_ref()?;
@@ -79,7 +82,9 @@ fn own_writes(
         probe.is_linked || successor.is_some_and(|it| it.id == own.id && it.parent.is_some());
     if has_joined {
         // A full copy leaves no parent, and a node that has nothing of its own needs none.
-        return own.parent.is_none().then(unknown_amount);
+        // A further failover gives it a parent again.
+        let is_last = shard.shard.replaced.as_ref() == Some(&node.id);
+        return (own.parent.is_none() || !is_last).then(unknown_amount);
     }
     if probe.sequence < shared {
         return Some(unknown_amount());

@@ -111,6 +111,12 @@ fn replace_absent(
     if let Some(objection) = objection::against_failover(inputs, shard) {
         return Err(objection);
     }
+    let is_stranger = matches!(shard.master(), Some((_, Err(NodeError::Stranger(_)))));
+    if is_stranger && !cluster.mode.is_sharded() && !probe.is_linked && !probe.is_held {
+        // The replica is held first. Otherwise it might take over with the stranger's data.
+        plan.is_urgent = true;
+        return Ok(());
+    }
     let had = master_had(known, probe, shard.copies().map(|(_, probe)| probe));
     let lag = had.unwrap_or(sequence).saturating_sub(sequence);
     let unit = cluster.engine.unit_of_lag();

@@ -55,7 +55,7 @@ pub(crate) fn complete_handover(
     // The sequence number of a replica that is not linked may belong to another history.
     let has_all = shard.is_followed_by(successor)
         && successor.is_linked
-        && successor.sequence >= master.sequence;
+        && successor.has_caught_up_with(master);
     let old = shard.master()?.clone();
     let new = shard.nodes.iter().find(|node| node.id == handover.to)?;
     if !is_fenced || !has_all || new.needs_resync {

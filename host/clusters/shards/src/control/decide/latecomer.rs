@@ -32,7 +32,7 @@ pub(super) fn expect(
 
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
     let Some((master, Ok(probe))) = shard.master() else {
-        return;
+        return expect_former_masters(inputs, shard, plan);
     };
     if !inputs.health.is_trusted(&master.id, probe) {
         return;
@@ -59,6 +59,24 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             );
             let loss = Loss::new(*missing, &Message::word("writes"), reason);
             restart::record(inputs, shard.index, loss, plan);
+        }
+    }
+}
+
+/// Notes the former masters that are about to be demoted while their successor does not answer. Each may have lost writes and
+/// taken others in their place, which its sequence number does not show.
+fn expect_former_masters(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
+    for (node, seen) in shard
+        .replicas()
+        .filter(|(it, _)| inputs.is_at_level_3 && !it.has_synced && it.synced_at > 0)
+    {
+        if let Ok(probe) = seen
+            && probe.role == Role::Master
+            && probe.lineage.is_none()
+        {
+            plan.cluster.change_node(&node.id, |node| {
+                node.compare_from = node.compare_from.or(Some(probe.sequence))
+            });
         }
     }
 }

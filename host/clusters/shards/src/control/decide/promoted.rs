@@ -6,6 +6,7 @@ use portolan_types::message;
 
 use super::{RoundInputs, RoundPlan, given_up};
 use crate::model::Node;
+use crate::nodes::subscribed_sentinels;
 use crate::probed::ProbedShard;
 
 pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mut RoundPlan) {
@@ -69,7 +70,7 @@ fn promoted_replica<'a>(
     let mut answers = copies.filter_map(|(node, seen)| Some((node, seen.as_ref().ok()?)));
     let (new, probe) = answers.find(|(_, probe)| is_promoted(probe))?;
     let (old, seen) = shard.master()?;
-    let is_watched = shard.nodes().any(|(_, seen)| seen.as_ref().is_ok_and(|it| it.sentinels > 0));
+    let is_watched = subscribed_sentinels(&inputs.observation.seen) > Some(0);
     let has_clients = match seen {
         _ if is_watched || inputs.health.is_down(&old.id) => true,
         Ok(theirs) => theirs.follows.is_some(),

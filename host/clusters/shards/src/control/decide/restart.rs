@@ -15,6 +15,7 @@ use portolan_types::{Message, message};
 
 use self::ahead::{ReplicaAhead, has_its_writes, lost_since, replica_ahead, restarted};
 use self::lineage::Amount;
+pub(crate) use self::replace::taken_since_start;
 use super::{RoundInputs, RoundPlan, latecomer};
 use crate::control::health::DataReading;
 use crate::events::{EventKind, writes_lost};
@@ -125,7 +126,13 @@ impl<'a> Restart<'a> {
         let replica_ahead = |replica| replica_ahead(inputs, shard, (probe, known), replica);
         // If the master has lost data, any replica that is ahead of it counts, even one that never finished syncing.
         let has_more = |theirs: &Probe| {
-            lost.is_some() && probe.lineage.is_none() && theirs.sequence > probe.sequence
+            lost.is_some()
+                && match &theirs.lineage {
+                    Some(lineage) => {
+                        lineage.keys > 0 && known.is_some_and(|it| it.is_related_to(theirs))
+                    }
+                    None => theirs.sequence > probe.sequence,
+                }
         };
         let (mut witnesses, successors): (Vec<_>, Vec<_>) = shard
             .followers()
@@ -145,10 +152,12 @@ impl<'a> Restart<'a> {
 
     fn verdict(&self) -> Verdict<'a> {
         let Self { inputs, shard, .. } = *self;
-        if shard.shard.loss.as_ref().is_some_and(|loss| loss.is_accepted) {
+        // A loss without a keeper is that of an earlier process, and its acceptance says nothing about this one.
+        if shard.shard.loss.as_ref().is_some_and(|loss| loss.is_accepted && loss.kept_by.is_some())
+        {
             Verdict::Accepted
         } else if self.known.is_some()
-            && (inputs.is_holding(shard) || awaits_replica(inputs, shard))
+            && (inputs.is_holding(shard) || awaits_replica(inputs, shard, self.probe))
         {
             Verdict::Wait
         } else if !self.successors.is_empty() {
@@ -256,9 +265,12 @@ pub(super) fn record(inputs: &RoundInputs<'_>, index: usize, loss: Loss, plan: &
 }
 
 /// Whether a replica that may have the data is about to answer.
-fn awaits_replica(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) -> bool {
+fn awaits_replica(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, master: &Probe) -> bool {
     shard.replicas().any(|(node, seen)| match seen {
-        _ if !node.has_synced || node.needs_resync => false,
+        _ if node.needs_resync => false,
+// A held replica that has missed the last failover gets its topology first.
+Ok(probe) if probe.is_held && probe.sequence > master.sequence && matches!(probe.cluster_state, ClusterState::At(at) if at < shard.shard.forks.newest()) => true,
+_ if !node.has_synced => false,
         Err(NodeError::Loading) => true,
         Err(error) => error.is_absence() && !inputs.health.is_down(&node.id),
         // A node that has forgotten its role is held and made a replica first.

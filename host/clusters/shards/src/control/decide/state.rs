@@ -1,6 +1,6 @@
 //! Derives the one state of each node from the stored cluster, the round's evidence, and the decisions so far.
 
-use portolan_engine::{ClusterState, NodeError, Probe, Role};
+use portolan_engine::{ClusterState, EngineKind, NodeError, Probe, Role};
 
 use super::{RoundInputs, RoundPlan};
 use crate::model::{Node, Rival};
@@ -31,7 +31,7 @@ pub(super) enum NodeState {
 
     /// A replica whose master may be copied.
     Following,
-    /// A replica with data that its master may have lost.
+    /// A replica with data that its master may have lost, or that might copy another server at its master's address.
     Keeper,
     /// A replica of whose master too little is known, or that has to be compared with its master first.
     Waiting,
@@ -87,8 +87,10 @@ impl NodeState {
     ) -> Self {
         let has_keys =
             seen.as_ref().is_ok_and(|it| it.lineage.as_ref().is_some_and(|it| it.keys > 0));
+        let may_copy_stranger = shard.cluster.engine == EngineKind::Redis
+            && matches!(shard.master(), Some((_, Err(_))));
         let is_keeper = node.role == Role::Slave
-            && (node.has_synced || has_keys)
+            && (node.has_synced || has_keys || may_copy_stranger)
             && master == MasterData::InDoubt;
         match (seen, rival) {
             (Err(NodeError::Stranger(_)), _) => Self::Stranger,

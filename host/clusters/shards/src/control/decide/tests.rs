@@ -1,5 +1,6 @@
 //! Whole decisions, over several rounds.
 
+mod last_copy;
 mod placement;
 
 use std::time::Duration;

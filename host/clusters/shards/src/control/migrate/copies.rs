@@ -10,8 +10,11 @@ use tokio::time::{Instant, sleep};
 
 use super::Migrator;
 use super::next::NextStep;
+use crate::control::unchecked;
 use crate::migration::Job;
 use crate::model::{Cluster, Node, Shard};
+use crate::nodes::has_timed_out;
+use crate::probed::ProbeResult;
 
 /// How long the target's replicas may take to get the last keys.
 const CATCH_UP: Duration = Duration::from_secs(1);
@@ -47,8 +50,8 @@ impl Migrator<'_> {
         job: &Job,
         next: NextStep,
     ) -> (NextStep, Vec<(NodeId, bool)>) {
-        let (to, shard) = match &next {
-            NextStep::Move { to, .. } if !job.slot_only => (*to, &cluster.shards[*to]),
+        let shard = match &next {
+            NextStep::Move { to, .. } if !job.slot_only => &cluster.shards[*to],
             _ => return (next, vec![]),
         };
         let (Some(master), replicas) = (shard.master(), replicas(shard)) else {
@@ -64,13 +67,19 @@ impl Migrator<'_> {
             );
             return (NextStep::Wait(reason), vec![]);
         }
-        if source_has_keys && let Some(reason) = self.unchecked(cluster, to).await {
+        if !source_has_keys && replicas.is_empty() {
+            return (next, vec![]);
+        }
+        let seen = self.nodes.probe(cluster, master).await;
+        if source_has_keys
+            && let Some(reason) = self.may_have_lost_import(cluster, master, &seen).await
+        {
             return (NextStep::Wait(reason), vec![]);
         }
         if replicas.is_empty() {
             return (next, vec![]);
         }
-        let goal = match self.nodes.probe(cluster, master).await {
+        let goal = match seen {
             Ok(probe) => probe.sequence,
             // The rounds have marked the replicas that did not follow it to the end.
             Err(error) if source_has_keys && !replicas.iter().any(|node| node.has_synced) => {
@@ -87,6 +96,22 @@ impl Migrator<'_> {
         let reached = join_all(reached).await;
         let ids = replicas.iter().map(|node| node.id.clone());
         (next, ids.zip(reached).collect())
+    }
+
+    /// The reason to wait if the process that has got the keys has ended. Its last keys may be on no disk and at no replica.
+    async fn may_have_lost_import(
+        &self,
+        cluster: &Cluster,
+        target: &Node,
+        seen: &ProbeResult,
+    ) -> Option<Message> {
+        let error = match seen {
+            Ok(probe) => return unchecked(self.store, self.cluster_ref, target, probe).await,
+            Err(error) => error,
+        };
+        let has_ended =
+            !has_timed_out(seen) || self.nodes.engine(cluster).has_ended(&target.addr).await;
+        has_ended.then(|| message!("{addr} {error}", addr = target.addr))
     }
 
     async fn reaches(&self, cluster: &Cluster, shard: &Shard, node: &Node, goal: u64) -> bool {

@@ -7,6 +7,7 @@ use portolan_engine::{
 use portolan_types::{Message, ToMessage as _, message};
 
 use super::Migrator;
+use super::write_forbidden::{Detour, detour};
 use crate::migration::{ImportProcess, Job, JobState};
 use crate::model::{Cluster, Shard};
 
@@ -41,6 +42,8 @@ pub(super) enum NextStep {
     Conflicts(u64),
     /// This attempt has failed.
     Retry(Message),
+    /// The source refuses to send the slots again until this detour is done.
+    RetryAfter(Detour, Message),
     /// No further attempt can help.
     GiveUp(Message),
 }
@@ -98,6 +101,9 @@ impl Migrator<'_> {
         };
         let ends = Endpoints { transfer, from, to };
         let (engine, door) = (self.nodes.engine(cluster), self.nodes.door(cluster));
+        if let Err(error) = self.close_leftovers(cluster, job, target).await {
+            return NextStep::Postpone(error.to_message());
+        }
         // No key moves before the slots are reopened: it might overwrite one that has moved already.
         let reopened = door.reopen(&ends.transfer).await;
         let next = match job.state {
@@ -254,7 +260,7 @@ impl Migrator<'_> {
                 "{source} is busy with another migration"
             )),
             (_, Some(_)) if is_ours && !job.was_there => ends.all(),
-            (_, Some(status)) => self.look_for_keys(cluster, ends, &status.destination).await,
+            (_, Some(status)) => self.look_for_keys(cluster, job, ends, &status.destination).await,
             (_, None) => NextStep::Retry(message!(
                 "cluster-reports-sent-away-some-these",
                 "{source} reports that it has sent away some of these slots, or some around them, but not \
@@ -269,6 +275,7 @@ impl Migrator<'_> {
     async fn look_for_keys(
         &self,
         cluster: &Cluster,
+        job: &Job,
         ends: &Endpoints,
         holder: &NodeId,
     ) -> NextStep {
@@ -292,6 +299,18 @@ impl Migrator<'_> {
             }
         }
         let source = &ends.transfer.source.addr;
+        let was_own_attempt = job.attempts > 0 && at == Some(ends.to);
+        if was_own_attempt
+            && let Some(detour) = detour(cluster, job, ends.from, ends.transfer.slots)
+        {
+            let reason = message!(
+                "cluster-source-needs-detour",
+                "{source} has sent these slots to a target that did not keep them: slot {slot} leaves it and comes back, \
+                 so that it can send them again",
+                slot = detour.slot
+            );
+            return NextStep::RetryAfter(detour, reason);
+        }
         NextStep::GiveUp(message!(
             "cluster-once-sent-these-slots-node",
             "{source} once sent these slots to the node {holder}, which does not serve them, and now \
@@ -324,12 +343,6 @@ impl Migrator<'_> {
         };
         let reason = match ours {
             Some(ours) if ours.state == MigrationState::Succeeded => {
-                // The source of Kvrocks still has the keys, which a target that has just restarted may have lost.
-                if !cluster.uses_gossip()
-                    && let Some(reason) = self.unchecked(cluster, ends.to).await
-                {
-                    return NextStep::Wait(reason);
-                }
                 return NextStep::Move {
                     slots: ends.transfer.slots.into(),
                     from: ends.from,
@@ -389,16 +402,20 @@ impl Migrator<'_> {
             return false;
         };
         let is_master = *holder == ends.transfer.target_id;
-        if is_master && shard.loss.is_none() || cluster.uses_gossip() {
+        if cluster.uses_gossip() {
             return true;
         }
         let Ok(probe) = self.nodes.probe(cluster, node).await else {
             return is_master;
         };
-        let mut receiver = job.receiver.iter().filter(|it| it.id == *holder);
-        let was_restarted = receiver.any(|it| it.process != probe.process);
-        if is_master || was_restarted {
-            return !was_restarted;
+        if let Some(was) =
+            job.receiver.as_ref().filter(|it| it.id == *holder && it.process != probe.process)
+        {
+            // An emptied node has lost nothing that a probe has seen, if the keys were its first. It logs one entry as it starts.
+            return is_master && shard.loss.is_none() && probe.sequence > was.sequence + 1;
+        }
+        if is_master {
+            return true;
         }
         let shared = match probe.cluster_state {
             ClusterState::At(version) => shard.forks.shared_since(version),
@@ -470,10 +487,14 @@ async fn arrived(engine: &dyn Engine, job: &Job, ends: &Endpoints) -> Result<Arr
             "the migration has failed: its target {target} {error}"
         )
     })?;
-    let was_started = job.started_at_ms.is_some();
+    // Between two attempts, a source that has forgotten the first takes writes again, which the target lacks.
+    let is_current = job.state.is_under_way()
+        || arrival == Arrival::Remembered
+            && job.started_at_ms.is_some()
+            && engine.was_sent(&ends.transfer).await == Ok(true);
     Ok(match arrival {
         Arrival::Served => Arrived::Now(ends.all()),
-        Arrival::Remembered if was_started && !job.was_there => Arrived::Now(ends.all()),
+        Arrival::Remembered if is_current && !job.was_there => Arrived::Now(ends.all()),
         arrival => Arrived::Not { was_there: arrival == Arrival::Remembered },
     })
 }

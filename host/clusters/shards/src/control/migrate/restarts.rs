@@ -11,18 +11,27 @@ use portolan_types::{Message, message};
 
 use super::Migrator;
 use super::next::NextStep;
+use crate::control::Readings;
 use crate::control::unchecked;
 use crate::error::ShardsError;
 use crate::events::writes_lost;
 use crate::keys;
 use crate::migration::{ImportProcess, Job, Migrations};
-use crate::model::Cluster;
+use crate::model::{Cluster, Node};
 
 impl Migrator<'_> {
     /// The reason to wait if the master of a shard was restarted and is not checked yet.
     pub(super) async fn unchecked(&self, cluster: &Cluster, index: usize) -> Option<Message> {
         let master = cluster.shards[index].master()?;
         let probe = self.nodes.probe(cluster, master).await.ok()?;
+        let is_unread =
+            async { Readings::load(self.store, self.cluster_ref).await.of(&master.id).is_none() };
+        if cluster.shards[index].replaced.is_some() && is_unread.await {
+            return Some(message!(
+                "cluster-shard-changing-master",
+                "shard {index} is changing its master"
+            ));
+        }
         unchecked(self.store, self.cluster_ref, master, &probe).await
     }
 
@@ -37,6 +46,22 @@ impl Migrator<'_> {
                 addr = master.addr
             )
         })
+    }
+
+    /// Redis calls a slot *importing* if it starts with old keys of it. A push closes such a slot, before a new migration
+    /// takes it for half moved.
+    pub(super) async fn close_leftovers(
+        &self,
+        cluster: &Cluster,
+        job: &Job,
+        target: &Node,
+    ) -> Result<(), ShardsError> {
+        let is_new = cluster.uses_gossip() && job.started_at_ms.is_none();
+        if is_new && self.nodes.open_slots(cluster, target).await.overlaps(job.slots) {
+            let desired = self.nodes.desired(self.cluster_ref, cluster).await;
+            self.nodes.push(self.cluster_ref, &desired, target, false).await?;
+        }
+        Ok(())
     }
 
     /// A replica that the nodes elected would serve a half-moved slot as if it had all of its keys. When Portolan

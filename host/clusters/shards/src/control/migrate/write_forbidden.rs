@@ -3,7 +3,7 @@
 //! A Kvrocks node forbids writes to the slots that it sent away last. Before version 2.12, if only some of
 //! them come back, these stay forbidden until other slots leave the node. So Portolan sends one other slot to
 //! another shard and back. Its departure frees the forbidden slots, and its return frees the slot itself,
-//! because it comes back as a whole.
+//! because it comes back as a whole. The same frees a source whose target has not kept the slots.
 
 use portolan_engine::SlotRange;
 use portolan_types::{Message, message};
@@ -20,9 +20,14 @@ pub(super) struct Detour {
     pub(super) back: u64,
 }
 
-/// The slot to send away; none if the shard has no other slot, or the cluster no other shard.
-pub(super) fn detour(cluster: &Cluster, job: &Job, forbidden: SlotRange) -> Option<Detour> {
-    let back = &cluster.shards[cluster.index_of(job.target)?];
+/// The slot to send away from the shard at `index`; none if the shard has no other slot, or the cluster no other shard.
+pub(super) fn detour(
+    cluster: &Cluster,
+    job: &Job,
+    index: usize,
+    forbidden: SlotRange,
+) -> Option<Detour> {
+    let back = &cluster.shards[index];
     let is_ready = |traits: &ShardTraits| !traits.draining;
     let others = cluster.shards.iter().filter(|shard| shard.id != back.id);
     let there = others.clone().find(|shard| is_ready(&shard.traits)).or(others.clone().next())?;
@@ -65,14 +70,14 @@ mod tests {
         let id = queue.add("5".parse().unwrap(), 0, false);
         let job = queue.get_mut(id).unwrap().clone();
         let shut = "0-9".parse().unwrap();
-        let found = detour(&cluster, &job, shut).unwrap();
+        let found = detour(&cluster, &job, 0, shut).unwrap();
         assert_eq!((found.there, found.back), (1, 0));
         assert_eq!(found.slot.to_string(), "10");
         assert!(write_forbidden_text(&job, Some(&found)).contains("slot 10 leaves it"));
 
         let rest = cluster.shards[0].slots.without(&job.slots.into());
         cluster.move_slots(&rest, 0, 1);
-        assert_eq!(detour(&cluster, &job, shut), None, "it has no other");
+        assert_eq!(detour(&cluster, &job, 0, shut), None, "it has no other");
         assert!(write_forbidden_text(&job, None).contains("restart it"));
     }
 }

@@ -54,7 +54,11 @@ impl Restarted<'_> {
             return None;
         }
         let Some((known, was)) = self.known.and_then(|it| Some((it, it.lineage.as_ref()?))) else {
-            return keys.filter(|_| self.now.keys == 0);
+            // The master has loaded a snapshot from before the failover that the replica has followed.
+            let forks = self.now.parent.as_ref().zip(theirs.parent.as_ref());
+            let went_back =
+                forks.is_some_and(|(ours, theirs)| ours.0 == theirs.0 && ours.1 < theirs.1);
+            return keys.filter(|_| self.now.keys == 0 || went_back);
         };
         let has_all = sequence >= known.written && theirs.is_related_to(was);
         match self.retained(&theirs.id).max(self.retained(&was.id)) {

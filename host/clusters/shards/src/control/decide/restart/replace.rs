@@ -9,7 +9,7 @@ use super::ahead::{ReplicaAhead, restarted};
 use super::lineage::Amount;
 use crate::control::decide::failover::master_had;
 use crate::control::decide::{RoundInputs, RoundPlan, given_up, is_barred};
-use crate::events::{EventKind, writes_lost};
+use crate::events::{EventKind, NewEvent, writes_lost};
 use crate::model::{Loss, Node};
 use crate::probed::ProbedShard;
 
@@ -110,13 +110,7 @@ pub(super) fn replace(
                 plan.cluster.doubt_history(&master.id, 0, true);
             }
             let writes = inputs.evidence(shard).since_start.map_or(0, |it| it.writes);
-            let cause = message!(
-                "cluster-took-after-came-back",
-                "{addr} took them after it came back",
-                addr = master.addr
-            );
-            let amount = message!("cluster-at-least-writes", "at least {writes} writes");
-            plan.events.extend((writes > 0).then(|| writes_lost(index, &amount, &cause)));
+            plan.events.extend(taken_since_start(index, master, writes));
         }
     }
 }
@@ -157,4 +151,15 @@ pub(super) fn refuse(
         addr = master.addr
     );
     plan.notices.push((EventKind::FailoverRefused, text));
+}
+
+/// The event for the writes of a restarted master in cluster mode, which it drops as soon as it hears of its successor.
+pub(crate) fn taken_since_start(index: usize, master: &Node, writes: u64) -> Option<NewEvent> {
+    let cause = message!(
+        "cluster-took-after-came-back",
+        "{addr} took them after it came back",
+        addr = master.addr
+    );
+    let amount = message!("cluster-at-least-writes", "at least {writes} writes");
+    (writes > 0).then(|| writes_lost(index, &amount, &cause))
 }

@@ -1,0 +1,55 @@
+//! No decision lets the last copy of the data be overwritten.
+
+use super::*;
+
+/// The answer of a node in a Redis cluster.
+fn redis(seen: ProbeResult, history: &str, keys: u64) -> ProbeResult {
+    let lineage = Lineage {
+        id: history.into(),
+        parent: None,
+        keys,
+        expiring: 0,
+        is_logged: false,
+        log_bytes: None,
+        unsaved: 0,
+    };
+    with(seen, |it| (it.cluster_state, it.lineage) = (ClusterState::Gossip, Some(lineage)))
+}
+
+fn redis_leader() -> Leader {
+    Leader::new(Cluster { engine: EngineKind::Redis, ..cluster(1, 2) })
+}
+
+#[test]
+fn accepting_one_loss_does_not_accept_the_next() {
+    let mut leader = Leader::of(1);
+    leader.round(&[master("second", 0), replica(true, 0)]);
+    leader.rounds(2, &[master("second", 70), replica(true, 70)]);
+    leader.cluster.shards[0].loss.as_mut().unwrap().is_accepted = true;
+    leader.round(&[master("third", 0), held(70)]);
+    assert_eq!(leader.master(), 2);
+}
+
+#[test]
+fn a_replica_whose_copy_no_probe_has_seen_replaces_an_emptied_master() {
+    for (history, expected) in [("ours", 2), ("a stranger's", 1)] {
+        let mut leader = redis_leader();
+        leader.cluster.shards[0].nodes[1].has_synced = false;
+        leader
+            .round(&[redis(master("first", 900), "ours", 50), redis(replica(false, 0), "none", 0)]);
+        leader.round(&[redis(master("second", 0), "new", 0), redis(held(900), history, 50)]);
+        assert_eq!(leader.master(), expected, "{history}");
+    }
+}
+
+#[test]
+fn a_successor_that_restarts_before_it_has_taken_over_is_passed_over() {
+    let mut leader = redis_leader();
+    let old = redis(master("first", 900), "ours", 50);
+    leader.round(&[old.clone(), redis(replica(true, 900), "ours", 50)]);
+    let successor = leader.cluster.shards[0].nodes[1].id.clone();
+    leader.cluster.promote(0, &successor, Some(900)).unwrap();
+    let emptied = with(redis(replica(false, 0), "new", 0), |it| it.process = Some("second".into()));
+    let plan = leader.round(&[old, emptied]);
+    assert_eq!((leader.master(), kinds(&plan.events)), (1, vec![EventKind::FailoverRefused]));
+}
