@@ -144,7 +144,10 @@ impl Ledger {
                 let source = write.master(before);
                 if !targets.iter().any(|node| write.is_at(&self.twin, node)) {
                     left.extend(write.is_at(&self.twin, source).then_some(at));
-                } else if write.shard != shard.id {
+                } else if write.shard != shard.id
+                    && [source, master(after, to)].iter().any(|it| write.is_at(&self.twin, it))
+                {
+                    // A write that both masters lack was lost by the source, even if a failed attempt has left it at a dead node.
                     (write.shard, write.since) = (shard.id, Instant::now());
                 }
             }

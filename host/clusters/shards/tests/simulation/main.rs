@@ -3,7 +3,7 @@
 //!
 //! One seed is one cluster with its own group, on one thread and on virtual time, so it replays exactly.
 //! `PORTOLAN_SEED=17` runs only that seed and prints what happened, and `PORTOLAN_SEEDS=1000` runs more seeds than
-//! usual.
+//! usual. Both together run 1,000 seeds from 17 on.
 //!
 //! `bystanders` adds strangers and a rival controller, and `redis` does all this for Redis and Valkey.
 
@@ -35,16 +35,10 @@ const SEEDS: u64 = 60;
 
 #[test]
 fn whatever_happens_clusters_recover_and_account_for_every_write() {
-    let only = from_environment("PORTOLAN_SEED");
     let (mut failures, mut sum) = (vec![], Coverage::new());
     for seed in seeds(SEEDS) {
         let outcome = run(seed, None);
-        if only.is_some() {
-            println!("{}", outcome.trace.join("\n"));
-        }
-        if let Some(failure) = outcome.failure {
-            let failure = format!("PORTOLAN_SEED={seed}: {failure}");
-            println!("{failure}");
+        if has_failed(seed, outcome.failure, &outcome.trace) {
             failures.push(seed);
         }
         for (what, count) in outcome.coverage {
@@ -53,7 +47,7 @@ fn whatever_happens_clusters_recover_and_account_for_every_write() {
     }
     println!("{sum:#?}");
     assert!(failures.is_empty(), "these seeds fail: {failures:?}");
-    if only.is_none() && seeds(SEEDS).end >= SEEDS {
+    if seeds(SEEDS).count() as u64 >= SEEDS {
         let events = ["failover", "migration-done", "writes-lost", "resynced"];
         for what in events.into_iter().chain(["writes kept", "writes counted"]) {
             assert!(sum.get(what) > Some(&0), "no {what}");
@@ -87,8 +81,17 @@ fn planted_defects_are_found() {
 
 /// The seeds to run: `usual` of them, unless the environment says otherwise.
 fn seeds(usual: u64) -> std::ops::Range<u64> {
-    let all = 0..from_environment("PORTOLAN_SEEDS").unwrap_or(usual);
-    from_environment("PORTOLAN_SEED").map_or(all, |seed| seed..seed + 1)
+    let (first, count) = (from_environment("PORTOLAN_SEED"), from_environment("PORTOLAN_SEEDS"));
+    let count = count.unwrap_or(if first.is_some() { 1 } else { usual });
+    first.unwrap_or(0)..first.unwrap_or(0) + count
+}
+
+/// Prints the trace of a run that has failed, or that is the only one.
+fn has_failed(seed: u64, failure: Option<String>, trace: &[String]) -> bool {
+    if failure.is_some() || seeds(SEEDS).count() == 1 {
+        println!("{}", trace.join("\n"));
+    }
+    failure.inspect(|failure| println!("PORTOLAN_SEED={seed}: {failure}")).is_some()
 }
 
 /// Runs a future on virtual time, and ends all tasks that it has started.

@@ -30,7 +30,7 @@ use rand::{Rng, SeedableRng};
 use self::layout::Layout;
 use self::stage::RedisStage;
 use crate::driver::Coverage;
-use crate::{from_environment, seeds, simulate};
+use crate::{has_failed, seeds, simulate};
 
 const SEEDS: u64 = 10;
 
@@ -99,11 +99,7 @@ fn run_all(release: fn(u64) -> Release) {
     let (mut failures, mut sum) = (vec![], Coverage::new());
     for seed in seeds(SEEDS) {
         let outcome = run(release(seed), seed, None);
-        if from_environment("PORTOLAN_SEED").is_some() {
-            println!("{}", outcome.trace.join("\n"));
-        }
-        if let Some(failure) = outcome.failure {
-            println!("PORTOLAN_SEED={seed}: {failure}");
+        if has_failed(seed, outcome.failure, &outcome.trace) {
             failures.push(seed);
         }
         for (what, count) in outcome.coverage {
@@ -132,8 +128,24 @@ fn no_harm_is_done_to_valkey() {
 /// In these runs, a stranger gets the address of a dead master, whose replica then follows it by name.
 #[test]
 fn a_replica_neither_stays_with_a_stranger_nor_vouches_for_it() {
-    for seed in [166, 216, 231, 311, 411] {
+    for seed in [166, 216, 231, 311, 411, 1_421, 1_766, 2_101, 2_256, 7_971] {
         assert_eq!(run(Release::Redis7, seed, None).failure, None, "{seed}");
+    }
+}
+
+#[test]
+fn rare_orders_of_faults_do_no_harm() {
+    for (release, seed, what) in [
+        (Release::Redis7, 318, "a replica copies its untagged master before they are compared"),
+        (Release::Redis7, 446, "a former source starts with keys of slots that have left"),
+        (Release::Redis7, 544, "a held replica is to take over from a master that wakes up"),
+        (Release::Redis7, 1_338, "the first survey of a new leader hears too few Sentinels"),
+        (Release::Redis7, 3_928, "an untagged master gets many keys before it is probed"),
+        (Release::Redis7, 4_964, "the old master returns while its successor is cut off"),
+        (Release::Valkey8, 3_024, "the target of a migration freezes just as a slot arrives"),
+        (Release::Valkey9, 1_774, "a replaced master goes on, and then restarts"),
+    ] {
+        assert_eq!(run(release, seed, None).failure, None, "{seed}: {what}");
     }
 }
 

@@ -51,7 +51,7 @@ pub(super) async fn comes_to_rest(stage: &RedisStage) -> bool {
 }
 
 /// Consents to the servers that Portolan takes for strangers, and that are the cluster's own.
-async fn adopt_nodes(stage: &RedisStage) {
+pub(super) async fn adopt_nodes(stage: &RedisStage) {
     let shards = stage.shards();
     for addr in awaiting_adoption(&shards).await {
         if stage.world.server_at(&addr).is_some_and(|it| stage.servers().contains(&it)) {

@@ -31,7 +31,7 @@ pub(super) async fn run(stage: &Arc<RedisStage>, mut random: StdRng) {
     let sentinels = import(stage, &mut random).await;
     let clients = clients::start(stage, &mut random);
     sleep(up_to_ms(&mut random, 5_000)).await;
-    let mut requests = vec![];
+    let (mut requests, mut was_emptied) = (vec![], false);
     if random.random_ratio(1, 3) {
         // The other two still have a quorum.
         stage.world.kill(sentinels[SENTINELS - 1]);
@@ -42,13 +42,17 @@ pub(super) async fn run(stage: &Arc<RedisStage>, mut random: StdRng) {
             let _ = stage.fail_over(0).await;
             requests.push(began..Instant::now());
         } else {
-            fault(stage, &mut random).await;
+            was_emptied |= fault(stage, &mut random).await;
         }
         let agreed = agree(stage, sentinels[0]).await;
         stage.trace.check(no_role_is_changed(stage, &requests).and(agreed));
         if stage.trace.has_failed() {
             return;
         }
+    }
+    if was_emptied {
+        // If clients have written to it before the first probe, nothing tells it from a stranger.
+        recovery::adopt_nodes(stage).await;
     }
     if random.random() {
         stage.trace.check(forget_one(stage, &sentinels).await);
@@ -87,7 +91,8 @@ async fn import(stage: &RedisStage, random: &mut StdRng) -> Vec<ServerId> {
     sentinels
 }
 
-async fn fault(stage: &RedisStage, random: &mut StdRng) {
+/// Returns whether the server has come back empty.
+async fn fault(stage: &RedisStage, random: &mut StdRng) -> bool {
     let (world, server) = (&stage.world, stage.victim(random));
     let what = one_of(random, &["killed", "stalled", "cut", "cut from Portolan"]);
     stage.trace.note(format!("{server} is {what}"));
@@ -108,6 +113,7 @@ async fn fault(stage: &RedisStage, random: &mut StdRng) {
     world.set_cut(server, None);
     world.restart(server);
     stage.count("faults under Sentinels", 1);
+    world.contents(server).is_empty()
 }
 
 fn named_master(stage: &RedisStage, sentinel: ServerId) -> Option<ServerId> {
