@@ -14,6 +14,7 @@ mod kvctl;
 mod less_data;
 mod migration_source;
 mod migration_target;
+mod missed_migration;
 mod mixed_releases;
 mod moved_slots;
 mod new_addresses;

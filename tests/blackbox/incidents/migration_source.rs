@@ -91,6 +91,21 @@ async fn a_source_that_restarts_after_the_last_key_loses_no_write() {
     scene.is_calm().await;
 }
 
+#[tokio::test]
+async fn a_source_sends_its_keys_again_to_a_target_that_was_emptied_after_the_last_one() {
+    needs_kvrocks!();
+    let (mut scene, id) = migrating(&slow_to_migrate(), 1).await;
+    let leaving = scene.nodes[0].keys().await.into_iter().filter(|key| hash_slot(key) <= LAST_SLOT);
+    arrives_unnoticed(&scene).await;
+    scene.nodes[1].wipe();
+    scene.daemon().resume();
+    scene.event("node-down").await;
+    scene.nodes[1].restart().await;
+
+    scene.job_is(id, "done").await;
+    assert!(scene.nodes[1].keys().await == leaving.collect(), "{}", scene.story().await);
+}
+
 /// Neither end remembers that the keys have arrived, and only the target has the writes that it took since.
 #[tokio::test]
 async fn writes_at_the_target_are_kept_or_counted_when_both_ends_restart() {

@@ -6,11 +6,11 @@ use std::time::Duration;
 use std::{fs, io};
 
 use portolan_tests::needs_kvrocks;
-use portolan_tests::{Flavour, RedisOptions, RedisServer};
+use portolan_tests::{Flavour, RedisOptions, RedisServer, eventually};
 use serde_json::json;
 
 use crate::scene::{Scene, portolan, throughout};
-use crate::stage::kvrocks;
+use crate::stage::{config_set, kvrocks};
 
 const KEYS: usize = 700;
 /// What only somebody sends who manages a server.
@@ -64,15 +64,6 @@ async fn filled(mut scene: Scene) -> Scene {
     scene
 }
 
-async fn awaits_adoption(scene: &Scene, stranger: &RedisServer) {
-    let consent = format!("portolan node adopt ns/c {}", stranger.addr());
-    let is_named = async || {
-        let troubles = scene.troubles("node-down").await.concat();
-        troubles.contains(&consent).then_some(()).ok_or(troubles)
-    };
-    scene.until("a trouble names the command that consents", is_named).await;
-}
-
 /// Returns the scene, in which the other node is the master.
 async fn is_left_alone(scene: Scene, place: usize) -> Scene {
     let mut scene = filled(scene).await;
@@ -94,7 +85,7 @@ async fn is_left_alone(scene: Scene, place: usize) -> Scene {
     assert!(!CHANGES.iter().any(|it| calls.contains(&format!("cmdstat_{it}:"))), "{calls}");
     // A server that starts slowly where a master has just ended is paused for a second.
     assert!(place == 0 || !calls.contains("cmdstat_client|pause:"), "{calls}");
-    awaits_adoption(&scene, stranger).await;
+    scene.awaits_adoption(place).await;
     assert_eq!(scene.missing().await, 0);
     scene
 }
@@ -187,6 +178,101 @@ async fn the_log_of_a_lone_kvrocks_tells_it_from_a_stranger() {
     scene.has_lost_nothing().await;
 
     give_to_another_team(&mut scene.nodes[0]).await;
-    awaits_adoption(&scene, &scene.nodes[0]).await;
+    scene.awaits_adoption(0).await;
     assert_eq!(scene.nodes[0].topology_version().await, -1);
+}
+
+#[tokio::test]
+async fn a_sample_of_keys_tells_a_lone_redis_from_a_stranger_of_the_same_size() {
+    let mut scene = Scene::replica_set(&RedisOptions::standalone(Flavour::Redis7), 1).await;
+    scene.write(KEYS).await;
+    scene.probed().await;
+    scene.probed().await;
+    // The next leader begins with a reading of all keys.
+    scene.group.kill9_all();
+    scene.group.restart_all().await;
+    scene.probed().await;
+    scene.probed().await;
+    let ours = tempfile::tempdir().unwrap();
+    scene.group.kill9_all();
+    for n in 0..KEYS / 2 {
+        scene.offer(0, &format!("unseen:{n}"), "value").await.unwrap();
+    }
+    copy_folder(&scene.nodes[0].data(), ours.path()).unwrap();
+    give_to_another_team(&mut scene.nodes[0]).await;
+    scene.group.restart_all().await;
+    scene.awaits_adoption(0).await;
+
+    scene.nodes[0].wipe();
+    copy_folder(ours.path(), &scene.nodes[0].data()).unwrap();
+    scene.nodes[0].restart().await;
+    scene.is_calm().await;
+    scene.has_lost_nothing().await;
+}
+
+#[tokio::test]
+async fn a_replica_that_has_copied_a_stranger_does_not_make_it_a_node() {
+    let mut scene = filled(Scene::replica_set(&with_snapshots(Flavour::Redis7), 2).await).await;
+    scene.group.kill9_all();
+    give_to_another_team(&mut scene.nodes[0]).await;
+    scene.nodes[1].caught_up_with(&scene.nodes[0]).await;
+    scene.nodes[0].call(&["SET", "theirs", "value"]).await;
+    scene.group.restart_all().await;
+    scene.awaits_adoption(0).await;
+    scene.event("writes-lost").await;
+    scene.probed().await;
+    scene.has_no_event("failover").await;
+
+    // Not even when an operator has promoted the copy.
+    let id = scene.shown(1).await["id"].clone();
+    let reply = scene.fail_over(0, json!({"preferred_node_id": id, "force": true})).await;
+    assert_eq!(reply.status, 200, "{}", reply.body);
+    throughout(Duration::from_secs(2), async || assert_eq!(scene.nodes[0].follows().await, None))
+        .await;
+    scene.awaits_adoption(0).await;
+}
+
+#[tokio::test]
+async fn a_replica_that_has_asked_a_stranger_for_a_copy_does_not_get_it() {
+    let mut scene = filled(Scene::replica_set(&with_snapshots(Flavour::Redis7), 2).await).await;
+    scene.set(json!({"automatic_failover": false})).await;
+    let ours = scene.nodes[1].contents().await;
+    scene.group.kill9_all();
+    scene.nodes[0].configure("repl-diskless-sync-delay", "600");
+    give_to_another_team(&mut scene.nodes[0]).await;
+    let is_waiting = async |stranger: &RedisServer, is_expected| {
+        let info = stranger.call(&["INFO", "replication"]).await.text();
+        (info.contains("state=wait_bgsave") == is_expected).then_some(()).ok_or(info)
+    };
+    eventually("the replica waits for a copy", async || is_waiting(&scene.nodes[0], true).await)
+        .await;
+    scene.group.restart_all().await;
+    scene.until("it has given that up", async || is_waiting(&scene.nodes[0], false).await).await;
+    config_set(&scene.nodes[0], "repl-diskless-sync-delay", "0").await;
+    throughout(Duration::from_secs(3), async || assert!(scene.nodes[1].contents().await == ours))
+        .await;
+}
+
+/// The last entry in its log is the one that it has written as it started.
+#[tokio::test]
+async fn a_kvrocks_replica_that_compares_histories_rejoins_without_its_tag() {
+    needs_kvrocks!();
+    let options = RedisOptions::standalone(Flavour::Kvrocks).with("use-rsid-psync", "yes");
+    let mut scene = filled(Scene::replica_set(&options, 2).await).await;
+    // After a full copy, its log lacks the write that the leader has noted.
+    scene.nodes[0].call(&["FLUSHMEMTABLE"]).await;
+    scene.nodes[1].wipe();
+    scene.nodes[1].restart().await;
+    scene.is_copy(1, 0).await;
+    scene.daemon().pause();
+    for n in 0..100 {
+        if n == 50 {
+            scene.nodes[1].caught_up_with(&scene.nodes[0]).await;
+            scene.nodes[1].kill();
+        }
+        scene.offer(0, &format!("unseen:{n}"), "value").await.unwrap();
+    }
+    scene.nodes[1].restart().await;
+    scene.daemon().resume();
+    scene.is_copy(1, 0).await;
 }
