@@ -140,8 +140,8 @@ pub(super) struct StoredReadings {
     at: Option<Instant>,
     /// The histories of each shard, whether or not they are stored yet.
     histories: BTreeMap<u64, Vec<String>>,
-    /// When the log of each shard was last asked for a mark, and at which sequence number.
-    marked: BTreeMap<u64, (Instant, u64)>,
+    /// When the log of each shard was last asked for a mark, and the reading of its master then.
+    marked: BTreeMap<u64, (Instant, DataReading)>,
     sampler: Sampler,
 }
 
@@ -172,12 +172,15 @@ impl StoredReadings {
                 continue;
             };
             let sequence = reading.sequence;
-            let is_due =
-                |(at, marked): &(Instant, u64)| *marked != sequence && at.elapsed() >= MARK_EVERY;
+            // The log of a new master may begin after the last mark, as it does after a full copy.
+            let is_due = |(at, then): &(Instant, DataReading)| {
+                then.process != reading.process
+                    || then.sequence != sequence && at.elapsed() >= MARK_EVERY
+            };
             if let Some(lineage) = &reading.lineage {
                 found.extend(lineage.ids().map(|id| (shard.id, id.clone())));
             } else if sequence > 1 && self.marked.get(&shard.id).is_none_or(is_due) {
-                self.marked.insert(shard.id, (Instant::now(), sequence));
+                self.marked.insert(shard.id, (Instant::now(), reading.clone()));
                 asked.push(async move {
                     let (engine, access) = nodes.reach(cluster, master).ok()?;
                     let access = NodeAccess { process: reading.process.clone(), ..access };

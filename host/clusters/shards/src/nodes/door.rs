@@ -244,7 +244,7 @@ impl Door<'_> {
                 self.commands().fence_restarted(&access, &node.id, former).await
             }
             Err(error @ NodeError::Unreachable(_)) => {
-                self.nodes.known_processes.note_vacant(&node.id);
+                self.nodes.known_processes.note_vacant(self.cluster, &node.id);
                 Err(error)
             }
             fenced => fenced,

@@ -41,11 +41,8 @@ impl Nodes {
         node: &Node,
         seen: ProbeResult,
     ) -> ProbeResult {
-        if !cluster.mode.is_sharded()
-            && matches!(seen, Err(NodeError::Unreachable(_)))
-            && !has_timed_out(&seen)
-        {
-            self.known_processes.note_vacant(&node.id);
+        if matches!(seen, Err(NodeError::Unreachable(_))) && !has_timed_out(&seen) {
+            self.known_processes.note_vacant(cluster, &node.id);
         }
         let mut probe = check_id(cluster, node, seen)?;
         if probe.cluster_state == ClusterState::Outside && self.store.is_at_level_4() {

@@ -45,7 +45,7 @@ struct KnownProcess {
     reading: Option<DataReading>,
     /// A process whose data was compared, and is not the shard's.
     refuted: Option<String>,
-    /// When a connection to its address has last failed at once.
+    /// When a connection to its address has last failed at once, while clients were sent there.
     vacant_at: Option<Instant>,
     used_at: Instant,
 }
@@ -59,8 +59,12 @@ impl KnownProcesses {
         self.with(id, |known| known.reading = Some(probe.into()));
     }
 
-    pub(super) fn note_vacant(&self, id: &NodeId) {
-        self.with(id, |known| known.vacant_at = Some(Instant::now()));
+    /// Notes a failed connection to a node, if the clients of a replica set are being sent there.
+    pub(super) fn note_vacant(&self, cluster: &Cluster, id: &NodeId) {
+        let set = cluster.shards.first().filter(|_| !cluster.mode.is_sharded());
+        if set.and_then(Shard::announced_master).is_some_and(|it| it.id == *id) {
+            self.with(id, |known| known.vacant_at = Some(Instant::now()));
+        }
     }
 
     fn reading(&self, id: &NodeId) -> Option<DataReading> {
@@ -220,8 +224,7 @@ impl<'a> Candidate<'a> {
     async fn has_just_started_empty(self) -> Result<bool, NodeError> {
         let Self { nodes, cluster, node, probe, .. } = self;
         let vacant_at = nodes.known_processes.with(&node.id, |known| known.vacant_at);
-        let had_clients = node.role == Role::Master && !cluster.mode.is_sharded();
-        if !had_clients || vacant_at.is_none_or(|at| at.elapsed() > JUST_NOW) {
+        if vacant_at.is_none_or(|at| at.elapsed() > JUST_NOW) {
             return Ok(false);
         }
         let (engine, access) = nodes.reach(cluster, node)?;
