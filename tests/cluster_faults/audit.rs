@@ -37,13 +37,7 @@ impl Audit {
         exposure: Option<&Exposure>,
     ) -> Verdict {
         testbed.writers.hurry(&[]);
-        testbed.shards = eventually("the cluster is whole", async || {
-            sleep(LOOK_AGAIN).await;
-            testbed.fetch_events().await?;
-            self.accept_losses(testbed).await?;
-            whole(testbed).await
-        })
-        .await;
+        self.await_whole(testbed).await;
         testbed.writers.write_for(Duration::ZERO).await;
         if let Some(values) = testbed.values.take() {
             let has_them = |shard: &&Shard| {
@@ -65,6 +59,12 @@ impl Audit {
             unanswered += its_unanswered;
         }
         drop(paused);
+        // A failover that was decided as the fault ended may have been stored since. The next incident must strike the new master.
+        let stored =
+            eventually("the shards are read", async || testbed.stored_shards().await).await;
+        if !stored.iter().map(|it| it.master).eq(testbed.shards.iter().map(|it| it.master)) {
+            self.await_whole(testbed).await;
+        }
         eventually("the events are read", async || testbed.fetch_events().await).await;
 
         self.kept.extend(acks.iter().cloned());
@@ -83,6 +83,16 @@ impl Audit {
         self.excused += missing.len();
         self.judged = testbed.events.len();
         verdict
+    }
+
+    async fn await_whole(&mut self, testbed: &mut Testbed) {
+        testbed.shards = eventually("the cluster is whole", async || {
+            sleep(LOOK_AGAIN).await;
+            testbed.fetch_events().await?;
+            self.accept_losses(testbed).await?;
+            whole(testbed).await
+        })
+        .await;
     }
 
     /// The one thing that the operator does.
