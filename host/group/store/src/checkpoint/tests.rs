@@ -10,6 +10,14 @@ fn root() -> (tempfile::TempDir, PathBuf) {
     (temp, root)
 }
 
+/// Waits until sled's threads have closed a catalogue that was dropped. Until then they hold its lock.
+fn unlocked(root: &Path) -> &Path {
+    if let Ok(db) = fs::File::open(root.join(CATALOGUE).join("db")) {
+        db.lock().unwrap();
+    }
+    root
+}
+
 /// A state and what changed in it since the last commit.
 #[derive(Default)]
 struct Living {
@@ -49,7 +57,7 @@ fn rows(state: &State) -> Vec<(Space, Key, Record)> {
 }
 
 fn assert_holds(root: &Path, state: &State) {
-    let (_, loaded) = Checkpoint::open(root).unwrap();
+    let (_, loaded) = Checkpoint::open(unlocked(root)).unwrap();
     assert_eq!(rows(&loaded), rows(state));
     assert_eq!(loaded.live_bytes(), state.live_bytes());
 }
@@ -59,7 +67,7 @@ fn what_is_committed_is_there_after_a_reopen() {
     let (_temp, root) = root();
     let mut living = filled(25_000);
     {
-        let (mut checkpoint, empty) = Checkpoint::open(&root).unwrap();
+        let (mut checkpoint, empty) = Checkpoint::open(unlocked(&root)).unwrap();
         assert_eq!(empty.rows(), 0);
         living.commit(&mut checkpoint);
         living.apply(&Txn::new().delete(Space::User, "k0"));
@@ -72,7 +80,8 @@ fn what_is_committed_is_there_after_a_reopen() {
 #[test]
 fn the_last_row_of_a_key_counts_within_a_batch_and_beyond_it() {
     let (_temp, root) = root();
-    let (mut living, (mut checkpoint, _)) = (Living::default(), Checkpoint::open(&root).unwrap());
+    let (mut living, (mut checkpoint, _)) =
+        (Living::default(), Checkpoint::open(unlocked(&root)).unwrap());
     for round in 0..30 {
         for number in (round * 40..).take(300) {
             let key = format!("leases/{:04}", number % 1_000);
@@ -91,7 +100,7 @@ fn the_last_row_of_a_key_counts_within_a_batch_and_beyond_it() {
 fn what_was_written_but_not_entered_does_not_count_and_is_written_over() {
     let (_temp, root) = root();
     let mut living = filled(100);
-    let (mut checkpoint, _) = Checkpoint::open(&root).unwrap();
+    let (mut checkpoint, _) = Checkpoint::open(unlocked(&root)).unwrap();
     living.commit(&mut checkpoint);
     // A crash after the rows were written and before the catalogue: more rows than the next commit has.
     let after = living.state.clone();
@@ -101,7 +110,7 @@ fn what_was_written_but_not_entered_does_not_count_and_is_written_over() {
     drop(checkpoint);
     assert_holds(&root, &after);
 
-    let (mut checkpoint, _) = Checkpoint::open(&root).unwrap();
+    let (mut checkpoint, _) = Checkpoint::open(unlocked(&root)).unwrap();
     living.put(Space::User, "k0", "later");
     living.commit(&mut checkpoint);
     drop(checkpoint);
@@ -113,7 +122,7 @@ fn a_rewritten_checkpoint_holds_the_new_state_alone() {
     let (_temp, root) = root();
     let mut old = Living::default();
     old.put(Space::User, "old", "x");
-    let (mut checkpoint, _) = Checkpoint::open(&root).unwrap();
+    let (mut checkpoint, _) = Checkpoint::open(unlocked(&root)).unwrap();
     old.commit(&mut checkpoint);
     let new = filled(25_000);
     checkpoint.rewrite(&new.state).unwrap();
@@ -125,7 +134,7 @@ fn a_rewritten_checkpoint_holds_the_new_state_alone() {
 fn a_rewrite_that_was_interrupted_leaves_the_old_checkpoint() {
     let (_temp, root) = root();
     let mut living = filled(3);
-    let (mut checkpoint, _) = Checkpoint::open(&root).unwrap();
+    let (mut checkpoint, _) = Checkpoint::open(unlocked(&root)).unwrap();
     living.commit(&mut checkpoint);
     drop(checkpoint);
     let half = rows_path(&root, 2);
@@ -137,7 +146,7 @@ fn a_rewrite_that_was_interrupted_leaves_the_old_checkpoint() {
 #[test]
 fn the_file_stays_in_proportion_to_the_live_data() {
     let (_temp, root) = root();
-    let (mut checkpoint, _) = Checkpoint::open(&root).unwrap();
+    let (mut checkpoint, _) = Checkpoint::open(unlocked(&root)).unwrap();
     let mut living = Living::default();
     let value = "v".repeat(1_000);
     for _ in 0..50 {
@@ -163,7 +172,7 @@ fn the_file_stays_in_proportion_to_the_live_data() {
 #[test]
 fn any_flipped_bit_in_the_rows_is_noticed() {
     let (_temp, root) = root();
-    let (mut checkpoint, _) = Checkpoint::open(&root).unwrap();
+    let (mut checkpoint, _) = Checkpoint::open(unlocked(&root)).unwrap();
     for round in 0..3 {
         let mut living = filled(3);
         living.put(Space::User, "round", &round.to_string());
@@ -172,7 +181,7 @@ fn any_flipped_bit_in_the_rows_is_noticed() {
     drop(checkpoint);
     let path = rows_path(&root, 1);
     let bytes = fs::read(&path).unwrap();
-    let catalogue = Catalogue::open(&root.join(CATALOGUE)).unwrap();
+    let catalogue = Catalogue::open(&unlocked(&root).join(CATALOGUE)).unwrap();
     let entry = catalogue.read().unwrap().unwrap();
     let open = || RowsFile::open(&path, entry.extent, |_, _, _| ());
     assert!(open().is_ok());
@@ -189,7 +198,7 @@ fn any_flipped_bit_in_the_rows_is_noticed() {
 #[test]
 fn rows_of_another_commit_are_noticed_though_they_are_whole() {
     let (_temp, root) = root();
-    let (mut checkpoint, _) = Checkpoint::open(&root).unwrap();
+    let (mut checkpoint, _) = Checkpoint::open(unlocked(&root)).unwrap();
     let mut living = filled(1);
     living.put(Space::User, "k", "1");
     living.commit(&mut checkpoint);
@@ -201,22 +210,22 @@ fn rows_of_another_commit_are_noticed_though_they_are_whole() {
     let forged = checkpoint.rows.append(Extent::default(), all).unwrap();
     assert_eq!(forged.bytes, extent.bytes);
     drop(checkpoint);
-    assert!(matches!(Checkpoint::open(&root), Err(CheckpointError::Rows { .. })));
+    assert!(matches!(Checkpoint::open(unlocked(&root)), Err(CheckpointError::Rows { .. })));
 }
 
 #[test]
 fn a_damaged_checkpoint_is_put_aside_and_a_new_one_begun() {
     let (_temp, root) = root();
     let mut living = filled(3);
-    let (mut checkpoint, _) = Checkpoint::open(&root).unwrap();
+    let (mut checkpoint, _) = Checkpoint::open(unlocked(&root)).unwrap();
     living.commit(&mut checkpoint);
     drop(checkpoint);
     fs::remove_file(rows_path(&root, 1)).unwrap();
-    assert!(Checkpoint::open(&root).is_err());
+    assert!(Checkpoint::open(unlocked(&root)).is_err());
 
     let aside = Checkpoint::set_aside(&root).unwrap();
     assert!(aside.join(CATALOGUE).exists());
-    let (_, loaded) = Checkpoint::open(&root).unwrap();
+    let (_, loaded) = Checkpoint::open(unlocked(&root)).unwrap();
     assert_eq!(loaded.rows(), 0);
     assert!(aside.exists());
 }
