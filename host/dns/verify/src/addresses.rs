@@ -19,6 +19,8 @@ pub(crate) struct AddressSet {
     is_picked: bool,
     /// Whether the provider answers with the addresses of its own proxy instead.
     is_proxied: bool,
+    /// Whether the set is Portolan's own, and should have been deleted.
+    pub(crate) is_leftover: bool,
 }
 
 impl AddressSet {
@@ -82,6 +84,7 @@ impl AddressSets {
             addresses: Vec::with_capacity(values.len()),
             is_picked: values.iter().any(|value| value.weight.is_some()),
             is_proxied,
+            is_leftover: false,
         };
         let same = |it: &AddressSet| it.family == family && it.line == key.line;
         if let Some(index) = self.sets.iter().position(same) {
@@ -97,6 +100,13 @@ impl AddressSets {
             self.sets.reserve_exact(1);
             let order = |it: &AddressSet| (it.family, &it.line) < (family, &key.line);
             self.sets.insert(self.sets.partition_point(order), set);
+        }
+    }
+
+    /// Notes that a record set should have been deleted.
+    pub fn mark_leftover(&mut self, key: &RecordKey) {
+        for set in &mut self.sets {
+            set.is_leftover |= key.rtype.is(set.family.record_type()) && key.line == set.line;
         }
     }
 

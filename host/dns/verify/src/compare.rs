@@ -122,13 +122,16 @@ impl<'a> Comparison<'a> {
                     false => self.note(Verdict::Wrong, what, &not_stored()),
                 });
             }
-            (None, Some(stored), _) if desired_cname.is_none() => {
+            (None, Some(stored), _) if desired_cname.is_none() || stored.is_leftover => {
                 let what = message!(
                     "verify-get-clients-first-addresses",
                     "{clients} get {first_addresses}",
                     first_addresses = first_addresses(&stored.addresses)
                 );
-                verdict = verdict.max(Some(self.note(Verdict::NotVerified, what, &unmanaged())));
+                verdict = verdict.max(Some(match stored.is_leftover {
+                    true => self.note(Verdict::Wrong, what, &not_stored()),
+                    false => self.note(Verdict::NotVerified, what, &unmanaged()),
+                }));
             }
             (None, None, Some(_)) if is_view && is_alias => {
                 let what = message!("verify-get-cname", "{clients} get a CNAME");

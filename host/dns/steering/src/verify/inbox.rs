@@ -211,6 +211,11 @@ pub(super) fn expected<'a>(
             stored.add(&set.key, &set.data.values, &set.extras);
         }
     }
+    for key in survey.plan.changes().filter(|it| it.after.is_none()).map(|it| &it.key) {
+        if let Some(stored) = names.get_mut(&key.name).and_then(|it| it.at_provider.as_mut()) {
+            stored.mark_leftover(key);
+        }
+    }
     for expected in names.values_mut() {
         expected.rename_lines(&survey.nested_lines);
     }

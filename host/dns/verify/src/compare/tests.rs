@@ -121,6 +121,16 @@ fn an_unmanaged_set_on_another_line_is_a_notice() {
 }
 
 #[test]
+fn an_own_set_that_could_not_be_deleted_is_a_wrong_answer() {
+    let mut expected = in_sync();
+    expected.desired = sets(&[("default", &[BJ])], "");
+    expected.at_provider.as_mut().unwrap().mark_leftover(&key("www A CT"));
+    let report = ct_gets(&expected, &[SH], true, true);
+    assert_eq!(report.verdict, Verdict::Wrong);
+    assert!(report.reason.unwrap().contains("CT get 192.0.2.2: the provider does not have"));
+}
+
+#[test]
 fn a_leftover_of_the_other_family_is_a_notice() {
     let (mut expected, old) = (in_sync(), set("www AAAA", &["2001:db8::dead"]));
     let stored = expected.at_provider.as_mut().unwrap();
