@@ -514,6 +514,12 @@ impl<'a> Group<'a> {
     /// Removes the member from the group, empties its directory, and lets it join as a new one.
     async fn replace(&mut self, place: usize) -> Result<(), String> {
         self.remove(place).await?;
+        // A change of the voters does not remove a member that was demoted.
+        let path = format!("/api/v1/members/{}", self.places[place].member.id());
+        let reply = self.client((place + 1) % PLACES).send("DELETE", &path, &[], "").await?;
+        if ![200, 204, 404].contains(&reply.status) {
+            return Err(reply.complaint());
+        }
         self.kill(place);
         self.empty(place);
         let neighbour = (place + 1) % PLACES;

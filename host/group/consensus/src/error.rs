@@ -182,7 +182,9 @@ pub enum Error {
         members: Vec<String>,
     },
     /// The address belongs to a member with another id.
-    #[error("the address {addr} belongs to member {id} already")]
+    #[error(
+        "the address {addr} belongs to member {id} already; if that member is gone, remove it with `portolan member delete {id}`"
+    )]
     #[message("group-address-belongs-member-already")]
     AddressTaken {
         /// The address.
