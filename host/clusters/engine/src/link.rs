@@ -153,11 +153,13 @@ impl NodeConnections {
         timeout(CONNECT_TIMEOUT + ANSWER_TIMEOUT, checked).await.unwrap_or_else(|_| Err(late()))
     }
 
-    /// Returns when the connection to a node has ended.
-    pub(crate) async fn closed(&self, node: &NodeAccess) {
+    /// Returns when the connection that a node has at the time of this call has ended.
+    pub(crate) fn closed(&self, node: &NodeAccess) -> impl Future<Output = ()> + use<> {
         let ended = self.links.lock().get(&node.addr).map(|link| link.ended.clone());
-        if let Some(ended) = ended {
-            ended.cancelled().await;
+        async {
+            if let Some(ended) = ended {
+                ended.cancelled().await;
+            }
         }
     }
 
@@ -210,10 +212,21 @@ impl NodeConnections {
         node: &NodeAccess,
         name: &str,
     ) -> Result<Option<String>, NodeError> {
-        let get = command(&["CONFIG", "GET", name]);
-        match self.ask::<Vec<String>>(node, &get).await {
-            Ok(pair) => Ok(pair.into_iter().nth(1)),
-            Err(NodeError::Refused(_)) => Ok(None),
+        Ok(self.settings(node, name).await?.into_values().next())
+    }
+
+    /// The settings whose names match a pattern, as they were at one moment.
+    pub(crate) async fn settings(
+        &self,
+        node: &NodeAccess,
+        pattern: &str,
+    ) -> Result<HashMap<String, String>, NodeError> {
+        match self.ask::<Vec<String>>(node, &command(&["CONFIG", "GET", pattern])).await {
+            Ok(words) => {
+                let mut words = words.into_iter();
+                Ok(std::iter::from_fn(|| words.next().zip(words.next())).collect())
+            }
+            Err(NodeError::Refused(_)) => Ok(HashMap::new()),
             Err(error) => Err(error),
         }
     }

@@ -14,6 +14,8 @@ use crate::standalone::KVROCKS_MARK;
 
 pub(crate) const MIN_REPLICAS: &str = "min-replicas-to-write";
 pub(crate) const MAX_LAG: &str = "min-replicas-max-lag";
+/// Matches both. They are read with one command, because a fence may change them between two.
+pub(crate) const REPLICA_QUORUM: &str = "min-replicas-*";
 pub(crate) const REPLICA_MIGRATION: &str = "cluster-allow-replica-migration";
 /// Portolan's own numbers in settings begin here: far above what operators set, and within a C `int`.
 pub(crate) const OWN_NUMBERS: u64 = 1 << 30;
@@ -54,8 +56,9 @@ pub(crate) async fn originals(
     may_be_replaced: bool,
 ) -> Result<BTreeMap<String, String>, NodeError> {
     let mut values = BTreeMap::new();
-    for name in names {
-        values.extend(links.setting(node, name).await?.map(|value| ((*name).to_owned(), value)));
+    for name in names.iter().filter(|name| **name != MAX_LAG) {
+        let pattern = if *name == MIN_REPLICAS { REPLICA_QUORUM } else { name };
+        values.extend(links.settings(node, pattern).await?);
     }
     let is_own = |value: &String| value.parse::<u64>().is_ok_and(|it| it >= OWN_NUMBERS);
     if values.get(MAX_LAG).is_some_and(|it| is_own(it) || may_be_replaced && it == MAX_LAG_S) {

@@ -10,7 +10,7 @@ use redis::Cmd;
 use super::Redis;
 use crate::link::{NodeConnections, command};
 use crate::node::{NodeAccess, NodeError};
-use crate::settings::{MAX_LAG, MIN_REPLICAS, OWN_NUMBERS, set};
+use crate::settings::{MAX_LAG, MIN_REPLICAS, OWN_NUMBERS, REPLICA_QUORUM};
 
 /// What the operator requires of replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,9 +25,9 @@ impl ReplicaQuorum {
         links: &NodeConnections,
         node: &NodeAccess,
     ) -> Result<Option<Self>, NodeError> {
-        let (max_lag, count) =
-            tokio::try_join!(number(links, node, MAX_LAG), number(links, node, MIN_REPLICAS))?;
-        Ok(max_lag.zip(count).map(|(max_lag, count)| {
+        let settings = links.settings(node, REPLICA_QUORUM).await?;
+        let number = |name| settings.get(name)?.parse::<u64>().ok();
+        Ok(number(MAX_LAG).zip(number(MIN_REPLICAS)).map(|(max_lag, count)| {
             Self::decode(max_lag).unwrap_or(Self {
                 count: count.try_into().unwrap_or(u8::MAX),
                 max_lag_s: max_lag.try_into().unwrap_or(u16::MAX),
@@ -36,10 +36,9 @@ impl ReplicaQuorum {
     }
 
     /// The commands that fence a master whose shard has so many other nodes.
-    pub(crate) fn fence(self, others: usize) -> [Cmd; 3] {
+    pub(crate) fn fence(self, others: usize) -> [Cmd; 2] {
         [
-            set(MAX_LAG, &self.encode().to_string()),
-            set(MIN_REPLICAS, &others.max(1).to_string()),
+            set_quorum(others.max(1), self.encode()),
             // After a cut, it still counts the connection of its successor.
             command(&["CLIENT", "KILL", "TYPE", "slave"]),
         ]
@@ -67,22 +66,19 @@ impl Redis {
     }
 
     pub(super) async fn lift_fence(&self, node: &NodeAccess) -> Result<(), NodeError> {
-        let Some(own) = number(&self.links, node, MAX_LAG).await?.and_then(ReplicaQuorum::decode)
-        else {
-            return Ok(());
-        };
-        let restored =
-            [set(MIN_REPLICAS, &own.count.to_string()), set(MAX_LAG, &own.max_lag_s.to_string())];
-        self.links.run(node, restored).await
+        let max_lag = self.links.setting(node, MAX_LAG).await?;
+        match max_lag.and_then(|it| ReplicaQuorum::decode(it.parse().ok()?)) {
+            Some(own) => {
+                self.links.run(node, [set_quorum(own.count.into(), own.max_lag_s.into())]).await
+            }
+            None => Ok(()),
+        }
     }
 }
 
-async fn number(
-    links: &NodeConnections,
-    node: &NodeAccess,
-    name: &str,
-) -> Result<Option<u64>, NodeError> {
-    Ok(links.setting(node, name).await?.and_then(|it| it.parse().ok()))
+/// One command sets both, so that nobody takes the count of a fence for the operator's.
+fn set_quorum(count: usize, max_lag: u64) -> Cmd {
+    command(&["CONFIG", "SET", MIN_REPLICAS, &count.to_string(), MAX_LAG, &max_lag.to_string()])
 }
 
 #[cfg(test)]

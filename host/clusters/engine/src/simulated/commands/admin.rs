@@ -75,7 +75,13 @@ impl Server {
         let settings = &mut self.process.settings.0;
         match (&*request.sub, request.rest()) {
             ("get", names) => {
-                let asked = settings.iter().filter(|it| names == ["*"] || names.contains(it.0));
+                let matches = |name: &str, pattern: &str| {
+                    pattern
+                        .strip_suffix('*')
+                        .map_or(name == pattern, |prefix| name.starts_with(prefix))
+                };
+                let asked =
+                    settings.iter().filter(|it| names.iter().any(|pattern| matches(it.0, pattern)));
                 Ok(Reply::texts(asked.flat_map(|(name, value)| [*name, value])))
             }
             ("set", pairs) => {
