@@ -4,7 +4,9 @@ use std::collections::HashMap;
 
 use async_trait::async_trait;
 use portolan_engine::suite::Stage;
-use portolan_engine::{EngineCommands, EngineKind, NodeAccess};
+use portolan_engine::{
+    EngineCommands, EngineKind, NodeAccess, Role, SlotSet, Topology, TopologyNode,
+};
 use portolan_tests::{Flavour, RedisOptions, RedisServer, Resp, RespClient};
 use tokio::sync::Mutex;
 
@@ -97,6 +99,54 @@ impl Stage for Servers {
     async fn restart(&self, node: &NodeAccess) {
         let mut nodes = self.nodes.lock().await;
         nodes.get_mut(node.addr.as_str()).unwrap().restart().await;
+    }
+}
+
+/// A request, the leader and an early fence may all be at work at one node.
+#[tokio::test]
+async fn fences_that_overtake_one_another_keep_the_settings_of_the_operator() {
+    for flavour in Flavour::redis_releases() {
+        let servers = Servers::new(flavour);
+        let (node, topology) = (&servers.node().await, &Topology::default());
+        let fence_and_lift = async || {
+            let engine = portolan_engine::Redis::new("suite");
+            for _ in 0..300 {
+                engine.fence(node).await.unwrap();
+                engine.release(node, topology).await.unwrap();
+            }
+        };
+        tokio::join!(fence_and_lift(), fence_and_lift(), fence_and_lift());
+        let server = &servers.nodes.lock().await[node.addr.as_str()];
+        assert_eq!(server.config("min-replicas-to-write").await, "0");
+        assert_eq!(server.config("min-replicas-max-lag").await, "10");
+    }
+}
+
+/// The member answers Portolan, and announces a bus port at which nothing listens.
+#[tokio::test]
+async fn a_handshake_without_an_answer_is_called_off() {
+    for flavour in [Flavour::Redis7, Flavour::Valkey9] {
+        let options = RedisOptions { node_timeout_ms: 600_000, ..RedisOptions::new(flavour) }
+            .with_password(PASSWORD);
+        let servers = [
+            RedisServer::start(options.clone()).await,
+            RedisServer::start(options.with("cluster-announce-bus-port", "1")).await,
+        ];
+        let mut topology = Topology::default();
+        for server in &servers {
+            topology.members.push(TopologyNode {
+                id: server.call(&["CLUSTER", "MYID"]).await.text().parse().unwrap(),
+                addr: server.addr().parse().unwrap(),
+                role: Role::Master,
+                master: None,
+                slots: SlotSet::default(),
+            });
+        }
+        let (engine, node) = (portolan_engine::Redis::new("suite"), access(&servers[0].addr()));
+        engine.push(&node, &topology.members[0].id, &topology, false).await.unwrap();
+        assert!(servers[0].call(&["INFO", "commandstats"]).await.text().contains("cluster|meet"));
+        let known = servers[0].call(&["CLUSTER", "NODES"]).await.text();
+        assert_eq!(known.trim().lines().count(), 1, "{known}");
     }
 }
 

@@ -10,6 +10,7 @@ mod fence;
 mod hold;
 mod inheritance;
 mod key_by_key;
+mod meet;
 mod migrate;
 mod open_slots;
 mod probe;

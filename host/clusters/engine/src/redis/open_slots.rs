@@ -4,9 +4,11 @@
 //! keys which have moved do not exist, and lets them create these anew. And a target ignores what the other nodes say
 //! about a slot that it imports, so it goes on waiting for the old source.
 
+use std::time::Duration;
+
 use futures_util::future::join_all;
 use redis::{Cmd, Pipeline, Value};
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::Redis;
 use super::promote::PING;
@@ -21,6 +23,8 @@ use crate::topology::{Pushed, Role, Topology, TopologyNode};
 
 /// How many keys one request asks about.
 const KEYS_AT_ONCE: usize = 1_000;
+/// How long a migration may take from marking its target to marking its source.
+const MARK_SOURCE: Duration = Duration::from_secs(1);
 
 impl Redis {
     /// The commands that mark those slots of a replica's master which the target of a migration is importing. Other masters
@@ -45,14 +49,14 @@ impl Redis {
     }
 
     /// Tells a master who owns the slots that it imports, where their owner has been replaced. Closes those that it only
-    /// seems to import.
+    /// seems to import or to send.
     pub(super) async fn follow_sources(
         &self,
         node: &NodeAccess,
         view: &GossipView,
         topology: &Topology,
     ) -> Result<Pushed, NodeError> {
-        let mut pushed = Pushed::Unchanged;
+        let (mut pushed, marked_by) = (Pushed::Unchanged, Instant::now() + MARK_SOURCE);
         // The replicas of Valkey show the marks of their master, and refuse to change them.
         for slot in view.me().importing.iter().filter(|_| view.me().role == Role::Master) {
             let range = SlotRange::single(slot);
@@ -63,29 +67,60 @@ impl Redis {
                 pushed = Pushed::Changed;
             }
             if let Some(range) = range.filter(|it| topology.migrated.contains(*it))
-                && (view.me().slots.contains(range) || self.is_leftover(node, owner, range).await?)
+                && (view.me().slots.contains(range)
+                    || self.is_leftover(node, owner, range, marked_by).await?)
             {
                 self.execute(node, &["CLUSTER", "SETSLOT", &slot.to_string(), "STABLE"]).await?;
                 pushed = Pushed::Changed;
             }
         }
+        // A source that was away when its slot was assigned keeps the mark.
+        let gone = view.me().migrating.common(&topology.migrated).without(&view.me().slots);
+        for slot in gone.iter().filter(|_| view.me().role == Role::Master) {
+            self.execute(node, &["CLUSTER", "SETSLOT", &slot.to_string(), "STABLE"]).await?;
+            pushed = Pushed::Changed;
+        }
         Ok(pushed)
     }
 
-    /// Whether a node has keys of a slot that the owner is not sending. They are from before the slot has left the node, and a
+    /// Whether a node imports a slot that the owner is not sending. Its keys are from before the slot has left the node, and a
     /// migration that took them for moved keys would prefer them to the owner's.
     async fn is_leftover(
         &self,
         node: &NodeAccess,
         owner: &TopologyNode,
         slot: SlotRange,
+        marked_by: Instant,
     ) -> Result<bool, NodeError> {
         if self.keys_in(node, 0, &slot.into()).await? == 0 {
-            return Ok(false);
+            // A migration that is just beginning marks its source next.
+            sleep_until(marked_by).await;
         }
         let theirs = self.view_beside(node, owner).await;
         Ok(theirs
             .is_some_and(|it| it.me().slots.contains(slot) && !it.me().migrating.contains(slot)))
+    }
+
+    /// Empties a former master that has no slots and no replica, if all of its keys are old ones of slots that have migrated.
+    /// With them, it refuses to become a replica. Returns whether it was emptied.
+    pub(super) async fn drop_migrated_keys(
+        &self,
+        node: &NodeAccess,
+        topology: &Topology,
+    ) -> Result<bool, NodeError> {
+        let (view, probe) = tokio::try_join!(self.view(node), self.read_state(node))?;
+        let (me, keys) = (view.me(), probe.lineage.map_or(0, |it| it.keys));
+        let is_followed = view.entries.iter().any(|it| it.master.as_ref() == Some(&me.id));
+        let is_idle = me.role == Role::Master
+            && me.slots.is_empty()
+            && view.open().is_empty()
+            && !is_followed;
+        let elsewhere = topology.migrated.common(&view.served());
+        if !is_idle || keys == 0 || self.keys_in(node, 0, &elsewhere).await? != keys {
+            return Ok(false);
+        }
+        self.lift_fence(node).await?;
+        self.execute(node, &["FLUSHDB"]).await.map(|()| true)
     }
 
     /// Returns whether the target had to be told.

@@ -60,8 +60,40 @@ impl Redis {
         if force && self.part(node, &view, topology).await? == Pushed::Changed {
             view = self.view_of(node, id).await?;
         }
-        let met = self.meet(node, &view, topology).await?;
-        let followed = self.follow_sources(node, &view, topology).await?;
+        let handshakes = self.meet(node, &view, topology).await?;
+        let met = if handshakes.is_empty() { Pushed::Unchanged } else { Pushed::Changed };
+        let (watched, placed) = tokio::join!(
+            self.watch_handshakes(node, handshakes),
+            self.place(node, &view, member, topology, force)
+        );
+        let placed = placed?;
+        watched?;
+        if met == Pushed::Changed {
+            self.hears_of_all(node, topology).await?;
+        }
+        // This comes last: an error here does not keep the rest from being repaired.
+        let forgot = self.forget(node, &view, topology, force).await?;
+        if force {
+            self.serves_clients(node).await?;
+        }
+        Ok(if [met, placed, forgot].contains(&Pushed::Changed) {
+            Pushed::Changed
+        } else {
+            Pushed::Unchanged
+        })
+    }
+
+    /// Gives a node the role and the slots of `member`.
+    async fn place(
+        &self,
+        node: &NodeAccess,
+        view: &GossipView,
+        member: &TopologyNode,
+        topology: &Topology,
+        force: bool,
+    ) -> Result<Pushed, NodeError> {
+        let id = &member.id;
+        let followed = self.follow_sources(node, view, topology).await?;
         // A replaced master keeps its fence until it has become a replica.
         if member.master.is_none() {
             self.set_write_quorum(node, topology).await?;
@@ -72,26 +104,14 @@ impl Redis {
                 self.set_write_quorum(node, topology).await?;
                 placed
             }
-            (None, Role::Slave) if is_own(topology, id, &view) => {
+            (None, Role::Slave) if is_own(topology, id, view) => {
                 let is_decided = force || topology.appointed.contains(id);
-                self.promote(node, &view, topology, is_decided).await?
+                self.promote(node, view, topology, is_decided).await?
             }
-            (None, Role::Slave) => self.free(node, &view, topology, force).await?,
-            (None, Role::Master) => self.claim(node, &view, member, topology).await?,
+            (None, Role::Slave) => self.free(node, view, topology, force).await?,
+            (None, Role::Master) => self.claim(node, view, member, topology).await?,
         };
-        if met == Pushed::Changed {
-            self.hears_of_all(node, topology).await?;
-        }
-        // This comes last: an error here does not keep the rest from being repaired.
-        let forgot = self.forget(node, &view, topology, force).await?;
-        if force {
-            self.serves_clients(node).await?;
-        }
-        Ok(if [met, followed, placed, forgot].contains(&Pushed::Changed) {
-            Pushed::Changed
-        } else {
-            Pushed::Unchanged
-        })
+        Ok(if followed == Pushed::Changed { followed } else { placed })
     }
 
     /// Lifts a fence, and has the node require as many replicas as the topology says.
@@ -190,51 +210,6 @@ impl Redis {
         )))
     }
 
-    /// Introduces a node to those members that it does not know, or looks for at an old address. A member that does not answer introduces
-    /// itself when it is back. Another server at a member's address must not get in.
-    async fn meet(
-        &self,
-        node: &NodeAccess,
-        view: &GossipView,
-        topology: &Topology,
-    ) -> Result<Pushed, NodeError> {
-        let alone = view.entries.len() == 1;
-        if alone && view.me().epoch == 0 {
-            // Distinct epochs from the start save the masters from resolving collisions.
-            // Replicas get the lower ones: Valkey ignores a replica whose master has a lower epoch than it once had.
-            let of = |role| topology.members.iter().filter(move |m| m.role == role);
-            let position =
-                of(Role::Slave).chain(of(Role::Master)).position(|m| m.id == view.me().id);
-            let epoch = (position.unwrap_or(0) + 1).to_string();
-            let words = ["CLUSTER", "SET-CONFIG-EPOCH", &epoch];
-            if let Err(error @ NodeError::Unreachable(_)) = self.execute(node, &words).await {
-                return Err(error);
-            }
-        }
-        let mut pushed = Pushed::Unchanged;
-        for member in &topology.members {
-            let entry = view.get(&member.id);
-            if entry.is_some_and(|entry| entry.is_connected && entry.is_there()) {
-                continue;
-            }
-            let Some(there) = self.view_beside(node, member).await else {
-                continue;
-            };
-            let ip = resolve(&member.addr).await?;
-            let known = entry.and_then(|entry| entry.addr.as_ref());
-            if known.is_some_and(|addr| addr.host() == ip && addr.port() == member.addr.port()) {
-                continue;
-            }
-            let port = member.addr.port().to_string();
-            let bus_port = there.me().bus_port.map(|port| port.to_string());
-            let mut words = vec!["CLUSTER", "MEET", &ip, &port];
-            words.extend(bus_port.as_deref());
-            self.execute(node, &words).await?;
-            pushed = Pushed::Changed;
-        }
-        Ok(pushed)
-    }
-
     /// Gives a master those of its slots that no node owns.
     async fn claim(
         &self,
@@ -308,8 +283,7 @@ impl Redis {
             )));
         }
         self.execute(node, &["CLUSTER", "RESET"]).await?;
-        let view = self.view(node).await?;
-        self.meet(node, &view, topology).await?;
+        self.rejoin(node, topology).await?;
         self.hears_of_all(node, topology).await?;
         Ok(Pushed::Changed)
     }
@@ -367,11 +341,17 @@ impl Redis {
             if known && (me.role == Role::Slave || me.slots.is_empty()) {
                 let replicate = command(&["CLUSTER", "REPLICATE", master.as_str()]);
                 if !self.would_miss_keys(node, &view, master, topology).await? {
-                    return self.links.run(node, [replicate]).await.map(|()| Pushed::Changed);
+                    let mut followed = self.links.run(node, [replicate.clone()]).await;
+                    if matches!(followed, Err(NodeError::Refused(_)))
+                        && self.drop_migrated_keys(node, topology).await?
+                    {
+                        followed = self.links.run(node, [replicate]).await;
+                    }
+                    return followed.map(|()| Pushed::Changed);
                 }
                 // The reset of a replica begins a new history, so that it gets a full copy.
                 self.links.run(node, [replicate, command(&["CLUSTER", "RESET"])]).await?;
-                self.meet(node, &self.view(node).await?, topology).await?;
+                self.rejoin(node, topology).await?;
             }
             if Instant::now() > deadline {
                 return Err(NodeError::Refused(if known {

@@ -164,6 +164,15 @@ impl GossipView {
     }
 }
 
+/// The provisional ids and the addresses of the handshakes in an answer to `CLUSTER NODES`.
+pub(super) fn handshakes(text: &str) -> impl Iterator<Item = (&str, NodeAddr)> {
+    text.lines().filter_map(|line| {
+        let mut fields = line.split_ascii_whitespace();
+        let (id, addr, flags) = (fields.next()?, fields.next()?, fields.next()?);
+        is(flags, "handshake").then(|| Some((id, NodeAddr::listed(addr)?)))?
+    })
+}
+
 fn is(flags: &str, flag_name: &str) -> bool {
     flags.split(',').any(|flag| flag == flag_name)
 }

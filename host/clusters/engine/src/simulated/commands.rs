@@ -11,7 +11,7 @@ use super::resp::{Answer, Command, OK, Reply};
 use super::server::Server;
 use super::state::{ReceivedChange, ServerId, State};
 
-const WRITES: [&str; 5] = ["set", "del", "restore", "restore-asking", "migrate"];
+const WRITES: [&str; 6] = ["set", "del", "flushdb", "restore", "restore-asking", "migrate"];
 /// The other commands that change a server or its clients, each with its subcommands that do; none for all.
 const CHANGES: [(&str, &[&str]); 9] = [
     ("slaveof", &[]),

@@ -1,6 +1,8 @@
 //! The command `CLUSTER`.
 
 use std::fmt::Write as _;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::net::IpAddr;
 
 use tokio::time::Instant;
 
@@ -35,7 +37,10 @@ impl State {
                 Ok(Reply::texts(keys_in(keys, number(slot)?).take(number(most)?).map(|it| &it.1)))
             }
             ("meet", [ip, ..]) => {
-                server.table.meetings.push((number(ip)?, now));
+                let ip = number(ip)?;
+                if !server.table.meetings.iter().any(|(other, _)| *other == ip) {
+                    server.table.meetings.push((ip, now));
+                }
                 OK
             }
             ("set-config-epoch", [epoch]) => server.table.set_first_epoch(number(epoch)?),
@@ -69,6 +74,11 @@ impl State {
             _ => request.unknown_subcommand(),
         }
     }
+}
+
+/// A real node draws this id at random.
+fn handshake_id(ip: IpAddr) -> HexId {
+    HexId(BuildHasherDefault::<DefaultHasher>::new().hash_one(ip))
 }
 
 fn range(first: &str, last: &str) -> Result<SlotRange, String> {
@@ -109,6 +119,12 @@ impl NodeTable {
     }
 
     fn forget(&mut self, id: &str, now: Instant) -> Answer {
+        if let Some(at) =
+            self.meetings.iter().position(|(ip, _)| HexId::parse(id) == Some(handshake_id(*ip)))
+        {
+            self.meetings.remove(at);
+            return OK;
+        }
         let id = self.known(id)?.id;
         if id == self.me().id || Some(id) == self.me().master {
             return Err("ERR Can't forget myself or my master!".into());
@@ -162,6 +178,9 @@ impl Server {
             }));
             text.push('\n');
         }
+        text.extend(table.meetings.iter().map(|(ip, _)| {
+            format!("{} {ip}:{PORT}@{BUS_PORT} handshake - 0 0 0 disconnected\n", handshake_id(*ip))
+        }));
         text
     }
 

@@ -71,7 +71,13 @@ impl Server {
         })
     }
 
-    fn keyspace_command(&self, request: &Request<'_>) -> Answer {
+    fn keyspace_command(&mut self, request: &Request<'_>) -> Answer {
+        if request.name == "flushdb" {
+            for key in Vec::from_iter(self.process.keys.keys().cloned()) {
+                self.originate(Entry::Delete(key));
+            }
+            return OK;
+        }
         let keys = &self.process.keys;
         match (&*request.name, &request.args[..]) {
             ("dbsize", []) => Ok(Reply::count(keys.len())),

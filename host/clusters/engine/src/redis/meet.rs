@@ -1,0 +1,168 @@
+//! Introduces nodes to one another.
+//!
+//! `CLUSTER MEET` names an address and no id. The node calls there until its `cluster-node-timeout` ends, and merges with
+//! the cluster of whichever server answers. So the server is identified first, and the handshake is called off if that
+//! process ends or does not answer soon.
+
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::{BoxFuture, select_all, try_join_all};
+use redis::{Cmd, Pipeline};
+use tokio::time::{Instant, timeout};
+
+use super::topology::resolve;
+use super::view::{GossipView, handshakes};
+use super::{LOOK_AGAIN, Redis};
+use crate::link::command;
+use crate::node::{NodeAccess, NodeError};
+use crate::topology::{Role, Topology, TopologyNode};
+
+/// How long a handshake may take. The next push begins another.
+const HANDSHAKE: Duration = Duration::from_secs(2);
+
+/// The introduction of a node to a member of its topology.
+pub(super) struct Handshake {
+    ip: String,
+    port: u16,
+    bus_port: Option<u16>,
+    /// The id under which the node lists the handshake, while it does.
+    id: Option<String>,
+    /// Returns when the member closes the connection on which it was identified.
+    member_ended: BoxFuture<'static, ()>,
+}
+
+impl Handshake {
+    fn command(&self) -> Cmd {
+        let mut meet = command(&["CLUSTER", "MEET", &self.ip]);
+        meet.arg(self.port).arg(self.bus_port);
+        meet
+    }
+}
+
+impl Redis {
+    /// Introduces a node to those members that it does not know, or looks for at an old address. A member that does not answer
+    /// introduces itself when it is back. The result is for [`Redis::watch_handshakes`].
+    pub(super) async fn meet(
+        &self,
+        node: &NodeAccess,
+        view: &GossipView,
+        topology: &Topology,
+    ) -> Result<Vec<Handshake>, NodeError> {
+        self.set_first_epoch(node, view, topology).await?;
+        let due =
+            try_join_all(topology.members.iter().map(|it| self.due_handshake(node, view, it)));
+        let mut due = Vec::from_iter(due.await?.into_iter().flatten());
+        due.retain_mut(|it| (&mut it.member_ended).now_or_never().is_none());
+        if !due.is_empty() {
+            let mut commands = Pipeline::new();
+            for handshake in &due {
+                commands.add_command(handshake.command()).ignore();
+            }
+            commands.cmd("CLUSTER").arg("NODES");
+            let (listed,): (String,) = self.links.ask_all(node, &commands).await?;
+            note_ids(&mut due, &listed);
+        }
+        Ok(due)
+    }
+
+    /// Returns when each handshake is complete or was called off.
+    pub(super) async fn watch_handshakes(
+        &self,
+        node: &NodeAccess,
+        mut open: Vec<Handshake>,
+    ) -> Result<(), NodeError> {
+        let deadline = Instant::now() + HANDSHAKE;
+        loop {
+            open.retain(|it| it.id.is_some());
+            if open.is_empty() {
+                return Ok(());
+            }
+            let ended = select_all(open.iter_mut().map(|it| &mut it.member_ended));
+            match timeout(LOOK_AGAIN, ended).await.map(|((), index, _)| index) {
+                Ok(index) => self.call_off(node, vec![open.swap_remove(index)]).await?,
+                Err(_) if Instant::now() > deadline => return self.call_off(node, open).await,
+                Err(_) => {
+                    note_ids(&mut open, &self.ask::<String>(node, &["CLUSTER", "NODES"]).await?)
+                }
+            }
+        }
+    }
+
+    /// Introduces a node that was reset to all members.
+    pub(super) async fn rejoin(
+        &self,
+        node: &NodeAccess,
+        topology: &Topology,
+    ) -> Result<(), NodeError> {
+        let handshakes = self.meet(node, &self.view(node).await?, topology).await?;
+        self.watch_handshakes(node, handshakes).await
+    }
+
+    async fn call_off(&self, node: &NodeAccess, open: Vec<Handshake>) -> Result<(), NodeError> {
+        let ids = open.into_iter().filter_map(|it| it.id);
+        let commands = Vec::from_iter(ids.map(|id| command(&["CLUSTER", "FORGET", &id])));
+        match self.links.run(node, commands).await {
+            // The id of a complete handshake is unknown.
+            Err(NodeError::Refused(_)) => Ok(()),
+            forgotten => forgotten,
+        }
+    }
+
+    async fn due_handshake(
+        &self,
+        node: &NodeAccess,
+        view: &GossipView,
+        member: &TopologyNode,
+    ) -> Result<Option<Handshake>, NodeError> {
+        let entry = view.get(&member.id);
+        if entry.is_some_and(|entry| entry.is_connected && entry.is_there()) {
+            return Ok(None);
+        }
+        let Some(there) = self.view_beside(node, member).await else {
+            return Ok(None);
+        };
+        let member_ended = self.links.closed(&node.to(&member.addr)).boxed();
+        let (ip, port) = (resolve(&member.addr).await?, member.addr.port());
+        let known = entry.and_then(|entry| entry.addr.as_ref());
+        let is_known = known.is_some_and(|addr| addr.host() == ip && addr.port() == port);
+        Ok((!is_known).then(|| Handshake {
+            ip,
+            port,
+            bus_port: there.me().bus_port,
+            id: None,
+            member_ended,
+        }))
+    }
+
+    /// Distinct epochs from the start save the masters from resolving collisions. Replicas get the lower ones: Valkey ignores
+    /// a replica whose master has a lower epoch than it once had.
+    async fn set_first_epoch(
+        &self,
+        node: &NodeAccess,
+        view: &GossipView,
+        topology: &Topology,
+    ) -> Result<(), NodeError> {
+        if view.entries.len() > 1 || view.me().epoch > 0 {
+            return Ok(());
+        }
+        let of = |role| topology.members.iter().filter(move |it| it.role == role);
+        let position = of(Role::Slave).chain(of(Role::Master)).position(|it| it.id == view.me().id);
+        let epoch = (position.unwrap_or(0) + 1).to_string();
+        match self.execute(node, &["CLUSTER", "SET-CONFIG-EPOCH", &epoch]).await {
+            Err(error @ NodeError::Unreachable(_)) => Err(error),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// `listed` is the node's answer to `CLUSTER NODES`.
+fn note_ids(open: &mut [Handshake], listed: &str) {
+    let listed = Vec::from_iter(handshakes(listed));
+    for handshake in open {
+        let found = listed
+            .iter()
+            .find(|(_, addr)| addr.host() == handshake.ip && addr.port() == handshake.port);
+        handshake.id = found.map(|(id, _)| (*id).to_owned());
+    }
+}
