@@ -84,17 +84,33 @@ pub(crate) trait Clusterx: Engine {
         before: Probe,
     ) -> Result<Pushed, NodeError> {
         let history = topology.histories.iter().find(|history| history.id == *id);
-        let limit = match history {
-            Some(history) => self.shared_by(node, history, topology, &before).await,
-            None => None,
+        let (limit, is_last_copy) = match history {
+            Some(history)
+                if self.would_lose_by_following(node, history, topology, &before).await =>
+            {
+                (history.limit(&before), true)
+            }
+            Some(history) => (self.shared_by(node, history, topology, &before).await, false),
+            None => (None, false),
         };
         let is_recorded = history.is_some_and(|history| history.is_recorded);
         if let Some(strayed) = beyond(limit, before.sequence).filter(|_| !is_recorded) {
             return Ok(Pushed::Strayed(strayed));
         }
-        let is_held = before.is_held;
-        let mode = PushMode { force, is_held };
-        let after = self.set_nodes(node, id, topology, mode).await?;
+        let mode = PushMode { force, is_held: before.is_held || is_last_copy };
+        let applied = self.set_nodes(node, id, topology, mode).await;
+        let may_have_copied = before.role == Role::Slave || applied.is_err();
+        let after = match applied {
+            // If only the answer was lost, no later push would look at the node's last writes.
+            Err(error @ NodeError::Unreachable(_)) if limit.is_some() => {
+                let now = timeout(COMPARE, self.probe(node)).await.ok().and_then(Result::ok);
+                let now = now
+                    .filter(|it| it.role == Role::Slave && id_at(it, topology).is_ok())
+                    .ok_or(error)?;
+                Applied { is_linked: false, sequence: now.sequence }
+            }
+            after => after?,
+        };
         // A node that is linked already has writes of its master beyond the limit, and only the logs show others among them.
         if let Some(from) =
             limit.filter(|it| after.is_linked && !is_recorded && after.sequence > *it)
@@ -112,7 +128,7 @@ pub(crate) trait Clusterx: Engine {
             limit.filter(|_| !after.is_linked && (!is_recorded || before.role == Role::Master));
         // A replica may have got the new master's writes through the old one.
         let is_relayed = async |from| {
-            before.role == Role::Slave
+            may_have_copied
                 && self.compare_with_master(node, id, topology, from).await
                     == Some(LogComparison::Contained)
         };
@@ -129,6 +145,27 @@ pub(crate) trait Clusterx: Engine {
         })
     }
 
+    /// Whether a node is about to turn to a master that has lost data since it took over. The node is then held, until the
+    /// rounds have checked that master.
+    async fn would_lose_by_following(
+        &self,
+        node: &NodeAccess,
+        history: &ReplicaHistory,
+        topology: &Topology,
+        probe: &Probe,
+    ) -> bool {
+        let had = history
+            .limit(probe)
+            .unwrap_or(0)
+            .min(probe.sequence)
+            .min(history.forks.taken_over_at());
+        let Some(master) = topology.master_of(&history.id).filter(|_| had > 1) else {
+            return false;
+        };
+        let theirs = timeout(COMPARE, self.probe(&node.to(&master.addr))).await;
+        theirs.is_ok_and(|it| it.is_ok_and(|it| it.sequence < had))
+    }
+
     /// Up to which sequence number a future replica's data belongs to its shard; none if there is no limit.
     async fn shared_by(
         &self,
@@ -141,7 +178,7 @@ pub(crate) trait Clusterx: Engine {
         if history.is_in_doubt(probe, limit) {
             let from = limit.min(probe.sequence);
             let compared = self.compare_with_master(node, &history.id, topology, from).await;
-            limit = refine(limit, probe, compared)?;
+            limit = refine(limit, probe, compared);
             if !compared.is_some_and(LogComparison::is_exact) {
                 taken = self.taken_outside(node, probe).await;
             }

@@ -47,6 +47,11 @@ impl Forks {
         unheard.map(|fork| fork.sequence)
     }
 
+    /// The sequence number that the present master had when it took over.
+    pub fn taken_over_at(&self) -> u64 {
+        self.0.last().map_or(0, |fork| fork.sequence)
+    }
+
     /// The version of the last fork; 0 if there is none.
     pub fn newest(&self) -> u64 {
         self.0.last().map_or(0, |fork| fork.version)

@@ -32,19 +32,19 @@ impl ReplicaHistory {
 }
 
 /// The limit of a node that is in doubt, after its log was compared with its master's.
-pub(crate) fn refine(limit: u64, probe: &Probe, compared: Option<LogComparison>) -> Option<u64> {
+pub(crate) fn refine(limit: u64, probe: &Probe, compared: Option<LogComparison>) -> u64 {
     let has_lost = probe.role == Role::Master
         && probe.cluster_state != ClusterState::Outside
         && probe.sequence < limit;
     match compared {
-        Some(LogComparison::Contained) if probe.role == Role::Slave => None,
-        Some(LogComparison::Contained) => Some(probe.sequence),
-        Some(LogComparison::Diverged { shared: Some(shared), .. }) => Some(limit.min(shared)),
-        _ if has_lost => Some(0),
+        // Until the node has its topology, it may get further writes from the old master.
+        Some(LogComparison::Contained) => probe.sequence,
+        Some(LogComparison::Diverged { shared: Some(shared), .. }) => limit.min(shared),
+        _ if has_lost => 0,
         Some(LogComparison::Diverged { missing, .. }) => {
-            Some(limit.min(probe.sequence.saturating_sub(missing)))
+            limit.min(probe.sequence.saturating_sub(missing))
         }
-        _ => Some(limit),
+        None => limit,
     }
 }
 
@@ -99,11 +99,11 @@ mod tests {
             refine(100, &Probe::new(ClusterState::At(1), role, sequence), compared)
         };
         let diverged = |shared| Some(LogComparison::Diverged { shared, missing: 1 });
-        assert_eq!(limit(Role::Slave, 120, Some(LogComparison::Contained)), None);
-        assert_eq!(limit(Role::Slave, 120, None), Some(100));
-        assert_eq!(limit(Role::Master, 120, diverged(Some(60))), Some(60));
-        assert_eq!(limit(Role::Master, 120, diverged(None)), Some(100));
-        assert_eq!(limit(Role::Master, 80, Some(LogComparison::Contained)), Some(80));
-        assert_eq!(limit(Role::Master, 80, None), Some(0));
+        assert_eq!(limit(Role::Slave, 120, Some(LogComparison::Contained)), 120);
+        assert_eq!(limit(Role::Slave, 120, None), 100);
+        assert_eq!(limit(Role::Master, 120, diverged(Some(60))), 60);
+        assert_eq!(limit(Role::Master, 120, diverged(None)), 100);
+        assert_eq!(limit(Role::Master, 80, Some(LogComparison::Contained)), 80);
+        assert_eq!(limit(Role::Master, 80, None), 0);
     }
 }

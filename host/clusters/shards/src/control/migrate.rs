@@ -138,7 +138,8 @@ impl<'a> Migrator<'a> {
             && !cluster.document.uses_gossip()
             && matches!(
                 (&next, job.state),
-                (NextStep::Retry(_), JobState::Running) | (NextStep::GiveUp(_), JobState::Starting)
+                (NextStep::Retry(_) | NextStep::RetryAfter(..), JobState::Running)
+                    | (NextStep::GiveUp(_), JobState::Starting)
             );
         let Some(entry) = queue.document.get_mut(job.id) else {
             return Ok(false);

@@ -178,7 +178,10 @@ impl Observer<'_> {
             }
         }
         if let Some(probe) = restarted {
-            let known = self.health.reading(&master.id).map(|known| known.sequence);
+            let taken_over_at =
+                shard.shard.replaced.as_ref().map(|_| shard.shard.forks.taken_over_at());
+            let known =
+                self.health.reading(&master.id).map(|known| known.sequence).or(taken_over_at);
             let from = |_: &Node, replica: &Probe| match (known, replica.is_linked) {
                 // Without an earlier reading, nothing says that the master was restarted, unless a replica has lost its link.
                 // A replica that is linked again may be far beyond the point at which the master was restarted.

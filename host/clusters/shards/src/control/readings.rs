@@ -76,6 +76,18 @@ impl Readings {
         self.histories.get(&shard).map_or(&[], Vec::as_slice)
     }
 
+    /// See [`unchecked`].
+    pub(super) fn unchecked(&self, master: &Node, probe: &Probe) -> Option<Message> {
+        let is_another = self.processes.get(&master.id)? != probe.process.as_ref()?;
+        is_another.then(|| {
+            message!(
+                "cluster-restarted-data-being-checked",
+                "{addr} was restarted, and its data is being checked",
+                addr = master.addr
+            )
+        })
+    }
+
     /// Whether both are of the same processes and histories.
     fn continues(&self, earlier: &Self) -> bool {
         let (ours, theirs) = (self.lineages.values(), earlier.lineages.values());
@@ -122,15 +134,7 @@ pub(crate) async fn unchecked(
     master: &Node,
     probe: &Probe,
 ) -> Option<Message> {
-    let readings = Readings::load(store, cluster_ref).await;
-    let is_another = readings.processes.get(&master.id)? != probe.process.as_ref()?;
-    is_another.then(|| {
-        message!(
-            "cluster-restarted-data-being-checked",
-            "{addr} was restarted, and its data is being checked",
-            addr = master.addr
-        )
-    })
+    Readings::load(store, cluster_ref).await.unchecked(master, probe)
 }
 
 /// What was stored last, and when.
@@ -222,13 +226,12 @@ impl StoredReadings {
         };
         let is_upgraded = store.is_upgraded();
         // A replaced master of Redis or Valkey stays until it is seen as a replica, so that any leader notices its restart.
-        let is_deposed = |node: &Node| {
+        let awaits_demotion = |node: &Node| {
             cluster.engine == EngineKind::Redis && !node.has_synced && !health.was_replica(&node.id)
         };
-        for (_, master) in cluster
-            .nodes()
-            .filter(|(index, it)| leads(cluster, &cluster.shards[*index], it) || is_deposed(it))
-        {
+        for (_, master) in cluster.nodes().filter(|(index, it)| {
+            leads(cluster, &cluster.shards[*index], it) || awaits_demotion(it)
+        }) {
             let Some(reading) = health.reading(&master.id).cloned() else {
                 continue;
             };

@@ -85,7 +85,11 @@ async fn try_detach(
             tracing::info!(addr = %node.addr, "detached a removed node");
             Ok(true)
         }
-        Ok(Err(ShardsError::Node { error: NodeError::Unreachable(_), .. })) | Err(_) => Ok(false),
+        Ok(Err(
+            ShardsError::Node { error: NodeError::Unreachable(_), .. }
+            | ShardsError::Unavailable(_),
+        ))
+        | Err(_) => Ok(false),
         Ok(Err(error)) => Err(error),
     }
 }

@@ -10,21 +10,50 @@ use super::health::ProbeHistory;
 use crate::model::Cluster;
 use crate::nodes::Nodes;
 
-/// How often the sample is renewed. That also happens when the number of keys has doubled or halved, but at most each second.
+/// How often the sample is renewed.
 const EVERY: Duration = Duration::from_secs(60);
-const AT_MOST_EVERY: Duration = Duration::from_secs(1);
+/// The sample is renewed after this pause if the number of keys has doubled or halved. The pause doubles for as long as
+/// that goes on, because each renewal is a write to the store.
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+
+/// When the master was last asked, and how many keys it had then.
+struct Renewal {
+    at: Instant,
+    keys: u64,
+    process: Option<String>,
+    pause: Duration,
+}
+
+impl Renewal {
+    /// The renewal that follows `last`, if one is due.
+    fn due(last: Option<&Self>, keys: u64, process: &Option<String>) -> Option<Self> {
+        let (wait, pause) = match last {
+            None => (Duration::ZERO, FIRST_PAUSE),
+            Some(last) if keys == 0 || keys.max(last.keys) < 2 * keys.min(last.keys) => {
+                (EVERY, FIRST_PAUSE)
+            }
+            Some(last) if last.process != *process => (FIRST_PAUSE, FIRST_PAUSE),
+            Some(last) => (last.pause, EVERY.min(2 * last.pause)),
+        };
+        last.is_none_or(|it| it.at.elapsed() >= wait).then(|| Self {
+            at: Instant::now(),
+            keys,
+            process: process.clone(),
+            pause,
+        })
+    }
+}
 
 #[derive(Default)]
 pub(super) struct Sampler {
     /// The sample as it is stored. A rotation of the cluster key passes it over, because the next renewal replaces it.
     pub(super) sealed: Option<String>,
-    /// When the master was last asked, and how many keys it had then.
-    asked: Option<(Instant, u64)>,
+    last: Option<Renewal>,
 }
 
 impl Sampler {
     pub(super) fn new(sealed: Option<String>) -> Self {
-        Self { sealed, asked: None }
+        Self { sealed, last: None }
     }
 
     /// Renews the sample if that is due, and the master is well.
@@ -48,16 +77,32 @@ impl Sampler {
             .reading(&master.id)
             .filter(|_| health.misses(&master.id) == 0 && !health.is_suspect(&master.id))?;
         let keys = reading.lineage.as_ref()?.keys;
-        let is_due = self.asked.is_none_or(|(at, then)| {
-            let is_outgrown = keys.max(then) >= 2 * keys.min(then);
-            at.elapsed() >= if is_outgrown { AT_MOST_EVERY } else { EVERY }
-        });
-        if keys == 0 || !is_due {
+        self.last = Some(Renewal::due(self.last.as_ref(), keys, &reading.process)?);
+        if keys == 0 {
+            self.sealed = None;
             return None;
         }
-        self.asked = Some((Instant::now(), keys));
         let (engine, access) = nodes.reach(cluster, master).ok()?;
         let access = NodeAccess { process: reading.process.clone(), ..access };
         nodes.in_time(cluster, engine.sample_keys(&access)).await.ok()?
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_queue_that_fills_and_drains_is_soon_sampled_once_a_minute() {
+        let (mut last, mut renewed_at) = (None::<Renewal>, vec![]);
+        for second in 0..200 {
+            let keys = last.as_ref().map_or(1, |it| 51 - it.keys);
+            if let Some(renewal) = Renewal::due(last.as_ref(), keys, &None) {
+                last = Some(renewal);
+                renewed_at.push(second);
+            }
+            tokio::time::advance(Duration::from_secs(1)).await;
+        }
+        assert_eq!(renewed_at, [0, 1, 3, 7, 15, 31, 63, 123, 183]);
     }
 }

@@ -243,10 +243,6 @@ impl Door<'_> {
                 let access = self.admit(node, Warrant::Own).await?;
                 self.commands().fence_restarted(&access, &node.id, former).await
             }
-            Err(error @ NodeError::Unreachable(_)) => {
-                self.nodes.known_processes.note_vacant(self.cluster, &node.id);
-                Err(error)
-            }
             fenced => fenced,
         }
     }

@@ -4,7 +4,7 @@
 use portolan_engine::{ClusterState, NodeAddr, NodeError, Role, check_identity};
 use portolan_types::{Message, message};
 
-use super::{Nodes, has_timed_out};
+use super::Nodes;
 use crate::model::{Cluster, Node};
 use crate::probed::{ProbeResult, ProbedShard};
 
@@ -41,9 +41,6 @@ impl Nodes {
         node: &Node,
         seen: ProbeResult,
     ) -> ProbeResult {
-        if matches!(seen, Err(NodeError::Unreachable(_))) && !has_timed_out(&seen) {
-            self.known_processes.note_vacant(cluster, &node.id);
-        }
         let mut probe = check_id(cluster, node, seen)?;
         if probe.cluster_state == ClusterState::Outside && self.store.is_at_level_4() {
             Box::pin(self.check_provenance(cluster, node, &probe)).await?;

@@ -1,7 +1,8 @@
 //! Undoes what Portolan has set at nodes that it no longer manages.
 
 use futures_util::future::join_all;
-use portolan_engine::{NodeError, Role, Topology};
+use portolan_engine::{EngineKind, NodeError, Role, Topology};
+use portolan_types::message;
 
 use super::{DesiredTopology, Nodes, Unreached};
 use crate::error::ShardsError;
@@ -33,12 +34,29 @@ impl Nodes {
         node: &Node,
         rest: &DesiredTopology,
     ) -> Result<(), ShardsError> {
+        self.await_takeover_from(node, &rest.cluster).await?;
         let gone = async {
             self.lift_stored_restraints(&rest.cluster, node).await?;
             self.door(&rest.cluster).detach(node, &rest.topology).await?;
             self.restore_originals(&rest.cluster, node, &[]).await
         };
         gone.await.map_err(ShardsError::node(&node.addr))
+    }
+
+    /// An error while the successor of a removed Kvrocks master still follows it, and would copy what becomes of its data.
+    async fn await_takeover_from(&self, node: &Node, cluster: &Cluster) -> Result<(), ShardsError> {
+        let shard = cluster.shards.iter().find(|it| it.replaced.as_ref() == Some(&node.id));
+        if let Some(successor) =
+            shard.and_then(Shard::master).filter(|_| cluster.engine == EngineKind::Kvrocks)
+            && self.probe(cluster, successor).await.is_ok_and(|it| it.role == Role::Slave)
+        {
+            return Err(ShardsError::Unavailable(message!(
+                "cluster-not-taken-over-yet",
+                "{addr} has not taken over yet",
+                addr = successor.addr
+            )));
+        }
+        Ok(())
     }
 
     /// Releases all nodes of a deleted cluster. They keep their roles and their data.

@@ -11,19 +11,13 @@
 //! 6. No other node can tell, and it has most keys of the stored sample (Redis and Valkey).
 //! 7. Nothing else can tell, and its data has nearly the size that the node last had.
 
-use std::collections::HashMap;
-use std::sync::Arc;
-use std::time::Duration;
-
 use futures_util::future::join_all;
-use parking_lot::Mutex;
 use portolan_consensus::Consistency;
-use portolan_engine::{ClusterState, Lineage, NodeError, NodeId, Probe, Role, SampleMatch};
+use portolan_engine::{ClusterState, KeySample, Lineage, NodeError, Probe, Role, SampleMatch};
 use portolan_types::message;
-use tokio::time::Instant;
 
+use super::Nodes;
 use super::identity::{check_id, node_at};
-use super::{Nodes, prune_if_full};
 use crate::control::{DataReading, Readings};
 use crate::keys;
 use crate::model::{Cluster, Node, Shard};
@@ -35,55 +29,8 @@ const OWN_ENTRIES: u64 = 8;
 const TOLERANCE_PERCENT: u64 = 10;
 /// Known keys vouch for twice as many, and for so many more.
 const FEW_KEYS: u64 = 100;
-/// A server has just started if a connection to its address has failed so short a time ago.
-const JUST_NOW: Duration = Duration::from_millis(1_500);
-/// A node that was not probed for so long may be forgotten.
-const UNUSED: Duration = Duration::from_secs(24 * 3_600);
-
-struct KnownProcess {
-    /// The last answer that was the node's.
-    reading: Option<DataReading>,
-    /// A process whose data was compared, and is not the shard's.
-    refuted: Option<String>,
-    /// When a connection to its address has last failed at once, while clients were sent there.
-    vacant_at: Option<Instant>,
-    used_at: Instant,
-}
-
-/// What this member knows of the process of each node. Clones share it.
-#[derive(Clone, Default)]
-pub(super) struct KnownProcesses(Arc<Mutex<HashMap<NodeId, KnownProcess>>>);
-
-impl KnownProcesses {
-    pub(super) fn remember(&self, id: &NodeId, probe: &Probe) {
-        self.with(id, |known| known.reading = Some(probe.into()));
-    }
-
-    /// Notes a failed connection to a node, if the clients of a replica set are being sent there.
-    pub(super) fn note_vacant(&self, cluster: &Cluster, id: &NodeId) {
-        let set = cluster.shards.first().filter(|_| !cluster.mode.is_sharded());
-        if set.and_then(Shard::announced_master).is_some_and(|it| it.id == *id) {
-            self.with(id, |known| known.vacant_at = Some(Instant::now()));
-        }
-    }
-
-    fn reading(&self, id: &NodeId) -> Option<DataReading> {
-        self.with(id, |known| known.reading.clone())
-    }
-
-    fn with<T>(&self, id: &NodeId, visit: impl FnOnce(&mut KnownProcess) -> T) -> T {
-        let (mut all, used_at) = (self.0.lock(), Instant::now());
-        prune_if_full(&mut all, |known| used_at - known.used_at < UNUSED);
-        let known = all.entry(id.clone()).or_insert(KnownProcess {
-            reading: None,
-            refuted: None,
-            vacant_at: None,
-            used_at,
-        });
-        known.used_at = used_at;
-        visit(known)
-    }
-}
+/// A server has just started while its uptime is at most so many seconds.
+const JUST_STARTED_S: u64 = 2;
 
 /// How a write in the log of Kvrocks is noted among the histories of its shard.
 pub(crate) fn log_mark(sequence: u64, digest: &str) -> String {
@@ -155,14 +102,14 @@ impl<'a> Candidate<'a> {
         if self.is_empty().await? || self.has_just_started_empty().await? {
             return Ok(!self.replicates_with_others().await);
         }
-        if nodes.known_processes.with(&node.id, |known| is_process(&known.refuted)) {
+        if nodes.known_processes.is_refuted(&node.id, probe) {
             return Ok(false);
         }
         let mut verdict = self.compare_data(histories, remembered.as_ref().or(last.as_ref())).await;
         if verdict == Some(false) {
-            nodes.known_processes.with(&node.id, |known| known.refuted = probe.process.clone());
+            nodes.known_processes.refute(&node.id, probe);
         } else if verdict.is_none() {
-            verdict = self.has_sample(&stored).await;
+            verdict = self.has_sample(&stored).await?;
         }
         Ok(verdict
             .unwrap_or_else(|| remembered.iter().chain(&last).any(|it| has_size_of(probe, it))))
@@ -189,10 +136,22 @@ impl<'a> Candidate<'a> {
         let Some(own) = &self.probe.lineage else {
             return false;
         };
-        let mut remembered =
-            self.witnesses().filter_map(|it| self.nodes.known_processes.reading(&it.id)?.lineage);
+        let mut remembered = self.witnesses().filter_map(|witness| {
+            let reading = self.nodes.known_processes.reading(&witness.id);
+            reading.filter(|it| !self.has_copied_unknown(witness, it, histories))?.lineage
+        });
         own.ids().any(|id| histories.contains(id))
             || remembered.any(|it| it.is_related_to(own) && !self.is_copied_by(&it.id))
+    }
+
+    /// Whether a replica has got its data from a process that nobody has identified. The candidate may be that server, restarted.
+    fn has_copied_unknown(self, witness: &Node, now: &DataReading, histories: &[String]) -> bool {
+        let known = &self.nodes.known_processes;
+        let master = self.shard.master().and_then(|it| known.reading(&it.id)?.lineage);
+        let mut ours = histories.iter().chain(master.iter().flat_map(Lineage::ids));
+        witness.role == Role::Slave
+            && known.has_changed_history(&witness.id, now)
+            && !ours.any(|id| now.lineage.iter().flat_map(Lineage::ids).any(|it| it == id))
     }
 
     /// Whether a node with this replication id has copied the candidate, and so is no witness for it.
@@ -222,12 +181,15 @@ impl<'a> Candidate<'a> {
 
     /// The clients of a master write to it before any probe can find it empty. It then has no more keys than it has taken writes.
     async fn has_just_started_empty(self) -> Result<bool, NodeError> {
-        let Self { nodes, cluster, node, probe, .. } = self;
-        let vacant_at = nodes.known_processes.with(&node.id, |known| known.vacant_at);
-        if vacant_at.is_none_or(|at| at.elapsed() > JUST_NOW) {
+        let Self { nodes, cluster, shard, node, probe } = self;
+        if cluster.mode.is_sharded() || shard.announced_master().is_none_or(|it| it.id != node.id) {
             return Ok(false);
         }
         let (engine, access) = nodes.reach(cluster, node)?;
+        let uptime_s = nodes.in_time(cluster, engine.figures(&access)).await?.uptime_s;
+        if uptime_s.is_none_or(|it| it > JUST_STARTED_S) {
+            return Ok(false);
+        }
         let writes = nodes.in_time(cluster, engine.since_start(&access)).await?.writes;
         Ok(match &probe.lineage {
             Some(lineage) => lineage.parent.is_none() && lineage.keys <= writes,
@@ -251,7 +213,7 @@ impl<'a> Candidate<'a> {
         let others = self.witnesses().filter(|it| it.id != self.node.id);
         let (marks, witnesses) = tokio::join!(
             join_all(histories.iter().map(|mark| self.has_logged(mark))),
-            join_all(others.map(|witness| self.shares_data_with(witness, last)))
+            join_all(others.map(|witness| self.shares_data_with(witness, histories, last)))
         );
         marks.into_iter().chain(witnesses).flatten().max()
     }
@@ -261,21 +223,32 @@ impl<'a> Candidate<'a> {
         self.probe.lineage.as_ref().is_some_and(|it| it.keys <= 2 * keys + FEW_KEYS)
     }
 
-    async fn has_sample(self, stored: &Readings) -> Option<bool> {
+    /// The stored sample, if it can vouch for so many keys, and how many keys the master had.
+    fn sample(self, stored: &Readings) -> Option<(KeySample, u64)> {
         let had = stored.of(&self.shard.master()?.id)?.lineage?.keys;
-        self.may_have_grown_from(had).then_some(())?;
-        let sample = self.nodes.secrets.open_sample(stored.sealed_sample.as_ref()?)?;
-        let (engine, access) = self.nodes.reach(self.cluster, self.node).ok()?;
-        // A server that refuses to show the keys has not proved anything, whatever its size.
+        let sealed = stored.sealed_sample.as_ref().filter(|_| self.may_have_grown_from(had))?;
+        Some((self.nodes.secrets.open_sample(sealed)?, had))
+    }
+
+    async fn has_sample(self, stored: &Readings) -> Result<Option<bool>, NodeError> {
+        let (Some((sample, had)), Some(lineage)) = (self.sample(stored), &self.probe.lineage)
+        else {
+            return Ok(None);
+        };
+        let (engine, access) = self.nodes.reach(self.cluster, self.node)?;
         let found = self.nodes.in_time(self.cluster, engine.find_sample(&access, &sample)).await;
-        let SampleMatch { equal, different, absent } = found.unwrap_or_default();
-        let (sampled, keys) = (equal + different + absent, self.probe.lineage.as_ref()?.keys);
+        let SampleMatch { equal, different, absent } = match found {
+            // A server that refuses to show the keys has not proved anything, whatever its size.
+            Err(NodeError::Refused(_)) => return Ok(Some(false)),
+            found => found?,
+        };
+        let (sampled, keys) = (equal + different + absent, lineage.keys);
         // An older snapshot lacks the newer keys, and needs half of the share that its size suggests.
         let is_older = self.node.role == Role::Master
             && different == 0
             && equal > 1
             && 2 * equal * had > sampled * keys;
-        (equal == 0 || 2 * equal > sampled || is_older).then_some(equal > 0)
+        Ok((equal == 0 || 2 * equal > sampled || is_older).then_some(equal > 0))
     }
 
     async fn has_logged(self, mark: &str) -> Option<bool> {
@@ -285,7 +258,12 @@ impl<'a> Candidate<'a> {
         Some(self.nodes.in_time(self.cluster, asked).await.ok()?? == digest)
     }
 
-    async fn shares_data_with(self, witness: &Node, last: Option<&DataReading>) -> Option<bool> {
+    async fn shares_data_with(
+        self,
+        witness: &Node,
+        histories: &[String],
+        last: Option<&DataReading>,
+    ) -> Option<bool> {
         let Self { nodes, cluster, .. } = self;
         let theirs = check_id(cluster, witness, nodes.ask(cluster, witness).await).ok()?;
         let known = nodes.known_processes.reading(&witness.id).and_then(|it| it.process);
@@ -295,7 +273,11 @@ impl<'a> Candidate<'a> {
             Some(lineage) => (lineage.keys > 0, self.is_copied_by(&lineage.id)),
             None => (theirs.sequence > 1, theirs.is_linked && self.node.role == Role::Master),
         };
-        if !is_identified || !has_data || has_copied {
+        if !is_identified
+            || !has_data
+            || has_copied
+            || self.has_copied_unknown(witness, &(&theirs).into(), histories)
+        {
             return None;
         }
         let (engine, candidate) = nodes.reach(cluster, self.node).ok()?;
@@ -313,7 +295,7 @@ impl<'a> Candidate<'a> {
                 let has_all = nodes.in_time(cluster, engine.shares_data(&witness, &candidate));
                 let has_grown =
                     self.may_have_grown_from(lineage.keys) && has_all.await == Ok(Some(true));
-                (has_grown || !last.is_some_and(|it| lacks_keys_of(&theirs, it)))
+                (has_grown || !last.is_some_and(|it| was_far_behind(&theirs, it)))
                     .then_some(has_grown)
             }
             verdict => verdict,
@@ -321,7 +303,7 @@ impl<'a> Candidate<'a> {
     }
 }
 
-fn lacks_keys_of(replica: &Probe, master: &DataReading) -> bool {
+fn was_far_behind(replica: &Probe, master: &DataReading) -> bool {
     let both = replica.lineage.as_ref().zip(master.lineage.as_ref());
     both.is_some_and(|(ours, theirs)| ours.keys < theirs.keys - theirs.keys / 20)
 }

@@ -19,6 +19,7 @@ impl Failover<'_> {
         let Self { cluster_ref, master, replica, request, .. } = self;
         let nodes = &self.failovers.nodes;
         self.keeps_its_keys().await?;
+        self.remembers_no_import().await?;
         let mut can_fence = self.failovers.store.is_upgraded();
         let door = nodes.door(self.cluster);
         let paused = match self.cluster.mode {
@@ -208,6 +209,30 @@ impl Failover<'_> {
                 return Err(ShardsError::Conflict(message!(
                     "cluster-just-sent-slots-nothing-changed",
                     "{addr} has just sent the slots {slots}; nothing was changed: try again when they have their new owner",
+                    addr = self.master.addr,
+                    slots = job.slots
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Once the source of a migration is replaced, only the target's process knows that the slots have arrived.
+    async fn remembers_no_import(self) -> Result<(), ShardsError> {
+        let nodes = &self.failovers.nodes;
+        for job in self.failovers.store.under_way(self.cluster_ref).await {
+            let ends = job.ends(self.cluster).filter(|(_, to)| *to == self.index);
+            let source = ends.and_then(|(from, _)| self.cluster.shards[from].master());
+            let Some(source) = source.filter(|it| job.source.as_ref() != Some(&it.id)) else {
+                continue;
+            };
+            let transfer = nodes.transfer(self.cluster, &job, job.slots, source, self.master)?;
+            if let Ok(Arrival::Served | Arrival::Remembered) =
+                nodes.engine(self.cluster).arrival(&transfer).await
+            {
+                return Err(ShardsError::Conflict(message!(
+                    "cluster-just-got-slots",
+                    "{addr} has just got the slots {slots}; nothing was changed: try again when they have their new owner",
                     addr = self.master.addr,
                     slots = job.slots
                 )));

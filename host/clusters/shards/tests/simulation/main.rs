@@ -56,6 +56,18 @@ fn whatever_happens_clusters_recover_and_account_for_every_write() {
 }
 
 #[test]
+fn rare_orders_of_faults_lose_nothing_in_silence() {
+    for (seed, what) in [
+        (630, "the answer to the push that demotes a master is lost"),
+        (2_426, "a successor is emptied before the old master follows it"),
+        (5_235, "a master is emptied just after it has got its first replica"),
+        (6_621, "a former master is removed while its successor still follows it"),
+    ] {
+        assert_eq!(run(seed, None).failure, None, "{seed}: {what}");
+    }
+}
+
+#[test]
 fn a_seed_replays_exactly() {
     for seed in 0..3 {
         let (first, second) = (run(seed, None), run(seed, None));

@@ -69,3 +69,35 @@ async fn a_source_that_is_replaced_as_it_sends_its_last_key_becomes_a_true_copy(
     }
     assert!(resynced > 0, "no failover has met the end of the migration");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_successor_that_is_emptied_as_it_takes_over_does_not_empty_its_shard() {
+    for seed in 0..20 {
+        let stage = Stage::new(seed, "");
+        let twin = &stage.twin;
+        let nodes: Vec<_> = (0..2).map(|_| twin.start("").addr).collect();
+        stage.create(EngineKind::Kvrocks, &nodes, 2).await;
+        stage.elect(Duration::ZERO);
+        for number in 0..50 {
+            twin.set(&nodes[0], &number.to_string(), "").unwrap();
+        }
+        tokio::time::sleep(Duration::from_secs(5)).await;
+
+        let emptied = async {
+            while *master(&stage.stored(), 0) == nodes[0] {
+                stage.history.changed.notified().await;
+            }
+            twin.kill(&nodes[1]);
+            twin.cut_log(&nodes[1], usize::MAX);
+            twin.restart(&nodes[1]);
+        };
+        let _ = tokio::join!(fail_over(&stage, 0, 0, false), emptied);
+        tokio::time::sleep(Duration::from_secs(30)).await;
+        assert_eq!(
+            twin.keys(master(&stage.stored(), 0)).len(),
+            50,
+            "{:?}",
+            stage.history.events.lock()
+        );
+    }
+}

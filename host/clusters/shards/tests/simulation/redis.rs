@@ -142,6 +142,11 @@ fn rare_orders_of_faults_do_no_harm() {
         (Release::Redis7, 1_338, "the first survey of a new leader hears too few Sentinels"),
         (Release::Redis7, 3_928, "an untagged master gets many keys before it is probed"),
         (Release::Redis7, 4_964, "the old master returns while its successor is cut off"),
+        (Release::Redis7, 1_516, "a master loses the old keys for which it calls a slot importing"),
+        (Release::Redis7, 1_896, "a source stalls with a marked slot, which moves without it"),
+        (Release::Redis7, 6_784, "a master restarts in the middle of its handover"),
+        (Release::Redis7, 8_451, "a replaced master returns with old keys of migrated slots"),
+        (Release::Valkey9, 2_446, "replicas have copied a stranger, which then restarts"),
         (Release::Valkey8, 3_024, "the target of a migration freezes just as a slot arrives"),
         (Release::Valkey9, 1_774, "a replaced master goes on, and then restarts"),
     ] {

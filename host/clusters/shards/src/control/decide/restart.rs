@@ -13,7 +13,9 @@ mod replace;
 use portolan_engine::{ClusterState, LogComparison, NodeError, Probe};
 use portolan_types::{Message, message};
 
-use self::ahead::{ReplicaAhead, has_its_writes, lost_since, replica_ahead, restarted};
+use self::ahead::{
+    ReplicaAhead, has_its_writes, lost_since, lost_since_takeover, replica_ahead, restarted,
+};
 use self::lineage::Amount;
 pub(crate) use self::replace::taken_since_start;
 use super::{RoundInputs, RoundPlan, latecomer};
@@ -62,7 +64,10 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         return;
     };
     plan.cluster.shards[shard.index].loss.take_if(|loss| loss.is_accepted);
-    if inputs.health.is_trusted(&master.id, probe) {
+    // A full copy of the old master may have reached the successor just before its promotion.
+    let was_overwritten = inputs.health.sequence_before(&master.id) > Some(probe.sequence)
+        && lost_since_takeover(shard, probe).is_some();
+    if inputs.health.is_trusted(&master.id, probe) && !was_overwritten {
         return;
     }
     let restart = Restart::examine(inputs, shard, master, probe);
@@ -122,7 +127,9 @@ impl<'a> Restart<'a> {
         probe: &'a Probe,
     ) -> Self {
         let known = inputs.health.reading(&master.id);
-        let lost = known.and_then(|known| lost_since(known, probe, restarted(inputs, shard)));
+        let lost = known
+            .and_then(|known| lost_since(known, probe, restarted(inputs, shard)))
+            .max(lost_since_takeover(shard, probe));
         let replica_ahead = |replica| replica_ahead(inputs, shard, (probe, known), replica);
         // If the master has lost data, any replica that is ahead of it counts, even one that never finished syncing.
         let has_more = |theirs: &Probe| {
@@ -204,6 +211,9 @@ impl<'a> Restart<'a> {
         plan.trusted.push((self.master.id.clone(), probe.into()));
         if probe.lineage.is_some() {
             return;
+        }
+        if lost_since_takeover(shard, probe).is_some() {
+            plan.cluster.shards[shard.index].forks.add(shard.shard.forks.newest(), probe.sequence);
         }
         // A Kvrocks replica goes on from its own sequence number, even if its contents differ from its master's.
         let doubtful =

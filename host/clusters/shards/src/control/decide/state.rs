@@ -87,8 +87,11 @@ impl NodeState {
     ) -> Self {
         let has_keys =
             seen.as_ref().is_ok_and(|it| it.lineage.as_ref().is_some_and(|it| it.keys > 0));
-        let may_copy_stranger = shard.cluster.engine == EngineKind::Redis
-            && matches!(shard.master(), Some((_, Err(_))));
+        let may_copy_stranger = match shard.master() {
+            Some((_, Err(NodeError::Stranger(_)))) => true,
+            Some((_, Err(_))) => shard.cluster.engine == EngineKind::Redis,
+            _ => false,
+        };
         let is_keeper = node.role == Role::Slave
             && (node.has_synced || has_keys || may_copy_stranger)
             && master == MasterData::InDoubt;

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use portolan_engine::{NodeId, Role};
+use portolan_engine::{NodeError, NodeId, Role};
 use portolan_types::{Message, message};
 use tokio::time::{Instant, sleep};
 
@@ -13,7 +13,6 @@ use super::next::NextStep;
 use crate::control::unchecked;
 use crate::migration::Job;
 use crate::model::{Cluster, Node, Shard};
-use crate::nodes::has_timed_out;
 use crate::probed::ProbeResult;
 
 /// How long the target's replicas may take to get the last keys.
@@ -109,8 +108,8 @@ impl Migrator<'_> {
             Ok(probe) => return unchecked(self.store, self.cluster_ref, target, probe).await,
             Err(error) => error,
         };
-        let has_ended =
-            !has_timed_out(seen) || self.nodes.engine(cluster).has_ended(&target.addr).await;
+        let has_ended = matches!(error, NodeError::Loading | NodeError::Stranger(_))
+            || self.nodes.engine(cluster).has_ended(&target.addr).await;
         has_ended.then(|| message!("{addr} {error}", addr = target.addr))
     }
 

@@ -149,6 +149,16 @@ impl Migrator<'_> {
         {
             return NextStep::Wait(reason);
         }
+        // A source that has sent the slots forbids writes to them, also if no further attempt follows.
+        if let NextStep::Retry(reason) = &next
+            && job.state == JobState::Running
+            && !cluster.uses_gossip()
+            && !job.was_there
+            && engine.was_sent(&ends.transfer).await == Ok(true)
+            && let Some(detour) = detour(cluster, job, from, part)
+        {
+            return NextStep::RetryAfter(detour, reason.clone());
+        }
         next
     }
 
@@ -180,6 +190,9 @@ impl Migrator<'_> {
             if let Some(reason) = self.unchecked(cluster, *index).await {
                 return NextStep::Postpone(reason);
             }
+        }
+        if let Some(reason) = self.outdated(cluster, *from).await {
+            return NextStep::Postpone(reason);
         }
         if let Some(reason) = self.unready(cluster, *to).await {
             return NextStep::Postpone(reason);
@@ -408,11 +421,9 @@ impl Migrator<'_> {
         let Ok(probe) = self.nodes.probe(cluster, node).await else {
             return is_master;
         };
-        if let Some(was) =
-            job.receiver.as_ref().filter(|it| it.id == *holder && it.process != probe.process)
-        {
-            // An emptied node has lost nothing that a probe has seen, if the keys were its first. It logs one entry as it starts.
-            return is_master && shard.loss.is_none() && probe.sequence > was.sequence + 1;
+        if job.receiver.as_ref().is_some_and(|it| it.id == *holder && it.process != probe.process) {
+            // No probe shows whether the last keys had reached its disk.
+            return false;
         }
         if is_master {
             return true;

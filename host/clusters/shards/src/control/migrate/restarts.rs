@@ -6,13 +6,12 @@
 
 use portolan_consensus::documents::{PutDocument as _, Stored};
 use portolan_consensus::{Space, Txn};
-use portolan_engine::{MigrationState, Role};
+use portolan_engine::{ClusterState, MigrationState, Role};
 use portolan_types::{Message, message};
 
 use super::Migrator;
 use super::next::NextStep;
 use crate::control::Readings;
-use crate::control::unchecked;
 use crate::error::ShardsError;
 use crate::events::writes_lost;
 use crate::keys;
@@ -24,15 +23,28 @@ impl Migrator<'_> {
     pub(super) async fn unchecked(&self, cluster: &Cluster, index: usize) -> Option<Message> {
         let master = cluster.shards[index].master()?;
         let probe = self.nodes.probe(cluster, master).await.ok()?;
-        let is_unread =
-            async { Readings::load(self.store, self.cluster_ref).await.of(&master.id).is_none() };
-        if cluster.shards[index].replaced.is_some() && is_unread.await {
+        let readings = Readings::load(self.store, self.cluster_ref).await;
+        if cluster.shards[index].replaced.is_some() && readings.of(&master.id).is_none() {
             return Some(message!(
                 "cluster-shard-changing-master",
                 "shard {index} is changing its master"
             ));
         }
-        unchecked(self.store, self.cluster_ref, master, &probe).await
+        readings.unchecked(master, &probe)
+    }
+
+    /// The reason to wait if a Kvrocks source has an old topology. Its next migration would let it take writes again to the
+    /// slots that it has sent last.
+    pub(super) async fn outdated(&self, cluster: &Cluster, index: usize) -> Option<Message> {
+        let master = cluster.shards[index].master().filter(|_| !cluster.uses_gossip())?;
+        let state = self.nodes.probe(cluster, master).await.ok()?.cluster_state;
+        matches!(state, ClusterState::At(version) if version < cluster.version).then(|| {
+            message!(
+                "cluster-source-lacks-topology",
+                "its source {addr} does not have the current topology yet",
+                addr = master.addr
+            )
+        })
     }
 
     /// The reason to wait if the master of a shard serves no client yet, as in the first seconds of a new shard.

@@ -2,14 +2,18 @@
 //! containers of one image have.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::time::Duration;
 
-use portolan_engine::simulated::{Persistence, Reply, ServerId, Setup};
-use rand::Rng;
+use portolan_engine::simulated::{Persistence, Release, Reply, ServerId, Setup};
 use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+use tokio::time::sleep;
 
-use super::stage::RedisStage;
+use super::layout::Layout;
+use super::stage::{RedisStage, WARM_UP};
+use crate::simulate;
 
 /// What any server gets that loads its data where a master has just ended.
 const WHILE_LOADING: &str = "CLIENT PAUSE 1000 WRITE";
@@ -64,4 +68,27 @@ impl Stranger {
             None => Ok(()),
         }
     }
+}
+
+/// Like a master that has come back empty, this stranger has taken as many writes as it has keys.
+#[test]
+fn a_running_stranger_that_gets_the_name_of_a_dead_master_is_left_alone() {
+    simulate(async {
+        let setup = Setup::new(Release::Redis7);
+        let layout = Layout { shards: 1, per_shard: 2, is_named: true, most_lag_ms: 0, setup };
+        let (stage, random) = (RedisStage::new(0, layout, None), &mut StdRng::seed_from_u64(0));
+        let mut stranger = Stranger::start(&stage, random);
+        stranger.fill(&stage, random);
+        stage.create(random).await;
+        let (world, master) = (&stage.world, stage.servers()[0]);
+        assert_eq!(world.run(master, &["SET", "ours", "ours"]), Reply::Status("OK"));
+        sleep(WARM_UP).await;
+
+        world.kill(master);
+        sleep(Duration::from_millis(100)).await;
+        world.point_name(master, world.addr(stranger.server).parse::<SocketAddr>().unwrap().ip());
+        sleep(Duration::from_secs(20)).await;
+        assert_eq!(stranger.check(&stage), Ok(()));
+        assert_eq!(stage.master(0), Some(stage.servers()[1]));
+    });
 }

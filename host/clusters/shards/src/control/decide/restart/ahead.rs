@@ -30,7 +30,10 @@ pub(super) fn has_its_writes(
     let forks = &shard.shard.forks;
     let began_at = forks.shared_since(forks.newest().saturating_sub(1));
     let compared = inputs.evidence(shard).comparison(node);
-    matches!(compared, Some(LogComparison::Diverged { shared, .. }) if shared > began_at)
+    // If the master was empty at its last reading, only a replica can show what it has lost.
+    let known = shard.shard.master().and_then(|it| inputs.health.reading(&it.id));
+    let was_empty = known.is_some_and(|it| it.sequence <= 1) && !node.needs_resync;
+    matches!(compared, Some(LogComparison::Diverged { shared, .. }) if shared > began_at || was_empty)
 }
 
 /// How much a master has lost since its last reading.
@@ -44,6 +47,13 @@ pub(super) fn lost_since(
         None => Some((known.sequence.saturating_sub(now.sequence), "writes"))
             .filter(|(count, _)| *count > 0),
     }
+}
+
+/// How much a Kvrocks master has lost of what it took over with. A new leader may have no other reading of it.
+pub(super) fn lost_since_takeover(shard: ProbedShard<'_>, now: &Probe) -> Option<Amount> {
+    let lost = shard.shard.forks.taken_over_at().saturating_sub(now.sequence);
+    (lost > 0 && now.lineage.is_none() && shard.shard.replaced.is_some())
+        .then_some((lost, "writes"))
 }
 
 /// What the probes say about a restarted master of Redis or Valkey; none for Kvrocks.

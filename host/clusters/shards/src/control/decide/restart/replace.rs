@@ -100,6 +100,14 @@ pub(super) fn replace(
                 let is_safe = |it: &Probe| it.is_held && it.sequence <= best.shared;
                 if !is_witness && !seen.as_ref().is_ok_and(is_safe) {
                     plan.cluster.change_node(&node.id, Node::require_resync);
+                } else if let Ok(theirs) = seen
+                    && node.id != best.node.id
+                    && !theirs.is_held
+                    && inputs.is_at_level_3
+                {
+                    plan.cluster.change_node(&node.id, |it| {
+                        it.compare_from = it.compare_from.or(Some(theirs.sequence))
+                    });
                 }
             }
         }

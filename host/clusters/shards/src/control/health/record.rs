@@ -1,0 +1,213 @@
+//! Adds the probes of one round to the history.
+
+use std::collections::HashSet;
+use std::time::Duration;
+
+use portolan_engine::{ClusterState, NodeError, NodeId, Probe, Role};
+use portolan_types::message;
+use tokio::time::Instant;
+
+use super::{ProbeHistory, RECHECK, Streak, leads};
+use crate::events::EventKind;
+use crate::model::{Cluster, Node};
+use crate::nodes::has_timed_out;
+use crate::options::ShardsOptions;
+use crate::probed::{ProbeResult, ProbedShard};
+
+/// Whether a replaced master in cluster mode has not heard of its successor yet.
+fn is_deposed(node: &Node, probe: &Probe) -> bool {
+    probe.cluster_state == ClusterState::Gossip
+        && (node.role, probe.role) == (Role::Slave, Role::Master)
+        && !node.has_synced
+}
+
+impl ProbeHistory {
+    /// Corrects the probes of replicas that were restarted with their files, and have not been linked since.
+    pub(in crate::control) fn restore_positions(
+        &mut self,
+        cluster: &Cluster,
+        seen: &mut [ProbeResult],
+    ) {
+        for ((index, node), seen) in cluster.nodes().zip(seen) {
+            let (Ok(probe), Some(health)) = (seen, self.nodes.get_mut(&node.id)) else {
+                continue;
+            };
+            let known = health.reading.as_ref().filter(|it| it.process != probe.process);
+            if known.is_some() && !leads(cluster, &cluster.shards[index], node) {
+                health.before_restart = known.cloned();
+            }
+            let has_position =
+                probe.is_linked || node.role == Role::Master && probe.role == Role::Master;
+            health
+                .before_restart
+                .take_if(|it| has_position || it.restore_position(probe).is_none());
+        }
+    }
+
+    /// Records the probes of a round that began at `now`. `excused` nodes are silent because Portolan keeps them busy.
+    pub(in crate::control) fn record_probes(
+        &mut self,
+        cluster: &Cluster,
+        seen: &[ProbeResult],
+        excused: impl Fn(&NodeId) -> bool,
+        options: &ShardsOptions,
+        now: Instant,
+    ) {
+        self.now = now;
+        let ids: HashSet<&NodeId> = cluster.nodes().map(|(_, node)| &node.id).collect();
+        self.nodes.retain(|id, _| ids.contains(id));
+        let handovers = cluster.shards.iter().filter_map(|shard| {
+            let key = (shard.id, shard.handover.as_ref()?.version);
+            Some((key, self.handovers.get(&key).copied().unwrap_or(now)))
+        });
+        self.handovers = handovers.collect();
+        let spacing = options.probe_interval().mul_f64(RECHECK);
+        for shard in cluster.probed(seen) {
+            for (node, seen) in shard.nodes() {
+                if seen.is_ok() || !excused(&node.id) {
+                    self.report_restart_of_deposed(shard, node, seen);
+                    self.record_presence(node, seen, options.failover_after, spacing);
+                }
+                if let Ok(probe) = seen {
+                    self.record_data(node, probe, shard);
+                }
+            }
+            self.record_service(shard, spacing);
+        }
+    }
+
+    /// Counts a miss beside the one that the round is about to record.
+    pub(in crate::control) fn record_further_miss(&mut self, id: &NodeId) {
+        self.nodes.entry(id.clone()).or_default().misses.count += 1;
+    }
+
+    fn record_presence(
+        &mut self,
+        node: &Node,
+        seen: &ProbeResult,
+        failover_after: u32,
+        spacing: Duration,
+    ) {
+        let health = self.nodes.entry(node.id.clone()).or_default();
+        if let Ok(probe) = seen {
+            health.was_replica = probe.role == Role::Slave;
+        }
+        match seen {
+            Err(error) if error.is_absence() || node.role == Role::Master && error.is_stuck() => {
+                health.misses.note(true, self.now, spacing);
+                // A node that is silent may answer again. A node that was replaced does not come back by
+                // waiting.
+                let is_certain = matches!(error, NodeError::Stranger(_));
+                if (is_certain || health.misses.count >= failover_after) && !health.is_down {
+                    health.is_down = true;
+                    let text = match error {
+                        NodeError::Unreachable(reason) => {
+                            message!(
+                                "cluster-does-not-answer",
+                                "{addr} does not answer: {reason}",
+                                addr = node.addr
+                            )
+                        }
+                        error => message!("{addr} {error}", addr = node.addr),
+                    };
+                    self.events.extend((!node.is_resting()).then_some((EventKind::NodeDown, text)));
+                }
+            }
+            // The node is alive; it counts neither as down nor as back.
+            Err(NodeError::Loading) => {}
+            _ => {
+                (health.misses, health.has_accepted) = (Streak::default(), false);
+                if std::mem::take(&mut health.is_down) {
+                    let text =
+                        message!("cluster-answers-again", "{addr} answers again", addr = node.addr);
+                    self.events.extend((!node.is_resting()).then_some((EventKind::NodeUp, text)));
+                    // Problems of the node may be reported again.
+                    self.reported.clear();
+                }
+            }
+        }
+    }
+
+    /// Reports the restart of a replaced Redis or Valkey master that may have gone on taking writes. Only its process could count them.
+    fn report_restart_of_deposed(
+        &mut self,
+        shard: ProbedShard<'_>,
+        node: &Node,
+        seen: &ProbeResult,
+    ) {
+        let health = self.nodes.entry(node.id.clone()).or_default();
+        let Ok(probe) = seen else {
+            health.has_only_ended &=
+                !has_timed_out(seen) && !matches!(seen, Err(NodeError::Stranger(_)));
+            return;
+        };
+        let is_restarted = health
+            .reading
+            .as_ref()
+            .is_some_and(|it| it.lineage.is_some() && it.process != probe.process);
+        let is_leading = leads(shard.cluster, shard.shard, node);
+        if is_restarted && is_deposed(node, probe) {
+            health.has_only_ended &= probe.is_cluster_down;
+            return;
+        }
+        // In cluster mode, a master takes writes for a moment after its handover is stored.
+        let may_have_written = !health.has_only_ended
+            || shard.cluster.uses_gossip() && shard.shard.has_handed_over(node);
+        if is_restarted && !is_leading && !health.was_replica && may_have_written {
+            let text = message!(
+                "cluster-former-master-restarted",
+                "{addr}, a former master of shard {index}, was restarted; if it took writes after it was replaced, they are lost",
+                addr = node.addr,
+                index = shard.index
+            );
+            self.events.push((EventKind::NodeUp, text));
+        }
+        health.has_only_ended = is_leading;
+    }
+
+    fn record_data(&mut self, node: &Node, probe: &Probe, probed: ProbedShard<'_>) {
+        let (shard, is_restarted) = (probed.shard, !self.is_trusted(&node.id, probe));
+        let is_unreported = is_deposed(node, probe) && self.reading(&node.id).is_some();
+        if is_restarted && (leads(probed.cluster, shard, node) || is_unreported) {
+            return;
+        }
+        let (health, slots) = (self.nodes.entry(node.id.clone()).or_default(), &shard.slots);
+        if node.role == Role::Master {
+            health.as_master = Some((probe.into(), slots.clone()));
+        }
+        // A restart can remove the mark of a resynchronisation, as the full copy would.
+        health.resync.take_if(|_| is_restarted);
+        (health.is_suspect, health.read_at) = (false, Some(self.now));
+        health.before = health.reading.replace(probe.into()).map(|it| it.sequence);
+        if health.before != Some(probe.sequence) {
+            health.written_at = Some(self.now);
+        }
+        health.slots.1 = health.slots.0 == *slots;
+        if !health.slots.1 {
+            health.slots.0 = slots.clone();
+        }
+    }
+
+    fn record_service(&mut self, shard: ProbedShard<'_>, spacing: Duration) {
+        let master = shard.master().and_then(|(master, seen)| {
+            let probe = seen.as_ref().ok()?;
+            (probe.role == Role::Master && self.is_trusted(&master.id, probe)).then_some(probe)
+        });
+        let refuses = master.map(|probe| probe.write_refusal.is_some());
+        for (node, seen) in shard.nodes() {
+            let health = self.nodes.entry(node.id.clone()).or_default();
+            let is_master = node.role == Role::Master;
+            let is_apart = !is_master && !seen.as_ref().is_ok_and(|probe| probe.is_linked);
+            health.appointed.note(node.is_appointed(), self.now, spacing);
+            health.refusals.note(is_master && refuses == Some(true), self.now, spacing);
+            health.stable.note(is_master && refuses == Some(false), self.now, spacing);
+            let differs = |probe| shard.lacks_keys(probe) || shard.copies_another(probe);
+            health.unlike_master.note(
+                master.is_some() && seen.as_ref().is_ok_and(differs),
+                self.now,
+                spacing,
+            );
+            health.apart.note(is_apart && master.is_some(), self.now, spacing);
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! What this member knows of the process at the address of each node.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use portolan_engine::{NodeId, Probe};
+use tokio::time::Instant;
+
+use super::prune_if_full;
+use crate::control::DataReading;
+
+/// A node that was not probed for so long may be forgotten.
+const UNUSED: Duration = Duration::from_secs(24 * 3_600);
+
+struct KnownProcess {
+    /// The last answer that was the node's.
+    reading: Option<DataReading>,
+    /// The replication id in the first answer of that process.
+    first_history: Option<String>,
+    /// A process whose data was compared, and is not the shard's.
+    refuted: Option<String>,
+    used_at: Instant,
+}
+
+/// Clones share what is known.
+#[derive(Clone, Default)]
+pub(super) struct KnownProcesses(Arc<Mutex<HashMap<NodeId, KnownProcess>>>);
+
+impl KnownProcesses {
+    pub(super) fn remember(&self, id: &NodeId, probe: &Probe) {
+        self.with(id, |known| {
+            if known.reading.replace(probe.into()).is_none_or(|it| it.process != probe.process) {
+                known.first_history = probe.lineage.as_ref().map(|it| it.id.clone());
+            }
+        });
+    }
+
+    /// Whether the process of a node has left the history that it had at first, as it does with a full copy.
+    pub(super) fn has_changed_history(&self, id: &NodeId, now: &DataReading) -> bool {
+        self.with(id, |known| {
+            let both = known.first_history.as_ref().zip(now.lineage.as_ref());
+            known.reading.as_ref().is_some_and(|it| it.process == now.process)
+                && both.is_some_and(|(first, now)| now.ids().all(|id| id != first))
+        })
+    }
+
+    pub(super) fn reading(&self, id: &NodeId) -> Option<DataReading> {
+        self.with(id, |known| known.reading.clone())
+    }
+
+    pub(super) fn refute(&self, id: &NodeId, probe: &Probe) {
+        self.with(id, |known| known.refuted = probe.process.clone());
+    }
+
+    pub(super) fn is_refuted(&self, id: &NodeId, probe: &Probe) -> bool {
+        self.with(id, |known| known.refuted.is_some() && known.refuted == probe.process)
+    }
+
+    fn with<T>(&self, id: &NodeId, visit: impl FnOnce(&mut KnownProcess) -> T) -> T {
+        let (mut all, used_at) = (self.0.lock(), Instant::now());
+        prune_if_full(&mut all, |known| used_at - known.used_at < UNUSED);
+        let known = all.entry(id.clone()).or_insert(KnownProcess {
+            reading: None,
+            first_history: None,
+            refuted: None,
+            used_at,
+        });
+        known.used_at = used_at;
+        visit(known)
+    }
+}
