@@ -31,6 +31,8 @@ const LAST_LOOK: Duration = Duration::from_millis(200);
 const LOOK_AGAIN: (Duration, u32) = (Duration::from_millis(100), 10);
 /// How long the logs of a replica and its restarted master may take to be compared.
 const COMPARE: Duration = Duration::from_secs(3);
+/// How many writes before the end of the shorter log the comparison begins, if the master has lost some.
+const OVERLAP: u64 = 1_000;
 
 /// What one round has found out about a cluster.
 #[derive(Debug, Default)]
@@ -183,6 +185,10 @@ impl Observer<'_> {
             let known =
                 self.health.reading(&master.id).map(|known| known.sequence).or(taken_over_at);
             let from = |_: &Node, replica: &Probe| match (known, replica.is_linked) {
+                // A replica that was linked again for a moment has new writes on top of the lost ones.
+                (Some(known), _) if known > probe.sequence => {
+                    Some(probe.sequence.min(replica.sequence).saturating_sub(OVERLAP))
+                }
                 // Without an earlier reading, nothing says that the master was restarted, unless a replica has lost its link.
                 // A replica that is linked again may be far beyond the point at which the master was restarted.
                 (known, true) => known,
