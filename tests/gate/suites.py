@@ -35,7 +35,13 @@ VENDOR_SDKS = Stage(
     (SERVERS,),
     INSTALLERS,
 )
-PATRONI = Stage("patroni", "tests/python.sh tests/patroni", "install", (TOOLS,), ("tests/patroni", *INSTALLERS))
+PATRONI = Stage(
+    "patroni",
+    "tests/python.sh tests/patroni && tests/python.sh tests/patroni-3.0",
+    "install",
+    (TOOLS,),
+    ("tests/patroni", "tests/patroni-3.0", *INSTALLERS),
+)
 HELM = Stage("helm", "tests/conda.sh helm", "install", (SERVERS,), ("tests/conda.sh",))
 PYTEST = Stage(
     "pytest",
@@ -166,7 +172,7 @@ OTHERS = [
     ),
     stories(
         "resources",
-        minutes=1,
+        minutes=3,
         modules="site_resources",
         subject="""host/sites host/cli/commands/src/sites* plugins/patroni plugins/http wit/site-0.1.0
                    tests/hostile/guest-resource""",

@@ -26,13 +26,16 @@ pub(crate) struct Status {
     #[serde(default)]
     pub(crate) xlog: Xlog,
     #[serde(default)]
-    replication_state: String,
+    pub(crate) replication_state: String,
     #[serde(default)]
     pub(crate) replication: Vec<Sender>,
     #[serde(default)]
     pub(crate) tags: Map<String, Value>,
     #[serde(default)]
     pub(crate) pause: bool,
+    /// Whether no member holds the leader lock.
+    #[serde(default)]
+    pub(crate) cluster_unlocked: bool,
     #[serde(default)]
     pub(crate) sync_standby: bool,
     #[serde(default)]
@@ -47,6 +50,8 @@ pub(crate) struct Status {
 
 #[derive(Deserialize)]
 pub(crate) struct Identity {
+    /// Patroni reports it from 3.2 on. For older ones, it is taken from `/cluster`.
+    #[serde(default)]
     pub(crate) name: String,
 }
 
@@ -120,6 +125,13 @@ impl Status {
 
     pub(crate) fn is_streaming(&self) -> bool {
         self.replication_state == "streaming"
+    }
+
+    /// Whether this member sends its log to a replica.
+    pub(crate) fn streams_to(&self, name: &str) -> bool {
+        self.replication
+            .iter()
+            .any(|it| it.application_name == name && it.state.as_deref() == Some("streaming"))
     }
 
     /// How much of the log it has.

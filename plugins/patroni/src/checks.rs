@@ -35,11 +35,7 @@ pub(crate) fn replication(
     replica: &Status,
 ) -> Result<Result<String, String>, Failure> {
     let (name, source) = (&replica.patroni.name, &primary.patroni.name);
-    let is_heard = replica.tags.contains_key("replicatefrom")
-        || primary
-            .replication
-            .iter()
-            .any(|it| it.application_name == *name && it.state.as_deref() == Some("streaming"));
+    let is_heard = replica.tags.contains_key("replicatefrom") || primary.streams_to(name);
     if replica.database_system_identifier != primary.database_system_identifier {
         return Ok(Err(format!("{name} and {source} belong to different databases")));
     }
@@ -76,14 +72,10 @@ pub(crate) fn replication(
     })
 }
 
-pub(crate) fn is_synchronous(replica: &Status) -> bool {
-    replica.sync_standby || replica.quorum_standby
-}
-
 /// In synchronous mode, Patroni promotes only a synchronous standby.
 pub(crate) fn synchronous(target: &Status) -> Result<String, String> {
     let name = &target.patroni.name;
-    match is_synchronous(target) {
+    match target.sync_standby || target.quorum_standby {
         true => Ok(format!("{name} is a synchronous standby")),
         false => Err(format!(
             "{name} is no synchronous standby, and in synchronous mode Patroni promotes no other"

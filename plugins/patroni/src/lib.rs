@@ -4,6 +4,7 @@
 
 mod api;
 mod checks;
+mod old_releases;
 
 use portolan_plugin::Host;
 use portolan_plugin::http::SendError;
@@ -25,6 +26,8 @@ const SLOW: u64 = 3;
 const SKIPPED_FOR: u32 = 15;
 /// How long the address of a member's database is kept. Seconds.
 const ADDRESS_KEPT: u32 = 60;
+/// How long the primary's last position is kept. Seconds.
+const POSITION_KEPT: u32 = 86_400;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -89,7 +92,18 @@ fn address(host: &dyn Host, node: &Node, status: &Status) -> Result<Option<Strin
     Ok(found.inspect(|it| host.cache(&key, it, ADDRESS_KEPT)))
 }
 
-fn instance(host: &dyn Host, node: &Node, primary: Option<&Status>) -> Result<Instance, Failure> {
+/// The end of the log. Without a primary, it is the most that the last primary or any replica was seen to have.
+fn written(host: &dyn Host, nodes: &[Node]) -> Option<u64> {
+    if let Some((_, primary)) = primaries(nodes).first() {
+        return primary
+            .position()
+            .inspect(|it| host.cache("written", &it.to_string(), POSITION_KEPT));
+    }
+    let received = nodes.iter().filter_map(|it| it.status.as_ref().ok()?.position());
+    received.chain(host.cached("written").and_then(|it| it.parse().ok())).max()
+}
+
+fn instance(host: &dyn Host, node: &Node, written: Option<u64>) -> Result<Instance, Failure> {
     let status = match &node.status {
         Ok(status) => status,
         Err(reason) => return Ok(Instance::unknown(node.name(), None, reason.clone())),
@@ -100,7 +114,7 @@ fn instance(host: &dyn Host, node: &Node, primary: Option<&Status>) -> Result<In
         it if it.is_replica() => (Role::Standby, "it has no replication link".to_owned()),
         it => (Role::Unknown, format!("its state is {}", it.state)),
     };
-    let positions = primary.and_then(Status::position).zip(status.position());
+    let positions = written.zip(status.position());
     Ok(Instance {
         name: node.name().to_owned(),
         address: address(host, node, status)?
@@ -122,7 +136,10 @@ fn instance(host: &dyn Host, node: &Node, primary: Option<&Status>) -> Result<In
 
 impl Patroni {
     fn ask_all(&self, host: &dyn Host, wanted: &str) -> Result<Vec<Node<'_>>, Failure> {
-        self.nodes.iter().map(|url| look_at(host, url, authority(url) == wanted)).collect()
+        let asked = self.nodes.iter().map(|url| look_at(host, url, authority(url) == wanted));
+        let mut nodes = asked.collect::<Result<Vec<_>, _>>()?;
+        old_releases::complete(host, &mut nodes)?;
+        Ok(nodes)
     }
 
     /// Orders a switchover or a failover. Patroni answers only when it has finished.
@@ -150,8 +167,8 @@ impl Patroni {
 impl SiteResource for Patroni {
     fn observe(&self, host: &dyn Host) -> Result<Vec<Instance>, Failure> {
         let nodes = self.ask_all(host, "")?;
-        let primary = primaries(&nodes).first().map(|it| it.1);
-        nodes.iter().map(|node| instance(host, node, primary)).collect()
+        let written = written(host, &nodes);
+        nodes.iter().map(|node| instance(host, node, written)).collect()
     }
 
     fn readiness(&self, host: &dyn Host, scenario: &Scenario) -> Result<Assessment, Failure> {
@@ -231,11 +248,12 @@ impl SiteResource for Patroni {
             .saturating_mul(1_000);
         Ok(Assessment {
             findings,
+            // One standby of a quorum need not have every commit.
             may_lose_data: is_loss
                 && !target.is_primary()
-                && !(is_synchronous && checks::is_synchronous(target)),
-            // A primary that cannot renew its lease steps down, unless Patroni is paused.
-            fences: !target.pause,
+                && !(is_synchronous && target.sync_standby),
+            // Without a watchdog, PostgreSQL goes on after Patroni has died. The API does not show whether there is one.
+            fences: false,
             recovery_ms: (!target.pause).then(|| u32::try_from(lease_ms).unwrap_or(u32::MAX)),
         })
     }
@@ -268,9 +286,11 @@ impl SiteResource for Patroni {
                 )?;
                 Ok(Outcome { may_lose_data })
             }
-            [] if order.may_lose_data => {
+            [] if order.may_lose_data && !target.cluster_unlocked => Err(Failure::Permanent(
+"Patroni's leader still holds its lock, so the primary may be alive or restarting; Patroni chooses a successor when the lock expires".to_owned())),
+[] if order.may_lose_data => {
                 self.order(host, node, "failover", &json!({"candidate": candidate}))?;
-                Ok(Outcome { may_lose_data: !checks::is_synchronous(target) })
+                Ok(Outcome { may_lose_data: !target.sync_standby })
             }
             ref all => Err(Failure::Transient(format!(
                 "{} members say that they are the primary",

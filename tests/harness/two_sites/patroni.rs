@@ -39,6 +39,11 @@ pub struct Patroni {
 impl TwoSites {
     /// Starts them, with the primary in the east and the table `writes`, and waits until the west follows.
     pub async fn patroni(&self) -> Patroni {
+        self.patroni_from("patroni").await
+    }
+
+    /// The same with the release that the `requirements.txt` in a folder of `tests` names.
+    pub async fn patroni_from(&self, folder: &'static str) -> Patroni {
         let ports = [(); 4].map(|()| Port::reserve());
         let witness = self.network.as_ref().map_or(Ipv4Addr::LOCALHOST, |it| it.address(WITNESS));
         let mut patroni = Patroni {
@@ -46,7 +51,7 @@ impl TwoSites {
             store: None,
             hosts: Site::ALL.map(|it| self.address(it)),
             store_address: (witness, ports[2].number()).into(),
-            python: tokio::task::spawn_blocking(python).await.expect("install Patroni"),
+            python: tokio::task::spawn_blocking(|| python(folder)).await.expect("install Patroni"),
             ports,
             home: TempDir::new().expect("create a temporary directory"),
             network: self.network.clone(),
@@ -73,10 +78,10 @@ impl TwoSites {
     }
 }
 
-fn python() -> PathBuf {
+fn python(folder: &str) -> PathBuf {
     let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
     let output = Command::new(tests.join("python.sh"))
-        .arg(tests.join("patroni"))
+        .arg(tests.join(folder))
         .output()
         .expect("run python.sh");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
@@ -237,6 +242,11 @@ impl Patroni {
     /// Waits until the primary is at a site, and the other one follows it.
     pub async fn is_at(&self, site: Site) {
         self.answers(site, "/primary").await;
-        self.says(site.other(), "it streams", |it| it["replication_state"] == "streaming").await;
+        self.says(site, "it sends its log", |it| it["replication"][0]["state"] == "streaming")
+            .await;
+        // Patroni 3.0 reports neither its name nor its link.
+        let streams =
+            |it: &Value| it["replication_state"] == "streaming" || it["patroni"]["name"].is_null();
+        self.says(site.other(), "it streams", streams).await;
     }
 }

@@ -44,6 +44,8 @@ site-if-no-harm-accept-portolan = { $addr } { $difference }；如果没有影响
 site-instance-answers = 实例 { $instance } 已恢复应答
 site-instance-at = 位于 { $site } 的 { $name }
 site-instance-fails = 实例 { $instance } 故障：{ $note }
+site-instance-lag = 与最后一次观测相比，{ $instance } 缺少 { $bytes } 字节
+site-instance-lag-unknown = { $instance } 的延迟未知
 site-instance-no-address = 实例 { $instance } 没有属于站点或已授权主机的 IP 地址；请用 `portolan site resource set { $name } --address INSTANCE=ADDRESS` 指定
 site-instance-no-site = 不知道其实例 { $instance } 所在的站点；请用 `portolan site resource set { $name } --site INSTANCE=SITE` 指定
 site-is-approved-by = { $by } 批准了 { $name }
@@ -140,6 +142,7 @@ site-resource-cannot-fence = 其插件无法隔离丢失的实例，因此不会
 site-resource-down = 资源 { $name } 没有活动实例；{ $next }
 site-resource-elsewhere = 资源 { $name } 的活动实例是 { $active }，而不是 { $to }
 site-resource-failed-over = 其自身的管理程序已用 { $to } 替换 { $from }
+site-resource-has-own-manager = 继任实例由其自身的管理程序选出，因此 `automatic` 等同于 `follow`
 site-resource-instance-sick = 资源 { $name } 的实例 { $instance } 不健康：{ $note }
 site-resource-lost = 多数投票成员无法连通 { $instance }
 site-resource-may-have-lost = { $name } 的插件表示此次切换可能丢失了数据
@@ -166,7 +169,7 @@ site-resource-stays = 由于计划被强制执行，资源 { $name } 留在原�
 site-resource-unobserved = 无法观测资源 { $name }：{ $error }
 site-resource-waits-for-manager = Portolan 正在等待其自身的管理程序完成替换
 site-resource-waits-for-person = 请确认原实例已停止，然后运行 `portolan site resource move { $name } --to SITE --force`
-site-resource-will-be-moved = 多数投票成员确认后，Portolan 将切换它
+site-resource-will-be-moved = 除非它有自己的管理程序，否则多数投票成员确认后，Portolan 将切换它
 site-resources-wait = 这些资源会相互等待：{ $names }
 site-resumed-by = 由 { $by } 恢复
 site-returns-from = 站点 { $site } 开始回切

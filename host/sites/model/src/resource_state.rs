@@ -55,6 +55,18 @@ pub struct Instance {
 }
 
 impl Instance {
+    /// How far the instance was behind, for the report of a move that may have lost data.
+    pub fn last_lag(&self) -> Message {
+        let instance = self.label();
+        match self.lag {
+            Some(bytes) => message!(
+                "site-instance-lag",
+                "{instance} lacked {bytes} bytes of what was last seen"
+            ),
+            None => message!("site-instance-lag-unknown", "the lag of {instance} was not known"),
+        }
+    }
+
     /// Whether it stands at this site.
     pub fn is_at(&self, site: &str) -> bool {
         self.site.as_deref().is_some_and(|it| is_same_site(it, site))
@@ -304,7 +316,7 @@ impl ResourceState {
             ),
             (None, LossRule::Automatic) => message!(
                 "site-resource-will-be-moved",
-                "Portolan moves it once a majority of the voters agrees"
+                "unless it has its own manager, Portolan moves it once a majority of the voters agrees"
             ),
             (None, LossRule::Ask) => message!(
                 "site-resource-waits-for-person",

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use portolan_api_types::resource::{NoOptions, Resource as _};
 use portolan_api_types::sites::{self, MoveRequest, ResourceList, ResourceView, SiteResources};
-use portolan_site_model::{Instance, LossRule};
+use portolan_site_model::{Instance, InstanceRole, LossRule};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -193,6 +193,8 @@ impl ResourceCommand {
 
 async fn move_to(session: &Session, name: &str, request: MoveRequest) -> Result<(), ClientError> {
     let mut reply = session.api.call(sites::move_resource(name, &request)).await?;
+    let before: Vec<Instance> =
+        serde_json::from_value(reply.json()["state"]["instances"].clone()).unwrap_or_default();
     while !reply.json()["state"]["order"].is_null() {
         sleep(LOOK_EVERY).await;
         reply = session.api.call(SiteResources::get(name)).await?;
@@ -200,7 +202,13 @@ async fn move_to(session: &Session, name: &str, request: MoveRequest) -> Result<
     if let Some(failure) = reply.json()["state"]["failure"].as_str() {
         return Err(ClientError::Failed(format!("the resource {name} was not moved: {failure}")));
     }
-    session.print(&reply, |view| format!("the resource {name} is active at {}", active(&view)))
+    session.print(&reply, |view| {
+        let mut standbys =
+            before.iter().filter(|it| request.force && it.role == InstanceRole::Standby);
+        let forced = standbys.find(|it| view.state.active.as_ref() == Some(&it.name));
+        let loss = forced.map(|it| format!("\nthe move may have lost data: {}", it.last_lag()));
+        format!("the resource {name} is active at {}{}", active(&view), loss.unwrap_or_default())
+    })
 }
 
 fn active(view: &ResourceView) -> String {

@@ -9,11 +9,13 @@ use portolan_consensus::Consistency::Stale;
 use portolan_consensus::documents::LostRace as _;
 use portolan_consensus::{Revision, Worker};
 use portolan_site_model::{
-    Instance, InstanceRole, LossRule, MoveOrder, ResourceState, SiteEvent, SitesError, Trial,
+    Effort, Instance, InstanceRole, LossRule, MoveOrder, ResourceState, SiteEvent, SitesError,
+    Trial,
 };
 use portolan_types::{Message, ToMessage as _, message, now_ms};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::forecast::choose;
 use super::mover::{Move, Progress, Terms};
 use super::states;
 use crate::catalogue::{NamedDocument as _, SealedResource};
@@ -143,6 +145,13 @@ async fn act(sites: &Sites, name: &str, rested: &mut Instant) -> Result<(), Site
     {
         return Ok(());
     }
+    // A manager that is told whom to promote skips its own checks of that candidate's data.
+    let (standbys, gone) = (state.standbys(), [lost.name.clone()]);
+    let assessed = choose(&handle, &standbys, (None, &gone), Effort::Routine).await;
+    if assessed.is_ok_and(|it| it.is_some_and(|(_, it)| it.recovery_ms.is_some())) {
+        *rested = Instant::now() + AUTOMATIC_AFTER;
+        return Ok(());
+    }
     let text = message!(
         "site-resource-lost",
         "a majority of the voters does not reach {instance}",
@@ -164,8 +173,12 @@ fn successors<'a>(state: &'a ResourceState, to: Option<&str>) -> Option<Vec<&'a 
     (!state.sole_active().is_some_and(is_wanted)).then(|| all.filter(|it| is_wanted(it)).collect())
 }
 
-/// Returns whether data may have been lost. A later order ends this one.
-async fn carry_out(sites: &Sites, name: &str, order: &MoveOrder) -> Result<bool, SitesError> {
+/// Returns the successor as it was before the move, if data may have been lost. A later order ends this one.
+async fn carry_out(
+    sites: &Sites,
+    name: &str,
+    order: &MoveOrder,
+) -> Result<Option<Instance>, SitesError> {
     let terms = match (&order.to, order.force) {
         (None, _) => Terms::AfterLoss,
         (_, true) => Terms::Forced,
@@ -194,7 +207,7 @@ async fn carry_out(sites: &Sites, name: &str, order: &MoveOrder) -> Result<bool,
             {
                 sleep(CALM).await;
             }
-            result => return result.map(|()| progress.may_have_lost),
+            result => return result.map(|()| progress.target.filter(|_| progress.may_have_lost)),
         }
     }
 }
@@ -203,7 +216,7 @@ async fn conclude(
     sites: &Sites,
     name: &str,
     order: &MoveOrder,
-    result: Result<bool, SitesError>,
+    result: Result<Option<Instance>, SitesError>,
 ) -> Result<(), SitesError> {
     let store = &sites.store;
     // A leader that is cut off fails at everything, and the next one may not.
@@ -213,14 +226,18 @@ async fn conclude(
         return Ok(());
     }
     let failure: Option<Message> = result.as_ref().err().map(|it| it.to_message());
-    let text = match (&failure, result.is_ok_and(|may_have_lost| may_have_lost)) {
+    let text = match (&failure, result.ok().flatten()) {
         (Some(error), _) => (state.failure != failure)
             .then(|| message!("site-resource-move-failed", "the move has failed: {error}")),
-        (None, true) => Some(message!(
-            "site-resource-may-have-lost",
-            "the plugin of {name} says that its move may have lost data"
+        (None, Some(target)) => Some(message!(
+            "{loss}: {lag}",
+            loss = message!(
+                "site-resource-may-have-lost",
+                "the plugin of {name} says that its move may have lost data"
+            ),
+            lag = target.last_lag()
         )),
-        (None, false) => None,
+        (None, None) => None,
     };
     let events = Vec::from_iter(text.map(|it| (SiteEvent::Order, it)));
     let end = |it: &mut ResourceState| {

@@ -139,6 +139,13 @@ pub(super) fn may_lose_data(target: &Instance) -> Message {
     )
 }
 
+pub(super) fn has_own_manager() -> Message {
+    message!(
+        "site-resource-has-own-manager",
+        "its own manager chooses the successor, so `automatic` means `follow`"
+    )
+}
+
 pub(super) fn cannot_fence() -> Message {
     message!(
         "site-resource-cannot-fence",
@@ -291,7 +298,9 @@ impl Outlook {
     ) -> Option<u64> {
         let own_ms = assessment.recovery_ms.map(u64::from);
         let (state, message, takes_ms) = match (rule, own_ms) {
-            (LossRule::Automatic, _) if !assessment.fences => (Proof::Failed, cannot_fence(), None),
+            (LossRule::Automatic, None) if !assessment.fences => {
+                (Proof::Failed, cannot_fence(), None)
+            }
             (LossRule::Automatic, None) => {
                 let takes_ms = quorum.election_ms + millis(AUTOMATIC_AFTER + WITHIN);
                 let seconds = takes_ms.div_ceil(1_000);
@@ -330,6 +339,9 @@ impl Outlook {
             ),
         };
         self.note(name, state, message);
+        if rule == LossRule::Automatic && own_ms.is_some() {
+            self.note(&format!("{name}: on_loss"), Proof::Proven, has_own_manager());
+        }
         takes_ms
     }
 }

@@ -7,7 +7,7 @@ use portolan_site_model::{Effort, Home, Instance, InstanceRole, ResourceState, S
 use portolan_types::{Message, message, now_ms};
 use tokio::time::{Instant, sleep};
 
-use super::forecast::{cannot_fence, choose, may_lose_data, no_successor};
+use super::forecast::{cannot_fence, choose, has_own_manager, may_lose_data, no_successor};
 use super::states;
 use crate::sites::Sites;
 
@@ -138,6 +138,9 @@ impl Move<'_> {
             return wait(no_successor());
         };
         match (assessment.findings.iter().find(|it| it.state == wit::Proof::Failed), self.terms) {
+            (_, Terms::AfterLoss) if assessment.recovery_ms.is_some() => {
+                Err(SitesError::Conflict(has_own_manager()))
+            }
             (_, Terms::AfterLoss) if !assessment.fences => {
                 Err(SitesError::Conflict(cannot_fence()))
             }

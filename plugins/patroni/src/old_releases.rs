@@ -1,0 +1,53 @@
+//! Completes the status of Patroni before 3.2, which lacks the member's name, and may lack the state of its link.
+
+use portolan_plugin::Host;
+use portolan_plugin::resource::{Failure, authority};
+
+use crate::SKIPPED_FOR;
+use crate::api::{Cluster, Node};
+
+/// How long a member's name is kept after its last use. Seconds.
+const NAME_KEPT: u32 = 3_600;
+
+pub(crate) fn complete(host: &dyn Host, nodes: &mut [Node]) -> Result<(), Failure> {
+    for index in 0..nodes.len() {
+        if !nodes[index].status.as_ref().is_ok_and(|it| it.patroni.name.is_empty()) {
+            continue;
+        }
+        let name = name_of(host, &nodes[index])?;
+        let mut senders = nodes.iter().filter_map(|it| it.status.as_ref().ok());
+        let is_streaming = name.as_ref().is_ok_and(|name| senders.any(|it| it.streams_to(name)));
+        match (name, &mut nodes[index].status) {
+            (Ok(name), Ok(status)) => {
+                status.patroni.name = name;
+                if is_streaming && status.replication_state.is_empty() {
+                    "streaming".clone_into(&mut status.replication_state);
+                }
+            }
+            (Err(reason), status) => *status = Err(reason),
+            (Ok(_), Err(_)) => {}
+        }
+    }
+    Ok(())
+}
+
+/// The name under which `/cluster` lists a node. Without its store, a member lets that request wait, so failures are kept too.
+fn name_of(host: &dyn Host, node: &Node) -> Result<Result<String, String>, Failure> {
+    let [name_key, failure_key] = ["name", "no name"].map(|it| format!("{it} {}", node.url));
+    if let Some(reason) = host.cached(&failure_key) {
+        return Ok(Err(reason));
+    }
+    let found = match host.cached(&name_key) {
+        Some(name) => Ok(name),
+        None => node.get::<Cluster>(host, "cluster")?.and_then(|cluster| {
+            let member = cluster.members.into_iter().find(|it| authority(&it.api_url) == node.name());
+            let reason = "Patroni before 3.2 does not say its name: list it in `nodes` by its `restapi.connect_address`";
+            member.map(|it| it.name).ok_or_else(|| reason.to_owned())
+        }),
+    };
+    match &found {
+        Ok(name) => host.cache(&name_key, name, NAME_KEPT),
+        Err(reason) => host.cache(&failure_key, reason, SKIPPED_FOR),
+    }
+    Ok(found)
+}
