@@ -69,7 +69,12 @@ impl Nodes {
         master: &Node,
         replica: &Node,
     ) -> Vec<Difference> {
-        let both = tokio::try_join!(self.profile(cluster, master), self.profile(cluster, replica));
+        // A profile takes many round trips, so a distant or busy node needs longer for it than a probe may take.
+        let profile = async |node: &Node| {
+            let (engine, access) = self.reach(cluster, node)?;
+            engine.profile(&access).await
+        };
+        let both = tokio::try_join!(profile(master), profile(replica));
         let all = both.map(|(master, replica)| replica.differences_from(&master));
         Vec::from_iter(unaccepted(&all.unwrap_or_default(), cluster).cloned())
     }
