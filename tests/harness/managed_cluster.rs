@@ -182,14 +182,17 @@ impl ManagedCluster {
         job.ok_or_else(|| format!("{jobs:?}"))
     }
 
-    /// Waits until a migration is in this state, for as long as its slots go on to move.
+    /// Waits until a migration is in this state, for as long as its slots or keys go on to move.
     pub async fn job_is(&self, id: u64, state: &str) -> Value {
+        let progress = |job: &Value| {
+            job["slots_done"].as_u64().map(|slots| (slots, job["keys_moved"].as_u64()))
+        };
         let mut moved = None;
         loop {
             let what = format!("migration {id} is {state} or gets on");
             let job = eventually(&what, async || {
                 let job = self.job(id).await?;
-                if job["state"] == state || job["slots_done"].as_u64() != moved {
+                if job["state"] == state || progress(&job) > moved {
                     Ok(job)
                 } else {
                     Err(job.to_string())
@@ -199,7 +202,7 @@ impl ManagedCluster {
             if job["state"] == state {
                 return job;
             }
-            moved = job["slots_done"].as_u64();
+            moved = progress(&job);
         }
     }
 }
