@@ -28,6 +28,8 @@ const SKIPPED_FOR: u32 = 15;
 const ADDRESS_KEPT: u32 = 60;
 /// How long the primary's last position is kept. Seconds.
 const POSITION_KEPT: u32 = 86_400;
+/// The key of that position in the cache.
+const WRITTEN: &str = "written";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -97,10 +99,10 @@ fn written(host: &dyn Host, nodes: &[Node]) -> Option<u64> {
     if let Some((_, primary)) = primaries(nodes).first() {
         return primary
             .position()
-            .inspect(|it| host.cache("written", &it.to_string(), POSITION_KEPT));
+            .inspect(|it| host.cache(WRITTEN, &it.to_string(), POSITION_KEPT));
     }
     let received = nodes.iter().filter_map(|it| it.status.as_ref().ok()?.position());
-    received.chain(host.cached("written").and_then(|it| it.parse().ok())).max()
+    received.chain(host.cached(WRITTEN).and_then(|it| it.parse().ok())).max()
 }
 
 fn instance(host: &dyn Host, node: &Node, written: Option<u64>) -> Result<Instance, Failure> {
@@ -129,7 +131,9 @@ fn instance(host: &dyn Host, node: &Node, written: Option<u64>) -> Result<Instan
         healthy: note.is_empty(),
         lag: positions
             .filter(|_| role == Role::Standby)
-            .map(|(written, has)| written.saturating_sub(has)),
+            .map(|(written, has)| written.saturating_sub(has))
+            // Only a primary's position can show that a replica lacks nothing.
+            .filter(|lag| *lag > 0 || host.cached(WRITTEN).is_some()),
         note,
     })
 }

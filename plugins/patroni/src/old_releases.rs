@@ -6,8 +6,8 @@ use portolan_plugin::resource::{Failure, authority};
 use crate::SKIPPED_FOR;
 use crate::api::{Cluster, Node};
 
-/// How long a member's name is kept after its last use. Seconds.
-const NAME_KEPT: u32 = 3_600;
+/// How long a member's name is kept. Seconds.
+const NAME_KEPT: u32 = 600;
 
 pub(crate) fn complete(host: &dyn Host, nodes: &mut [Node]) -> Result<(), Failure> {
     for index in 0..nodes.len() {
@@ -37,14 +37,14 @@ fn name_of(host: &dyn Host, node: &Node) -> Result<Result<String, String>, Failu
     if let Some(reason) = host.cached(&failure_key) {
         return Ok(Err(reason));
     }
-    let found = match host.cached(&name_key) {
-        Some(name) => Ok(name),
-        None => node.get::<Cluster>(host, "cluster")?.and_then(|cluster| {
+    if let Some(name) = host.cached(&name_key) {
+        return Ok(Ok(name));
+    }
+    let found = node.get::<Cluster>(host, "cluster")?.and_then(|cluster| {
             let member = cluster.members.into_iter().find(|it| authority(&it.api_url) == node.name());
             let reason = "Patroni before 3.2 does not say its name: list it in `nodes` by its `restapi.connect_address`";
             member.map(|it| it.name).ok_or_else(|| reason.to_owned())
-        }),
-    };
+        });
     match &found {
         Ok(name) => host.cache(&name_key, name, NAME_KEPT),
         Err(reason) => host.cache(&failure_key, reason, SKIPPED_FOR),
