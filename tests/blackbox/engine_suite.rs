@@ -147,6 +147,11 @@ async fn a_handshake_without_an_answer_is_called_off() {
         assert!(servers[0].call(&["INFO", "commandstats"]).await.text().contains("cluster|meet"));
         let known = servers[0].call(&["CLUSTER", "NODES"]).await.text();
         assert_eq!(known.trim().lines().count(), 1, "{known}");
+        let member = servers[1].call(&["CLUSTER", "INFO"]).await.text();
+        assert!(
+            member.contains("cluster_my_epoch:2"),
+            "it has its epoch before any MEET: {member}"
+        );
     }
 }
 

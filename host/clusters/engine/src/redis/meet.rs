@@ -50,8 +50,9 @@ impl Redis {
         topology: &Topology,
     ) -> Result<Vec<Handshake>, NodeError> {
         self.set_first_epoch(node, view, topology).await?;
-        let due =
-            try_join_all(topology.members.iter().map(|it| self.due_handshake(node, view, it)));
+        let due = try_join_all(
+            topology.members.iter().map(|it| self.due_handshake(node, view, it, topology)),
+        );
         let mut due = Vec::from_iter(due.await?.into_iter().flatten());
         due.retain_mut(|it| (&mut it.member_ended).now_or_never().is_none());
         if !due.is_empty() {
@@ -114,6 +115,7 @@ impl Redis {
         node: &NodeAccess,
         view: &GossipView,
         member: &TopologyNode,
+        topology: &Topology,
     ) -> Result<Option<Handshake>, NodeError> {
         let entry = view.get(&member.id);
         if entry.is_some_and(|entry| entry.is_connected && entry.is_there()) {
@@ -122,7 +124,12 @@ impl Redis {
         let Some(there) = self.view_beside(node, member).await else {
             return Ok(None);
         };
-        let member_ended = self.links.closed(&node.to(&member.addr)).boxed();
+        let access = node.to(&member.addr);
+        let member_ended = self.links.closed(&access).boxed();
+        // The member's own push may come later, and a node that knows another takes no first epoch.
+        if self.set_first_epoch(&access, &there, topology).await.is_err() {
+            return Ok(None);
+        }
         let (ip, port) = (resolve(&member.addr).await?, member.addr.port());
         let known = entry.and_then(|entry| entry.addr.as_ref());
         let is_known = known.is_some_and(|addr| addr.host() == ip && addr.port() == port);
