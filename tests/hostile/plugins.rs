@@ -163,7 +163,7 @@ async fn a_directory_is_followed() {
     // A new file.
     put(dir, "b.wasm", &version("beta", "1.0.0"));
     changes.changed().await.unwrap();
-    eventually("beta appears", || plugins.get("beta")).await;
+    once_compiled(&plugins, "beta appears", || plugins.get("beta")).await;
 
     // A running call finishes on the old version while the file is replaced.
     let running = tokio::spawn({
@@ -171,7 +171,7 @@ async fn a_directory_is_followed() {
         async move { tell(&bound, "loop").await.unwrap_err().kind() }
     });
     put(dir, "a.wasm", &version("alpha", "2.0.0"));
-    eventually("alpha 2", || {
+    once_compiled(&plugins, "alpha 2", || {
         plugins.get("alpha").filter(|plugin| plugin.manifest().version == "2.0.0")
     })
     .await;
@@ -189,7 +189,7 @@ async fn a_directory_is_followed() {
     assert_eq!(plugins.get("alpha").unwrap().manifest().version, "2.0.0");
     // Then the rest of the file arrives.
     fs::write(dir.join("a.wasm"), &half).unwrap();
-    eventually("alpha 3", || {
+    once_compiled(&plugins, "alpha 3", || {
         status(&plugins, "a.wasm")
             .filter(|s| s.version.as_deref() == Some("3.0.0") && s.error.is_none())
     })
@@ -203,7 +203,7 @@ async fn a_directory_is_followed() {
     assert_eq!(error, "a.wasm already provides a plugin named `alpha`; remove one of the two");
     assert_eq!(plugins.get("alpha").unwrap().manifest().version, "3.0.0");
     fs::remove_file(dir.join("a.wasm")).unwrap();
-    eventually("alpha 9", || {
+    once_compiled(&plugins, "alpha 9", || {
         plugins.get("alpha").filter(|plugin| plugin.manifest().version == "9.0.0")
     })
     .await;
@@ -217,6 +217,23 @@ async fn a_directory_is_followed() {
         "{metrics}"
     );
     assert!(!metrics.contains("beta"), "{metrics}");
+}
+
+/// As [`eventually`], whose limit shows that the directory is watched. The time of the compiler does not count.
+async fn once_compiled<T>(
+    plugins: &Plugins,
+    what: &str,
+    mut condition: impl FnMut() -> Option<T>,
+) -> T {
+    let is_compiling = || plugins.list().iter().any(|it| it.compiling_ms.is_some());
+    loop {
+        let found =
+            eventually(what, || Some(condition()).filter(|it| it.is_some() || is_compiling()));
+        match found.await {
+            Some(value) => return value,
+            None => tokio::time::sleep(std::time::Duration::from_millis(50)).await,
+        }
+    }
 }
 
 /// The test plugin in this version.
@@ -358,7 +375,7 @@ async fn a_trusted_version_runs_whatever_the_files_have() {
     let second = version("beta", "2.0.0");
     for file in ["b.wasm", "a.wasm"] {
         put(dir, file, &second);
-        let held = eventually("it is held", || {
+        let held = once_compiled(&plugins, "it is held", || {
             status(&plugins, file).filter(|status| status.state == PluginState::Held)
         })
         .await;
@@ -388,7 +405,7 @@ async fn a_trusted_version_runs_whatever_the_files_have() {
     fs::remove_file(dir.join("b.wasm")).unwrap();
     put(dir, "c.wasm", &version("beta", "3.0.0"));
     drop(trust);
-    eventually("c.wasm is held", || {
+    once_compiled(&plugins, "c.wasm is held", || {
         status(&plugins, "c.wasm").filter(|status| status.state == PluginState::Held)
     })
     .await;
@@ -401,7 +418,7 @@ async fn a_version_that_would_break_something_leaves_the_one_before_it() {
     put(dir.path(), "a.wasm", &version("alpha", "1.0.0"));
     let (plugins, _trust) = governed(dir.path()).await;
     put(dir.path(), "a.wasm", &version("alpha", "2.0.0"));
-    let outdated = eventually("alpha 2 is refused", || {
+    let outdated = once_compiled(&plugins, "alpha 2 is refused", || {
         status(&plugins, "a.wasm").filter(|status| status.state == PluginState::Outdated)
     })
     .await;
@@ -427,7 +444,7 @@ async fn a_file_runs_once_its_signature_is_there() {
 
     let signature = secret.sign(&first, "gamma 1.0.0");
     put(dir, "c.wasm.minisig", signature.as_bytes());
-    eventually("gamma 1 runs", || plugins.get("gamma")).await;
+    once_compiled(&plugins, "gamma 1 runs", || plugins.get("gamma")).await;
     assert!(status(&plugins, "c.wasm").unwrap().signed_by.is_some());
 
     // That signature is worth nothing for another version.

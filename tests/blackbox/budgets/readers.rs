@@ -233,7 +233,8 @@ async fn each_route(member: &Daemon) {
 
 /// Returns what the reader has said, and what it should have said.
 async fn try_out(trial: &Trial, member: &Daemon, home: &Path) -> (String, &'static str) {
-    let client = member.client();
+    // A debug build reads such an input for seconds, and for many times as long beside other tests.
+    let client = member.client().waiting(Duration::from_secs(300));
     match *trial {
         Body(request, input, words) => {
             let (method, path) = request.split_once(' ').unwrap();
