@@ -85,12 +85,13 @@ pub(crate) trait Clusterx: Engine {
     ) -> Result<Pushed, NodeError> {
         let history = topology.histories.iter().find(|history| history.id == *id);
         let (limit, is_last_copy) = match history {
-            Some(history)
-                if self.would_lose_by_following(node, history, topology, &before).await =>
+            Some(history) => match self
+                .would_lose_by_following(node, history, topology, &before)
+                .await
             {
-                (history.limit(&before), true)
-            }
-            Some(history) => (self.shared_by(node, history, topology, &before).await, false),
+                Some(true) => (history.limit(&before), true),
+                known => (self.shared_by(node, history, topology, &before).await, known.is_none()),
+            },
             None => (None, false),
         };
         let is_recorded = history.is_some_and(|history| history.is_recorded);
@@ -145,25 +146,27 @@ pub(crate) trait Clusterx: Engine {
         })
     }
 
-    /// Whether a node is about to turn to a master that has lost data since it took over. The node is then held, until the
-    /// rounds have checked that master.
+    /// Whether a node is about to turn to a master that has lost data since it took over; none if that master has ended,
+    /// and may return without data. In both cases the node is held until the rounds have checked that master.
     async fn would_lose_by_following(
         &self,
         node: &NodeAccess,
         history: &ReplicaHistory,
         topology: &Topology,
         probe: &Probe,
-    ) -> bool {
+    ) -> Option<bool> {
         let had = history
             .limit(probe)
             .unwrap_or(0)
             .min(probe.sequence)
             .min(history.forks.taken_over_at());
         let Some(master) = topology.master_of(&history.id).filter(|_| had > 1) else {
-            return false;
+            return Some(false);
         };
-        let theirs = timeout(COMPARE, self.probe(&node.to(&master.addr))).await;
-        theirs.is_ok_and(|it| it.is_ok_and(|it| it.sequence < had))
+        match timeout(COMPARE, self.probe(&node.to(&master.addr))).await {
+            Ok(Err(_)) if self.has_ended(&master.addr).await => None,
+            theirs => Some(theirs.is_ok_and(|it| it.is_ok_and(|it| it.sequence < had))),
+        }
     }
 
     /// Up to which sequence number a future replica's data belongs to its shard; none if there is no limit.

@@ -119,6 +119,16 @@ impl Redis {
         if !is_idle || keys == 0 || self.keys_in(node, 0, &elsewhere).await? != keys {
             return Ok(false);
         }
+        // If an owner has lost its data, the old keys are the last copy.
+        for owner in &topology.members {
+            let slots = elsewhere.common(&owner.slots);
+            if !slots.is_empty()
+                && self.keys_in(node, 0, &slots).await? > 0
+                && self.keys_in(&node.to(&owner.addr), 0, &slots).await? == 0
+            {
+                return Ok(false);
+            }
+        }
         self.lift_fence(node).await?;
         self.execute(node, &["FLUSHDB"]).await.map(|()| true)
     }
