@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_tests::{
-    Flavour, Network, RedisOptions, RedisServer, Setup, eventually, needs_kvrocks,
+    Distance, Flavour, Network, RedisOptions, RedisServer, Setup, eventually, needs_kvrocks,
 };
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
-use crate::scene::{Scene, brisk};
+use crate::scene::{Scene, as_sentinels, brisk};
 use crate::stage::{CLUSTER, alone, kvrocks};
 
 /// Between two writes of a writer.
@@ -189,4 +189,28 @@ async fn redis_answers_truly_to_failovers_in_a_row() {
     }
     scene.has_served(load).await;
     scene.is_copy(1 - master, master).await;
+}
+
+/// The comparison with the master takes more round trips than fit into the time of a probe.
+#[tokio::test]
+async fn a_distant_replica_without_room_does_not_take_over() {
+    let network = Arc::new(Network::new(3));
+    let nodes =
+        RedisServer::start_on(&network, 1..3, &RedisOptions::standalone(Flavour::Redis7)).await;
+    let scene =
+        Scene::of(Setup { network: Some(Arc::clone(&network)), ..as_sentinels(1) }, nodes, 2).await;
+    scene.nodes[0].call(&["SETRANGE", "large", "10000000", "x"]).await;
+    scene.nodes[1].caught_up_with(&scene.nodes[0]).await;
+    scene.nodes[1]
+        .call(&["CONFIG", "SET", "maxmemory", "6mb", "maxmemory-policy", "allkeys-lru"])
+        .await;
+    scene.set(json!({"probe_timeout_ms": 900})).await;
+    let _distance = Distance::new(&network, 2, Duration::from_millis(125)).await;
+    scene
+        .until("the lack of room is named", async || {
+            let reply = scene.fail_over(0, json!({})).await;
+            assert_ne!(reply.status, 200, "{}", reply.body);
+            reply.body.contains("would evict keys").then_some(()).ok_or(reply.body)
+        })
+        .await;
 }

@@ -185,6 +185,7 @@ cluster-nodes-not-answer-points-network = { $all } 个节点中有 { $down } 个
 cluster-not-accept-masterauth-set-other = 不接受其 `masterauth`：请将它设为对方的密码
 cluster-not-as-it-should-be = 状态不符合预期
 cluster-not-caught-up-master-yet = { $addr } 尚未追平主节点
+cluster-not-compared-with-master = 未能比较 { $addr } 与其主节点，因为其中一个{ $error }；未做任何变更
 cluster-not-confirm-sent-slots-writes = { $addr } 未确认已迁出槽位 { $slots }：键迁出之后它为这些槽位接受的写入不在 { $target_addr } 上
 cluster-not-direct-replica-master-make = { $addr } 不是主节点 { $master } 的直接从节点：请先用 REPLICAOF 调整，再导入
 cluster-not-follow-master-yet = 它尚未跟随主节点

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use portolan_consensus::documents::Document;
-use portolan_engine::{NodeId, SlotRange};
+use portolan_engine::{Arrival, NodeId, SlotRange};
 use portolan_types::{Message, message, now_ms};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -116,6 +116,11 @@ pub struct ImportProcess {
 }
 
 impl Job {
+    /// Whether a target that reports `arrival` has got the slots by this job.
+    pub(crate) fn is_proven_by(&self, arrival: Arrival) -> bool {
+        arrival == Arrival::Served || arrival == Arrival::Remembered && !self.was_there
+    }
+
     /// Enters another state.
     pub fn enter(&mut self, state: JobState) {
         self.state = state;

@@ -62,26 +62,22 @@ impl Nodes {
         compared.into_iter().flatten().flatten().collect()
     }
 
-    /// What speaks against a replica as the successor of its master, the worst first. Nothing if either does not answer.
+    /// What speaks against a replica as the successor of its master, the worst first.
     pub(crate) async fn objections(
         &self,
         cluster: &Cluster,
         master: &Node,
         replica: &Node,
-    ) -> Vec<Difference> {
-        // A profile takes many round trips, so a distant or busy node needs longer for it than a probe may take.
-        let profile = async |node: &Node| {
-            let (engine, access) = self.reach(cluster, node)?;
-            engine.profile(&access).await
-        };
-        let both = tokio::try_join!(profile(master), profile(replica));
-        let all = both.map(|(master, replica)| replica.differences_from(&master));
-        Vec::from_iter(unaccepted(&all.unwrap_or_default(), cluster).cloned())
+    ) -> Result<Vec<Difference>, NodeError> {
+        let (master, replica) =
+            tokio::try_join!(self.profile(cluster, master), self.profile(cluster, replica))?;
+        Ok(Vec::from_iter(unaccepted(&replica.differences_from(&master), cluster).cloned()))
     }
 
+    /// A profile takes many round trips, so a distant or busy node needs longer for it than a probe may take.
     async fn profile(&self, cluster: &Cluster, node: &Node) -> Result<Profile, NodeError> {
         let (engine, access) = self.reach(cluster, node)?;
-        self.in_time(cluster, engine.profile(&access)).await
+        engine.profile(&access).await
     }
 
     async fn compare_shard(&self, cluster: &Cluster, shard: &Shard) -> Option<Vec<Comparison>> {

@@ -127,9 +127,14 @@ impl<'a> Candidate<'a> {
     /// Whether the shard has its data from this very process. A master of ours begins a new history when it restarts, so this is a
     /// stranger whose copy was promoted, and equal data proves nothing.
     fn is_origin_of_shard(self, histories: &[String]) -> bool {
+        self.has_history(histories, |id| self.is_copied_by(id))
+    }
+
+    /// Whether one of the shard's replication ids matches: a stored one, or one that its master last had.
+    fn has_history(self, histories: &[String], matches: impl Fn(&str) -> bool) -> bool {
         let master =
             self.shard.master().and_then(|it| self.nodes.known_processes.reading(&it.id)?.lineage);
-        histories.iter().chain(master.iter().flat_map(Lineage::ids)).any(|id| self.is_copied_by(id))
+        histories.iter().chain(master.iter().flat_map(Lineage::ids)).any(|id| matches(id))
     }
 
     fn has_known_id(self, histories: &[String]) -> bool {
@@ -146,12 +151,11 @@ impl<'a> Candidate<'a> {
 
     /// Whether a replica has got its data from a process that nobody has identified. The candidate may be that server, restarted.
     fn has_copied_unknown(self, witness: &Node, now: &DataReading, histories: &[String]) -> bool {
-        let known = &self.nodes.known_processes;
-        let master = self.shard.master().and_then(|it| known.reading(&it.id)?.lineage);
-        let mut ours = histories.iter().chain(master.iter().flat_map(Lineage::ids));
         witness.role == Role::Slave
-            && known.has_changed_history(&witness.id, now)
-            && !ours.any(|id| now.lineage.iter().flat_map(Lineage::ids).any(|it| it == id))
+            && self.nodes.known_processes.has_changed_history(&witness.id, now)
+            && !self.has_history(histories, |id| {
+                now.lineage.iter().flat_map(Lineage::ids).any(|it| it == id)
+            })
     }
 
     /// Whether a node with this replication id has copied the candidate, and so is no witness for it.

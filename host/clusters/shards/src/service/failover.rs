@@ -148,7 +148,19 @@ impl Failovers {
         let has_lost = shard.shard.loss.as_ref().is_some_and(|it| it.kept_by.is_some());
         let mut differences = vec![];
         if here.is_ok() {
-            differences = self.nodes.objections(&cluster, master, replica).await;
+            match self.nodes.objections(&cluster, master, replica).await {
+                Ok(found) => differences = found,
+                Err(error) if error.is_absence() && !request.force => {
+                    return Err(ShardsError::Unavailable(message!(
+                        "cluster-not-compared-with-master",
+                        "{addr} was not compared with its master, because one of them {error}; nothing was changed",
+                        addr = replica.addr
+                    )));
+                }
+                Err(error) => {
+                    tracing::warn!(addr = %replica.addr, %error, "could not compare a replica with its master")
+                }
+            }
         }
         if let Some(worst) = differences.first().filter(|it| it.severity == Severity::NoRoom) {
             return Err(ShardsError::Conflict(message!(

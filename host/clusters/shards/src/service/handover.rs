@@ -1,7 +1,7 @@
 //! Manual failover from a master that answers, in Kvrocks and in replica sets: see
 //! [`Handover`](crate::model::Handover).
 
-use portolan_engine::{Arrival, ClusterMode, ClusterState, NodeError, Probe, Role};
+use portolan_engine::{Arrival, ClusterMode, ClusterState, NodeError, Probe, Role, Transfer};
 use portolan_types::message;
 use tokio::time::{Instant, sleep};
 
@@ -10,6 +10,7 @@ use super::failover::{Failover, LOOK_AGAIN};
 use crate::control::complete_handover;
 use crate::error::ShardsError;
 use crate::events::{EventKind, NewEvent};
+use crate::migration::Job;
 use crate::model::{Cluster, Node};
 
 impl Failover<'_> {
@@ -18,8 +19,7 @@ impl Failover<'_> {
     pub(super) async fn hand_over(self, before: &Probe) -> Result<PushReport, ShardsError> {
         let Self { cluster_ref, master, replica, request, .. } = self;
         let nodes = &self.failovers.nodes;
-        self.keeps_its_keys().await?;
-        self.remembers_no_import().await?;
+        self.await_new_owners().await?;
         let mut can_fence = self.failovers.store.is_upgraded();
         let door = nodes.door(self.cluster);
         let paused = match self.cluster.mode {
@@ -194,47 +194,39 @@ impl Failover<'_> {
         Ok((ours, theirs))
     }
 
-    /// A source that has sent slots deletes their keys when it is fenced, and so do its replicas. They may be needed
-    /// until the slots have their new owner, which takes a moment.
-    async fn keeps_its_keys(self) -> Result<(), ShardsError> {
-        let nodes = &self.failovers.nodes;
-        for job in self.failovers.store.under_way(self.cluster_ref).await {
-            let ends = job.ends(self.cluster).filter(|(from, _)| *from == self.index);
-            let Some(target) = ends.and_then(|(_, to)| self.cluster.shards[to].master()) else {
-                continue;
-            };
-            let transfer = nodes.transfer(self.cluster, &job, job.slots, self.master, target)?;
-            let engine = nodes.engine(self.cluster);
-            if engine.was_sent(&transfer).await == Ok(true) {
-                return Err(ShardsError::Conflict(message!(
-                    "cluster-just-sent-slots-nothing-changed",
-                    "{addr} has just sent the slots {slots}; nothing was changed: try again when they have their new owner",
-                    addr = self.master.addr,
-                    slots = job.slots
-                )));
-            }
-        }
-        Ok(())
+    /// The migrations under way that have the master at one of their ends.
+    async fn migrations(self, cluster: &Cluster) -> Result<Vec<(Job, Transfer)>, ShardsError> {
+        let jobs = self.failovers.store.under_way(self.cluster_ref).await;
+        let ours = jobs.into_iter().filter_map(|job| {
+            let (from, to) =
+                job.ends(cluster).filter(|(from, to)| [from, to].contains(&&self.index))?;
+            let (source, target) = (cluster.shards[from].master()?, cluster.shards[to].master()?);
+            let transfer = self.failovers.nodes.transfer(cluster, &job, job.slots, source, target);
+            Some(transfer.map(|it| (job, it)))
+        });
+        ours.collect()
     }
 
-    /// Once the source of a migration is replaced, only the target's process knows that the slots have arrived.
-    async fn remembers_no_import(self) -> Result<(), ShardsError> {
-        let nodes = &self.failovers.nodes;
-        for job in self.failovers.store.under_way(self.cluster_ref).await {
-            let ends = job.ends(self.cluster).filter(|(_, to)| *to == self.index);
-            let source = ends.and_then(|(from, _)| self.cluster.shards[from].master());
-            let Some(source) = source.filter(|it| job.source.as_ref() != Some(&it.id)) else {
-                continue;
-            };
-            let transfer = nodes.transfer(self.cluster, &job, job.slots, source, self.master)?;
-            if let Ok(Arrival::Served | Arrival::Remembered) =
-                nodes.engine(self.cluster).arrival(&transfer).await
+    /// An error while slots have moved and do not have their new owner yet, which takes a moment.
+    async fn await_new_owners(self) -> Result<(), ShardsError> {
+        let (engine, addr) = (self.failovers.nodes.engine(self.cluster), &self.master.addr);
+        for (job, transfer) in self.migrations(self.cluster).await? {
+            let slots = job.slots;
+            if transfer.source_id == self.master.id {
+                // A source that has sent slots deletes their keys when it is fenced, and so do its replicas.
+                if engine.was_sent(&transfer).await == Ok(true) {
+                    return Err(ShardsError::Conflict(message!(
+                        "cluster-just-sent-slots-nothing-changed",
+                        "{addr} has just sent the slots {slots}; nothing was changed: try again when they have their new owner"
+                    )));
+                }
+            } else if job.source.as_ref() != Some(&transfer.source_id)
+                && engine.arrival(&transfer).await.is_ok_and(|it| job.is_proven_by(it))
             {
+                // The source was replaced, so only the target's process knows that the slots have arrived.
                 return Err(ShardsError::Conflict(message!(
                     "cluster-just-got-slots",
-                    "{addr} has just got the slots {slots}; nothing was changed: try again when they have their new owner",
-                    addr = self.master.addr,
-                    slots = job.slots
+                    "{addr} has just got the slots {slots}; nothing was changed: try again when they have their new owner"
                 )));
             }
         }
@@ -245,12 +237,8 @@ impl Failover<'_> {
     async fn end_import(self, cluster: &Cluster) -> Result<(), ShardsError> {
         let nodes = &self.failovers.nodes;
         let engine = nodes.engine(cluster);
-        for job in self.failovers.store.under_way(self.cluster_ref).await {
-            let ends = job.ends(cluster).filter(|(_, to)| *to == self.index);
-            let Some(source) = ends.and_then(|(from, _)| cluster.shards[from].master()) else {
-                continue;
-            };
-            let transfer = nodes.transfer(cluster, &job, job.slots, source, self.master)?;
+        let migrations = self.migrations(cluster).await?.into_iter();
+        for (_, transfer) in migrations.filter(|(_, it)| it.source_id != self.master.id) {
             let failed = || ShardsError::node(&self.master.addr);
             // It deletes what has arrived, which its replica must get, too.
             let deadline = Instant::now() + self.request.sync_timeout();

@@ -308,8 +308,9 @@ impl<'a> ClusterAtSites<'a> {
             };
             if could_succeed && seen.is_ok() {
                 asked.push(async move {
-                    let mut all =
-                        self.failovers.nodes.objections(cluster, master, node).await.into_iter();
+                    // The failover itself reports a comparison that fails.
+                    let all = self.failovers.nodes.objections(cluster, master, node).await;
+                    let mut all = all.into_iter().flatten();
                     if let Some(worst) = all.find(|it| it.severity == Severity::NoRoom) {
                         *seen = Err(NodeError::Unsupported(worst.text));
                     }

@@ -46,10 +46,7 @@ impl Migrator<'_> {
                     "its source was restarted or replaced, and its target {target} {error}"
                 )
             }
-            Ok(arrival)
-                if arrival == Arrival::Served
-                    || arrival == Arrival::Remembered && !job.was_there =>
-            {
+            Ok(arrival) if job.is_proven_by(arrival) => {
                 message!(
                     "cluster-target-just-got-slots",
                     "its target {target} has just got the slots"
