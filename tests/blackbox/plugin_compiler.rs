@@ -3,12 +3,15 @@
 use std::fs;
 use std::iter::repeat_n;
 use std::path::{Path, PathBuf};
+use std::process::Stdio;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use portolan_tests::{Cluster, Daemon, built_plugins, compile_plugins, eventually};
+use portolan_tests::{Cluster, Daemon, binary, built_plugins, compile_plugins, eventually};
 use serde_json::json;
 use tempfile::TempDir;
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::process::Command;
 
 use crate::dns::bind;
 use crate::plugin_group::{prints, restart};
@@ -127,8 +130,21 @@ async fn a_daemon_serves_while_its_plugins_are_being_compiled() {
     })
     .await;
 
+    // A command says why it takes longer, and waits.
+    let line = "dns provider set home --plugin powerdns --setting url=http://pdns.test --credential-env api-key=KEY";
+    let mut command = Command::new(binary());
+    command
+        .args(line.split(' '))
+        .env_clear()
+        .envs([("PORTOLAN_SERVER", client.address()), ("KEY", "a-key-for-tests")]);
+    let mut command = command.stderr(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
+    let mut said = BufReader::new(command.stderr.take().unwrap()).lines();
+    let notice = said.next_line().await.unwrap().unwrap();
+    assert!(notice.contains(reason), "{notice}");
+
     kill(compiler, Signal::SIGCONT).unwrap();
     let ready = in_state(&client, "heavy.wasm", "ready").await;
+    assert!(command.wait().await.unwrap().success(), "{:?}", said.next_line().await);
     assert_eq!(ready["digest"], heavy["digest"]);
     assert!(ready["compiling_ms"].is_null(), "{ready}");
 }

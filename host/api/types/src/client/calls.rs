@@ -1,6 +1,7 @@
 //! The calls of the API as requests, and their answers.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -24,10 +25,16 @@ const MAX_SERVERS: usize = 32;
 /// A longer subject is left out, so that it cannot make the headers too large. Bytes.
 const MAX_SUBJECT: usize = 256;
 
+/// How the refusals end that say that a member is still preparing something, such as a plugin. They have no code of their own.
+const PREPARING: &str = "; try again soon";
+/// How often such a request is sent again, and after which pause.
+const REPEATS: (u32, Duration) = (600, Duration::from_millis(500));
+
 /// The API of a group.
 #[derive(Debug, Clone)]
 pub struct Client {
     members: Arc<Members>,
+    on_wait: Option<fn(&str)>,
 }
 
 impl Client {
@@ -39,7 +46,13 @@ impl Client {
         }
         let links = servers.iter().map(|server| Link::new(server, login));
         let members = Arc::new(Members::new(links.collect::<Result<_, _>>()?));
-        Ok(Self { members })
+        Ok(Self { members, on_wait: None })
+    }
+
+    /// The same, which waits for a plugin that is being compiled. `notify` gets the reason once for each request.
+    #[must_use]
+    pub fn waiting(self, notify: fn(&str)) -> Self {
+        Self { on_wait: Some(notify), ..self }
     }
 
     /// Sends a request, and waits for its whole answer.
@@ -95,7 +108,20 @@ impl Client {
     }
 
     async fn exchange(&self, request: Outgoing) -> Result<(HeaderMap, Vec<u8>), CallError> {
-        let (_, response, body) = self.members.send(&request).await?;
+        let mut sent = self.members.send(&request).await;
+        for repeat in 0..REPEATS.0 {
+            let Err(CallError::Refused { status: 503, message, .. }) = &sent else { break };
+            let Some(((reason, _), notify)) = message.split_once(PREPARING).zip(self.on_wait)
+            else {
+                break;
+            };
+            if repeat == 0 {
+                notify(reason);
+            }
+            tokio::time::sleep(REPEATS.1).await;
+            sent = self.members.send(&request).await;
+        }
+        let (_, response, body) = sent?;
         Ok((response.headers().clone(), body))
     }
 }

@@ -24,6 +24,9 @@ pub struct Session {
 
 impl Session {
     pub(crate) fn new(api: Client, token_in_clear: bool, json: bool) -> Self {
+        let api = api.waiting(|reason| {
+            terminal::print_error(&format!("portolan: waiting: {}", one_line(reason)))
+        });
         let terminal = Term::stdout();
         let width = terminal.size_checked().map(|(_, columns)| columns);
         Self { api, token_in_clear, json, width: width.filter(|_| terminal.is_term()) }
