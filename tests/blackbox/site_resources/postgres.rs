@@ -1,9 +1,10 @@
 //! PostgreSQL under Patroni, Valkey and an application at two sites, under writers.
 
+mod elections;
+
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use portolan_tests::Site::{East, West};
 use portolan_tests::{
@@ -14,7 +15,6 @@ use serde_json::{Value, json};
 
 use super::{forecast_has, has_trouble, portolan};
 use crate::access::ran;
-use crate::scene::throughout;
 use crate::sites::leader_kills::LeaderKills;
 use crate::sites::{
     CONFIG, DB, WRITE_INTERVAL, WWW, ZONE, items, replica_set, switch_off_the_east,
@@ -214,74 +214,6 @@ async fn what_would_keep_patroni_from_a_safe_promotion_is_reported_beforehand() 
     assert!(report.contains("the resource db stays where it is"), "{report}");
     writer.is_served().await;
     writer.are_all_at(patroni.database(East)).await.unwrap();
-}
-
-/// Cuts the replica off, commits 5,000 rows, and kills the primary once Patroni knows the replica to be too far behind.
-async fn lose_the_only_copy(on_loss: &str) -> Shop {
-    let mut shop = Shop::open().await;
-    portolan(&shop.sites, &format!("site resource set db --on-loss {on_loss}")).await.done();
-    shop.configure(json!({"maximum_lag_on_failover": 1_000})).await;
-    let primary = shop.patroni.database(East);
-    for statement in [
-        "ALTER ROLE replicator NOLOGIN",
-        "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_replication",
-        "INSERT INTO writes SELECT generate_series(1, 5000)",
-    ] {
-        query(primary, statement).await.unwrap();
-    }
-    eventually("Patroni knows the lag", async || {
-        match shop.patroni.call(West, "GET", "/replica?lag=100kB", &Value::Null).await {
-            Err(body) if body.contains("running") => Ok(()),
-            other => Err(format!("{other:?}")),
-        }
-    })
-    .await;
-    shop.sites
-        .until("the lag is observed", "site-resources/db", |it: &Value| {
-            it["state"]["instances"][1]["lag"].as_u64() > Some(100_000)
-        })
-        .await;
-    shop.patroni.kill(East);
-    shop
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn automatic_does_not_promote_a_replica_that_patroni_refuses() {
-    let mut shop = lose_the_only_copy("automatic").await;
-    shop.patroni.says(West, "the lock has expired", |it| it["cluster_unlocked"] == true).await;
-    throughout(Duration::from_secs(12), async || {
-        assert_eq!(
-            query(shop.patroni.database(West), "SELECT pg_is_in_recovery()").await.unwrap(),
-            ["t"]
-        );
-    })
-    .await;
-    shop.patroni.start(East);
-    shop.patroni.says(East, "it is the primary", |it| it["role"] == "primary").await;
-    shop.names_lead_to(East).await;
-    assert_eq!(
-        query(shop.patroni.database(East), "SELECT count(*) FROM writes").await.unwrap(),
-        ["5000"]
-    );
-    forecast_has(&shop.sites, "proven", "`automatic` means `follow`").await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_forced_move_is_refused_until_the_lock_expires_and_names_the_lag() {
-    const FORCE: &str = "site resource move db --to west --force";
-    let shop = lose_the_only_copy("ask").await;
-    let refused = portolan(&shop.sites, FORCE).await.complaint();
-    assert!(refused.contains("still holds its lock"), "{refused}");
-    shop.patroni.says(West, "the lock has expired", |it| it["cluster_unlocked"] == true).await;
-    let report = portolan(&shop.sites, FORCE).await.done();
-    let bytes =
-        report.split_once(" lacked ").and_then(|it| it.1.split(' ').next()?.parse::<u64>().ok());
-    assert!(report.contains("may have lost data") && bytes > Some(100_000), "{report}");
-    shop.sites.resolves_to(shop.dns, DB, West).await;
-    assert_eq!(
-        query(shop.patroni.database(West), "SELECT count(*) FROM writes").await.unwrap(),
-        ["0"]
-    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

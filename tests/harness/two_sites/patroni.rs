@@ -24,7 +24,7 @@ const WITNESS: u8 = 2;
 /// The servers. Dropping it ends them.
 #[derive(Debug)]
 pub struct Patroni {
-    members: [Option<Process>; 2],
+    members: [Option<Process>; 3],
     store: Option<Process>,
     hosts: [Ipv4Addr; 2],
     store_address: SocketAddr,
@@ -47,7 +47,7 @@ impl TwoSites {
         let ports = [(); 4].map(|()| Port::reserve());
         let witness = self.network.as_ref().map_or(Ipv4Addr::LOCALHOST, |it| it.address(WITNESS));
         let mut patroni = Patroni {
-            members: [None, None],
+            members: [None, None, None],
             store: None,
             hosts: Site::ALL.map(|it| self.address(it)),
             store_address: (witness, ports[2].number()).into(),
@@ -146,14 +146,23 @@ impl Patroni {
         eventually("etcd answers", async || client.send("GET", "/health", &[], "").await).await;
     }
 
-    fn write_config(&self, site: Site, tags: &Value) -> PathBuf {
-        let (home, file) =
-            (self.home.path(), self.home.path().join(format!("{}.yml", site.code())));
+    /// The name, the API and the database of the member on a host.
+    fn member(&self, host: u8) -> (&'static str, SocketAddr, SocketAddr) {
+        let at_witness = |port: &Port| SocketAddr::new(self.store_address.ip(), port.number());
+        match Site::ALL.get(usize::from(host)) {
+            Some(site) => (site.code(), self.api(*site), self.database(*site)),
+            None => ("witness", at_witness(&self.ports[0]), at_witness(&self.ports[1])),
+        }
+    }
+
+    fn write_config(&self, host: u8, tags: &Value) -> PathBuf {
+        let (name, api, database) = self.member(host);
+        let (home, file) = (self.home.path(), self.home.path().join(format!("{name}.yml")));
         let config = json!({
-            "scope": "shop", "name": site.code(), "tags": tags, "watchdog": {"mode": "off"},
+            "scope": "shop", "name": name, "tags": tags, "watchdog": {"mode": "off"},
             "etcd3": {"host": self.store_address},
             "restapi": {
-                "listen": self.api(site), "connect_address": self.api(site),
+                "listen": api, "connect_address": api,
                 "authentication": {"username": "patroni", "password": Self::PASSWORD},
             },
             // The shortest lease that Patroni allows.
@@ -162,8 +171,8 @@ impl Patroni {
                 "initdb": ["no-sync", "data-checksums", {"locale": "C"}, {"wal-segsize": "1"}],
             },
             "postgresql": {
-                "listen": self.database(site), "connect_address": self.database(site), "bin_dir": programs(),
-                "data_dir": home.join(site.code()), "pgpass": home.join(format!("{}.pgpass", site.code())),
+                "listen": database, "connect_address": database, "bin_dir": programs(),
+                "data_dir": home.join(name), "pgpass": home.join(format!("{name}.pgpass")),
                 "authentication": {"superuser": {"username": "postgres"}, "replication": {"username": "replicator"}},
                 "pg_hba": ["host all all all trust", "host replication all all trust"],
                 "basebackup": ["no-sync", {"checkpoint": "fast"}],
@@ -176,6 +185,22 @@ impl Patroni {
 
     /// Starts a member, or starts it again on its data.
     pub fn start(&mut self, site: Site) {
+        self.start_on(site as u8);
+    }
+
+    /// The same for a third member at the witness of a network. Returns where its API and its database listen.
+    pub fn start_third(&mut self) -> (SocketAddr, SocketAddr) {
+        self.start_on(WITNESS);
+        let (_, api, database) = self.member(WITNESS);
+        (api, database)
+    }
+
+    /// Kills the third member.
+    pub fn kill_third(&mut self) {
+        self.members[usize::from(WITNESS)] = None;
+    }
+
+    fn start_on(&mut self, host: u8) {
         // PostgreSQL refuses to run as root. The namespace of processes ends it together with Patroni.
         let mut command = Command::new("unshare");
         command.args([
@@ -186,9 +211,9 @@ impl Patroni {
             "--kill-child",
             "--mount-proc",
         ]);
-        command.arg(&self.python).args(["-m", "patroni"]).arg(self.write_config(site, &json!({})));
-        self.members[site as usize] =
-            Some(self.run(&format!("patroni-{}", site.code()), site as u8, command));
+        command.arg(&self.python).args(["-m", "patroni"]).arg(self.write_config(host, &json!({})));
+        self.members[usize::from(host)] =
+            Some(self.run(&format!("patroni-{}", self.member(host).0), host, command));
     }
 
     /// Kills a member with its PostgreSQL.
@@ -235,7 +260,7 @@ impl Patroni {
 
     /// Gives a member other tags. It takes a moment until it has them.
     pub async fn tag(&self, site: Site, tags: &Value) -> Result<String, String> {
-        self.write_config(site, tags);
+        self.write_config(site as u8, tags);
         self.call(site, "POST", "/reload", &Value::Null).await
     }
 
