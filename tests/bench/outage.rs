@@ -4,6 +4,7 @@
 //! earlier ones, and each attempt asks a server that has survived where to go.
 
 mod masters;
+mod patience;
 mod sites;
 pub(crate) mod stalls;
 

@@ -67,6 +67,8 @@ fn record_set(it: &Endpoint) -> RecordSet {
         comment: None,
         handle: String::new(),
         extras: String::new(),
+        attributes: Vec::new(),
+        facts: portolan_sandbox::Facts::NONE,
     }
 }
 

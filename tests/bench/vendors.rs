@@ -222,6 +222,8 @@ fn desired(zone: &ZoneName, network: &str) -> Vec<Desired> {
         ttl: Ttl::new(TTL_S.into()).expect("a TTL"),
         values: vec![RecordValue::plain(format!("{network}.{}", number % 250 + 1))],
         adopt: false,
+        attributes: Default::default(),
+        carried: Default::default(),
         why: None,
     };
     (0..SETS).map(set).collect()

@@ -1,11 +1,13 @@
 //! What the stories about DNS have in common: a group with plugins, and its DNS API.
 
 mod adoption;
+mod attributes;
 mod endless_list;
 mod host_names;
 mod large_failover;
 mod outcome;
 mod own_lines;
+mod patience;
 mod provider_access;
 mod quota;
 mod two_providers;

@@ -115,7 +115,7 @@ async fn an_included_plugin_is_ready_on_every_member_and_an_install_replaces_it(
 }
 
 #[tokio::test]
-async fn a_file_takes_the_place_of_an_included_plugin_which_is_held_when_the_file_goes() {
+async fn a_file_takes_the_place_of_an_included_plugin_which_is_held_if_it_asks_for_more() {
     let home = TempDir::new().unwrap();
     let directory = home.path().join("plugins");
     fs::create_dir(&directory).unwrap();
@@ -123,10 +123,11 @@ async fn a_file_takes_the_place_of_an_included_plugin_which_is_held_when_the_fil
     let mut member = Daemon::new(home.path(), 1).plugins(&directory);
     member.start_ready().await;
     let client = member.client();
+    let with_less = alidns("0.0.9", |it| it["hosts"] = json!([]));
     // The operator wants the file, so nothing else gets the credentials.
     are_versions(&client, &["failed none"]).await;
 
-    put(&directory, "alidns.wasm", &alidns("0.0.9", |_| ()));
+    put(&directory, "alidns.wasm", &with_less);
     in_state(&client, "alidns.wasm", "ready").await;
     bind(&client, "ali", &binding("http://127.0.0.1:1")).await;
     are_versions(&client, &["ready 0.0.9"]).await;
@@ -142,7 +143,7 @@ async fn a_file_takes_the_place_of_an_included_plugin_which_is_held_when_the_fil
     // Without a record of that choice, it is offered again.
     ask(&member, "dns provider delete ali").await.done();
     ask(&member, "plugin delete alidns").await.done();
-    put(&directory, "alidns.wasm", &alidns("0.0.9", |_| ()));
+    put(&directory, "alidns.wasm", &with_less);
     in_state(&client, "alidns.wasm", "ready").await;
     bind(&client, "ali", &binding("http://127.0.0.1:1")).await;
     fs::remove_file(directory.join("alidns.wasm")).unwrap();
@@ -151,6 +152,27 @@ async fn a_file_takes_the_place_of_an_included_plugin_which_is_held_when_the_fil
     are_versions(&client, &["ready 0.1.0 included"]).await;
     ask(&member, "plugin rollback alidns").await.done();
     are_versions(&client, &["ready 0.0.9"]).await;
+}
+
+#[tokio::test]
+async fn an_included_version_takes_over_unless_the_old_one_is_pinned() {
+    let home = TempDir::new().unwrap();
+    let directory = home.path().join("plugins");
+    fs::create_dir(&directory).unwrap();
+    put(&directory, "alidns.wasm", &alidns("0.0.9", |_| ()));
+    let mut member = Daemon::new(home.path(), 1).plugins(&directory);
+    member.start_ready().await;
+    let client = member.client();
+    in_state(&client, "alidns.wasm", "ready").await;
+    bind(&client, "ali", &binding("http://127.0.0.1:1")).await;
+    // The group now trusts a version that no program or file has, as after an upgrade.
+    fs::remove_file(directory.join("alidns.wasm")).unwrap();
+    are_versions(&client, &["ready 0.1.0 included"]).await;
+    ask(&member, "plugin rollback alidns").await.done();
+    are_versions(&client, &["ready 0.0.9"]).await;
+    // The leader looks every five seconds.
+    tokio::time::sleep(std::time::Duration::from_secs(7)).await;
+    assert_eq!(versions(&client, "alidns").await, ["ready 0.0.9"]);
 }
 
 #[tokio::test]

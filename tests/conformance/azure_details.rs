@@ -80,7 +80,7 @@ async fn an_alias_is_left_alone_and_an_empty_set_is_filled() {
     front.put("empty.example.com", "A", json!({"TTL": 60, "ARecords": []}));
     let (provider, zone) = connect(&front).await;
     let bench = Bench::new(&*provider, &zone).await;
-    assert!(bench.observe().await.sets.is_empty());
+    assert_eq!(Vec::from_iter(bench.observe().await.sets.values().map(|it| it.is_alias())), [true]);
     let made = bench.change(None, Some(&set("alias A", &["192.0.2.1"]))).await;
     assert!(
         matches!(&made, Err(ProviderError::Conflict(text)) if text.contains("an alias")),
@@ -133,4 +133,15 @@ async fn a_resource_group_chooses_among_zones_of_one_name() {
     let bench = Bench::new(&*chosen, &com).await;
     let deleted = bench.change(Some(&set("www A", &["192.0.2.1"])), None).await;
     assert!(matches!(deleted, Err(ProviderError::NotFound(_))), "{deleted:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_name_is_read_as_it_is_while_the_list_of_a_small_zone_lags() {
+    let front = Front::start(Azure::default()).await;
+    front.freeze_lists();
+    let (provider, zone) = connect(&front).await;
+    let (bench, www) = (Bench::new(&*provider, &zone).await, set("www A", &["192.0.2.1"]));
+    assert_eq!(bench.change(None, Some(&www)).await, Ok(Outcome::Applied));
+    assert!(bench.observe().await.sets.is_empty());
+    assert_eq!(bench.existing(&www.key).await.data, www.data);
 }

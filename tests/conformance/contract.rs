@@ -42,6 +42,23 @@ pub(crate) async fn leaves_others_alone(vendor: &dyn Vendor) {
             assert_eq!(bench.existing(&wanted.key).await.data, wanted.data);
             assert_eq!(vendor.extras(&name).await, extras);
         }
+        // A set that is written again from what was read is as it was, unless the plugin has named what is lost.
+        let read = bench.existing(&bench.a("suite-extras", &[ADDRESS]).key).await;
+        assert_eq!(bench.change(Some(&read), None).await, Ok(Outcome::Applied));
+        let again = RecordSet {
+            details: read.details.clone(),
+            ..RecordSet::desired(read.key.clone(), read.data.clone())
+        };
+        assert_eq!(bench.change(None, Some(&again)).await, Ok(Outcome::Applied));
+        assert_eq!(bench.existing(&read.key).await.details, read.details);
+        if read.discarded().is_none() {
+            assert_eq!(vendor.extras(&name).await, extras);
+        }
+        let is_cloudflare = vendor.binding().plugin == "cloudflare";
+        assert_eq!(
+            (read.facts().is_proxied, read.facts().resolver_ttl),
+            (is_cloudflare, is_cloudflare.then_some(300))
+        );
     }
 
     let set = async |address: &str| bench.normal(&bench.a("suite-meddled", &[address])).await;

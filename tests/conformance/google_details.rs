@@ -117,7 +117,7 @@ async fn a_set_with_a_routing_policy_is_left_alone() {
     front.put(json!({"name": "www.example.com.", "type": "A", "ttl": 30, "rrdatas": [], "routingPolicy": policy}));
     let (provider, zone) = connect(&front).await;
     let bench = Bench::new(&*provider, &zone).await;
-    assert_eq!(bench.read(&key("www A")).await, None);
+    assert!(bench.existing(&key("www A")).await.is_alias());
     let made = bench.change(None, Some(&set("www A", &["192.0.2.1"]))).await;
     assert!(
         matches!(&made, Err(ProviderError::Conflict(text)) if text.contains("routing policy")),

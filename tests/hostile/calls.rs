@@ -24,6 +24,8 @@ pub(crate) fn set(name: &str) -> RecordSet {
         comment: Some("c".into()),
         handle: "h".into(),
         extras: "e".into(),
+        attributes: Vec::new(),
+        facts: portolan_sandbox::Facts::NONE,
     }
 }
 

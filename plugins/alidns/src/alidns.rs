@@ -2,6 +2,8 @@
 
 use std::sync::LazyLock;
 
+use portolan_plugin::Level;
+use portolan_plugin::attributes::AttributeValue;
 use portolan_plugin::{
     Each, Endpoint, EndpointSettings, Host, Provider,
     content::to_plain,
@@ -19,7 +21,7 @@ use portolan_plugin::{
 use crate::{
     client::{Client, Domain, Line},
     line::LINES,
-    record::{RECORD_TYPES, ServiceRecord, read_back},
+    record::{RECORD_TYPES, REMARK, ServiceRecord, read_back},
     weights,
 };
 
@@ -29,6 +31,9 @@ pub(crate) const HOST: &str = "alidns.aliyuncs.com";
 const ZONE_PAGE: usize = 500;
 /// The most records per page of DescribeSubDomainRecords that every version of the documentation allows.
 const NAME_PAGE: usize = 100;
+/// The parameter of DescribeSubDomainRecords that has the name.
+const SUBDOMAIN: &str = "SubDomain";
+
 /// The most domains per page of DescribeDomains.
 const DOMAIN_PAGE: usize = 100;
 /// The most records of one name, type and line, according to the text of `QuotaExceeded.Record`.
@@ -129,7 +134,7 @@ impl Records for AliDns {
         zone: &str,
         name: Option<&str>,
     ) -> Result<Vec<Record>, Error> {
-        let listed = self.listed(host, zone, name)?;
+        let listed = self.listed(host, zone, name, false)?;
         records::hide_weights(&listed, &mut |set| {
             Ok(weights::matter(set.iter().map(|it| &it.value)))
         })
@@ -146,6 +151,8 @@ impl Records for AliDns {
         // The content comes first, so that the old one is never answered. An update that changes nothing fails.
         if standing.is_none_or(|it| it.value.content != value.content || it.ttl != set.ttl) {
             self.put(host, zone, standing, set, value)?;
+        } else if let Some((record, remark)) = standing.zip(new_remark(standing, set, value)) {
+            self.set_remark(host, &record.id, remark)?;
         }
         // Other weights can wait until all records are there.
         let Some(record) = standing.filter(|it| it.value.weight == Some(0) && value.enabled) else {
@@ -167,10 +174,11 @@ impl Records for AliDns {
         if !takes_weight(rtype) || set.values.iter().filter(|it| it.enabled).count() < 2 {
             return Ok(());
         }
-        let listed = self.listed(host, zone, Some(name))?;
+        let is_weighted = set.values.iter().any(|it| it.weight.is_some());
+        let listed = self.listed(host, zone, Some(name), is_weighted)?;
         let mut served = records::of_key(&listed, &set.key);
         served.retain(|it| it.value.enabled);
-        let is_weighted = set.values.iter().any(|it| it.weight.is_some());
+
         if is_weighted && served.iter().any(|it| it.value.weight.is_none()) {
             let parameters = vec![
                 ("DomainName", zone.to_owned()),
@@ -212,18 +220,47 @@ impl Records for AliDns {
     }
 }
 
+/// The remark that a value is to get, unless its record has it.
+fn new_remark(standing: Option<&Record>, set: &RecordSet, value: &RecordValue) -> Option<String> {
+    let has = standing.and_then(|it| it.attribute(REMARK)).map(AttributeValue::into_text);
+    let wanted = set.attribute(&value.content, REMARK)?.into_text();
+    (wanted != has.unwrap_or_default()).then_some(wanted)
+}
+
 impl AliDns {
-    /// The records with all weights that are switched on.
+    /// The records with all weights that are switched on. Unless it `needs_switch`, plain ones may be there although they
+    /// are off.
     fn listed(
         &self,
         host: &dyn Host,
         zone: &str,
         name: Option<&str>,
+        needs_switch: bool,
     ) -> Result<Vec<Record>, Error> {
-        let rr = records::name_filter(zone, name)?;
-        let (action, page_size) = match rr {
-            None => ("DescribeDomainRecords", ZONE_PAGE),
-            Some(_) => ("DescribeSubDomainRecords", NAME_PAGE),
+        let Some(rr) = records::name_filter(zone, name)? else {
+            return self.pages(host, zone, name, None);
+        };
+        let exact = self.pages(host, zone, name, Some((SUBDOMAIN, &format!("{rr}.{zone}"))))?;
+        if !needs_switch
+            && exact.iter().all(|it| it.value.weight.is_none_or(|it| it == PLAIN_WEIGHT))
+        {
+            return Ok(exact);
+        }
+        // Only the zone's list has the switch. How its search treats `@` and `*` is not documented.
+        let found = self.pages(host, zone, name, Some(("RRKeyWord", rr)))?;
+        if found.len() == exact.len() { Ok(found) } else { self.pages(host, zone, name, None) }
+    }
+
+    fn pages(
+        &self,
+        host: &dyn Host,
+        zone: &str,
+        name: Option<&str>,
+        filter: Option<(&'static str, &str)>,
+    ) -> Result<Vec<Record>, Error> {
+        let (action, page_size) = match filter {
+            Some((SUBDOMAIN, _)) => ("DescribeSubDomainRecords", NAME_PAGE),
+            _ => ("DescribeDomainRecords", ZONE_PAGE),
         };
         records::listed(zone, name, |what, page| {
             let mut parameters = vec![
@@ -231,9 +268,7 @@ impl AliDns {
                 ("PageNumber", page.number.to_string()),
                 ("PageSize", page_size.to_string()),
             ];
-            if let Some(rr) = rr {
-                parameters.push(("SubDomain", format!("{rr}.{zone}")));
-            }
+            parameters.extend(filter.map(|(parameter, value)| (parameter, value.to_owned())));
             let reply = self.client.call(host, action, Effect::Read, what, parameters)?;
             let total = present(reply.total_count, Effect::Read, what)?;
             let arrived = present(reply.domain_records, Effect::Read, what)?.list;
@@ -276,11 +311,32 @@ impl AliDns {
         };
         let reply = self.client.call(host, action, Effect::Write, &what, parameters)?;
         let id = present(reply.record_id, Effect::Write, &what)?;
-        if standing.is_some() || value.enabled {
-            return Ok(());
+        if standing.is_none() && !value.enabled {
+            self.set_status(host, &set.key, &id, false)
+                .map_err(|failure| failure.after("after it was added"))?;
         }
-        self.set_status(host, &set.key, &id, false)
-            .map_err(|failure| failure.after("after it was added"))
+        match new_remark(standing, set, value).map(|it| self.set_remark(host, &id, it)) {
+            // A key that may not write remarks must still fail over.
+            Some(Err(Failure::Other(Error::Auth(reason) | Error::Invalid(reason)))) => {
+                host.log(
+                    Level::Warn,
+                    "a record lacks its remark",
+                    &[("name", name), ("reason", &reason)],
+                );
+                Ok(())
+            }
+            result => {
+                result.unwrap_or(Ok(())).map_err(|failure| failure.after("after it was written"))
+            }
+        }
+    }
+
+    fn set_remark(&self, host: &dyn Host, id: &str, remark: String) -> Result<(), Failure> {
+        let what = format!("setting the remark of record {id}");
+        let parameters = vec![("RecordId", id.to_owned()), ("Remark", remark)];
+        self.client
+            .call(host, "UpdateDomainRecordRemark", Effect::Write, &what, parameters)
+            .map(drop)
     }
 
     fn set_weight(&self, host: &dyn Host, record: &Record, weight: u32) -> Result<(), Failure> {

@@ -13,6 +13,9 @@ use crate::line::LINES;
 /// The types that have record sets. The service has others that are not DNS (`REDIRECT_URL`).
 pub(crate) const RECORD_TYPES: &[&str] = &["A", "AAAA", "CAA", "CNAME", "MX", "NS", "SRV", "TXT"];
 
+/// The only attribute of a record.
+pub(crate) const REMARK: &str = "remark";
+
 /// The longest TXT value, in bytes.
 const MAX_TXT: usize = 512;
 
@@ -37,7 +40,7 @@ pub(crate) struct ServiceRecord {
     pub(crate) priority: Option<u16>,
     #[serde(default)]
     pub(crate) weight: Option<u32>,
-    /// Whether weights are switched on for its name, type and line.
+    /// Whether weights are switched on for its name, type and line. Only DescribeDomainRecords says so.
     #[serde(default)]
     pub(crate) lba_status: Option<bool>,
     #[serde(default)]
@@ -63,15 +66,10 @@ impl ServiceRecord {
                 ..RecordValue::new(from_plain(&self.rtype, self.priority, &self.value))
             },
             locked: self.locked.then(|| locked.to_owned()),
-            extras: self.extras(),
+            extras: String::new(),
             id: self.record_id,
         }
-    }
-
-    /// What else the service stores with the record, where it differs from the defaults.
-    fn extras(&self) -> String {
-        let remark = self.remark.as_deref().filter(|remark| !remark.is_empty());
-        remark.map(|it| format!("remark {it}")).unwrap_or_default()
+        .with_attributes(&[(REMARK, self.remark.into())])
     }
 }
 
@@ -157,7 +155,7 @@ mod tests {
         assert_eq!(sets[1].ttl, 60);
         assert!(sets[1].values[0].enabled);
         assert!(!sets[1].values[1].enabled);
-        assert_eq!(sets[1].extras, "1 remark eu\n");
+        assert_eq!(sets[1].shared_attribute(REMARK).unwrap().into_text(), "eu");
         assert_eq!(sets[2].extras, "");
     }
 

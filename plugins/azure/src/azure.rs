@@ -47,7 +47,9 @@ impl Azure {
         }
         let mut properties = change.after.as_ref().map(properties).transpose()?;
         let metadata = existing.and_then(|set| set["properties"].get("metadata"));
-        if let (Some(properties), Some(metadata)) = (&mut properties, metadata) {
+        if let (Some(properties), Some(metadata)) = (&mut properties, metadata)
+            && properties["metadata"].is_null()
+        {
             properties["metadata"] = metadata.clone();
         }
         api.write(name, rtype, existing, properties)
@@ -114,19 +116,16 @@ impl Provider for Azure {
         cursor: Option<&str>,
     ) -> Result<RecordPage, Error> {
         let api = self.api(host, zone)?;
-        let (mut found, mut next) =
-            api.sets(cursor.or(name.is_none().then_some(api::LARGE_PAGES)))?;
-        // The list has no filter for one name. Beyond one page, asking for each type takes a known number of requests.
-        if let Some(name) = name
-            && next.take().is_some()
-        {
-            found.clear();
-            for (rtype, ..) in TYPES {
-                found.extend(api.get(name, rtype)?);
+        let (found, next) = match name {
+            None => api.sets(cursor.or(Some(api::LARGE_PAGES)))?,
+            // The list has no filter for one name, and can lack a new set for a minute.
+            Some(name) => {
+                let each = TYPES.iter().filter_map(|(rtype, ..)| api.get(name, rtype).transpose());
+                (each.collect::<Result<_, _>>()?, None)
             }
-        }
+        };
         let sets = found.iter().filter_map(|set| record_set::read(zone, set));
-        let sets = sets.filter(|set| name.is_none_or(|name| set.key.name == name));
+
         Ok(RecordPage { sets: sets.collect(), next, total: None })
     }
 

@@ -1,5 +1,6 @@
 //! Record sets as the API has them: each type has a property of its own, and each part of a record a field.
 
+use portolan_plugin::attributes::{AttributeValue, Restriction};
 use portolan_plugin::{
     content::{canonical, txt_strings},
     dns::{RecordKey, RecordSet, RecordValue},
@@ -35,7 +36,7 @@ pub(crate) fn is_alias(set: &Value) -> bool {
     set["properties"]["targetResource"]["id"].is_string()
 }
 
-/// The set in our form. None if it has another type, has no records, or is an alias.
+/// The set in our form. None if it has another type, or answers nothing.
 pub(crate) fn read(zone: &str, set: &Value) -> Option<RecordSet> {
     let (_, rtype) = set["type"].as_str()?.rsplit_once('/')?;
     let (rtype, property, fields) = TYPES.iter().find(|it| it.0 == rtype)?;
@@ -58,7 +59,15 @@ pub(crate) fn read(zone: &str, set: &Value) -> Option<RecordSet> {
     let name = absolute(&without_dot(set["name"].as_str()?), zone);
     let key = RecordKey::new(name, (*rtype).to_owned(), DEFAULT_LINE);
     let ttl = u32::try_from(set["properties"]["TTL"].as_u64()?).ok()?;
-    (!values.is_empty() && !is_alias(set)).then(|| RecordSet::new(key, ttl, values))
+    let metadata = set["properties"]["metadata"].as_object().into_iter().flatten();
+    let metadata =
+        metadata.map(|(name, value)| format!("{name}={}", value.as_str().unwrap_or_default()));
+    let alias = set["properties"]["targetResource"]["id"].as_str();
+    (!values.is_empty() || alias.is_some()).then(|| {
+        RecordSet::new(key, ttl, values)
+            .with_shared_attribute("metadata", &AttributeValue::Texts(metadata.collect()))
+            .restricted(alias.map(|id| Restriction::Alias(format!("is an alias of {id}"))))
+    })
 }
 
 /// A field as in a zone file.
@@ -87,7 +96,16 @@ pub(crate) fn properties(set: &RecordSet) -> Result<Value, String> {
         "CNAME" => records.pop().unwrap_or_default(),
         _ => records.into(),
     };
-    Ok(json!({"TTL": set.ttl, property: records}))
+    let mut properties = json!({"TTL": set.ttl, property: records});
+    if let Some(metadata) = set.shared_attribute("metadata") {
+        properties["metadata"] = json!({});
+        for entry in metadata.into_texts() {
+            let (name, value) =
+                entry.split_once('=').ok_or("each entry of `metadata` is name=value")?;
+            properties["metadata"][name] = value.into();
+        }
+    }
+    Ok(properties)
 }
 
 fn record(rtype: &str, fields: &[&str], content: &str) -> Result<Value, String> {

@@ -2,6 +2,7 @@
 
 use std::sync::LazyLock;
 
+use portolan_plugin::attributes::AttributeValue;
 use portolan_plugin::{
     Each, Endpoint, EndpointSettings, Host, Provider,
     content::{through_plain, to_plain},
@@ -20,7 +21,7 @@ use portolan_plugin::{
 use crate::{
     client::Client,
     line,
-    reply::{ENTERPRISE, Named, description},
+    reply::{ENTERPRISE, Named, REMARK},
 };
 
 /// The host of the public API.
@@ -116,6 +117,7 @@ impl Records for Baidu {
     ) -> Result<(), Failure> {
         let (key, content) = (&set.key, &value.content);
         let (preference, text) = to_plain(&key.rtype, content).map_err(Error::Invalid)?;
+        let remark = set.attribute(content, REMARK).or_else(|| standing?.attribute(REMARK));
         let body = Body::default()
             .with("rr", relative_name(&key.name, zone)?)
             .with("type", &key.rtype)
@@ -123,7 +125,7 @@ impl Records for Baidu {
             .with("ttl", &set.ttl)
             .with("priority", &preference)
             // It is not documented whether an update keeps a description that it leaves out.
-            .with("description", &standing.and_then(description));
+            .with("description", &remark.map(AttributeValue::into_text));
         let (method, verb, body) = match standing {
             Some(_) => (Method::Put, "writing", body),
             None => (Method::Post, "adding", body.with("line", &line::to_service(&key.line))),

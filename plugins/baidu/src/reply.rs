@@ -64,9 +64,8 @@ pub(crate) struct ServiceRecord {
 }
 
 impl ServiceRecord {
-    /// Its extras are its description as a JSON string, which is one line.
+    /// The record, with its description as the remark.
     pub(crate) fn into_record(self, zone: &str) -> Record {
-        let description = self.description.filter(|text| !text.is_empty());
         // A preference of 0 may be left out.
         let preference = Some(self.priority.unwrap_or(0));
         let line = line::from_service(&self.line);
@@ -79,14 +78,11 @@ impl ServiceRecord {
             },
             key: RecordKey::new(absolute(&self.rr, zone), self.rtype, &line),
             locked: None,
-            extras: description
-                .and_then(|text| serde_json::to_string(&text).ok())
-                .unwrap_or_default(),
+            extras: String::new(),
         }
+        .with_attributes(&[(REMARK, self.description.into())])
     }
 }
 
-/// The description that a record was read with.
-pub(crate) fn description(record: &Record) -> Option<String> {
-    serde_json::from_slice(record.extras.as_bytes()).ok()
-}
+/// The only attribute of a record.
+pub(crate) const REMARK: &str = "remark";

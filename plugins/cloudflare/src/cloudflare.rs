@@ -15,7 +15,7 @@ use crate::{
     apply::Apply,
     client::{Client, FREE_BATCH, ServiceZone, ZoneHandle},
     plan::{Planned, units},
-    record::{ALIAS, AUTOMATIC_TTL, PROXIABLE, RECORD_TYPES, Writing, is_proxied},
+    record::{ALIAS, AUTOMATIC_TTL, PROXIABLE, PROXIED, RECORD_TYPES, Writing, is_proxied, served},
 };
 
 /// The host of the public API.
@@ -79,7 +79,11 @@ impl Provider for Cloudflare {
         let service_zone = ZoneHandle(self.zone_handle(host, zone)?);
         let at = (zone, service_zone.id());
         let records = self.client.records(host, at, name, false)?;
-        Ok(RecordPage::whole(sets(records, RECORD_TYPES)))
+        let sets = sets(records, RECORD_TYPES).into_iter().map(|set| {
+            let is_proxied = set.shared_attribute(PROXIED).is_some();
+            served(set, is_proxied)
+        });
+        Ok(RecordPage::whole(sets.collect()))
     }
 
     fn normalize(&self, host: &dyn Host, zone: &str, wanted: Vec<RecordSet>) -> Each<RecordSet> {
@@ -159,6 +163,7 @@ fn normalize(
     min_ttl: u32,
     is_proxied: bool,
 ) -> Result<RecordSet, Error> {
+    let is_proxied = wanted.shared_attribute(PROXIED).map_or(is_proxied, |it| it.is_set());
     let ttl = match wanted.ttl {
         _ if is_proxied => AUTOMATIC_TTL,
         AUTOMATIC_TTL => AUTOMATIC_TTL,
@@ -185,5 +190,5 @@ fn normalize(
         Writing::new(&set, &value.content)
             .map_err(|reason| Error::Unsupported(format!("{}: {reason}", show(&set))))?;
     }
-    Ok(set)
+    Ok(served(set, is_proxied))
 }

@@ -44,7 +44,7 @@ impl<'a> Planned<'a> {
                 (Step::Add { value }, Some(after)) => {
                     let mut post = Writing::new(after, &value.content)?;
                     // The proxy serves all records of a name or none, so this applies to the whole set.
-                    post.proxied = proxied.then_some(true);
+                    post.proxied = post.proxied.or(proxied.then_some(true));
                     planned.posts.push(post);
                 }
                 (Step::Delete { record }, _) => {
@@ -143,7 +143,7 @@ mod tests {
         changes.iter().enumerate().map(plan).collect()
     }
 
-    fn record(id: &str, name: &str, rtype: &str, content: &str, extras: &str) -> Record {
+    fn record(id: &str, name: &str, rtype: &str, content: &str, switch: &str) -> Record {
         let set = set(name, rtype, &[content]);
         Record {
             id: id.to_owned(),
@@ -151,8 +151,12 @@ mod tests {
             ttl: set.ttl,
             value: set.values[0].clone(),
             locked: None,
-            extras: extras.to_owned(),
+            extras: String::new(),
         }
+        .with_attributes(&[(
+            switch,
+            portolan_plugin::attributes::AttributeValue::Boolean(!switch.is_empty()),
+        )])
     }
 
     fn numbers(units: &[Unit]) -> Vec<Vec<usize>> {

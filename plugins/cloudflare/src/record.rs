@@ -1,5 +1,6 @@
 //! The service's records.
 
+use portolan_plugin::attributes::AttributeValue;
 use portolan_plugin::{
     content::{all::canonical, txt_content},
     dns::{RecordKey, RecordSet, RecordValue},
@@ -47,8 +48,11 @@ pub(crate) const PROXIABLE: &[&str] = &["A", "AAAA", ALIAS, "CNAME"];
 /// The TTL that means "automatic". Records behind the proxy have no other.
 pub(crate) const AUTOMATIC_TTL: u32 = 1;
 
-/// The beginning of the extras of a record behind the service's proxy.
-const PROXIED: &str = "proxied";
+/// What resolvers get for it, in seconds.
+const AUTOMATIC_SECONDS: u32 = 300;
+
+/// The attribute of a record behind the service's proxy.
+pub(crate) const PROXIED: &str = "proxied";
 
 /// A record or a zone as the service returns it. It is one type, because the code to parse a type adds
 /// some KB to the component.
@@ -97,14 +101,16 @@ impl Entry {
         if rtype == "CNAME" && name == zone {
             ALIAS.clone_into(&mut rtype);
         }
-        Record {
+        let attributes = self.attributes();
+        let record = Record {
             value: RecordValue::new(self.content(&rtype)),
-            extras: self.extras(),
+            extras: String::new(),
             id: self.id,
             key: RecordKey::new(name, rtype, DEFAULT_LINE),
             ttl: self.ttl.unwrap_or(AUTOMATIC_TTL),
             locked: None,
-        }
+        };
+        record.with_attributes(&attributes)
     }
 
     /// The record's value in the canonical spelling.
@@ -125,37 +131,40 @@ impl Entry {
         canonical(rtype, &written).unwrap_or(written)
     }
 
-    /// What else the service stores with the record, where it differs from the defaults.
-    fn extras(&self) -> String {
-        let mut extras = Vec::new();
-        if self.proxied == Some(true) {
-            extras.push(PROXIED.to_owned());
-        }
-        if let Some(settings) = &self.settings {
-            let switches = [
-                ("flatten-cname", settings.flatten_cname),
-                ("ipv4-only", settings.ipv4_only),
-                ("ipv6-only", settings.ipv6_only),
-            ];
-            let on = switches.iter().filter(|(_, on)| *on == Some(true));
-            extras.extend(on.map(|(switch, _)| (*switch).to_owned()));
-        }
-        let tags = self.tags.iter().flatten();
-        extras.extend(tags.map(|tag| format!("tag {}", on_one_line(tag))));
-        if let Some(comment) = self.comment.as_deref().filter(|text| !text.is_empty()) {
-            extras.push(format!("comment {}", on_one_line(comment)));
-        }
-        extras.join(" ")
+    fn attributes(&self) -> [(&'static str, AttributeValue); 6] {
+        let switch = |is_on: Option<bool>| AttributeValue::Boolean(is_on == Some(true));
+        let settings = self.settings.as_ref();
+        [
+            (PROXIED, switch(self.proxied)),
+            ("comment", self.comment.clone().into()),
+            ("tags", AttributeValue::Texts(self.tags.clone().unwrap_or_default())),
+            ("flatten_cname", switch(settings.and_then(|it| it.flatten_cname))),
+            ("ipv4_only", switch(settings.and_then(|it| it.ipv4_only))),
+            ("ipv6_only", switch(settings.and_then(|it| it.ipv6_only))),
+        ]
     }
-}
-
-fn on_one_line(text: &str) -> String {
-    text.replace(['\n', '\r'], " ")
 }
 
 /// Whether this record is behind the service's proxy.
 pub(crate) fn is_proxied(record: &Record) -> bool {
-    record.extras.starts_with(PROXIED)
+    record.attribute(PROXIED).is_some()
+}
+
+/// A set with the facts of how the service serves it.
+pub(crate) fn served(set: RecordSet, is_proxied: bool) -> RecordSet {
+    let set = if is_proxied { set.behind_proxy() } else { set };
+    if set.ttl == AUTOMATIC_TTL { set.with_resolver_ttl(AUTOMATIC_SECONDS) } else { set }
+}
+
+/// The settings that a write changes.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+struct Settings {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    flatten_cname: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ipv4_only: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ipv6_only: Option<bool>,
 }
 
 /// A record in a batch: to add, to update (with an id), or to delete (with an id alone). Fields that an
@@ -179,6 +188,12 @@ pub(crate) struct Writing<'a> {
     data: Option<Pieces>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) proxied: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    comment: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tags: Option<Vec<String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    settings: Option<Settings>,
 }
 
 impl<'a> Writing<'a> {
@@ -193,7 +208,17 @@ impl<'a> Writing<'a> {
             ALIAS => "CNAME",
             rtype => rtype,
         };
+        let switch = |name| set.attribute(content, name).map(|it| it.is_set());
+        let settings = Settings {
+            flatten_cname: switch("flatten_cname"),
+            ipv4_only: switch("ipv4_only"),
+            ipv6_only: switch("ipv6_only"),
+        };
         let mut writing = Self {
+            proxied: switch(PROXIED),
+            comment: set.attribute(content, "comment").map(AttributeValue::into_text),
+            tags: set.attribute(content, "tags").map(AttributeValue::into_texts),
+            settings: Some(settings).filter(|it| *it != Settings::default()),
             name: Some(&set.key.name),
             rtype: Some(rtype),
             ttl: Some(set.ttl),
@@ -310,13 +335,15 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_managed_stands_in_the_extras() {
+    fn a_record_has_the_attributes_that_are_set() {
         assert_eq!(record(json!({})).extras, "");
         let noted = record(json!({
             "proxied": true, "comment": "rack\n7", "tags": ["owner:dns", "eu"],
             "settings": { "ipv4_only": true, "ipv6_only": false },
         }));
-        assert_eq!(noted.extras, "proxied ipv4-only tag owner:dns tag eu comment rack 7");
+        assert_eq!(noted.attribute("comment").unwrap().into_text(), "rack\n7");
+        assert_eq!(noted.attribute("tags").unwrap().into_texts(), ["owner:dns", "eu"]);
+        assert!(noted.attribute("ipv4_only").is_some() && noted.attribute("ipv6_only").is_none());
         assert!(is_proxied(&noted));
         assert!(!is_proxied(&record(json!({ "comment": "proxied" }))));
     }

@@ -154,7 +154,7 @@ async fn a_proxied_set_has_the_automatic_ttl_and_no_perpetual_difference() {
         ..CloudflareRecord::new("www.example.com", "A", "192.0.2.1")
     });
     let before = bench.only("www.example.com");
-    assert_eq!((before.ttl, before.extras.contains("proxied")), (1, true));
+    assert_eq!((before.ttl, before.facts().proxied), (1, true));
 
     let wanted = www(&["192.0.2.1"]);
     let beside = set("www.example.com", "TXT", &["\"x\""]);
@@ -188,8 +188,8 @@ async fn what_is_not_managed_survives_an_update() {
         ..CloudflareRecord::new("www.example.com", "A", "192.0.2.1")
     });
     let before = bench.only("www.example.com");
-    for part in ["proxied", "rack 7", "owner:dns", "ipv4-only"] {
-        assert!(before.extras.contains(part), "{}", before.extras);
+    for name in ["proxied", "comment", "tags", "ipv4_only"] {
+        assert!(before.attribute("192.0.2.1", name).is_some(), "{name}");
     }
     let after = www(&["192.0.2.2"]);
     assert_eq!(bench.apply(vec![update(before, after)]), [Ok(Outcome::Applied)]);

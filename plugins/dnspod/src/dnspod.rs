@@ -2,6 +2,7 @@
 
 use std::sync::LazyLock;
 
+use portolan_plugin::attributes::AttributeValue;
 use portolan_plugin::{
     Each, Endpoint, EndpointSettings, Host, Provider,
     content::through_plain,
@@ -191,6 +192,8 @@ impl Records for Dnspod {
     ) -> Result<(), Failure> {
         let (mx, written) = entry::write(&set.key.rtype, &value.content).map_err(Error::Invalid)?;
         let (line, line_id) = line::to_service(&set.key.line);
+        let remark = set.attribute(&value.content, entry::REMARK).map(AttributeValue::into_text);
+        let remark = remark.or_else(|| entry::remark(standing?));
         let mut parameters = Parameters {
             domain: Some(zone),
             record_id: standing.map(id).transpose()?,
@@ -203,7 +206,7 @@ impl Records for Dnspod {
             ttl: Some(set.ttl.into()),
             weight: value.weight.map(u64::from),
             status: Some(status(value.enabled)),
-            remark: standing.and_then(entry::remark),
+            remark: remark.as_deref(),
             ..Parameters::default()
         };
         let loses_weight =

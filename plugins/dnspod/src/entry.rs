@@ -1,5 +1,6 @@
 //! The contents of replies, and the service's records.
 
+use portolan_plugin::attributes::AttributeValue;
 use portolan_plugin::{
     content::{from_plain, to_plain, with_dots},
     dns::{RecordKey, RecordValue},
@@ -13,8 +14,8 @@ use crate::line;
 /// The types that have record sets. The service has others that are not DNS (`显性URL`).
 pub(crate) const RECORD_TYPES: &[&str] = &["A", "AAAA", "CAA", "CNAME", "MX", "NS", "SRV", "TXT"];
 
-/// The prefix of a remark in the extras.
-const REMARK: &str = "remark ";
+/// The only attribute of a record.
+pub(crate) const REMARK: &str = "remark";
 
 /// A record, a zone, a line, a package, a count or an error. Each fills in its own part. It is one type
 /// with one type of number, because the code to parse a type adds some KB to the component.
@@ -60,22 +61,25 @@ impl Entry {
         let rtype = self.rtype?.to_ascii_uppercase();
         let remark = self.remark.filter(|remark| !remark.is_empty());
         let default_ns = "is one of the zone's own name servers, which DNSPod keeps";
-        Some(Record {
-            id: self.record_id?.to_string(),
-            ttl: u32::try_from(self.ttl?).ok()?,
-            value: RecordValue {
-                content: from_plain(&rtype, self.mx, &self.value?),
-                weight: self.weight.and_then(|written| weight(&rtype, written)),
-                enabled: !self.status?.eq_ignore_ascii_case("disable"),
-            },
-            key: RecordKey::new(
-                absolute(&self.name?, zone),
-                rtype,
-                line::from_service(&self.line_id?, &self.line?),
-            ),
-            locked: (self.default_ns == Some(true)).then(|| default_ns.to_owned()),
-            extras: remark.map(|remark| format!("{REMARK}{remark}")).unwrap_or_default(),
-        })
+        Some(
+            Record {
+                id: self.record_id?.to_string(),
+                ttl: u32::try_from(self.ttl?).ok()?,
+                value: RecordValue {
+                    content: from_plain(&rtype, self.mx, &self.value?),
+                    weight: self.weight.and_then(|written| weight(&rtype, written)),
+                    enabled: !self.status?.eq_ignore_ascii_case("disable"),
+                },
+                key: RecordKey::new(
+                    absolute(&self.name?, zone),
+                    rtype,
+                    line::from_service(&self.line_id?, &self.line?),
+                ),
+                locked: (self.default_ns == Some(true)).then(|| default_ns.to_owned()),
+                extras: String::new(),
+            }
+            .with_attributes(&[(REMARK, remark.into())]),
+        )
     }
 
     /// The count of an empty list, for which the service may return none.
@@ -98,8 +102,8 @@ fn weight(rtype: &str, written: u64) -> Option<u32> {
 }
 
 /// The remark of a record. An update has to send it again.
-pub(crate) fn remark(record: &Record) -> Option<&str> {
-    record.extras.strip_prefix(REMARK)
+pub(crate) fn remark(record: &Record) -> Option<String> {
+    record.attribute(REMARK).map(AttributeValue::into_text)
 }
 
 /// Converts a canonical content to the service's form: the preference of an MX record, and the value.
@@ -147,7 +151,7 @@ mod tests {
         assert_eq!(other.key.line, "CT");
         assert_eq!((other.value.weight, other.value.enabled), (Some(20), false));
         assert!(other.locked.is_some());
-        assert_eq!(remark(&other), Some("rack 7"));
+        assert_eq!(remark(&other).as_deref(), Some("rack 7"));
         assert_eq!(record(serde_json::json!({ "Weight": 0 })).value.weight, Some(0));
     }
 

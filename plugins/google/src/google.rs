@@ -98,7 +98,7 @@ impl Provider for Google {
     ) -> Result<RecordPage, Error> {
         let managed = self.zone_handle(host, zone)?;
         let (rrsets, next) = self.api(host).rrsets(&managed, name, cursor)?;
-        let sets = rrsets.iter().filter_map(rrset::read).collect();
+        let sets = rrsets.iter().filter_map(rrset::shown).collect();
         Ok(RecordPage { sets, next, total: None })
     }
 

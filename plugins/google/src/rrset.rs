@@ -1,5 +1,6 @@
 //! Record sets as the API has them.
 
+use portolan_plugin::attributes::Restriction;
 use portolan_plugin::{
     content::all::with_dots,
     dns::{RecordKey, RecordSet, RecordValue},
@@ -32,6 +33,18 @@ pub(crate) fn read(rrset: &Value) -> Option<RecordSet> {
     let key = RecordKey::new(name(rrset), rtype.to_owned(), DEFAULT_LINE);
     let ttl = u32::try_from(rrset["ttl"].as_u64().unwrap_or(0)).ok()?;
     (!values.is_empty()).then(|| RecordSet::new(key, ttl, values))
+}
+
+/// The set as a read shows it. Clients get one with a routing policy, too.
+pub(crate) fn shown(rrset: &Value) -> Option<RecordSet> {
+    if rrset["routingPolicy"].is_null() {
+        return read(rrset);
+    }
+    let rtype = rrset["type"].as_str().filter(|it| TYPES.contains(it))?;
+    let key = RecordKey::new(name(rrset), rtype.to_owned(), DEFAULT_LINE);
+    let set =
+        RecordSet::new(key, u32::try_from(rrset["ttl"].as_u64().unwrap_or(0)).ok()?, Vec::new());
+    Some(set.restricted(Some(Restriction::Alias("has a routing policy of Cloud DNS".into()))))
 }
 
 pub(crate) fn write(set: &RecordSet) -> Value {

@@ -1,5 +1,7 @@
 //! The API: requests, replies, and actions, which finish some time later.
 
+use std::collections::BTreeMap;
+
 use portolan_plugin::{
     Endpoint, Host, Level,
     dns::{Error, Throttle},
@@ -67,6 +69,8 @@ pub(crate) struct RrSet {
     pub(crate) ttl: Option<u32>,
     #[serde(default)]
     pub(crate) protection: Protection,
+    #[serde(default)]
+    pub(crate) labels: BTreeMap<String, String>,
     pub(crate) records: Vec<Record>,
 }
 
@@ -96,6 +100,8 @@ pub(crate) struct Body {
     pub(crate) ttl: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) records: Option<Vec<Record>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) labels: Option<BTreeMap<String, String>>,
 }
 
 /// One request that changes something.
@@ -240,6 +246,11 @@ impl Api {
         let path = format!("{}{}", rrsets_path(zone), step.path);
         host.log(Level::Debug, "changing a record set", &[("request", &path)]);
         let request = match &step.body {
+            // Labels are not part of DNS, so they change at once and without an action.
+            Some(body @ Body { name: None, labels: Some(_), .. }) => {
+                self.send(host, &self.request(Method::Put, &path).json(body), Effect::Write, what)?;
+                return Ok(Action { id: 0, status: "success".into(), error: None });
+            }
             Some(body) => self.request(Method::Post, &path).json(body),
             None => self.request(Method::Delete, &path),
         };

@@ -210,6 +210,7 @@ impl<'a> Apply<'a> {
                 rtype: Some(rtype.clone()),
                 ttl: Some(after.ttl),
                 records: Some(rrset::records(self.zone, after, &[])),
+                labels: rrset::labels(after),
             };
             return vec![Step { path: String::new(), body: Some(body) }];
         };
@@ -222,13 +223,16 @@ impl<'a> Apply<'a> {
             RecordSet { ttl: current.ttl, comment: current.comment.clone(), ..after.clone() };
         // Each step replaces its part at once, so something is always served. The contents matter more
         // than the TTL: if the second step fails, the contents are already right.
-        if !same(&same_ttl, &current) {
+        if !same(&same_ttl, &current) || !current.has_attributes_of(after) {
             let records = Some(rrset::records(self.zone, after, &rrset.records));
             steps.push(action("set_records", Body { records, ..Body::default() }));
         }
         if after.ttl != current.ttl {
             let ttl = Some(after.ttl);
             steps.push(action("change_ttl", Body { ttl, ..Body::default() }));
+        }
+        if let labels @ Some(_) = rrset::labels(after).filter(|it| *it != rrset.labels) {
+            steps.push(Step { path: one, body: Some(Body { labels, ..Body::default() }) });
         }
         steps
     }
@@ -254,6 +258,7 @@ impl<'a> Apply<'a> {
                 rtype: change.key.rtype.clone(),
                 ttl: Some(after.ttl),
                 protection: Default::default(),
+                labels: rrset::labels(after).unwrap_or_default(),
                 records: rrset::records(self.zone, after, &[]),
             };
             self.standing.add(self.zone, vec![written]);

@@ -1,5 +1,8 @@
 //! Translates record sets between the service's form and ours. Pure.
 
+use std::collections::BTreeMap;
+
+use portolan_plugin::attributes::{AttributeValue, Restriction};
 use portolan_plugin::{
     content::all::{canonical_in, with_dots},
     dns::{RecordKey, RecordSet, RecordValue},
@@ -8,6 +11,7 @@ use portolan_plugin::{
 };
 
 use crate::api::{Record, RrSet};
+use crate::failure::UNPROTECT;
 
 /// All of the service's types except SOA, which the service manages itself.
 pub(crate) const RECORD_TYPES: [&str; 15] = [
@@ -31,7 +35,35 @@ pub(crate) fn read(zone: &str, rrset: &RrSet, default_ttl: u32) -> Option<Record
     let name = absolute(&rrset.name, zone);
     let key = RecordKey::new(name, rrset.rtype.clone(), DEFAULT_LINE);
     let ttl = rrset.ttl.unwrap_or(default_ttl);
-    Some(RecordSet::new(key, ttl, values))
+    let labels = rrset.labels.iter().map(|(name, value)| {
+        if value.is_empty() { name.clone() } else { format!("{name}={value}") }
+    });
+    let mut set = RecordSet::new(key, ttl, values)
+        .with_shared_attribute("labels", &AttributeValue::Texts(labels.collect()));
+    for record in
+        rrset.records.iter().filter(|it| it.comment.as_ref().is_some_and(|it| !it.is_empty()))
+    {
+        let content = content(zone, &rrset.rtype, &record.value);
+        set = set.with_attribute(&content, "comment", &record.comment.clone().into());
+    }
+    Some(
+        set.restricted(
+            rrset
+                .protection
+                .change
+                .then(|| Restriction::Locked(format!("is protected at Hetzner: {UNPROTECT}"))),
+        ),
+    )
+}
+
+/// The labels that a desired set names.
+pub(crate) fn labels(wanted: &RecordSet) -> Option<BTreeMap<String, String>> {
+    let mut all = BTreeMap::new();
+    for entry in wanted.shared_attribute("labels")?.into_texts() {
+        let (name, value) = entry.split_once('=').unwrap_or((&entry, ""));
+        all.insert(name.to_owned(), value.to_owned());
+    }
+    Some(all)
 }
 
 /// Whether the set has this key.
@@ -61,10 +93,13 @@ pub(crate) fn records(zone: &str, wanted: &RecordSet, standing: &[Record]) -> Ve
     written
         .map(|(value, staying)| Record {
             value: with_dots(rtype, &value.content),
-            comment: match staying {
-                Some(record) => comment(record),
-                None => going.next(),
-            },
+            comment: wanted
+                .attribute(&value.content, "comment")
+                .map(AttributeValue::into_text)
+                .or_else(|| match staying {
+                    Some(record) => comment(record),
+                    None => going.next(),
+                }),
         })
         .collect()
 }
@@ -98,6 +133,7 @@ mod tests {
             rtype: rtype.to_owned(),
             ttl: None,
             protection: Protection::default(),
+            labels: Default::default(),
             records: values.iter().map(|value| record(value, None)).collect(),
         }
     }

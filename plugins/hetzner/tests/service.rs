@@ -84,7 +84,7 @@ async fn comments_and_labels_are_preserved() {
     bench.vendor.insert(rrset);
 
     let standing = bench.only("www.example.com");
-    assert_eq!((standing.comment.as_deref(), standing.extras.as_str()), (None, ""));
+    assert!(standing.comment.is_none() && standing.shared_attribute("comment").is_some());
     let added = with_ttl(3_600, www(&["192.0.2.3", "192.0.2.1"]));
     assert_eq!(bench.apply(vec![update(standing, added.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(records(&bench.vendor, "www", "A"), ["192.0.2.3", "192.0.2.1 (rack 1)"]);

@@ -135,7 +135,7 @@ impl Account<'_> {
                 records: set::records(wanted),
                 // According to the documentation, this call resets what is left out to its default.
                 weight: set.weight,
-                description: set.description(),
+                description: set::remark(wanted).or_else(|| set.description().map(str::to_owned)),
                 ..Body::default()
             });
         }
@@ -186,6 +186,7 @@ fn written(set: &RecordSet) -> Body<'_> {
         rtype: Some(&set.key.rtype),
         ttl: Some(set.ttl),
         records: set::records(set),
+        description: set::remark(set),
         ..Body::default()
     }
 }

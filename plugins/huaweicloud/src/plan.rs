@@ -56,7 +56,7 @@ pub(crate) fn plan<'a>(change: &Change, sets: &'a [Set]) -> Result<Plan<'a>, Err
     Ok(Plan::Update {
         set,
         // A set whose last change failed is written again, even if it looks right.
-        write: !(enable && same(&told, after)),
+        write: !(enable && same(&told, after) && told.has_attributes_of(after)),
         enable,
     })
 }

@@ -1,5 +1,6 @@
 //! Translates record sets between the service's form and ours.
 
+use portolan_plugin::attributes::{AttributeValue, Restriction};
 use portolan_plugin::{
     content::{canonical, with_a_labels, with_dots},
     dns::{Error, RecordKey, RecordSet, RecordValue},
@@ -33,6 +34,7 @@ pub(crate) struct Set {
     pub(crate) weight: Option<u32>,
     pub(crate) description: Option<String>,
     alias_target: Option<Alias>,
+    tags: Option<Vec<serde::de::IgnoredAny>>,
 }
 
 /// The target of a set that follows another resource of the account.
@@ -101,6 +103,11 @@ impl Set {
             extras: self.extras(),
             ..RecordSet::new(self.key(), self.ttl.unwrap_or_default(), values)
         }
+        .with_shared_attribute("remark", &self.description.clone().into())
+        .restricted(
+            (self.state() == State::Frozen)
+                .then(|| Restriction::Locked("is frozen; ask the service's support why".into())),
+        )
     }
 
     /// What else the service stores with the set, where it differs from the defaults.
@@ -109,8 +116,8 @@ impl Set {
         if let Some(weight) = self.weight.filter(|weight| *weight != 1) {
             extras.push_str(&format!("weight {weight}\n"));
         }
-        if let Some(description) = self.description() {
-            extras.push_str(&format!("description {description}\n"));
+        if self.tags.as_ref().is_some_and(|it| !it.is_empty()) {
+            extras.push_str("tags\n");
         }
         extras
     }
@@ -149,7 +156,7 @@ pub(crate) fn place<'a>(key: &RecordKey, sets: &'a [Set]) -> Place<'a> {
     found
 }
 
-/// The zone's sets that the daemon can manage.
+/// The zone's sets. Those that the daemon cannot manage say so.
 pub(crate) fn record_sets(zone: &str, sets: &[Set]) -> Vec<RecordSet> {
     let keys: Vec<RecordKey> = sets.iter().map(Set::key).collect();
     let mut order: Vec<usize> =
@@ -158,21 +165,27 @@ pub(crate) fn record_sets(zone: &str, sets: &[Set]) -> Vec<RecordSet> {
     order.sort_unstable_by(|&one, &other| text(&keys[one]).cmp(&text(&keys[other])));
     order
         .chunk_by(|&one, &other| text(&keys[one]) == text(&keys[other]))
-        .filter_map(|alike| match alike {
-            [only] => Some((&keys[*only], &sets[*only])),
-            _ => None,
+        .filter_map(|alike| Some((&keys[*alike.first()?], &sets[alike[0]], alike.len())))
+        .filter(|(key, ..)| {
+            is_within(&key.name, zone) && RECORD_TYPES.contains(&key.rtype.as_str())
         })
-        .filter(|(key, set)| {
-            is_within(&key.name, zone)
-                && RECORD_TYPES.contains(&key.rtype.as_str())
-                && !set.is_alias()
+        .map(|(_, set, count)| {
+            let reason = match count {
+                1 => set.is_alias().then_some("is an alias of another resource"),
+                _ => Some("is one of several sets with weights"),
+            };
+            set.record_set().restricted(reason.map(|it| Restriction::Alias(it.into())))
         })
-        .map(|(_, set)| set.record_set())
         .collect()
 }
 
 fn text(key: &RecordKey) -> (&str, &str, &str) {
     (&key.name, &key.rtype, &key.line)
+}
+
+/// The description that a desired set is to get, if it names one.
+pub(crate) fn remark(set: &RecordSet) -> Option<String> {
+    set.shared_attribute("remark").map(AttributeValue::into_text)
 }
 
 /// The values in the service's form.
@@ -232,7 +245,8 @@ mod tests {
         assert_eq!(told.key.line, "CT");
         assert_eq!(told.values[0].content, "10 mail.example.com");
         assert!(told.values[0].enabled);
-        assert_eq!(told.extras, "weight 0\ndescription rack 7\n");
+        assert!(told.extras.starts_with("weight 0\n"));
+        assert_eq!(remark(&told).as_deref(), Some("rack 7"));
         assert_eq!(records(&told), ["10 mail.example.com."]);
     }
 
@@ -252,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_key_cannot_express_is_left_out() {
+    fn what_a_key_cannot_express_is_restricted() {
         let sets = [
             set(serde_json::json!({ "id": "1", "weight": 3 })),
             set(serde_json::json!({ "id": "2", "weight": 1 })),
@@ -266,8 +280,10 @@ mod tests {
             set(serde_json::json!({ "id": "8", "name": "www.example.net." })),
         ];
         let told = record_sets("example.com", &sets);
-        let ids: Vec<&str> = told.iter().map(|set| set.handle.as_str()).collect();
-        assert_eq!(ids, ["3"]);
+        let ids = Vec::from_iter(
+            told.iter().map(|set| (set.handle.as_str(), set.facts().restriction.is_some())),
+        );
+        assert_eq!(ids, [("6", true), ("3", false), ("1", true), ("5", true)]);
         let weighted = place(&sets[0].key(), &sets);
         assert!(matches!(weighted, Place::Closed(why) if why.contains("weights")));
         let alias = place(&sets[5].key(), &sets);

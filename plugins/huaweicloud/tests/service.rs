@@ -240,7 +240,7 @@ async fn a_paused_set_gets_its_new_values_before_it_is_switched_on() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_key_cannot_express_is_neither_shown_nor_touched() {
+async fn what_a_key_cannot_express_is_shown_as_an_alias_and_not_touched() {
     let bench = bench().await;
     for (address, weight) in [("192.0.2.1", 80), ("192.0.2.2", 20)] {
         bench.vendor.insert(HuaweiSet {
@@ -252,11 +252,14 @@ async fn what_a_key_cannot_express_is_neither_shown_nor_touched() {
         alias: Some("cdn.example.net.".to_owned()),
         ..HuaweiSet::new("cdn.example.com", "A", &["192.0.2.7"])
     });
-    assert_eq!(bench.read(Some("www.example.com")), []);
-    assert_eq!(bench.read(Some("cdn.example.com")), []);
     let stood = bench.vendor.sets();
     let since = bench.now();
     for name in ["www.example.com", "cdn.example.com"] {
+        let read = bench.read(Some(name));
+        assert!(
+            !read.is_empty() && read.iter().all(|it| it.facts().restriction.is_some()),
+            "{read:?}"
+        );
         let wanted = address(name, "192.0.2.3");
         for change in [create(wanted.clone()), delete(wanted)] {
             let results = bench.apply(vec![change]);

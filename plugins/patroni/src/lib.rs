@@ -26,8 +26,8 @@ const SLOW: u64 = 3;
 const SKIPPED_FOR: u32 = 15;
 /// How long the address of a member's database is kept. Seconds.
 const ADDRESS_KEPT: u32 = 60;
-/// How long the primary's last position is kept. Seconds.
-const POSITION_KEPT: u32 = 86_400;
+/// How long the primary's last position outlasts the last observation. An older one would understate the lag. Seconds.
+const POSITION_KEPT: u32 = 30;
 /// The key of that position in the cache.
 const WRITTEN: &str = "written";
 
@@ -102,7 +102,8 @@ fn written(host: &dyn Host, nodes: &[Node]) -> Option<u64> {
             .inspect(|it| host.cache(WRITTEN, &it.to_string(), POSITION_KEPT));
     }
     let received = nodes.iter().filter_map(|it| it.status.as_ref().ok()?.position());
-    received.chain(host.cached(WRITTEN).and_then(|it| it.parse().ok())).max()
+    let last = host.cached(WRITTEN).inspect(|it| host.cache(WRITTEN, it, POSITION_KEPT));
+    received.chain(last.and_then(|it| it.parse().ok())).max()
 }
 
 fn instance(host: &dyn Host, node: &Node, written: Option<u64>) -> Result<Instance, Failure> {

@@ -5,6 +5,7 @@
 //! addresses that differ by line. `nesting` orders the lines' networks.
 
 mod api;
+mod comments;
 mod imported;
 mod lines;
 mod names;
@@ -17,4 +18,4 @@ mod zone;
 pub use powerdns::{PowerDns, Settings};
 
 portolan_plugin::manifest!("manifest.json");
-portolan_plugin::export_provider!(PowerDns);
+portolan_plugin::export_provider!(PowerDns, attributes);

@@ -13,7 +13,7 @@ use serde::Deserialize;
 
 use crate::{
     api::{Api, PatchError, RrSet},
-    imported,
+    comments, imported,
     lines::Lines,
     names::{read_names, read_zone},
     plan::{self, Portion, exclude_each_other, in_order, portions},
@@ -125,7 +125,14 @@ impl Provider for PowerDns {
             Some(name) => read_names(&self.api, host, zone, &[name])?,
             None => read_zone(&self.api, host, zone)?,
         };
-        let sets = Zone::new(&rrsets, &self.lines).into_sets();
+        let sets = Zone::new(&rrsets, &self.lines).into_sets().map(|mut set| {
+            if let Some(all) =
+                set.shared_attribute(comments::ATTRIBUTE).filter(|_| self.lines.may_compute(&set))
+            {
+                set.extras = all.into_texts().join("\n");
+            }
+            set
+        });
         let sets = sets.filter(|set| name.is_none_or(|name| set.key.name == name));
         let networks = name.filter(|name| *name == imported::name(zone));
         let networks = networks.and_then(|_| imported::read(&rrsets, zone));
@@ -134,8 +141,13 @@ impl Provider for PowerDns {
 
     fn normal(&self, zone: &str, wanted: RecordSet) -> Result<RecordSet, Error> {
         let wanted = wanted.with_ttl_in(0..=MAX_TTL);
-        let set = normalize_with(zone, wanted, self.caps.get_or_init(|| self.caps()), canonical)?;
+        let mut set =
+            normalize_with(zone, wanted, self.caps.get_or_init(|| self.caps()), canonical)?;
         self.lines.check(&set)?;
+        comments::check(&set)?;
+        if self.lines.may_compute(&set) {
+            set.extras.clear();
+        }
         Ok(set)
     }
 

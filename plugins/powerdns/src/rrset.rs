@@ -8,11 +8,8 @@ use portolan_plugin::{
     sets::DEFAULT_LINE,
 };
 
-use crate::api::{ChangeType, Comment, Rr, RrSet, Write};
-
-/// The account of our comment. A set can have several comments, and those of other accounts are not
-/// changed.
-const ACCOUNT: &str = "portolan";
+use crate::api::{ChangeType, Rr, RrSet, Write};
+use crate::comments;
 
 /// The managed types: all known ones, the server's own ALIAS, and all others by number.
 pub(crate) fn record_types() -> impl Iterator<Item = &'static str> {
@@ -33,13 +30,10 @@ pub(crate) fn read(rrset: &RrSet) -> Option<RecordSet> {
             ..RecordValue::new(content.unwrap_or_else(|_| record.content.clone()))
         }
     };
-    let ours = rrset.comments.iter().find(|c| c.account == ACCOUNT);
     let name = without_dot(&rrset.name);
     let key = RecordKey::new(name, rrset.rtype.clone(), DEFAULT_LINE);
-    Some(RecordSet {
-        comment: ours.map(|c| c.content.clone()),
-        ..RecordSet::new(key, rrset.ttl, rrset.records.iter().map(value).collect())
-    })
+    let set = RecordSet::new(key, rrset.ttl, rrset.records.iter().map(value).collect());
+    Some(comments::read(set, &rrset.comments))
 }
 
 /// The write that turns the `current` set into `wanted`.
@@ -52,7 +46,7 @@ pub(crate) fn replace(wanted: &RecordSet, current: Option<&RrSet>) -> Write {
         changetype: ChangeType::Replace,
         ttl: Some(wanted.ttl),
         records: wanted.values.iter().map(record).collect(),
-        comments: comments(wanted.comment.as_deref(), current),
+        comments: comments::written(wanted, current.map_or(&[][..], |it| &it.comments)),
         ..delete(&wanted.key)
     }
 }
@@ -74,26 +68,11 @@ pub(crate) fn clear(name: &str, rtype: &str) -> Write {
     }
 }
 
-/// The comments to write: those of others and ours. `None` if ours does not change, so that a backend
-/// without comments never gets any.
-fn comments(wanted: Option<&str>, current: Option<&RrSet>) -> Option<Vec<Comment>> {
-    let standing = current.map_or(&[][..], |current| &current.comments);
-    let (ours, others): (Vec<&Comment>, Vec<&Comment>) =
-        standing.iter().partition(|comment| comment.account == ACCOUNT);
-    if ours.first().map(|comment| comment.content.as_str()) == wanted {
-        return None;
-    }
-    let ours = wanted.map(|content| Comment {
-        content: content.to_owned(),
-        account: ACCOUNT.to_owned(),
-        modified_at: None,
-    });
-    Some(others.into_iter().cloned().chain(ours).collect())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::api::Comment;
+    use crate::comments::ACCOUNT;
 
     fn rrset(rtype: &str, content: &str, comments: &[(&str, &str)]) -> RrSet {
         let comment = |&(account, content): &(&str, &str)| Comment {
@@ -148,6 +127,8 @@ mod tests {
         set.comment = None;
         let written = replace(&set, Some(&standing)).comments.unwrap();
         assert_eq!(written.len(), 1);
+        assert_eq!(replace(&set, None).comments.unwrap()[0].account, "admin");
+        set.extras.clear();
         assert_eq!(replace(&set, None).comments, None);
     }
 }

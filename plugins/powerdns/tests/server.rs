@@ -4,6 +4,7 @@
 
 use std::slice;
 
+use portolan_plugin::attributes::AttributeValue;
 use portolan_plugin::{
     Host, Provider,
     dns::{Error, Outcome, RecordSet},
@@ -208,14 +209,19 @@ async fn our_comment_changes_and_others_stay() {
     }]});
     assert_eq!(api(&bench.vendor, Method::Patch, &path, Some(rrset)).status, 204);
 
-    let plain = set("www.example.com", "A", 60, &["192.0.2.1"]);
+    let theirs = AttributeValue::Texts(vec!["admin: ask ops first".into()]);
+    let plain =
+        set("www.example.com", "A", 60, &["192.0.2.1"]).with_shared_attribute("comments", &theirs);
     assert_eq!(bench.read(Some("www.example.com")), slice::from_ref(&plain));
     let ours = RecordSet { comment: Some("site a".to_owned()), ..plain.clone() };
     let moved = set("www.example.com", "A", 60, &["192.0.2.2"]);
     assert_eq!(bench.apply(vec![update(plain, ours.clone())]), [Ok(Outcome::Applied)]);
     assert_eq!(bench.read(Some("www.example.com")), slice::from_ref(&ours));
     assert_eq!(bench.apply(vec![update(ours, moved.clone())]), [Ok(Outcome::Applied)]);
-    assert_eq!(bench.read(Some("www.example.com")), [moved]);
+    let moved = moved.with_shared_attribute("comments", &theirs);
+    assert_eq!(bench.read(Some("www.example.com")), slice::from_ref(&moved));
+    assert_eq!(bench.apply(vec![delete(moved.clone())]), [Ok(Outcome::Applied)]);
+    assert_eq!(bench.apply(vec![create(moved)]), [Ok(Outcome::Applied)]);
 
     let zone = api(&bench.vendor, Method::Get, &path, None);
     let zone = String::from_utf8(zone.body).unwrap();

@@ -20,4 +20,4 @@ mod xml;
 pub use route53::{Route53, Settings};
 
 portolan_plugin::manifest!("manifest.json");
-portolan_plugin::export_provider!(Route53);
+portolan_plugin::export_provider!(Route53, attributes);

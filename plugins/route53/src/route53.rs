@@ -135,11 +135,11 @@ impl Provider for Route53 {
         name: Option<&str>,
         cursor: Option<&str>,
     ) -> Result<RecordPage, Error> {
-        let managed = |sets: Vec<RrSet>| sets.iter().filter_map(RrSet::set).collect();
+        let shown = |sets: Vec<RrSet>| sets.iter().filter_map(RrSet::shown).collect();
         if let Some(name) = name {
             let zone_id = self.zone_handle(host, zone)?;
             let sets = self.name_sets(host, &zone_id, name)?;
-            return Ok(RecordPage::whole(managed(sets)));
+            return Ok(RecordPage::whole(shown(sets)));
         }
         // A page starts at a position in the order of names, not at a number, so sets that are added or
         // deleted meanwhile do not shift the others.
@@ -158,7 +158,7 @@ impl Provider for Route53 {
         let what = format!("reading the record sets of {zone}");
         let (sets, next) = self.page(host, &zone_id, start.as_ref(), &what)?;
         Ok(RecordPage {
-            sets: managed(sets),
+            sets: shown(sets),
             next: next.map(|start| format!("{zone_id} {}", start.text())),
             total: None,
         })

@@ -1,5 +1,6 @@
 //! Translates record sets between the service's form and ours.
 
+use portolan_plugin::attributes::Restriction;
 use portolan_plugin::{
     content::all::{canonical, with_dots},
     dns::{RecordKey, RecordSet, RecordValue},
@@ -44,6 +45,9 @@ pub(crate) struct RrSet {
     /// Whether the set consists only of these values. An alias does not, nor does a set with a health
     /// check.
     pub(crate) is_plain: bool,
+    /// The identifier and the alias target that it was read with.
+    pub(crate) id: Option<String>,
+    pub(crate) alias: Option<String>,
 }
 
 impl Routing {
@@ -83,6 +87,11 @@ impl RrSet {
             name: name_from_service(element.text_of("Name")?),
             rtype: element.text_of("Type")?.to_owned(),
             routing,
+            id: element.text_of("SetIdentifier").map(str::to_owned),
+            alias: element
+                .child("AliasTarget")
+                .and_then(|it| it.text_of("DNSName"))
+                .map(name_from_service),
             is_plain: is_plain && ttl.is_some() && !values.is_empty(),
             ttl: ttl.unwrap_or_default(),
             values,
@@ -100,6 +109,8 @@ impl RrSet {
             ttl: set.ttl,
             values: set.values.iter().map(content).collect(),
             is_plain: true,
+            id: None,
+            alias: None,
         }
     }
 
@@ -145,6 +156,29 @@ impl RrSet {
             },
             ..RecordSet::new(key, self.ttl, values)
         })
+    }
+
+    /// The set as a read shows it. Clients get one that is not managed, too.
+    pub(crate) fn shown(&self) -> Option<RecordSet> {
+        if self.is_plain && self.routing != Routing::Other
+            || !RECORD_TYPES.contains(&self.rtype.as_str())
+        {
+            return self.set();
+        }
+        let mut key = RecordKey::new(
+            self.name.clone(),
+            self.rtype.clone(),
+            self.line().unwrap_or(DEFAULT_LINE),
+        );
+        key.set_id = self.id.clone().filter(|_| self.line().is_none()).unwrap_or_default();
+        let reason = match &self.alias {
+            Some(target) => format!("is an alias of {target}"),
+            None => "has a routing policy or a health check of Route 53".to_owned(),
+        };
+        let contents =
+            self.values.iter().map(|it| from_service(&self.rtype, it)).chain(self.alias.clone());
+        let set = RecordSet::new(key, self.ttl, contents.map(RecordValue::new).collect());
+        Some(set.restricted(Some(Restriction::Alias(reason))))
     }
 
     /// The number of characters in its values, which counts towards the limit of a request.

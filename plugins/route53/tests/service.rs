@@ -143,7 +143,7 @@ async fn the_identifier_that_someone_gave_a_set_stays() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_not_managed_is_neither_shown_nor_touched() {
+async fn what_is_not_managed_is_shown_as_such_and_not_touched() {
     let bench = bench().await;
     let geo = |code: &str| json!({ "CountryCode": code });
     let alias = json!({ "HostedZoneId": "Z2", "DNSName": "lb.example.net.", "EvaluateTargetHealth": false });
@@ -160,7 +160,8 @@ async fn what_is_not_managed_is_neither_shown_nor_touched() {
     bench.vendor.insert_all(ZONE, foreign).await;
     let before = bench.vendor.sets(ZONE).await;
     let read = bench.read(None);
-    assert_eq!(read.len(), 1, "only the zone's NS set: {read:?}");
+    let restricted = read.iter().filter(|it| it.facts().restriction.is_some());
+    assert_eq!((read.len(), restricted.count()), (8, 7), "all but the zone's NS set: {read:?}");
 
     let names = ["alias", "w", "l", "f", "m"].map(|name| format!("{name}.example.com"));
     let mut changes: Vec<_> =

@@ -48,3 +48,38 @@ pub mod records {
         pub_export_macro: true,
     });
 }
+
+/// The world of providers with attributes. It shares the types that version 0.2.0 has, too.
+pub mod attributed {
+    wit_bindgen::generate!({
+        path: "wit/dns-0.3.0",
+        // The export macro is named after the world, so each version needs a name of its own.
+        inline: "package portolan:sdk;
+                 world attributed-provider { include portolan:dns/dns-provider@0.3.0; }",
+        world: "portolan:sdk/attributed-provider",
+        with: {
+            "portolan:plugin/cache@0.2.0": crate::bindings::portolan::plugin::cache,
+            "portolan:plugin/clock@0.2.0": crate::bindings::portolan::plugin::clock,
+            "portolan:plugin/credentials@0.2.0": crate::bindings::portolan::plugin::credentials,
+            "portolan:plugin/dns-message@0.2.0": crate::bindings::portolan::plugin::dns_message,
+            "portolan:plugin/http@0.2.0": crate::bindings::portolan::plugin::http,
+            "portolan:plugin/log@0.2.0": crate::bindings::portolan::plugin::log,
+            "portolan:plugin/settings@0.2.0": crate::bindings::portolan::plugin::settings,
+            "portolan:dns/provider@0.3.0/features": crate::dns::Features,
+            "portolan:dns/provider@0.3.0/caps": crate::dns::Caps,
+            "portolan:dns/provider@0.3.0/zone": crate::dns::Zone,
+            "portolan:dns/provider@0.3.0/zone-ref": crate::dns::ZoneRef,
+            "portolan:dns/provider@0.3.0/zone-page": crate::dns::ZonePage,
+            "portolan:dns/provider@0.3.0/dns-line": crate::dns::DnsLine,
+            "portolan:dns/provider@0.3.0/record-key": crate::dns::RecordKey,
+            "portolan:dns/provider@0.3.0/record-value": crate::dns::RecordValue,
+            "portolan:dns/provider@0.3.0/job": crate::dns::Job,
+            "portolan:dns/provider@0.3.0/outcome": crate::dns::Outcome,
+            "portolan:dns/provider@0.3.0/throttle": crate::dns::Throttle,
+            "portolan:dns/provider@0.3.0/error": crate::dns::Error,
+        },
+        additional_derives: [PartialEq],
+        default_bindings_module: "portolan_plugin::bindings::attributed",
+        pub_export_macro: true,
+    });
+}

@@ -16,6 +16,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | [`dns`] | the types of the provider interface |
+//! | [`attributes`] | what a service stores with a record, and how it serves it |
 //! | [`single`] | the types of the interface for single records |
 //! | [`credentials`] | texts with credentials in them, and signatures |
 //! | [`http`] | HTTP requests, and the errors that their failures become |
@@ -37,6 +38,7 @@
 
 #![warn(missing_docs)]
 
+pub mod attributes;
 #[doc(hidden)]
 pub mod bindings;
 pub mod content;

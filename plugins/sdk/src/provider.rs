@@ -149,8 +149,22 @@ fn bound<P: Provider>() -> Result<P, Error> {
 }
 
 /// Exports a [`Provider`] from the component. Use it once per plugin.
+///
+/// `export_provider!(Acme)` exports version 0.2.0 of the interface. `export_provider!(Acme, attributes)` exports version
+/// 0.3.0, which has [attributes and facts](crate::attributes). `world` in the manifest must name the same version.
 #[macro_export]
 macro_rules! export_provider {
+    ($provider:ty, attributes) => {
+        #[cfg(target_arch = "wasm32")]
+        const _: () = {
+            type Exported = $crate::Exported<$provider>;
+            $crate::bindings::attributed::export!(
+                Exported with_types_in $crate::bindings::attributed
+            );
+        };
+        #[cfg(not(target_arch = "wasm32"))]
+        const _: fn(&str) -> Result<$provider, $crate::dns::Error> = $crate::settings;
+    };
     ($provider:ty) => {
         // Native builds are for tests, where the names of the exports would not link.
         #[cfg(target_arch = "wasm32")]

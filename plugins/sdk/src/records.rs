@@ -188,10 +188,15 @@ pub fn of_key<'a>(records: &'a [Record], key: &RecordKey) -> Vec<&'a Record> {
 pub fn set(records: &[&Record]) -> Option<RecordSet> {
     let first = records.first()?;
     let ids: Vec<&str> = records.iter().map(|record| record.id.as_str()).collect();
-    let mut extras = String::new();
-    for record in records.iter().filter(|record| !record.extras.is_empty()) {
-        extras.push_str(&format!("{} {}\n", record.id, record.extras));
+    let (mut extras, mut attributes) = (String::new(), String::new());
+    for record in records {
+        let (own, entries) = crate::attributes::split(&record.extras);
+        if !own.is_empty() {
+            extras.push_str(&format!("{} {own}\n", record.id));
+        }
+        attributes.push_str(entries);
     }
+    extras.push_str(&attributes);
     // Some services store the same value twice.
     let mut values: Vec<RecordValue> = Vec::with_capacity(records.len());
     for record in records {

@@ -151,7 +151,10 @@ pub fn standing(change: &Change, current: Option<&RecordSet>) -> Standing {
     let handle = |set: Option<&RecordSet>| set.map(|set| set.handle.clone()).unwrap_or_default();
     let handle_fits = handle(before).is_empty() || handle(before) == handle(current);
 
-    if alike(change.after.as_ref(), current) {
+    let both = current.zip(change.after.as_ref());
+    if alike(change.after.as_ref(), current)
+        && both.is_none_or(|(it, after)| it.has_attributes_of(after))
+    {
         Standing::AsWanted
     } else if alike(before, current) && handle_fits {
         Standing::AsBefore

@@ -19,6 +19,8 @@ const ALL_TYPES: [&str; 6] = ["powerdns", "cloudflare", "google", "hetzner", "rf
 /// The same for providers that sign with a variant of Signature Version 4, and have weights and editions.
 const MAX_BYTES_WEIGHTS: usize = 410_000;
 const WEIGHTS: [&str; 3] = ["alidns", "volcengine", "jdcloud"];
+/// What the code for attributes and facts adds.
+const BYTES_FOR_ATTRIBUTES: usize = 35_000;
 /// What each code in a manifest's `lines` adds. A component holds its manifest twice, as a section and as data.
 const BYTES_PER_LINE: usize = 64;
 /// What every plugin may import: the parts of WASI that Rust's standard library uses. The daemon
@@ -36,6 +38,12 @@ const PROVIDER: Kind = Kind {
     world: "portolan:dns/dns-provider@0.2.0",
     interface: "portolan:dns/provider@0.2.0",
     imports: &["portolan:plugin/"],
+};
+
+const ATTRIBUTED: Kind = Kind {
+    world: "portolan:dns/dns-provider@0.3.0",
+    interface: "portolan:dns/provider@0.3.0",
+    ..PROVIDER
 };
 
 const RECORDS: Kind = Kind {
@@ -70,22 +78,22 @@ const RESOURCE: Kind = Kind {
 
 /// The components that ship, with the hosts that they request.
 const SHIPPED: &[(&str, &Kind, &[&str])] = &[
-    ("powerdns", &PROVIDER, &[]),
+    ("powerdns", &ATTRIBUTED, &[]),
     ("patroni", &RESOURCE, &[]),
     ("http", &RESOURCE, &[]),
-    ("alidns", &PROVIDER, &["alidns.aliyuncs.com"]),
-    ("cloudflare", &PROVIDER, &["api.cloudflare.com"]),
+    ("alidns", &ATTRIBUTED, &["alidns.aliyuncs.com"]),
+    ("cloudflare", &ATTRIBUTED, &["api.cloudflare.com"]),
     ("digitalocean", &RECORDS, &["api.digitalocean.com"]),
-    ("dnspod", &PROVIDER, &["dnspod.tencentcloudapi.com"]),
-    ("hetzner", &PROVIDER, &["api.hetzner.cloud"]),
-    ("huaweicloud", &PROVIDER, &["dns.cn-north-4.myhuaweicloud.com"]),
-    ("volcengine", &PROVIDER, &["dns.volcengineapi.com"]),
-    ("baidu", &PROVIDER, &["dns.baidubce.com"]),
+    ("dnspod", &ATTRIBUTED, &["dnspod.tencentcloudapi.com"]),
+    ("hetzner", &ATTRIBUTED, &["api.hetzner.cloud"]),
+    ("huaweicloud", &ATTRIBUTED, &["dns.cn-north-4.myhuaweicloud.com"]),
+    ("volcengine", &ATTRIBUTED, &["dns.volcengineapi.com"]),
+    ("baidu", &ATTRIBUTED, &["dns.baidubce.com"]),
     ("jdcloud", &PROVIDER, &["domainservice.jdcloud-api.com"]),
     ("rfc2136", &PROVIDER, &[]),
-    ("route53", &PROVIDER, &["route53.amazonaws.com"]),
-    ("google", &PROVIDER, &["dns.googleapis.com", "oauth2.googleapis.com"]),
-    ("azure", &PROVIDER, &["management.azure.com", "login.microsoftonline.com"]),
+    ("route53", &ATTRIBUTED, &["route53.amazonaws.com"]),
+    ("google", &ATTRIBUTED, &["dns.googleapis.com", "oauth2.googleapis.com"]),
+    ("azure", &ATTRIBUTED, &["management.azure.com", "login.microsoftonline.com"]),
     ("telegram", &NOTIFIER, &["api.telegram.org"]),
     ("wecom", &NOTIFIER, &["qyapi.weixin.qq.com"]),
     ("even-slots", &POLICY, &[]),
@@ -117,6 +125,7 @@ fn every_component_is_small_modest_and_carries_its_manifest() {
             false if WEIGHTS.contains(&name) => MAX_BYTES_WEIGHTS,
             false => MAX_BYTES,
         };
+        let most = most + usize::from(kind.world == ATTRIBUTED.world) * BYTES_FOR_ATTRIBUTES;
         assert!(
             component.bytes < most + lines * BYTES_PER_LINE,
             "{name} has {} bytes",

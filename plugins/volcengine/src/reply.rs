@@ -72,7 +72,6 @@ pub(crate) struct ServiceRecord {
 impl ServiceRecord {
     /// The record with the weight that is stored, whether or not it counts.
     pub(crate) fn into_record(self, zone: &str) -> Record {
-        let remark = self.remark.filter(|remark| !remark.is_empty());
         Record {
             id: self.id,
             ttl: self.ttl,
@@ -83,8 +82,9 @@ impl ServiceRecord {
             },
             key: key(zone, &self.host, self.rtype, &self.line),
             locked: None,
-            extras: remark.map_or_else(String::new, |remark| format!("remark {remark}")),
+            extras: String::new(),
         }
+        .with_attributes(&[("remark", self.remark.into())])
     }
 }
 

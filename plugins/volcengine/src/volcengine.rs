@@ -2,6 +2,7 @@
 
 use std::sync::LazyLock;
 
+use portolan_plugin::attributes::AttributeValue;
 use portolan_plugin::{
     Each, Endpoint, EndpointSettings, Host, Provider,
     content::{through_plain, txt_to_plain},
@@ -149,16 +150,23 @@ impl Records for Volcengine {
             "TXT" => txt_to_plain(content).map_err(Error::Invalid)?,
             _ => content.clone(),
         };
+        let has = standing.and_then(|it| it.attribute("remark")).map(AttributeValue::into_text);
+        let remark = set.attribute(content, "remark").map(AttributeValue::into_text);
+        let remark = remark.filter(|it| *it != has.unwrap_or_default());
         let parameters = Body::default()
             .with("Host", relative_name(&key.name, zone)?)
             .with("Type", &key.rtype)
             .with("Line", LINES.theirs(&key.line))
             .with("Value", &text)
             .with("TTL", &set.ttl)
+            .with("Remark", &remark)
             .with("Weight", &value.weight);
         if let Some(record) = standing {
             // A record loses its weight in `finish`.
-            if value.weight.is_none() && (&record.value.content, record.ttl) == (content, set.ttl) {
+            if value.weight.is_none()
+                && remark.is_none()
+                && (&record.value.content, record.ttl) == (content, set.ttl)
+            {
                 return Ok(());
             }
             let parameters = parameters.with("RecordID", &record.id);

@@ -25,7 +25,17 @@ enum Stalled {
 }
 
 pub(crate) async fn measure(directory: &Path, minutes: u64) -> Vec<Verdict> {
-    if !may_make_networks("stall") || lacks_kvrocks() {
+    if !may_make_networks("stall") {
+        return vec![];
+    }
+    let (mut all, names) =
+        tokio::join!(of_a_site(directory, minutes), super::patience::measure(minutes));
+    all.extend(names);
+    all
+}
+
+async fn of_a_site(directory: &Path, minutes: u64) -> Vec<Verdict> {
+    if lacks_kvrocks() {
         return vec![];
     }
     let (sites, network) = sites::start(&setup(directory)).await;

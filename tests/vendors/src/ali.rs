@@ -291,7 +291,6 @@ impl AliRecord {
             "RecordId": self.id, "DomainName": self.domain, "RR": self.rr, "Type": self.rtype,
             "Value": self.value, "Line": self.line, "TTL": self.ttl, "Locked": self.locked,
             "Status": if self.enabled { "ENABLE" } else { "DISABLE" }, "Weight": self.weight,
-            "LbaStatus": self.is_balanced,
         });
         if let Some(priority) = self.priority {
             json["Priority"] = priority.into();

@@ -42,12 +42,19 @@ pub struct Azure {
     sets: Mutex<BTreeMap<Key, Value>>,
     /// What somebody else writes right before the next write arrives.
     rival: Mutex<Option<(Key, Value)>>,
+    /// What lists show in place of `sets`.
+    listed: Mutex<Option<BTreeMap<Key, Value>>>,
 }
 
 impl Azure {
     /// Makes all access tokens so far invalid.
     pub fn revoke_tokens(&self) {
         self.tokens.revoke();
+    }
+
+    /// Has lists show no later write. The service documents that they lag.
+    pub fn freeze_lists(&self) {
+        *lock(&self.listed) = Some(lock(&self.sets).clone());
     }
 
     /// Puts a record set into `example.com`, without the API and unchecked.
@@ -143,8 +150,8 @@ impl Azure {
         };
         match (zones.find(|&zone| ZONES[zone].1 == *name), rest) {
             (Some(zone), ["recordsets"]) => {
-                let sets = lock(&self.sets);
-                let sets = sets.iter().filter(|(key, _)| key.0 == zone);
+                let (sets, listed) = (lock(&self.sets), lock(&self.listed));
+                let sets = listed.as_ref().unwrap_or(&sets).iter().filter(|(key, _)| key.0 == zone);
                 page(authority, call, sets.map(|(_, set)| set.clone()), SETS_PER_PAGE)
             }
             (Some(zone), [rtype, name]) => {

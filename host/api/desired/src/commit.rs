@@ -4,7 +4,7 @@ use portolan_consensus::documents::until_settled;
 use portolan_dns::ZoneName;
 use portolan_steering::EditOptions;
 use portolan_steering::changes::Recorder;
-use portolan_steering_store::{SetEdit, set_tag};
+use portolan_steering_store::SetEdit;
 
 use crate::error::DesiredError;
 use crate::plan::SetDiff;
@@ -76,7 +76,7 @@ pub(crate) async fn edit(
 ) -> Result<(), DesiredError> {
     let edits = Vec::from_iter(sets.iter().map(|set| SetEdit {
         key: set.key.clone(),
-        expected: Some(set_tag(set.before.as_ref())),
+        expected: Some(set.tag),
         after: set.after.clone().map(|(_, after)| after),
     }));
     let records = &context.state.steering.catalogue.records;

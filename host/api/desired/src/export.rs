@@ -51,7 +51,7 @@ async fn add_records(
         |zone: &&ZoneName| context.may(Scope::Dns, Verb::Read, Target::One(zone.as_str()));
     let mut unserved = Vec::new();
     for zone in served.union(&desired).filter(may_read) {
-        let sets = context.stored_sets(zone).await?;
+        let (sets, _) = context.stored_sets(zone).await?;
         if !served.contains(zone) {
             unserved.extend((!sets.is_empty()).then(|| zone.to_string()));
             continue;

@@ -12,6 +12,7 @@
 
 #![forbid(unsafe_code)]
 
+mod attributes;
 mod commit;
 mod error;
 mod export;

@@ -5,13 +5,15 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use portolan_access::{Scope, Target, Verb};
 use portolan_api_types::desired::{StateChange, StateDiff, StateProblem, UnlistedEntries};
 use portolan_dns::{Desired, DomainName, RecordKey, ZoneName};
-use portolan_types::{Message, message};
+use portolan_steering_store::set_tag;
+use portolan_types::{Message, Revision, message};
 use secrecy::{ExposeSecret as _, SecretString};
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 use subtle::ConstantTimeEq as _;
 use url::Url;
 
+use crate::attributes::OwnAttributes;
 use crate::gateways::GatewaySets;
 use crate::records::{RECORD_SET, WantedRecords, record_fields};
 use crate::section::{Entries, EntryChange, Rights, Section, SectionEntry};
@@ -22,7 +24,7 @@ use crate::wanted::{Wanted, WantedEntry};
 #[derive(Default)]
 pub(crate) struct Stored {
     pub(crate) sections: BTreeMap<&'static str, Entries>,
-    pub(crate) records: BTreeMap<ZoneName, Vec<Desired>>,
+    pub(crate) records: BTreeMap<ZoneName, (Vec<Desired>, OwnAttributes)>,
 }
 
 /// Says why the client may not do something.
@@ -52,6 +54,8 @@ pub(crate) struct ZoneChanges {
 pub(crate) struct SetDiff {
     pub(crate) key: RecordKey,
     pub(crate) before: Option<Desired>,
+    /// The ETag of the set as it is stored.
+    pub(crate) tag: Revision,
     /// With its index in the list.
     pub(crate) after: Option<(usize, Desired)>,
 }
@@ -259,7 +263,12 @@ impl Planner<'_> {
         }
     }
 
-    fn compare_records(&mut self, zone: ZoneName, mut wanted: WantedRecords, stored: Vec<Desired>) {
+    fn compare_records(
+        &mut self,
+        zone: ZoneName,
+        mut wanted: WantedRecords,
+        (stored, mut own): (Vec<Desired>, OwnAttributes),
+    ) {
         let gateways = GatewaySets::among(&stored);
         let mut unlisted = UnlistedEntries::new(RECORD_SET, Some(zone.to_string()), 0);
         digest(&mut self.outcome, &zone);
@@ -273,8 +282,13 @@ impl Planner<'_> {
                 continue;
             }
             unlisted.total += 1;
+            let as_stored =
+                own.remove(&before.key).map(|attributes| Desired { attributes, ..before.clone() });
+            let stays = |after: &Desired| {
+                as_stored.iter().chain([&before]).any(|it| after.clone().replacing(Some(it)) == *it)
+            };
             match &after {
-                Some((_, after)) if *after == before => continue,
+                Some((_, after)) if stays(after) => continue,
                 Some(_) => {}
                 None if self.prune => unlisted.add(&before.key),
                 None => {
@@ -284,12 +298,13 @@ impl Planner<'_> {
                     continue;
                 }
             }
-            let (key, before) = (before.key.clone(), Some(before));
-            sets.push(SetDiff { key, before, after });
+            let tag = set_tag(as_stored.as_ref().or(Some(&before)));
+            sets.push(SetDiff { key: before.key.clone(), before: Some(before), tag, after });
         }
         sets.extend(wanted.sets.into_iter().map(|(key, after)| SetDiff {
             key,
             before: None,
+            tag: set_tag(None),
             after: Some(after),
         }));
         self.list_unlisted(unlisted);
@@ -315,12 +330,17 @@ impl Planner<'_> {
         let diff = &mut plan.diff;
         diff.changes.extend(plan.entries.iter().map(shown));
         for ZoneChanges { zone, sets, .. } in &plan.zones {
-            diff.changes.extend(sets.iter().map(|set| StateChange {
-                kind: RECORD_SET.to_owned(),
-                name: set.key.to_string(),
-                before: set.before.clone().map(|it| record_fields(it, zone)),
-                after: set.after.clone().map(|it| record_fields(it.1, zone)),
-                secrets: Vec::new(),
+            diff.changes.extend(sets.iter().map(|set| {
+                StateChange {
+                    kind: RECORD_SET.to_owned(),
+                    name: set.key.to_string(),
+                    before: set.before.clone().map(|it| record_fields(it, zone)),
+                    after: set
+                        .after
+                        .clone()
+                        .map(|it| record_fields(it.1.replacing(set.before.as_ref()), zone)),
+                    secrets: Vec::new(),
+                }
             }));
         }
         diff.outcome = short(self.outcome);

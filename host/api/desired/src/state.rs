@@ -18,12 +18,13 @@ use portolan_steering_store::{DesiredSets, Scope as Names};
 use portolan_troubles::Webhooks;
 use portolan_types::{Message, ToMessage as _, message};
 
+use crate::attributes::{self, OwnAttributes};
 use crate::commit::commit;
 use crate::error::DesiredError;
 use crate::export::export;
 use crate::plan::{Plan, Stored, plan};
 use crate::rehearsal::rehearse;
-use crate::sections::{LINE_SOURCES, SECTIONS};
+use crate::sections::{LINE_SOURCES, SECTIONS, SERVICES};
 use crate::trial::{Reach, TrialProviders};
 use crate::wanted::Wanted;
 
@@ -62,10 +63,15 @@ impl Context<'_> {
     }
 
     /// A zone's desired record sets, by key.
-    pub(crate) async fn stored_sets(&self, zone: &ZoneName) -> Result<Vec<Desired>, DesiredError> {
+    pub(crate) async fn stored_sets(
+        &self,
+        zone: &ZoneName,
+    ) -> Result<(Vec<Desired>, OwnAttributes), DesiredError> {
         let store = &self.state.steering.store;
         let names = store.at_names::<DesiredSets>(zone, &Names::Zone, Stale).await?;
-        Ok(names.into_documents().flat_map(|it| it.records).collect())
+        let mut sets = Vec::from_iter(names.into_documents().flat_map(|it| it.records));
+        let own = attributes::show(store, zone, &mut sets).await?;
+        Ok((sets, own))
     }
 
     async fn load(&self, wanted: &Wanted) -> Result<Stored, DesiredError> {
@@ -75,6 +81,11 @@ impl Context<'_> {
             if wanted.sections.contains_key(key) {
                 stored.sections.insert(key, section.load(self).await?);
             }
+        }
+        if let Some((wanted, stored)) =
+            wanted.sections.get(SERVICES).zip(stored.sections.get_mut(SERVICES))
+        {
+            attributes::hide_unmanaged(&self.state.steering.store, wanted, stored).await?;
         }
         for zone in wanted.records.keys() {
             if self.may(Scope::Dns, Verb::Read, Target::One(zone.as_str())) {

@@ -24,7 +24,7 @@ fn stored(state: &Value) -> Stored {
     }
     for (zone, records) in wanted.records {
         let sets = records.sets.into_values().map(|(_, set)| set);
-        stored.records.insert(zone, sets.collect());
+        stored.records.insert(zone, (sets.collect(), Default::default()));
     }
     stored
 }

@@ -1,6 +1,7 @@
 //! `portolan dns`: DNS steering, from sites and their lines to the records in zones.
 
 mod adopt;
+mod attributes;
 pub(crate) mod changes;
 mod check;
 mod dnssec;

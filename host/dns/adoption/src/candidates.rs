@@ -36,6 +36,8 @@ pub(crate) fn desired(
         values: set.data.values.clone(),
         // Its ownership is stored with it. The flag would also replace what a later provider of the zone has.
         adopt: false,
+        attributes: Default::default(),
+        carried: Default::default(),
         why: None,
     };
     // What is stored must be what a request could give, or an export of the zone could not be sent back.
@@ -46,7 +48,9 @@ pub(crate) fn desired(
 fn never(zone: &ZoneName, set: &RecordSet) -> Option<Message> {
     let (name, rtype) = (&set.key.name, set.key.rtype.as_str());
     let mut labels = name.as_str().split('.');
-    if name.is_apex(zone) && matches!(rtype, "SOA" | "NS") {
+    if set.is_alias() {
+        set.restriction()
+    } else if name.is_apex(zone) && matches!(rtype, "SOA" | "NS") {
         Some(message!(
             "adopt-provider-sets-soa-ns-records",
             "the provider sets the SOA and NS records of the zone itself"

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use portolan_consensus::documents::{PutDocument as _, Stored, encode, until_settled};
 use portolan_consensus::{Space, Txn};
-use portolan_dns::{BindingName, DomainName, RecordData, RecordKey, ZoneName};
+use portolan_dns::{BindingName, DomainName, Plan, RecordData, RecordKey, ZoneName};
 use portolan_lines::{Owners, Served, Surroundings, assign, beyond_its_zone, why_unserved};
 use portolan_steering::changes::Recorder;
 use portolan_steering::{EditOptions, ZoneDraft};
@@ -28,6 +28,9 @@ pub struct ServiceConversion {
     pub proposal: ServiceProposal,
     /// What changes at providers, by the health that the sites have now. Usually nothing.
     pub changes: Vec<ProviderChange>,
+    /// The plan of each provider.
+    #[serde(skip)]
+    pub(crate) plans: Vec<Plan>,
 }
 
 /// A change of a record set at a provider.
@@ -149,7 +152,7 @@ pub(crate) fn present_sets(drafts: &[ZoneDraft]) -> BTreeMap<RecordKey, RecordDa
     let mut sets: BTreeMap<RecordKey, RecordData> =
         fixed.map(|(key, it)| (key.clone(), it.to_set().data)).collect();
     for draft in drafts {
-        for set in draft.observed.sets.values().filter(|set| !draft.owns(set)) {
+        for set in draft.observed.sets.values().filter(|set| !draft.owns(set) && !set.is_alias()) {
             sets.entry(draft.desired_key(set)).or_insert_with(|| set.data.clone());
         }
     }
@@ -199,10 +202,11 @@ pub(crate) async fn preview(
         let health = SnapshotHealth::new(snapshot, &addresses, now_ms());
         assign(&proposal.service, &snapshot.all_sites(), &health, &proposal.owners, now_ms())
     };
-    let mut changes = Vec::new();
+    let (mut changes, mut plans) = (Vec::new(), Vec::new());
     for draft in drafts {
         draft.records.retain(|key, _| !proposal.replaces.contains(key));
         draft.snapshot = Arc::clone(snapshot);
+        draft.services.retain(|it| it.service.name != proposal.service.name);
         draft.services.push(Served {
             service: proposal.service.clone(),
             owners: owners.clone(),
@@ -226,8 +230,9 @@ pub(crate) async fn preview(
                 reason = it.reason
             )
         }));
+        plans.push(plan);
     }
-    Ok(ServiceConversion { proposal, changes })
+    Ok(ServiceConversion { proposal, changes, plans })
 }
 
 /// Refuses what a role that is limited to the zone could not do through the routes of sites and services.

@@ -6,8 +6,8 @@ use std::ops::Range;
 use portolan_consensus::Consistency::Stale;
 use portolan_consensus::Space;
 use portolan_dns::{
-    BindingName, DnsProvider as _, LineCode, LineMap, Observation, RecordData, RecordKey,
-    RecordSet, RecordType, TextFilter, ZoneName, unicode_name,
+    Attributes, BindingName, DnsProvider as _, LineCode, LineMap, Observation, RecordData,
+    RecordKey, RecordSet, RecordType, TextFilter, ZoneName, unicode_name,
 };
 use portolan_steering_store::{
     DesiredSets, Scope, SteeringError, SteeringSnapshot, keys, zone_name,
@@ -106,10 +106,28 @@ pub struct ExistingSet {
     pub data: RecordData,
     /// Whether Portolan has created or adopted it.
     pub managed: bool,
-    /// What else the provider keeps with it, in the provider's words: comments, a proxy, weights that Portolan does not
-    /// manage. It is preserved.
+    /// What else the provider keeps with it, in the provider's words: the attributes of each value, a lock, weights that
+    /// Portolan does not manage.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub extras: Vec<String>,
+    /// The attributes that its records share.
+    #[serde(default, skip_serializing_if = "Attributes::is_empty")]
+    pub attributes: Attributes,
+    /// Whether it is locked, or is an alias that Portolan cannot change.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub read_only: bool,
+}
+
+fn extras(set: &RecordSet) -> Vec<String> {
+    let attributes =
+        set.details.iter().flat_map(|it| &it.attributes).map(|(content, it)| {
+            match set.data.values.len() {
+                1 => it.to_string(),
+                _ => format!("{content}: {it}"),
+            }
+        });
+    let others = set.comment.as_deref().into_iter().chain(set.extras.lines()).map(str::to_owned);
+    set.restriction().iter().map(ToString::to_string).chain(attributes).chain(others).collect()
 }
 
 impl Adoption {
@@ -154,13 +172,9 @@ impl Adoption {
             unicode_name: unicode_name(set.key.name.as_str()),
             data: set.data.clone(),
             managed: managed.keys.contains(&set.key),
-            extras: set
-                .comment
-                .as_deref()
-                .into_iter()
-                .chain(set.extras.lines())
-                .map(str::to_owned)
-                .collect(),
+            extras: extras(set),
+            attributes: set.shared_attributes(),
+            read_only: set.facts().restriction.is_some(),
         });
         let serving = holders.all.iter().filter(|_| holders.is_served);
         Ok(ExistingSets {
@@ -232,7 +246,7 @@ pub(crate) fn propose(
 ) -> Proposals {
     let mut sets = BTreeMap::new();
     for set in observed.sets.values().chain(fixed) {
-        if search.matches(set.key.name.as_str()) {
+        if search.matches(set.key.name.as_str()) && !set.is_alias() {
             sets.insert(line_map.nested_key(&set.key, &observed.sets), &set.data);
         }
     }

@@ -2,6 +2,7 @@
 //! refused before anything is stored.
 
 mod spec;
+mod takeover;
 mod zone;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,21 +10,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use portolan_consensus::Revision;
-use portolan_consensus::documents::{DocumentError, until_settled};
-use portolan_dns::{BindingName, Family, LineCode, RecordData, RecordKey, RecordType};
+use portolan_consensus::documents::until_settled;
+use portolan_consensus::{Revision, Txn};
+use portolan_dns::{BindingName, Family, LineCode};
 use portolan_health::ProbeFailure;
 use portolan_lines::{Owners, Service, targets};
 use portolan_steering::changes::Recorder;
-use portolan_steering::{Services, Verification};
-use portolan_steering_store::{Scope, SteeringError, SteeringSnapshot};
-use portolan_types::{Message, message, now_ms};
+use portolan_steering::{EditOptions, Services, Verification, ZoneDraft};
+use portolan_steering_store::{Scope, SetEdit, SteeringError, SteeringSnapshot};
+use portolan_types::{message, now_ms};
 use portolan_verify::Verdict;
 use serde_json::{Value, json};
 
 pub use self::spec::{CheckedServer, FailoverServer, NameFailover, NameFailoverSpec};
+use self::takeover::{Takeover, check_families, replaced};
 use self::zone::{Home, LOCAL};
-use crate::conversion::{check_other_services, fixed_records, present_sets, preview, with_sites};
+use crate::conversion::{check_other_services, fixed_records, preview, with_sites};
 use crate::proposals::{ProposedSite, ServiceProposal, SitePool, service_name};
 use crate::{Adoption, AdoptionError, ClientRight};
 
@@ -40,6 +42,33 @@ struct Candidate {
 impl Candidate {
     fn healthy(&self) -> impl Iterator<Item = &CheckedServer> {
         self.servers.iter().filter(|it| it.failure.is_none())
+    }
+
+    /// Plans the service in place of what the drafts have. Also returns the deletes of fixed records.
+    async fn propose(
+        &self,
+        spec: &NameFailoverSpec,
+        drafts: &mut [ZoneDraft],
+        sites: &[ProposedSite],
+        snapshot: &Arc<SteeringSnapshot>,
+    ) -> Result<(ServiceProposal, Vec<SetEdit>, Takeover), SteeringError> {
+        let proposal = ServiceProposal {
+            name: spec.name.clone(),
+            service: Service {
+                attributes: self.service.attributes.over(None),
+                ..self.service.clone()
+            },
+            check: None,
+            sites: sites.to_vec(),
+            replaces: replaced(spec, drafts)?,
+            notes: Vec::new(),
+            owners: self.owners(),
+        };
+        let fixed = fixed_records(drafts, &proposal);
+        let mut planned = preview(drafts, snapshot, proposal).await?;
+        let mut takeover = Takeover::of(&self.service, drafts, &planned.plans)?;
+        takeover.notes.append(&mut planned.proposal.notes);
+        Ok((planned.proposal, fixed, takeover))
     }
 
     /// Without owners, the name would have no records until the first verdicts.
@@ -67,6 +96,7 @@ impl Adoption {
     pub async fn fail_over(&self, spec: &NameFailoverSpec) -> Result<NameFailover, AdoptionError> {
         let before = self.snapshot().await?;
         let sites = sites_for(spec, &before)?;
+        check_families(spec)?;
         let (after, home) = (Arc::new(with_sites(&before, &sites)), self.home_of(spec).await?);
         check_other_services(&before, &after)?;
         let mut services = before.services.values();
@@ -89,12 +119,11 @@ impl Adoption {
             }
         };
         let candidate = self.best_candidate(spec, fields, &sites, &after).await?;
-        let (provider, mut notes) = match present {
+        let (provider, Takeover { ttl, is_proxied, mut notes }) = match present {
             None => self.create(spec, &home, &candidate, sites, &after).await?,
-            Some(stored) => (
-                self.update(spec, (&candidate.service, stored.modified), &sites).await?,
-                Vec::new(),
-            ),
+            Some(stored) => {
+                self.update(spec, (&candidate, stored.modified), &sites, &after).await?
+            }
         };
         if candidate.healthy().next().is_none() {
             notes.push(message!(
@@ -110,6 +139,8 @@ impl Adoption {
             check: service.check.as_ref().map(ToString::to_string),
             zone: service.zone,
             service: service.name,
+            ttl,
+            proxied: is_proxied,
             provider,
             servers,
             notes,
@@ -131,6 +162,9 @@ impl Adoption {
         (fields["primary"], fields["spares"]) = (json!(codes[0]), json!(codes[1..]));
         if let Some(ttl) = spec.ttl {
             fields["ttl"] = json!(ttl);
+        }
+        for (name, value) in &spec.attributes.0 {
+            fields["attributes"][name] = json!(value);
         }
         let (kept, tcp) =
             (fields["check"].take(), |port: u16| json!({"type": "tcp", "port": port}));
@@ -173,7 +207,7 @@ impl Adoption {
             };
             match result {
                 Some(ProbeFailure::Unable(why)) => Err(SteeringError::invalid("servers", why)),
-                Some(ProbeFailure::Down(why)) => {
+                Some(ProbeFailure::Down(why) | ProbeFailure::Silent(why)) => {
                     Ok(CheckedServer { site, address, failure: Some(why) })
                 }
                 None => Ok(CheckedServer { site, address, failure: None }),
@@ -182,7 +216,7 @@ impl Adoption {
         join_all(tried).await.into_iter().collect()
     }
 
-    /// Returns the provider, and what it refuses.
+    /// Returns the provider, and how it will serve the name.
     async fn create(
         &self,
         spec: &NameFailoverSpec,
@@ -190,7 +224,7 @@ impl Adoption {
         candidate: &Candidate,
         sites: Vec<ProposedSite>,
         snapshot: &Arc<SteeringSnapshot>,
-    ) -> Result<(BindingName, Vec<Message>), AdoptionError> {
+    ) -> Result<(BindingName, Takeover), AdoptionError> {
         let (bindings, zone) = (&self.steering.catalogue.bindings, &home.zone);
         if home.is_new {
             bindings.put(LOCAL, json!({"plugin": LOCAL}), Some(Revision::ZERO), false).await?;
@@ -202,17 +236,8 @@ impl Adoption {
             let holders = self.holders(zone, named, ClientRight::AllZones).await?;
             let (provider, is_served) = (holders.all[0].1.name.clone(), holders.is_served);
             let mut drafts = self.drafts(holders.all, &scope).await?;
-            let proposal = ServiceProposal {
-                name: spec.name.clone(),
-                service: candidate.service.clone(),
-                check: None,
-                sites: sites.clone(),
-                replaces: replaced(spec, present_sets(&drafts))?,
-                notes: Vec::new(),
-                owners: candidate.owners(),
-            };
-            let fixed = fixed_records(&drafts, &proposal);
-            let proposal = preview(&mut drafts, snapshot, proposal).await?.proposal;
+            let (proposal, fixed, takeover) =
+                candidate.propose(spec, &mut drafts, &sites, snapshot).await?;
             if !is_served {
                 self.check_unused(zone).await?;
                 bindings.add_zone(&provider, zone).await?;
@@ -220,18 +245,20 @@ impl Adoption {
             let current = with_sites(&self.snapshot().await?, &sites);
             self.store_service(&drafts, &current, (&proposal, &fixed), &recorder).await?;
             tracing::info!(name = %spec.name, service = %proposal.service.name, "name fails over");
-            Ok((provider, proposal.notes))
+            Ok((provider, takeover))
         })
         .await
     }
 
-    /// Stores the new sites and the service in one transaction. Returns the provider.
+    /// Stores the new sites and the service in one transaction, which also takes over what the name has gained since.
     async fn update(
         &self,
         spec: &NameFailoverSpec,
-        (service, read): (&Service, Revision),
+        (candidate, read): (&Candidate, Revision),
         sites: &[ProposedSite],
-    ) -> Result<BindingName, AdoptionError> {
+        snapshot: &Arc<SteeringSnapshot>,
+    ) -> Result<(BindingName, Takeover), AdoptionError> {
+        let service = &candidate.service;
         if spec.zone.as_ref().is_some_and(|zone| *zone != service.zone) {
             let reason = message!(
                 "adopt-name-in-other-zone",
@@ -242,21 +269,38 @@ impl Adoption {
             return Err(SteeringError::invalid("zone", reason).into());
         }
         let named = spec.provider.as_ref().map(BindingName::as_str);
-        let holders = self.holders(&service.zone, named, ClientRight::AllZones).await?;
         until_settled(|| async {
-            let draft = self.store().member.draft().await.map_err(DocumentError::from)?;
+            let holders = self.holders(&service.zone, named, ClientRight::AllZones).await?;
+            let provider = holders.all[0].1.name.clone();
+            let mut drafts =
+                self.drafts(holders.all, &Scope::Names([spec.name.clone()].into())).await?;
+            let (proposal, fixed, takeover) =
+                candidate.propose(spec, &mut drafts, sites, snapshot).await?;
+            let draft = self.store().member.draft().await.map_err(SteeringError::from)?;
             let drafted = self.steering.through(&draft.member());
             for site in sites.iter().filter_map(|it| it.new.clone()) {
                 drafted.catalogue.sites.replace(None, site).await?;
             }
+            if !proposal.replaces.is_empty() {
+                let take = |txn, it: &ZoneDraft| {
+                    it.store_ownership(txn, &spec.name, &it.owning(proposal.replaces.iter()))
+                };
+                let beside =
+                    BTreeMap::from([(spec.name.clone(), drafts.iter().fold(Txn::new(), take))]);
+                let (options, recorder) = (EditOptions::default(), Recorder::new(&drafted.store));
+                drafted
+                    .catalogue
+                    .records
+                    .edit_with(&service.zone, &fixed, options, &beside, &recorder)
+                    .await?;
+            }
             let name = service.name.as_str();
             drafted.catalogue.services.put(name, json!(service), Some(read)).await?;
-            self.store().commit(draft.transaction()).await?;
-            Ok::<_, SteeringError>(())
+            self.store().commit(draft.transaction()).await.map_err(SteeringError::from)?;
+            tracing::info!(name = %spec.name, service = %service.name, "name fails over");
+            Ok((provider, takeover))
         })
-        .await?;
-        tracing::info!(name = %spec.name, service = %service.name, "name fails over");
-        Ok(holders.all[0].1.name.clone())
+        .await
     }
 
     /// What the name servers answer once they have the records, or after some seconds.
@@ -319,31 +363,4 @@ fn sites_for(
         })
     });
     sites.collect()
-}
-
-/// The record sets that the service takes over. It fails if clients would lose an answer that the request does not name.
-fn replaced(
-    spec: &NameFailoverSpec,
-    mut sets: BTreeMap<RecordKey, RecordData>,
-) -> Result<Vec<RecordKey>, SteeringError> {
-    let is_steered = |rtype: &RecordType| {
-        spec.servers.iter().any(|it| *rtype == RecordType::of_family(Family::of(it.address)))
-    };
-    sets.retain(|key, _| is_steered(&key.rtype) || key.rtype == RecordType::cname());
-    let is_given = |value: &str| {
-        value.parse().is_ok_and(|address: std::net::IpAddr| {
-            spec.servers.iter().any(|it| it.address == address)
-        })
-    };
-    let other = sets.iter().find(|(key, data)| {
-        !key.line.is_default() || !data.values.iter().all(|it| is_given(&it.content))
-    });
-    match other.filter(|_| !spec.replace) {
-        Some((key, data)) => Err(SteeringError::Conflict(message!(
-            "adopt-name-has-other-records",
-            "{key} is {data} now; nothing was changed: to replace that, repeat this with `--replace`",
-            data = data.to_string()
-        ))),
-        None => Ok(sets.into_keys().collect()),
-    }
 }

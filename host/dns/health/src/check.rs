@@ -2,7 +2,8 @@
 //!
 //! * `spec`, `wire`, `bounds`, `pace`, `status`: a check as an operator defines it, and whether it is valid.
 //! * `prober`: runs one `probe` of one address. The only part that touches the network.
-//! * `tally`: turns one member's probe results for a target into its `state` there (pure).
+//! * `tally`: turns one member's probe results for a target into its `state` there (pure). `silence`: how long
+//!   the target has not answered (pure).
 //! * `verdict`: turns the states that all members report into a verdict, and decides when lines may return
 //!   (pure).
 //! * `line_tally`, `line_verdict`: the same two steps for the observers of one line (pure).
@@ -13,6 +14,7 @@ mod line_verdict;
 mod pace;
 mod probe;
 mod prober;
+mod silence;
 mod spec;
 mod state;
 mod status;
@@ -25,6 +27,7 @@ pub use line_verdict::{LineBasis, LineVerdict, LineVotes, median_ms};
 pub use pace::Pace;
 pub use probe::{ProbeFailure, ProbeSetupError, Probed};
 pub use prober::{ProbeOptions, Prober};
+pub use silence::Silence;
 pub use spec::{Check, CheckKind, HttpCheck, Method, TlsCheck};
 pub use state::TargetState;
 pub use status::StatusRange;

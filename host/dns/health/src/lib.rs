@@ -11,7 +11,7 @@ mod detect;
 pub use check::{
     Check, CheckKind, Elsewhere, HttpCheck, LineBasis, LineTally, LineVerdict, LineVote, LineVotes,
     Method, Pace, ProbeFailure, ProbeOptions, ProbeOutcome, ProbeSetupError, Probed, Prober,
-    StatusRange, Tally, TargetState, TlsCheck, Verdict, Votes, latency_differs, median_ms,
+    Silence, StatusRange, Tally, TargetState, TlsCheck, Verdict, Votes, latency_differs, median_ms,
 };
 pub use detect::{
     AddressRecord, ByCommand, ByDns, ByInterface, ByPush, BySources, DetectError, DetectOptions,

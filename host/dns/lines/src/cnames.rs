@@ -203,7 +203,7 @@ impl CnameChoice<'_> {
                 "line-wildcard-may-cover-name-then",
                 "the wildcard may cover that name, which would then point to itself"
             )
-        } else if standing.any(|set| set.extras.split(' ').next() == Some("proxied")) {
+        } else if self.caps.attributes.is_empty() && standing.any(|set| set.facts().is_proxied) {
             message!(
                 "line-new-record-not-behind-provider",
                 "a new record would not be behind the provider's proxy"

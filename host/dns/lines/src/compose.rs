@@ -262,11 +262,10 @@ impl Composition<'_> {
             return self.out.refused.push(Refusal { key, reason });
         }
         let desired = Desired {
-            key: key.clone(),
-            ttl: served.service.ttl,
-            values,
             adopt: served.service.adopt,
+            attributes: served.service.attributes.clone(),
             why: Some(why),
+            ..Desired::new(key.clone(), served.service.ttl, values)
         };
         self.desired.insert(key, desired);
     }

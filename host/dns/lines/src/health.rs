@@ -19,7 +19,7 @@ pub enum Health {
         /// When it gets them back. Milliseconds since 1970.
         at_ms: u64,
     },
-    /// Its check is new, and the first verdict is expected soon.
+    /// A verdict is expected soon: its check is new, or its silence has not outlasted the service's patience yet.
     Pending,
     /// Nothing is known.
     Unknown,

@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use portolan_dns::{
-    DomainName, Family, InvalidField, InvalidValue, LineCode, ServiceName, SiteCode, Ttl, ZoneName,
+    Attributes, DomainName, Family, InvalidField, InvalidValue, LineCode, ServiceName, SiteCode,
+    Ttl, ZoneName,
 };
 use portolan_health::Check;
 use portolan_types::{Document, Message, message};
@@ -40,6 +41,9 @@ pub struct Service {
     /// The TTL of its records.
     #[serde(default = "standard_ttl")]
     pub ttl: Ttl,
+    /// Attributes of its records at the provider, such as `proxied`. One that is left out stays as it is.
+    #[serde(default, skip_serializing_if = "Attributes::is_empty")]
+    pub attributes: Attributes,
     /// The health check that runs against every site.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<Check>,
@@ -294,6 +298,7 @@ impl Service {
     /// Checks the values.
     pub fn check(&self) -> Result<(), InvalidField> {
         let fail = |at: &str, sentence: Message| Err(InvalidField::new(at, sentence));
+        self.attributes.check()?;
         self.domain()
             .and_then(|it| DomainName::parse_plain(it.as_str()))
             .map_err(|sentence| InvalidField::new("record", sentence))?;

@@ -60,6 +60,8 @@ pub fn wildcard_cnames(
             ttl: Ttl::new(TTL).ok()?,
             values: vec![RecordValue::plain(DomainName::parse(&target).ok()?.into())],
             adopt: false,
+            attributes: Default::default(),
+            carried: Default::default(),
             why: Some(why()),
         })
     };

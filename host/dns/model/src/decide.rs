@@ -155,7 +155,15 @@ impl<'a> Decision<'a> {
         let Some(observed) = observed else {
             return self.keep_absent(desired, target, owned);
         };
-        let same = observed.data == target.data;
+        let has_attributes = observed.has_attributes_of(target);
+        let same = observed.data == target.data && has_attributes;
+        // The record of a service has to be able to change before that is needed.
+        if let Some(reason) = observed
+            .restriction()
+            .filter(|_| observed.is_alias() || same && desired.is_of_service())
+        {
+            return self.refuse(key, reason);
+        }
         match owned.filter(|owned| owned.recognises(&observed.data)) {
             Some(owned) if same => {
                 if owned.last.as_ref() != Some(&target.data) || !owned.pending.is_empty() {
@@ -167,7 +175,9 @@ impl<'a> Decision<'a> {
                 self.leave_unchanged(key, Action::waiting());
             }
             Some(owned)
-                if owned.shows(&target.data) && only_adds_weights(&observed.data, &target.data) =>
+                if has_attributes
+                    && owned.shows(&target.data)
+                    && only_adds_weights(&observed.data, &target.data) =>
             {
                 let reason = message!(
                     "record-weights-provider-not-desired-stay",
@@ -272,7 +282,7 @@ impl<'a> Decision<'a> {
 
     fn warn_of_another_ttl(&mut self, desired: &Desired, target: &RecordSet) {
         let (asked, given) = (desired.ttl.seconds(), target.data.ttl);
-        if asked != given {
+        if asked != given && !target.facts().is_proxied {
             let reason = message!(
                 "record-ttl-wanted-provider-makes",
                 "a TTL of {asked} s is wanted, and the provider makes it {given} s"
@@ -327,7 +337,7 @@ impl<'a> Decision<'a> {
             return self.leave_unchanged(key, why.clone());
         }
         let observed = match self.input.observed.sets.get(key) {
-            Some(observed) if owned.recognises(&observed.data) => observed,
+            Some(observed) if owned.recognises(&observed.data) && !observed.is_alias() => observed,
             None if self.is_settling(owned) => return self.leave_unchanged(key, Action::waiting()),
             _ => {
                 self.forgotten.insert(key.clone());
@@ -347,12 +357,17 @@ impl<'a> Decision<'a> {
                 ),
             );
         }
+        let mut reason = message!("record-no-longer-wanted", "no longer wanted");
+        if let Some(discarded) = observed.discarded() {
+            reason = [reason, discarded.clone()].joined("; ");
+            self.warnings.push(Refusal { key: key.clone(), reason: discarded });
+        }
         self.actions.push(Action {
             kind: ActionKind::Delete,
             key: key.clone(),
             before: Some(observed.clone()),
             after: None,
-            reason: message!("record-no-longer-wanted", "no longer wanted"),
+            reason,
             drift: false,
         });
     }
@@ -532,7 +547,7 @@ fn in_order(actions: Vec<Action>, needs_default_line: bool) -> Vec<Action> {
     let creates: BTreeMap<RecordKey, ()> = creates.map(|action| (action.key.clone(), ())).collect();
     let replacement = |key: &RecordKey| {
         let mut beside = at_name(&creates, &key.name).map(|(key, ())| key);
-        beside.find(|it| cannot_coexist(it, key)).cloned()
+        beside.find(|it| it.displaces(key)).cloned()
     };
     // If other lines need the line `default`, they are deleted together with it.
     let with_default = |key: &RecordKey| {

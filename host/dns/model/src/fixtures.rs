@@ -35,11 +35,5 @@ pub fn set(text: &str, contents: &[&str]) -> RecordSet {
 
 /// The same set, as an operator wants it.
 pub fn desired(text: &str, contents: &[&str]) -> Desired {
-    Desired {
-        key: key(text),
-        ttl: Ttl::new(300).unwrap(),
-        values: data(300, contents).values,
-        adopt: false,
-        why: None,
-    }
+    Desired::new(key(text), Ttl::new(300).unwrap(), data(300, contents).values)
 }

@@ -6,7 +6,8 @@
 //!   at vendors.
 //! * `text_filter`: finds a text in names, also in their own script.
 //! * `key_part`: names as parts of the store's keys.
-//! * `record`: record sets, which zones are made of.
+//! * `record`: record sets, which zones are made of. `attributes`: what else a provider stores with records.
+//!   `kept_attributes`: how those outlive a record (pure).
 //! * `provider`: the port, [`DnsProvider`]; `binding`: what connects it.
 //! * [`single_records`]: the port on top of a service that has no record sets.
 //! * `observe`, `normalize`: reading a whole zone, and asking how desired sets will read back, through the
@@ -20,11 +21,13 @@
 
 #![forbid(unsafe_code)]
 
+mod attributes;
 mod batches;
 mod binding;
 mod content;
 mod decide;
 mod invalid;
+mod kept_attributes;
 mod key_part;
 mod line_map;
 mod lookup;
@@ -50,11 +53,15 @@ pub mod fixtures;
 #[cfg(any(test, feature = "testing"))]
 pub mod twin;
 
+pub use attributes::{
+    AttributeSchema, AttributeSchemas, AttributeType, AttributeValue, Attributes, ValueAttributes,
+};
 pub use batches::{batches, held_deletes};
 pub use binding::{ConnectError, Providers, Recorder, UnsealedAccess, UnsealedBinding};
 pub use content::canonical;
 pub use decide::{admissible, decide};
 pub use invalid::{InvalidField, InvalidValue};
+pub use kept_attributes::{KeptAttributes, fit_attributes};
 pub use key_part::{from_key_part, to_key_part};
 pub use line_map::{LineMap, Translation};
 pub use names::{
@@ -71,5 +78,8 @@ pub use provider::{
     Caps, Change, DnsProvider, Features, Line, Outcome, PerItem, ProviderError, RecordPage, Zone,
     ZonePage,
 };
-pub use record::{RecordData, RecordKey, RecordSet, RecordValue, at_name, cannot_coexist};
+pub use record::{
+    Details, Facts, RecordData, RecordKey, RecordSet, RecordValue, Restriction, at_name,
+    cannot_coexist,
+};
 pub use text_filter::{TextFilter, unicode_name};

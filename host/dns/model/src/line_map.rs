@@ -182,6 +182,8 @@ mod tests {
             ttl: Ttl::new(60).unwrap(),
             values: vec![RecordValue::plain("192.0.2.1".to_owned())],
             adopt: false,
+            attributes: Default::default(),
+            carried: Default::default(),
             why: None,
         }
     }

@@ -12,6 +12,7 @@ use crate::names::{BindingName, Ttl, ZoneName};
 use crate::observe::Observation;
 use crate::provider::{Caps, Change, ProviderError};
 use crate::record::{RecordData, RecordKey, RecordSet, RecordValue};
+use crate::{Attributes, Details, ValueAttributes};
 
 /// One record set that an operator wants.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,16 +25,49 @@ pub struct Desired {
     pub values: Vec<RecordValue>,
     /// Whether an unmanaged set that exists in its place may be adopted.
     pub adopt: bool,
+    /// The attributes that an operator has set for all of its records. From feature level 4.
+    #[serde(default, skip_serializing_if = "Attributes::is_empty")]
+    pub attributes: Attributes,
+    /// The attributes that records get back when they are created again.
+    #[serde(skip)]
+    pub carried: ValueAttributes,
     /// Why it is desired, if there is more to say than that somebody asked for it.
     #[serde(skip)]
     pub why: Option<Message>,
 }
 
 impl Desired {
+    /// A set that adopts nothing, and names no attributes.
+    pub fn new(key: RecordKey, ttl: Ttl, values: Vec<RecordValue>) -> Self {
+        Self {
+            key,
+            ttl,
+            values,
+            adopt: false,
+            attributes: Attributes::default(),
+            carried: ValueAttributes::new(),
+            why: None,
+        }
+    }
+
+    /// The same in place of a stored set, whose attributes stay unless it names them.
+    #[must_use]
+    pub fn replacing(self, before: Option<&Self>) -> Self {
+        Self { attributes: self.attributes.over(before.map(|it| &it.attributes)), ..self }
+    }
+
+    fn names_attributes(&self) -> bool {
+        !self.attributes.is_empty() || !self.carried.is_empty()
+    }
+
     /// The set to pass to a provider.
     pub fn to_set(&self) -> RecordSet {
         let data = RecordData { ttl: self.ttl.seconds(), values: self.values.clone() };
+        let named = self.values.iter().filter(|_| self.names_attributes());
+        let attributes = named
+            .map(|it| (it.content.clone(), self.attributes.over(self.carried.get(&it.content))));
         RecordSet::desired(self.key.clone(), data)
+            .with(Details { attributes: attributes.collect(), ..Details::default() })
     }
 
     /// Whether any of its values is served. Otherwise it is paused.
@@ -51,6 +85,7 @@ impl Desired {
         let data = &existing.data;
         data.ttl == self.ttl.seconds()
             && (data.values == self.values || *data == self.to_set().data)
+            && (!self.names_attributes() || existing.has_attributes_of(&self.to_set()))
     }
 }
 

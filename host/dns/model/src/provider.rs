@@ -1,6 +1,6 @@
 //! The port: a DNS service as the daemon sees it, whatever implements it.
 //!
-//! It mirrors the plugins' contract (`wit/dns-0.2.0/provider.wit`, whose documentation applies here, too)
+//! It mirrors the plugins' contract (`wit/dns-0.3.0/provider.wit`, whose documentation applies here, too)
 //! with this crate's own checked types. Installed plugins implement it, and so do the embedded DNS server
 //! and the in-memory twin for tests. One suite runs on all of them.
 
@@ -13,7 +13,9 @@ use portolan_quota::QuotaAccount;
 use portolan_rdata::{GENERIC, is_generic};
 use portolan_types::{Message, ToMessage};
 
-use crate::{DomainName, LineCode, LineMap, RecordKey, RecordSet, RecordType, ZoneName};
+use crate::{
+    AttributeSchemas, DomainName, LineCode, LineMap, RecordKey, RecordSet, RecordType, ZoneName,
+};
 
 /// A desired change: create (no `before`), delete (no `after`), or update in place.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -73,6 +75,8 @@ pub struct Caps {
     pub changes_per_call: u32,
     /// How long after a change a read may still show the old state.
     pub settle: Duration,
+    /// The attributes of its records.
+    pub attributes: AttributeSchemas,
 }
 
 impl Caps {

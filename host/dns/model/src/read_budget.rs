@@ -5,7 +5,7 @@
 
 use portolan_types::{Message, message};
 
-use crate::{DnsProvider, RecordKey, RecordSet, RecordValue};
+use crate::{AttributeValue, Details, DnsProvider, RecordKey, RecordSet, RecordValue};
 
 /// For a service outside of the group, as the plugins' contract states it.
 const REMOTE: usize = 256 << 20;
@@ -78,6 +78,22 @@ pub(crate) fn key_texts(key: &RecordKey) -> usize {
     texts.map(|it| allocation(SHARED + it.len())).sum()
 }
 
+/// Attributes and facts. The smallest map has room for eleven entries.
+pub(crate) fn details(details: &Details) -> usize {
+    const MAP: usize = 640;
+    let value = |it: &AttributeValue| match it {
+        AttributeValue::Text(text) => allocation(text.capacity()),
+        AttributeValue::Texts(texts) => MAP + texts.iter().map(|it| text_in_set(it)).sum::<usize>(),
+        AttributeValue::Boolean(_) | AttributeValue::Unmanaged => 0,
+    };
+    let records = details.attributes.iter().map(|(content, all)| {
+        MAP + text_in_set(content)
+            + all.0.iter().map(|(name, it)| 2 * text_in_set(name) + value(it)).sum::<usize>()
+    });
+    MAP + records.sum::<usize>()
+        + details.facts.restriction.as_ref().map_or(0, |it| it.reason.capacity())
+}
+
 /// A set in a map by keys.
 pub(crate) fn set_in_map(set: &RecordSet) -> usize {
     let values = &set.data.values;
@@ -85,6 +101,7 @@ pub(crate) fn set_in_map(set: &RecordSet) -> usize {
     let texts = contents.chain([&set.handle, &set.extras]).chain(&set.comment);
     slot::<(RecordKey, RecordSet)>()
         + key_texts(&set.key)
+        + set.details.as_deref().map_or(0, details)
         + allocation(values.capacity() * size_of::<RecordValue>())
         + texts.map(|it| allocation(it.capacity())).sum::<usize>()
 }

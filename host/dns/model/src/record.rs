@@ -7,6 +7,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::names::{DomainName, LineCode, RecordType, SetId};
+use crate::{Attributes, ValueAttributes};
+
+/// How many characters of its extras a message about a record set shows.
+const SHOWN_EXTRAS: usize = 200;
 
 /// What identifies a record set within a zone.
 #[derive(
@@ -22,6 +26,22 @@ pub struct RecordKey {
     pub line: LineCode,
     /// Distinguishes sets of one name, type and line.
     pub set_id: SetId,
+}
+
+impl RecordKey {
+    /// Whether clients follow such a set to a server.
+    pub fn leads_to_servers(&self) -> bool {
+        matches!(self.rtype.as_str(), "A" | "AAAA" | "CNAME" | "ALIAS")
+    }
+
+    /// Whether one of the two sets has to go before the other comes. Some providers store an ALIAS as a CNAME.
+    pub(crate) fn displaces(&self, other: &Self) -> bool {
+        cannot_coexist(self, other)
+            || self.rtype.is("ALIAS") != other.rtype.is("ALIAS")
+                && self.leads_to_servers()
+                && other.leads_to_servers()
+                && (&self.name, &self.line) == (&other.name, &other.line)
+    }
 }
 
 /// All entries of a map at one name.
@@ -149,14 +169,118 @@ pub struct RecordSet {
     pub comment: Option<String>,
     /// The provider's own identifiers of what it read, passed back in [`Change::before`](crate::Change::before).
     pub handle: String,
-    /// Other data that the provider keeps with it: preserved.
+    /// Other data that the provider keeps with it, and that is lost with the set.
     pub extras: String,
+    /// None for the many sets that have neither attributes nor facts.
+    pub details: Option<Box<Details>>,
+}
+
+/// The attributes and the facts of records.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Details {
+    /// All that were read, or those to write.
+    pub attributes: ValueAttributes,
+    pub facts: Facts,
+}
+
+impl Details {
+    /// None if there are none.
+    pub fn boxed(mut self) -> Option<Box<Self>> {
+        self.attributes.retain(|_, it| !it.is_empty());
+        (self != Self::default()).then(|| Box::new(self))
+    }
+}
+
+/// How a provider serves a record set.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Facts {
+    /// Whether clients get addresses of the provider, which forwards their connections.
+    pub is_proxied: bool,
+    /// How long resolvers keep the answer, if the TTL does not say that. Seconds.
+    pub resolver_ttl: Option<u32>,
+    pub restriction: Option<Restriction>,
+}
+
+/// Why a record set cannot be changed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Restriction {
+    /// Whether the provider computes its answers. Otherwise it is locked.
+    pub is_alias: bool,
+    /// The end of a sentence about the set, in the plugin's words.
+    pub reason: String,
 }
 
 impl RecordSet {
+    /// The same set with these details.
+    #[must_use]
+    pub fn with(self, details: Details) -> Self {
+        Self { details: details.boxed(), ..self }
+    }
+
+    /// The attributes of the record with this content.
+    pub fn attributes(&self, content: &str) -> &Attributes {
+        static NONE: Attributes = Attributes(BTreeMap::new());
+        self.details.as_ref().and_then(|it| it.attributes.get(content)).unwrap_or(&NONE)
+    }
+
+    /// The [shared](Attributes::shared) attributes of its records.
+    pub fn shared_attributes(&self) -> Attributes {
+        Attributes::shared(self.data.values.iter().map(|it| self.attributes(&it.content)))
+    }
+
+    /// Whether its records have the attributes that a desired set names.
+    pub fn has_attributes_of(&self, desired: &Self) -> bool {
+        desired
+            .data
+            .values
+            .iter()
+            .all(|it| desired.attributes(&it.content).are_met_by(self.attributes(&it.content)))
+    }
+
+    /// How the provider serves it.
+    pub fn facts(&self) -> &Facts {
+        static NONE: Facts = Facts { is_proxied: false, resolver_ttl: None, restriction: None };
+        self.details.as_ref().map_or(&NONE, |it| &it.facts)
+    }
+
+    /// Whether the provider computes its answers.
+    pub fn is_alias(&self) -> bool {
+        self.facts().restriction.as_ref().is_some_and(|it| it.is_alias)
+    }
+
+    /// Why it cannot be changed.
+    pub fn restriction(&self) -> Option<Message> {
+        self.facts().restriction.as_ref().map(|it| Message::verbatim(&it.reason))
+    }
+
+    /// For how many seconds after a change clients may reach its old values. The clients of a proxy follow at once.
+    pub fn client_ttl(&self) -> u32 {
+        if self.facts().is_proxied { 0 } else { self.facts().resolver_ttl.unwrap_or(self.data.ttl) }
+    }
+
+    /// What would be lost with the set, because its plugin could not write it again.
+    pub fn discarded(&self) -> Option<Message> {
+        let extras = Vec::from_iter(self.comment.as_deref().into_iter().chain(self.extras.lines()))
+            .join("; ");
+        (!extras.is_empty()).then(|| {
+            message!(
+                "record-extras-discarded",
+                "deleting it discards what its plugin cannot write again: {extras}",
+                extras = String::from_iter(extras.chars().take(SHOWN_EXTRAS))
+            )
+        })
+    }
+
     /// A set as the daemon wants it, without what only a provider knows.
     pub fn desired(key: RecordKey, data: RecordData) -> Self {
-        Self { key, data, comment: None, handle: String::new(), extras: String::new() }
+        Self {
+            key,
+            data,
+            comment: None,
+            handle: String::new(),
+            extras: String::new(),
+            details: None,
+        }
     }
 }
 

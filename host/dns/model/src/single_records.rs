@@ -1,6 +1,6 @@
 //! Record sets on top of a service that lists, adds, updates and deletes single records.
 //!
-//! [`RecordService`] mirrors `wit/records-0.3.0/records.wit`, and [`RecordSets`] makes a [`DnsProvider`] of it.
+//! [`RecordService`] mirrors `wit/records-0.4.0/records.wit`, and [`RecordSets`] makes a [`DnsProvider`] of it.
 
 mod list;
 mod service;
@@ -108,15 +108,17 @@ impl<S: RecordService> RecordSets<S> {
     ) -> Result<Outcome, ProviderError> {
         let description = self.description().await?;
         let after = change.after.as_ref().map(|set| normal(description, set));
-        let after = after.transpose()?.map(|set| set.data);
-        let current = set_of(records).map(|set| set.data);
-        if current == after {
+        let (after, standing) = (after.transpose()?, set_of(records));
+        let current = standing.as_ref().map(|set| &set.data);
+        if current == after.as_ref().map(|set| &set.data)
+            && standing.iter().zip(&after).all(|(it, after)| it.has_attributes_of(after))
+        {
             return Ok(Outcome::Already);
         }
-        if current.as_ref() != change.before.as_ref().map(|set| &set.data) {
+        if current != change.before.as_ref().map(|set| &set.data) {
             return Ok(Outcome::Stale);
         }
-        let mut steps = steps(&change.key, records, after.as_ref());
+        let mut steps = steps(records, after.as_ref());
         for step in &mut steps {
             let is_written = !matches!(step, RecordRequest::Delete(_));
             let (RecordRequest::Add(record)
@@ -215,6 +217,7 @@ impl<S: RecordService> DnsProvider for RecordSets<S> {
             max_values: MAX_VALUES,
             changes_per_call: CHANGES_PER_CALL,
             settle: description.settle,
+            attributes: description.attributes.clone(),
         })
     }
 
@@ -261,7 +264,7 @@ impl<S: RecordService> DnsProvider for RecordSets<S> {
             desired.iter().map(|set| normal(description, set)).collect();
         let (mut records, mut places, mut refused) = (Vec::new(), Vec::new(), Vec::new());
         for (place, result) in results.iter().enumerate() {
-            let Ok(RecordSet { key, data, .. }) = result else {
+            let Ok(set @ RecordSet { key, data, .. }) = result else {
                 continue;
             };
             for value in &data.values {
@@ -269,10 +272,8 @@ impl<S: RecordService> DnsProvider for RecordSets<S> {
                     Ok(content) => {
                         places.push(place);
                         records.push(Record {
-                            id: String::new(),
-                            key: key.clone(),
-                            ttl: data.ttl,
                             value: RecordValue { content, ..*value },
+                            ..Record::written(set, value, None)
                         });
                     }
                     Err(reason) => refused.push((place, reason)),
@@ -360,5 +361,5 @@ fn normal(description: &Description, set: &RecordSet) -> Result<RecordSet, Provi
     let ttl = set.data.ttl.min(description.max_ttl);
     let data =
         RecordData { ttl: ttl.max(description.min_ttl), values: values.into_values().collect() };
-    Ok(RecordSet::desired(key.clone(), data))
+    Ok(RecordSet { details: set.details.clone(), ..RecordSet::desired(key.clone(), data) })
 }

@@ -61,6 +61,7 @@ async fn check_all(suite: &Suite<'_>) -> Result<Report, Broken> {
     suite.changes_the_ttl_alone().await?;
     suite.switches_values_off_if_it_says_so().await?;
     suite.weighs_values_if_it_says_so().await?;
+    suite.writes_the_attributes_that_it_declares().await?;
     suite.holds_contents_as_they_are(&mut report).await?;
     suite.knows_all_kinds_of_names().await?;
     suite.lets_no_cname_stand_beside_others().await?;

@@ -123,6 +123,7 @@ impl Twin {
                 ..Features::default()
             },
             record_types: types.iter().filter_map(|it| RecordType::parse(it).ok()).collect(),
+            attributes: Default::default(),
             max_values: 8,
             changes_per_call: 50,
             settle: Duration::ZERO,

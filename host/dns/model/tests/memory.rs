@@ -39,6 +39,7 @@ impl RecordService for Pages {
     ) -> Result<Page, ProviderError> {
         let page: usize = cursor.map_or(0, |it| it.parse().unwrap());
         let record = |id: usize| Record {
+            details: None,
             id: id.to_string(),
             key: RecordKey {
                 name: DomainName::parse(&format!("{id}.{zone}")).unwrap(),

@@ -256,6 +256,7 @@ impl DnsProvider for Local {
             record_types: wire::record_types()
                 .filter_map(|name| RecordType::parse(name).ok())
                 .collect(),
+            attributes: Default::default(),
             max_values: MAX_VALUES,
             changes_per_call: CHANGES as u32,
             settle: Duration::ZERO,

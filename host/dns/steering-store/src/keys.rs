@@ -7,6 +7,8 @@
 //! | `zone/<zone>` | `ZoneRecords`: that the zone has desired records, and how many | operators |
 //! | `wanted/<zone>/<name>` | `DesiredSets`: the desired record sets at a name | operators |
 //! | `ours/<copy>/<name>` | `OwnedSets`: the owned record sets at a name | the leader |
+//! | `attributes/<copy>/<name>` | `AttributesAt`: the attributes that records have or had; from feature level 4 | the leader |
+//! | `client-ttl/<zone>/<name>` | `ClientTtls`: how long the clients of a service keep an answer; from feature level 4 | the leader |
 //! | `history/<zone>` | `History`: the last changes at the providers | the leader, and the members of sites in survivor mode |
 //! | `change/<zone>/<time>-<random>`, `change-part/…`, `change-start/<zone>` | what people changed; kept by steering's `changes`, from feature level 2 | with each change; the leader deletes them |
 //! | `status/<copy>` | `ZoneStatus`: the state of the zone at one provider | the leader |

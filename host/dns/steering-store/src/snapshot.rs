@@ -12,6 +12,7 @@ use imbl::OrdMap;
 use portolan_consensus::documents::{Stored, decode};
 use portolan_consensus::{Consistency, Member, Record, Space};
 use portolan_dns::{Family, LineCode, SiteCode};
+use portolan_health::Silence;
 use portolan_health::Verdict;
 use portolan_lines::targets::{self, Target, TargetId};
 use portolan_lines::{
@@ -24,6 +25,7 @@ pub use self::feed::SnapshotFeed;
 pub use self::health::SnapshotHealth;
 use super::{DetectedAddresses, MergedActions, keys};
 use crate::error::SteeringError;
+use crate::{ClientTtls, NameDocument as _};
 
 /// Documents of one kind, by the part of their keys after the prefix.
 type DocumentMap<D> = OrdMap<String, Stored<D>>;
@@ -55,6 +57,8 @@ pub struct SteeringSnapshot {
     pub evacuation: DocumentMap<EvacuatedSite>,
     /// By `namespace/name` of the clusters that services follow.
     pub masters: DocumentMap<MasterSites>,
+    /// By zone and name.
+    pub client_ttls: DocumentMap<ClientTtls>,
     /// Documents that cannot be read, and why. Missing information must not move a line.
     pub unreadable: OrdMap<String, Message>,
     /// By key: when this member got the present version of a site, its detected addresses or a service. The
@@ -69,7 +73,7 @@ pub struct SteeringSnapshot {
 
 impl SteeringSnapshot {
     /// Where its documents are in the store.
-    pub const PREFIXES: [&str; 11] = [
+    pub const PREFIXES: [&str; 12] = [
         keys::SITES,
         keys::SERVICES,
         keys::OWNERS,
@@ -81,6 +85,7 @@ impl SteeringSnapshot {
         keys::SURVIVORS,
         keys::EVACUATION,
         keys::MASTERS,
+        ClientTtls::PREFIX,
     ];
 
     /// Reads the documents below these prefixes, as this member has them now.
@@ -127,6 +132,7 @@ impl SteeringSnapshot {
             self.merged.len(),
             self.evacuation.len(),
             self.masters.len(),
+            self.client_ttls.len(),
         ];
         each.into_iter().sum()
     }
@@ -171,11 +177,12 @@ impl SteeringSnapshot {
         self.sites.get(&code.to_ascii_lowercase()).map(|it| &it.document)
     }
 
-    /// Whether the same targets are checked as in another snapshot.
+    /// Whether the same targets are checked as in another snapshot, with the same patience.
     pub fn has_same_targets(&self, other: &Self) -> bool {
         self.sites.ptr_eq(&other.sites)
             && self.services.ptr_eq(&other.services)
             && self.detected.ptr_eq(&other.detected)
+            && self.client_ttls.ptr_eq(&other.client_ttls)
     }
 
     /// Whether the same decisions on lines follow as in another snapshot, apart from the time.
@@ -212,10 +219,12 @@ impl SteeringSnapshot {
         } else if let Some(rest) = key.strip_prefix(keys::OWNERS) {
             self.update_owners(rest, key, record)
         } else if let Some(rest) = key.strip_prefix(keys::FIGURES) {
-            // No failover depends on these two, so one that cannot be read must not stop the lines.
+            // No failover depends on these three, so one that cannot be read must not stop the lines.
             return drop(update(&mut self.figures, rest, key, record));
         } else if let Some(rest) = key.strip_prefix(keys::POLICY_STATUSES) {
             return drop(update(&mut self.policy_statuses, rest, key, record));
+        } else if let Some(rest) = key.strip_prefix(ClientTtls::PREFIX) {
+            return drop(update(&mut self.client_ttls, rest, key, record));
         } else if let Some(rest) = key.strip_prefix(keys::VERDICTS) {
             update(&mut self.verdicts, rest, key, record)
         } else if let Some(rest) = key.strip_prefix(keys::LINE_VERDICTS) {
@@ -295,6 +304,20 @@ impl SteeringSnapshot {
     pub fn weights(&self) -> BTreeMap<SiteCode, u32> {
         let sites = self.sites.values().map(|it| &it.document);
         sites.filter_map(|site| Some((site.code.clone(), site.weight?))).collect()
+    }
+
+    /// For how many seconds after a change the clients of a service may reach the old site.
+    pub fn client_ttl(&self, service: &Service) -> u32 {
+        let learnt = || {
+            let key = keys::at_name("", &service.zone, &service.domain().ok()?);
+            self.client_ttls.get(&key)?.document.seconds.values().copied().max()
+        };
+        (!self.client_ttls.is_empty()).then(learnt).flatten().unwrap_or(service.ttl.seconds())
+    }
+
+    /// For how many seconds a service stays at a server that is silent.
+    pub fn patience_s(&self, service: &Service) -> u32 {
+        Silence::patience_s(self.client_ttl(service))
     }
 
     /// The verdict on a target, if there is one yet.

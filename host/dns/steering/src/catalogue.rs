@@ -1,5 +1,6 @@
 //! The desired state, as operators configure and see it. Each change is validated here, and then stored.
 
+mod attributes;
 mod bindings;
 mod conflicts;
 mod input;
@@ -81,6 +82,7 @@ fn check_level(member: &Member, field: &str, is_set: bool) -> Result<(), Steerin
         "own_names" | "max_recovery_ms" | "max_data_loss" => Feature::Evidence,
         "follow_resource" | "target.resource" => Feature::SiteResources,
         "name" => Feature::ZoneContents,
+        "attributes" => Feature::RecordAttributes,
         _ => Feature::AddressHealth,
     };
     match is_set && !member.has_feature(feature) {

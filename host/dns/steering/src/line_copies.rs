@@ -112,6 +112,7 @@ impl LineCopies<'_> {
             comment: None,
             handle: String::new(),
             extras: String::new(),
+            details: None,
         });
         let leads = self.store.member.confirm_leadership().await;
         leads.map_err(|error| error.to_message())?;

@@ -5,6 +5,8 @@
 //! A member that is on a line, voter or learner, is an observer of it (`vantage`). The leader stores `line_verdicts`
 //! from their votes, which make the `matrix` of lines and sites, and the `recorder` keeps its history.
 //!
+//! `patience` keeps names where they are during a short silence.
+//!
 //! `loss` makes the same decisions on the `reports` that the members would give if a site died.
 
 mod addresses;
@@ -20,6 +22,7 @@ mod matrix_meter;
 mod meter;
 mod observations;
 mod onset;
+mod patience;
 pub mod peers;
 mod polling;
 mod probe_loop;

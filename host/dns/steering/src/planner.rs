@@ -4,6 +4,7 @@ mod basis;
 mod clusters;
 mod comparison;
 mod draft;
+mod learnt;
 mod ownership;
 mod wildcards;
 
@@ -18,8 +19,9 @@ use portolan_dns::{
 use portolan_lines::{Composed, Served, compose, mirror_limits};
 use portolan_quota::Priority;
 use portolan_steering_store::{
-    BindingIdentity, DesiredSets, NameDocuments, Scope, ServicesAt, SteeringError,
-    SteeringSnapshot, SteeringStore, ZoneCopy, ZoneRecords, ZoneServices, keys, revision_of,
+    AttributesAt, BindingIdentity, ClientTtls, DesiredSets, NameDocuments, NameWrite, Scope,
+    ServicesAt, SteeringError, SteeringSnapshot, SteeringStore, ZoneCopy, ZoneRecords,
+    ZoneServices, keys, revision_of,
 };
 use portolan_types::{Revision, message};
 use tokio::task::JoinError;
@@ -28,6 +30,7 @@ use self::basis::Basis;
 pub use self::clusters::{Clusters, NoClusters, NodesUnknown, PlacedNode, RESOURCE_STATES};
 use self::comparison::{Compared, Comparer};
 pub use self::draft::ZoneDraft;
+use self::learnt::Learnt;
 pub(crate) use self::ownership::OwnershipIndex;
 pub(crate) use self::wildcards::is_below_wildcard;
 use crate::connections::{BindingWatch, Connections, CopyBinding, ProviderCalls, Ticket};
@@ -48,6 +51,9 @@ pub(crate) struct Survey {
     /// The zone as it was read.
     pub(crate) observed: Observation,
     pub(crate) plan: Plan,
+    /// What a round stores of what was read.
+    pub(crate) attributes: Vec<NameWrite<AttributesAt>>,
+    pub(crate) client_ttls: Vec<NameWrite<ClientTtls>>,
     /// The services, each with the name of its records.
     pub(crate) services: Vec<(DomainName, ServiceName)>,
     /// The desired record sets at those names.
@@ -164,7 +170,9 @@ impl Planner {
             drop(observed);
             observed = read().await.map_err(failed)?;
         }
+        let learnt = Learnt::load(&self.store, copy, scope).await?;
         let comparer = Comparer {
+            learnt: &learnt,
             zone,
             held,
             provider: &provider,
@@ -173,7 +181,7 @@ impl Planner {
             snapshot: &snapshot,
             pinned: &permit.pinned,
         };
-        let Compared { mut plan, mut desired, kept, nested_lines } =
+        let Compared { mut plan, attributes, mut desired, kept, nested_lines } =
             comparer.compare(composed, &mut observed, &index.owned).await?;
         let unheld = unheld.iter().map(|set| mirror_limits::warning(set, &caps.features));
         plan.warnings.extend(unheld);
@@ -187,6 +195,8 @@ impl Planner {
         desired.retain(|desired| basis.services.contains_key(&desired.key.name));
         desired.shrink_to_fit();
         Ok(Survey {
+            attributes,
+            client_ttls: learnt.client_ttls(&services, &observed, &plan, held.is_mirrored),
             copy: copy.clone(),
             is_mirrored: held.is_mirrored,
             services: names,

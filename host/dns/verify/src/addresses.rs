@@ -62,10 +62,8 @@ pub struct AddressSets {
 }
 
 impl AddressSets {
-    /// Adds a record set, unless it is of another type. `extras` are the provider's: if their first word is `proxied`,
-    /// it answers with other addresses than the set has.
-    pub fn add(&mut self, key: &RecordKey, values: &[RecordValue], extras: &str) {
-        let is_proxied = extras.split(' ').next() == Some("proxied");
+    /// Adds a record set, unless it is of another type. If it `is_proxied`, the provider answers with its own addresses.
+    pub fn add(&mut self, key: &RecordKey, values: &[RecordValue], is_proxied: bool) {
         if key.rtype.is("CNAME") {
             let served = values.iter().filter(|value| value.enabled);
             self.aliases.extend(served.map(|value| Alias {
@@ -115,6 +113,11 @@ impl AddressSets {
         let sets = self.sets.iter().map(|set| (set.family, set.line.clone()));
         let aliases = self.aliases.iter();
         sets.chain(aliases.map(|it| (Family::Ipv4, it.line.clone()))).collect()
+    }
+
+    /// Whether the name is behind a proxy, which has addresses of both families.
+    pub(crate) fn is_proxied(&self) -> bool {
+        self.sets.iter().any(|it| it.is_proxied) || self.aliases.iter().any(|it| it.is_proxied)
     }
 
     pub(crate) fn alias(&self, line: &LineCode) -> Option<&Alias> {

@@ -234,7 +234,8 @@ impl<'a> Comparison<'a> {
                 None => answered.is_empty(),
             },
         };
-        if fits(&asked.line) {
+        let is_proxied = self.expected.at_provider.as_ref().is_some_and(|it| it.is_proxied());
+        if fits(&asked.line) || is_proxied && !answered.is_empty() {
             return Verdict::Right;
         }
         let stored = self.expected.at_provider.iter();

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_dns::{DomainName, RecordKey, RecordType, at_name, cannot_coexist};
+use portolan_dns::{Attributes, DomainName, RecordKey, RecordType, at_name, cannot_coexist};
 use portolan_types::{Message, message};
 
 use crate::note::Place;
@@ -71,6 +71,14 @@ impl FileRecords {
         }
         set.values.extend(more.set.values);
         set.adopt |= more.set.adopt;
+        if set.attributes != more.set.attributes {
+            set.attributes =
+                Attributes::shared([&set.attributes, &more.set.attributes].into_iter());
+            self.left_out.push(more.place.note(message!(
+                "import-attributes-differ",
+                "the attributes in which the records of {key} differ"
+            )));
+        }
     }
 
     /// Checks the sets against one another, after the last record.

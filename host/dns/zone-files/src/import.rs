@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use portolan_dns::{DomainName, InvalidValue, LineCode, RecordKey, RecordType, ZoneName, at_name};
+use portolan_dns::{
+    AttributeSchemas, DomainName, InvalidValue, LineCode, RecordKey, RecordType, ZoneName, at_name,
+};
 use portolan_steering_store::records::RecordSpec;
 use portolan_types::{Message, message};
 use schemars::JsonSchema;
@@ -52,6 +54,8 @@ pub enum CheckAnswer<E> {
         unsupported: BTreeSet<RecordType>,
         /// The sets that all providers refuse, with the reasons.
         refused: Vec<(RecordKey, Message)>,
+        /// The attributes that the providers of the zone have.
+        attributes: AttributeSchemas,
     },
     /// It has refused the request with this message, which may name a set as `records[3]`.
     Refused(String, E),
@@ -159,8 +163,12 @@ impl FileImport {
         loop {
             let merged = self.merge(existing);
             checks += 1;
-            let refusals = match dry_run(to_specs(&merged.sets)).await {
-                CheckAnswer::Accepted { unsupported, refused } => {
+            // An older server refuses attributes, so they wait for its answer.
+            let (mut specs, mut schemas) = (to_specs(&merged.sets), AttributeSchemas::new());
+            specs.iter_mut().for_each(|it| it.attributes.0.clear());
+            let refusals = match dry_run(specs).await {
+                CheckAnswer::Accepted { unsupported, refused, attributes } => {
+                    schemas = attributes;
                     let mut refusals = self.refused_aliases(|rtype| unsupported.contains(rtype));
                     let refused = refused.into_iter().filter(|(key, _)| self.is_new(key, &merged));
                     refusals
@@ -181,7 +189,8 @@ impl FileImport {
                 CheckAnswer::Unchecked => self.refused_aliases(|_| true),
             };
             if refusals.is_empty() {
-                return Ok(self.finish(existing, merged));
+                drop(merged);
+                return Ok(self.finish(existing, &schemas));
             }
             for (key, reason) in refusals {
                 self.file.refuse(&key, reason);
@@ -191,8 +200,7 @@ impl FileImport {
 
     /// The import as it is without a server's check.
     pub fn unchecked(self, existing: &ZoneSets) -> CheckedImport {
-        let merged = self.merge(existing);
-        self.finish(existing, merged)
+        self.finish(existing, &AttributeSchemas::new())
     }
 
     fn read_options(&self) -> ReadOptions<'_> {
@@ -258,7 +266,9 @@ impl FileImport {
         }
     }
 
-    fn finish(mut self, existing: &ZoneSets, Merged { sets, kept }: Merged) -> CheckedImport {
+    fn finish(mut self, existing: &ZoneSets, schemas: &AttributeSchemas) -> CheckedImport {
+        self.file.fit_attributes(schemas);
+        let Merged { sets, kept } = self.merge(existing);
         self.file.sort_notes();
         let diff = ZoneDiff::between(existing, &sets);
         let report = ImportReport {

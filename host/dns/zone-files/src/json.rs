@@ -71,8 +71,12 @@ fn add(
             "has the name, type, line and set_id of {first}; join their values"
         ));
     }
-    let set =
-        DesiredSet { ttl: desired.ttl.seconds(), values: desired.values, adopt: desired.adopt };
+    let set = DesiredSet {
+        ttl: desired.ttl.seconds(),
+        values: desired.values,
+        adopt: desired.adopt,
+        attributes: desired.attributes,
+    };
     let (place, was_cname) = (place.clone(), false);
     file.join(desired.key, FileSet { set, place, was_cname });
     Ok(())

@@ -40,6 +40,7 @@ pub(crate) fn merge(
         let is_in_doubt = match sets.get_mut(key) {
             Some(new) => {
                 new.adopt |= old.adopt;
+                new.attributes = new.attributes.over(Some(&old.attributes));
                 if !(may_lack_a_value(file, key) && loses_a_value(old, new)) {
                     continue;
                 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use portolan_dns::{DomainName, InvalidValue, RecordKey, RecordValue, Ttl, canonical};
+use portolan_dns::{Attributes, DomainName, InvalidValue, RecordKey, RecordValue, Ttl, canonical};
 use portolan_rdata::with_dots;
 use portolan_steering_store::records::{RecordSpec, ValueSpec};
 
@@ -19,6 +19,8 @@ pub struct DesiredSet {
     pub values: Vec<RecordValue>,
     /// Whether it takes over a set that the provider has already.
     pub adopt: bool,
+    /// Those of all its records.
+    pub attributes: Attributes,
 }
 
 impl fmt::Display for DesiredSet {
@@ -34,6 +36,9 @@ impl fmt::Display for DesiredSet {
             if !value.enabled {
                 f.write_str(" (switched off)")?;
             }
+        }
+        if !self.attributes.is_empty() {
+            write!(f, " ({})", self.attributes)?;
         }
         f.write_str(if self.adopt { " (adopted)" } else { "" })
     }
@@ -54,7 +59,7 @@ pub fn from_specs(records: Vec<RecordSpec>) -> Result<ZoneSets, InvalidValue> {
             line: set.line,
             set_id: set.set_id,
         };
-        Ok((key, DesiredSet { ttl, values, adopt }))
+        Ok((key, DesiredSet { ttl, values, adopt, attributes: set.attributes }))
     });
     sets.collect()
 }
@@ -76,6 +81,7 @@ pub fn to_specs(sets: &ZoneSets) -> Vec<RecordSpec> {
             ttl: Ttl::new(set.ttl.into()).unwrap_or(Ttl::MAX),
             values: values.collect(),
             adopt: set.adopt,
+            attributes: set.attributes.clone(),
         });
     }
     records

@@ -114,6 +114,9 @@ pub struct ResourceState {
     /// Why the last such move has failed, or why its rule orders none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure: Option<Message>,
+    /// Set if the last such move may have lost data: how far its target was behind.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub loss: Option<Message>,
     /// When the plugin was last asked to move it. Milliseconds since 1970.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub moved_ms: Option<u64>,

@@ -1,9 +1,10 @@
 //! DNS provider plugins: the functions of `portolan:dns/provider`.
 //!
-//! The types are generated from `wit/dns-0.2.0/provider.wit`, which explains their fields. Functions that
+//! The types are generated from `wit/dns-0.3.0/provider.wit`, which explains their fields. Functions that
 //! carry many record sets return a boxed future, so that their copying is compiled in this crate, which is built for speed.
 
 mod check;
+mod older;
 mod pending;
 mod results;
 
@@ -19,7 +20,8 @@ use crate::call::Http::{Allowed, Refused};
 use crate::call::{BoundPlugin, Rejection};
 use crate::wit::exports::portolan::dns::provider::ZoneRef;
 pub use crate::wit::exports::portolan::dns::provider::{
-    Caps, Change, DnsLine, Features, RecordKey, RecordPage, RecordSet, RecordValue, Zone, ZonePage,
+    Attribute, AttributeValue, Caps, Change, DnsLine, Facts, Features, RecordKey, RecordPage,
+    RecordSet, RecordValue, Restriction, Zone, ZonePage,
 };
 use crate::{CallError, Grants, Plugin, legacy, zone_handles};
 
@@ -30,7 +32,17 @@ use crate::{CallError, Grants, Plugin, legacy, zone_handles};
 #[derive(Clone)]
 pub struct DnsPlugin(BoundPlugin);
 
+impl Facts {
+    /// Those of a record set that is served as it is stored.
+    pub const NONE: Self = Self { proxied: false, resolver_ttl: None, restriction: None };
+}
+
 impl Plugin {
+    /// Whether it is a DNS provider whose interface has attributes and facts.
+    pub fn has_attributes(&self) -> bool {
+        self.inspected().export.has_attributes()
+    }
+
     /// This plugin as the DNS provider of one binding. Keep the result while the binding stays the
     /// same, because it has its connections, its tokens and its cache.
     pub fn dns(&self, grants: Arc<Grants>) -> DnsPlugin {
@@ -90,9 +102,19 @@ impl DnsPlugin {
                     "read",
                     Allowed,
                     arguments,
-                    |page: Answer<legacy::RecordPage>, denial| accept(page.map(Into::into), denial),
+                    |page: Answer<older::PageV1>, denial| accept(page.map(Into::into), denial),
                 );
                 return read.await;
+            }
+            if !self.0.plugin.has_attributes() {
+                let accept = |page: Answer<older::PageV2>, denial: Option<&Message>| {
+                    accept(page.map(Into::into), denial)
+                };
+                return self
+                    .in_zone(zone, |zone| {
+                        self.0.call("read", Allowed, (zone, name, cursor), accept)
+                    })
+                    .await;
             }
             self.in_zone(zone, |zone| self.0.call("read", Allowed, (zone, name, cursor), accept))
                 .await
@@ -107,12 +129,23 @@ impl DnsPlugin {
         wanted: &'a [RecordSet],
     ) -> BoxFuture<'a, Result<Each<RecordSet>, CallError>> {
         Box::pin(async move {
-            let accept = |answer, denial: Option<&Message>| {
+            let accept = |answer: Answers<RecordSet>, denial: Option<&Message>| {
                 let answers = each(answer, wanted.len(), denial)?;
                 check::same_keys(wanted, &answers)?;
                 Ok(answers)
             };
-            let sets = wanted.to_vec();
+            if self.0.plugin.has_attributes() {
+                let call =
+                    |zone| self.0.call("normalize", Allowed, (zone, wanted.to_vec()), accept);
+                return self.in_zone(zone, call).await;
+            }
+            let accept = |answer: Answers<older::RecordSet>, denial: Option<&Message>| {
+                accept(
+                    answer.map(|all| all.into_iter().map(|it| it.map(Into::into)).collect()),
+                    denial,
+                )
+            };
+            let sets = Vec::from_iter(wanted.iter().map(older::RecordSet::from));
             if self.0.is_legacy() {
                 let arguments = (zone.to_owned(), sets);
                 return self.0.call("normalize", Allowed, arguments, accept).await;
@@ -129,13 +162,21 @@ impl DnsPlugin {
         changes: &'a [Change],
     ) -> BoxFuture<'a, Result<Each<Outcome>, CallError>> {
         Box::pin(async move {
-            let (count, changes) = (changes.len(), changes.to_vec());
+            let count = changes.len();
+            let older = || Vec::from_iter(changes.iter().map(older::Change::from));
             if self.0.is_legacy() {
-                let (arguments, accept) = ((zone.to_owned(), changes), one_each(count));
+                let (arguments, accept) = ((zone.to_owned(), older()), one_each(count));
                 return self.0.call("apply", Allowed, arguments, accept).await;
             }
-            let begun = self.in_zone(zone, |zone| {
-                self.0.call("apply", Allowed, (zone, changes), one_each(count))
+            let begun = self.in_zone(zone, |zone| async move {
+                match self.0.plugin.has_attributes() {
+                    true => {
+                        self.0
+                            .call("apply", Allowed, (zone, changes.to_vec()), one_each(count))
+                            .await
+                    }
+                    false => self.0.call("apply", Allowed, (zone, older()), one_each(count)).await,
+                }
             });
             let poll = |jobs: Vec<String>| {
                 let accept = one_each(jobs.len());

@@ -31,8 +31,10 @@ pub enum PluginKind {
 pub(crate) enum Version {
     V0_1,
     V0_2,
-    /// Only `portolan:records` has it.
+    /// Only `portolan:dns` and `portolan:records` have it.
     V0_3,
+    /// Only `portolan:records` has it.
+    V0_4,
 }
 
 /// The interface that a plugin exports, in any version.
@@ -54,8 +56,12 @@ impl Export {
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         let interfaces = [Interface::Provider, Interface::Records, Interface::Policy];
         let shared = |it| [Self(it, Version::V0_2), Self(it, Version::V0_1)];
-        let others =
-            [Self(Interface::Records, Version::V0_3), Self(Interface::Notify, Version::V0_1)];
+        let others = [
+            Self(Interface::Provider, Version::V0_3),
+            Self(Interface::Records, Version::V0_4),
+            Self(Interface::Records, Version::V0_3),
+            Self(Interface::Notify, Version::V0_1),
+        ];
         others
             .into_iter()
             .chain(interfaces.into_iter().flat_map(shared))
@@ -91,6 +97,7 @@ impl Export {
             Version::V0_1 => format!("portolan:{name}@0.1.0"),
             Version::V0_2 => format!("portolan:{name}@0.2.0"),
             Version::V0_3 => format!("portolan:{name}@0.3.0"),
+            Version::V0_4 => format!("portolan:{name}@0.4.0"),
         }
     }
 
@@ -107,12 +114,22 @@ impl Export {
             Interface::Resource => "observe readiness move-to",
         };
         let own = match self {
-            Self(Interface::Provider, Version::V0_2) => "find-zone poll",
+            Self(Interface::Provider, Version::V0_2 | Version::V0_3) => "find-zone poll",
             Self(Interface::Provider, Version::V0_1) => "validate",
-            Self(Interface::Records, Version::V0_2 | Version::V0_3) => "find-zone check-records",
+            Self(Interface::Records, Version::V0_2 | Version::V0_3 | Version::V0_4) => {
+                "find-zone check-records"
+            }
             _ => "",
         };
         common.split_whitespace().chain(own.split_whitespace())
+    }
+
+    /// Whether its records have attributes and facts.
+    pub(crate) fn has_attributes(self) -> bool {
+        matches!(
+            self,
+            Self(Interface::Provider, Version::V0_3) | Self(Interface::Records, Version::V0_4)
+        )
     }
 
     /// The kind of plugins that export it.

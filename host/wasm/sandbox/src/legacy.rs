@@ -106,20 +106,6 @@ impl From<Caps> for provider::Caps {
     }
 }
 
-/// Without `total`.
-#[derive(ComponentType, Lift)]
-#[component(record)]
-pub(crate) struct RecordPage {
-    sets: Vec<provider::RecordSet>,
-    next: Option<String>,
-}
-
-impl From<RecordPage> for provider::RecordPage {
-    fn from(old: RecordPage) -> Self {
-        Self { sets: old.sets, next: old.next, total: None }
-    }
-}
-
 /// With the index of its shard, and not the id.
 #[derive(ComponentType, Lower)]
 #[component(record)]

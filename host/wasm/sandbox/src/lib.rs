@@ -65,8 +65,8 @@ mod zone_handles;
 pub use access::{Access, AccessError, BindingLimits, Proxy, ProxyUrl, RotatingCredentials};
 pub use compiler::{Compiler, compile_for_parent};
 pub use dns::{
-    Caps, Change, DnsLine, DnsPlugin, Features, Outcome, RecordKey, RecordPage, RecordSet,
-    RecordValue, Zone, ZonePage,
+    Attribute, AttributeValue, Caps, Change, DnsLine, DnsPlugin, Facts, Features, Outcome,
+    RecordKey, RecordPage, RecordSet, RecordValue, Restriction, Zone, ZonePage,
 };
 pub use error::{
     BindingError, CallError, CallSite, LoadError, PolicyError, ProviderError, SetupError,

@@ -79,6 +79,9 @@ pub struct Manifest {
     /// What a DNS service allows with CNAMEs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cname: Vec<CnameSupport>,
+    /// The schema of each attribute that a DNS service stores with records, by its name.
+    #[serde(default, skip_serializing_if = "serde_json::Map::is_empty")]
+    pub attributes: serde_json::Map<String, serde_json::Value>,
 }
 
 /// Something that a DNS service allows with CNAMEs.

@@ -1,6 +1,6 @@
 //! Providers with single records: one call for each function of `portolan:records/records`.
 //!
-//! The types are generated from `wit/records-0.3.0/records.wit`, which explains their fields.
+//! The types are generated from `wit/records-0.4.0/records.wit`, which explains their fields.
 
 mod older;
 
@@ -16,7 +16,7 @@ use crate::kind::{Interface, Version};
 use crate::log::{quoted, shortened};
 use crate::wit::exports::portolan::dns::provider::ZoneRef;
 pub use crate::wit::records::exports::portolan::records::records::{
-    DnsRecord, Objection, Page, Service, WeightRange,
+    Attribute, AttributeValue, DnsRecord, Facts, Objection, Page, Restriction, Service, WeightRange,
 };
 use crate::wit::records::exports::portolan::records::records::{Failure, Refusal, SendError};
 use crate::{CallError, Grants, Plugin, ProviderError, zone_handles};
@@ -34,6 +34,11 @@ enum Effect {
 
 /// A provider with single records, bound to an account. Every method is one call in a fresh instance.
 pub struct RecordsPlugin(BoundPlugin);
+
+impl Facts {
+    /// Those of a record that is served as it is stored.
+    pub const NONE: Self = Self { proxied: false, resolver_ttl: None, restriction: None };
+}
 
 impl Plugin {
     /// This plugin as the provider of one binding, if it is of the world `records-provider`.
@@ -56,7 +61,7 @@ impl RecordsPlugin {
         match self.0.version() {
             Version::V0_1 => self.describe_as::<older::ServiceV1>().await,
             Version::V0_2 => self.describe_as::<older::ServiceV2>().await,
-            Version::V0_3 => self.describe_as::<Service>().await,
+            Version::V0_3 | Version::V0_4 => self.describe_as::<Service>().await,
         }
     }
 
@@ -79,20 +84,24 @@ impl RecordsPlugin {
     ) -> Result<Page, CallError> {
         let (name, cursor) = (name.map(str::to_owned), cursor.map(str::to_owned));
         if self.0.is_legacy() {
-            let arguments = (zone.to_owned(), name, cursor);
-            let page: older::PageV1 = self.call("list-records", Effect::Read, arguments).await?;
-            return Ok(page.into());
+            return self.list_as::<older::PageV1>((zone.to_owned(), name, cursor)).await;
         }
         self.in_zone(zone, |zone| async move {
             let arguments = (zone, name, cursor);
-            if self.0.version() == Version::V0_2 {
-                let page: older::PageV2 =
-                    self.call("list-records", Effect::Read, arguments).await?;
-                return Ok(page.into());
+            match self.0.version() {
+                Version::V0_1 | Version::V0_2 => self.list_as::<older::PageV2>(arguments).await,
+                Version::V0_3 => self.list_as::<older::PageV3>(arguments).await,
+                Version::V0_4 => self.list_as::<Page>(arguments).await,
             }
-            self.call("list-records", Effect::Read, arguments).await
         })
         .await
+    }
+
+    async fn list_as<P: Returned + Into<Page>>(
+        &self,
+        arguments: impl Arguments,
+    ) -> Result<Page, CallError> {
+        self.call("list-records", Effect::Read, arguments).await.map(P::into)
     }
 
     /// For each record, why the service cannot store it; none if it can.
@@ -107,7 +116,11 @@ impl RecordsPlugin {
                 let records = Vec::from_iter(records.into_iter().map(older::DnsRecord::from));
                 self.objections(count, (records,)).await
             }
-            Version::V0_3 => self.objections(count, (records,)).await,
+            Version::V0_3 => {
+                let records = Vec::from_iter(records.into_iter().map(older::DnsRecordV3::from));
+                self.objections(count, (records,)).await
+            }
+            Version::V0_4 => self.objections(count, (records,)).await,
         }
     }
 
@@ -159,11 +172,16 @@ impl RecordsPlugin {
             return self.call(function, Effect::Write, arguments).await;
         }
         self.in_zone(zone, |zone| async move {
-            if self.0.version() == Version::V0_2 {
-                let arguments = (zone, older::DnsRecord::from(record));
-                return self.call(function, Effect::Write, arguments).await;
+            match self.0.version() {
+                Version::V0_1 | Version::V0_2 => {
+                    self.call(function, Effect::Write, (zone, older::DnsRecord::from(record))).await
+                }
+                Version::V0_3 => {
+                    self.call(function, Effect::Write, (zone, older::DnsRecordV3::from(record)))
+                        .await
+                }
+                Version::V0_4 => self.call(function, Effect::Write, (zone, record)).await,
             }
-            self.call(function, Effect::Write, (zone, record)).await
         })
         .await
     }

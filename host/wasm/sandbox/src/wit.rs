@@ -3,7 +3,7 @@
 #![allow(unreachable_pub, clippy::all)]
 
 wasmtime::component::bindgen!({
-    path: "../../../wit/dns-0.2.0",
+    path: "../../../wit/dns-0.3.0",
     world: "portolan:dns/dns-provider",
     imports: {
         "portolan:plugin/http.send": async,
@@ -28,7 +28,7 @@ pub mod migration {
 /// The world of providers with single records.
 pub mod records {
     wasmtime::component::bindgen!({
-        path: "../../../wit/records-0.3.0",
+        path: "../../../wit/records-0.4.0",
         world: "portolan:records/records-provider",
         with: { "portolan:plugin": super::portolan::plugin },
         require_store_data_send: true,

@@ -140,11 +140,12 @@ impl PluginTrust {
         .await
     }
 
-    /// Adds records for plugins that are in use without one: an earlier release has none.
+    /// Adds records for plugins that are in use without one, as an earlier release leaves them, and upgrades included ones.
     async fn lead(&self, term: CancellationToken, worker: Worker) {
         let settling = async {
             loop {
-                worker.report(&self.settle_all().await);
+                let settled = self.settle_all().await;
+                worker.report(&settled.and(self.upgrade_included().await));
                 sleep(INTERVAL).await;
             }
         };

@@ -8,6 +8,7 @@
 //!   port to the users of plugins, for whom a new version is tried first.
 //! * `component_store`: the components in the data directory. `members`: how members get them from one another.
 //!   `holder`: which members have one.
+//! * `included`: the versions in the program take over after an upgrade.
 //! * `log`: what a plugin has logged on all members.
 //! * `follow`: every member follows the records; the leader adds those that are missing.
 
@@ -21,6 +22,7 @@ mod follow;
 mod handover;
 mod held;
 mod holder;
+mod included;
 mod log;
 mod members;
 mod record;

@@ -42,6 +42,7 @@ impl PluginTrust {
     /// Answers the questions of other members from now on.
     pub(crate) fn answer_members(self: &Arc<Self>) {
         self.tell_what_runs();
+        self.tell_what_is_included();
         let weak = Arc::downgrade(self);
         self.member.on_ask(PART, move |question| {
             let trust = weak.upgrade();

@@ -195,7 +195,7 @@ impl PluginTrust {
         let trust = Arc::clone(self);
         let (name, by) = (name.to_owned(), by.to_owned());
         // To compile it can take longer than a client waits. The work goes on then.
-        let work = async move { trust.take_in(&name, package, &by, force).await };
+        let work = async move { trust.take_in(&name, package, (&by, force), None).await };
         let done = tokio::spawn(work).await;
         done.unwrap_or_else(|error| Err(PluginsError::Failed(Message::verbatim(error))))
     }
@@ -239,12 +239,13 @@ impl PluginTrust {
         Ok(())
     }
 
-    async fn take_in(
+    /// With `expected`, it fails if an operator has decided otherwise meanwhile.
+    pub(crate) async fn take_in(
         &self,
         name: &str,
         package: Package,
-        by: &str,
-        force: bool,
+        (by, force): (&str, bool),
+        expected: Option<&Trusted>,
     ) -> Result<Accepted, PluginsError> {
         let package = self.check_signature(package).await?;
         let digest = Digest::of(&package.component);
@@ -261,6 +262,10 @@ impl PluginTrust {
         }
         // From here on, this member knows of all users that were acknowledged before.
         let before = self.load(name).await?;
+        if expected.is_some() && expected != before.as_ref().map(|it| &it.document) {
+            return Err(not_trusted(name));
+        }
+        self.check_level(&version)?;
         if !force {
             let broken = self.broken_by(&version).await?;
             if !broken.is_empty() {
@@ -315,6 +320,7 @@ impl PluginTrust {
         if self.mode == TrustMode::Directory || is_settled {
             return Ok(());
         }
+        self.check_level(version)?;
         let digest = version.digest().parse::<Digest>();
         let digest = digest.map_err(|error| PluginsError::Failed(error.0))?;
         self.obtain(digest).await?;
@@ -326,6 +332,14 @@ impl PluginTrust {
         }
         self.plugins.choose(version.clone());
         Ok(())
+    }
+
+    /// An older member could not load a provider with attributes.
+    fn check_level(&self, version: &Plugin) -> Result<(), PluginsError> {
+        match version.has_attributes() && !self.member.has_feature(Feature::RecordAttributes) {
+            true => Err(PluginsError::Upgrading),
+            false => Ok(()),
+        }
     }
 
     async fn put(&self, name: &str, trusted: &Trusted, read: Revision) -> Result<(), PluginsError> {

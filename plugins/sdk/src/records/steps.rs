@@ -68,8 +68,11 @@ pub fn steps<'a>(standing: &[&'a Record], wanted: Option<&'a RecordSet>) -> Vec<
         };
         let record = spare.remove(position);
         let was_enabled = record.value.enabled;
-        let same_ttl = wanted.is_some_and(|set| set.ttl == record.ttl);
-        if !same_ttl || record.value.weight != value.weight {
+        let fits_set = wanted.is_some_and(|set| {
+            set.ttl == record.ttl
+                && crate::attributes::are_met(set, Some(&value.content), &record.extras)
+        });
+        if !fits_set || record.value.weight != value.weight {
             // This comes after records are enabled and before others are disabled.
             in_place.push(update(record, value, was_enabled || value.enabled));
         }

@@ -44,6 +44,7 @@ impl State {
             "AddDomainRecord" => self.add_domain_record(parameters),
             "UpdateDomainRecord" => self.update_domain_record(parameters),
             "SetDomainRecordStatus" => self.set_domain_record_status(parameters),
+            "UpdateDomainRecordRemark" => self.update_remark(parameters),
             "SetDNSSLBStatus" => self.set_balancing(parameters),
             "UpdateDNSSLBWeight" => self.update_weight(parameters),
             "DeleteDomainRecord" => self.delete_domain_record(parameters),
@@ -91,10 +92,16 @@ impl State {
 
     fn describe_domain_records(&self, parameters: &Parameters) -> Reply {
         let zone = self.zone(parameters)?;
-        let records = self.records.iter().filter(|record| record.domain == zone);
+        let part = parameters.get("RRKeyWord").map_or("", String::as_str);
+        let records = self.records.iter().filter(|it| it.domain == zone && it.rr.contains(part));
+        // In the vendor's SDK, only the records of this list have the switch of weights.
+        let records = records.map(|record| {
+            let mut json = record.to_json();
+            json["LbaStatus"] = record.is_balanced.into();
+            json
+        });
         // The newest first, as the service lists them.
-        let (slice, mut reply) =
-            page(parameters, 500, records.rev().map(AliRecord::to_json).collect())?;
+        let (slice, mut reply) = page(parameters, 500, records.rev().collect())?;
         reply["DomainRecords"] = json!({ "Record": slice });
         Ok(reply)
     }
@@ -153,6 +160,13 @@ impl State {
         self.records[position].enabled = enabled;
         let status = if enabled { "Enable" } else { "Disable" };
         Ok(json!({ "RecordId": self.records[position].id, "Status": status }))
+    }
+
+    fn update_remark(&mut self, parameters: &Parameters) -> Reply {
+        let position = self.owned(parameters)?;
+        self.records[position].remark =
+            parameters.get("Remark").filter(|it| !it.is_empty()).cloned();
+        Ok(json!({}))
     }
 
     fn set_balancing(&mut self, parameters: &Parameters) -> Reply {

@@ -6,7 +6,7 @@ use portolan_access::{Scope, Target, Verb};
 use portolan_api_types::dns::{KeepRecords, ServiceResource};
 use portolan_api_types::resource::NoOptions;
 use portolan_consensus::Consistency::Stale;
-use portolan_dns::{DomainName, InvalidField, ServiceName, ZoneName};
+use portolan_dns::{Attributes, DomainName, InvalidField, ServiceName, ZoneName};
 use portolan_lines::{Service, Site, Target as ServiceTarget, host_conflict};
 use portolan_types::{Message, Revision, ToMessage as _};
 use schemars::SchemaGenerator;
@@ -191,8 +191,14 @@ impl Section for ServiceResource {
         Ok(normal(&service))
     }
 
-    /// A check gets the name of its service when it is stored.
+    /// Attributes that a file leaves out stay, and a check gets the name of its service when it is stored.
     fn inherit(&self, wanted: &mut Fields, stored: &Fields) {
+        let [own, before] = [&*wanted, stored]
+            .map(|it| serde_json::from_value::<Attributes>(it.get("attributes")?.clone()).ok());
+        let all = own.unwrap_or_default().over(before.as_ref());
+        wanted.remove("attributes");
+        wanted.extend((!all.is_empty()).then(|| ("attributes".to_owned(), json!(all))));
+
         let read = |fields: &Fields| {
             let known = ["zone", "record", "check"]
                 .map(|it| Some((it.to_owned(), fields.get(it)?.clone())));
@@ -206,7 +212,13 @@ impl Section for ServiceResource {
 
     fn load<'a>(&'a self, context: &'a Context<'a>) -> SectionFuture<'a, Entries> {
         Box::pin(async move {
-            let services = context.state.steering.store.load_services(Stale).await?;
+            let store = &context.state.steering.store;
+            let mut services = store.load_services(Stale).await?;
+            store
+                .add_attributes_to_services(
+                    services.iter_mut().map(|it| &mut it.document).collect(),
+                )
+                .await?;
             let entries = services.into_iter().map(|stored| {
                 let entry =
                     SectionEntry::stored(&INFO, normal(&stored.document), Some(stored.modified));

@@ -139,6 +139,7 @@ async fn check(
     match tried.await.map_err(ApiError::from) {
         Ok(view) => CheckAnswer::Accepted {
             unsupported: view.unsupported_types,
+            attributes: view.attributes,
             refused: Vec::from_iter(view.refused.into_iter().map(|it| (it.key, it.reason))),
         },
         Err(error) => match &error.at {

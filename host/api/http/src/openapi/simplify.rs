@@ -54,7 +54,7 @@ fn rewrite(schema: &mut Value) {
     let Value::Object(schema) = schema else {
         return;
     };
-    for rule in [enums, null, integers, maps, defaults, second_spellings] {
+    for rule in [enums, null, null_among_many, integers, maps, defaults, second_spellings] {
         rule(schema);
     }
     for (keyword, value) in schema {
@@ -116,6 +116,17 @@ fn null(schema: &mut Keywords) {
     if schema.get("type").is_some_and(|it| it == "null") {
         schema.insert("type".into(), json!(["string", "null"]));
         schema.insert("const".into(), Value::Null);
+    }
+}
+
+/// Generators understand `null` beside one other choice. Among more, it joins the choice that is a string.
+fn null_among_many(schema: &mut Keywords) {
+    if let Some(Value::Array(choices)) = schema.get_mut("oneOf")
+        && let [Some(text), Some(null)] =
+            ["string", "null"].map(|kind| choices.iter().position(|it| it["type"] == kind))
+    {
+        choices[text]["type"] = json!(["string", "null"]);
+        choices.remove(null);
     }
 }
 

@@ -5,6 +5,7 @@ use portolan_api_types::adoption::{self, FailoverServer, NameFailover};
 use portolan_dns::{BindingName, DomainName, SiteCode, ZoneName};
 use serde_json::{Value, json};
 
+use super::attributes::AttributeFlags;
 use super::check::CheckFlags;
 use super::verify;
 use crate::table::labelled_table;
@@ -33,8 +34,10 @@ pub struct Failover {
     #[arg(long, value_name = "SECONDS")]
     ttl: Option<u32>,
     #[command(flatten)]
+    attributes: AttributeFlags,
+    #[command(flatten)]
     check: CheckFlags,
-    /// Replace the name's other addresses, its records on other lines, or its CNAME
+    /// Replace all else that leads to a server: other or paused addresses, another family or line, a CNAME or an ALIAS
     #[arg(long)]
     replace: bool,
 }
@@ -57,6 +60,7 @@ impl Run for Failover {
             ("zone", self.zone.map(|it| json!(it))),
             ("provider", self.provider.map(|it| json!(it))),
             ("ttl", self.ttl.map(Value::from)),
+            self.attributes.field(),
             ("replace", Some(self.replace.into())),
         ]);
         self.check.add_to(&mut spec);
@@ -81,10 +85,20 @@ fn text(done: &NameFailover, width: Option<u16>) -> String {
         ]
     });
     let check = done.check.as_deref().unwrap_or("none");
+    let ttl = match done.ttl {
+        _ if done.proxied => "\nClients connect to the provider's proxy, \
+             so they follow a failover without waiting for a TTL."
+            .to_owned(),
+        Some(seconds) => format!(
+            "\nThe provider applies a TTL of {seconds} s, \
+             so clients can take that long to follow a failover."
+        ),
+        None => String::new(),
+    };
     let mut parts = vec![
         format!(
             "{name} points to the first of these servers that is healthy.\n\
-             Zone: {zone} at the provider {provider}. Service: {service}. Check: {check}."
+             Zone: {zone} at the provider {provider}. Service: {service}. Check: {check}.{ttl}"
         ),
         labelled_table(servers, width),
         format!("The name servers answer:\n{}", verify::text(&done.answers, width)),

@@ -10,6 +10,7 @@ use portolan_api_types::{Call, Precondition};
 use portolan_dns::{LineCode, RecordType, RecordValue, SetId, Ttl, ZoneName};
 
 use self::list::{RecordList, RecordShow};
+use super::attributes::AttributeFlags;
 use crate::{ClientError, Run, Session};
 
 /// What to do with record sets.
@@ -19,12 +20,12 @@ pub enum RecordCommand {
     List(RecordList),
     /// Show the record sets at a name, with their ETags
     Show(RecordShow),
-    /// Create a record set, or replace its values; without values, change only its TTL
+    /// Create a record set, or replace its values; without values, change only its TTL or its attributes
     Set {
         #[command(flatten)]
         set: OneSet,
         /// Its values, as in a zone file: 192.0.2.1, '10 mail', 'v=spf1 -all'
-        #[arg(value_name = "VALUE", required_unless_present_any = ["ttl", "adopt"])]
+        #[arg(value_name = "VALUE", required_unless_present_any = ["ttl", "adopt", "attribute"])]
         values: Vec<String>,
         #[command(flatten)]
         flags: ValueFlags,
@@ -91,6 +92,8 @@ pub struct ValueFlags {
     /// The TTL; a new set has 300 without it, and an existing one keeps its own
     #[arg(long, value_name = "SECONDS", value_parser = parse_ttl)]
     ttl: Option<Ttl>,
+    #[command(flatten)]
+    attributes: AttributeFlags,
     /// The weight of each of these values
     #[arg(long, requires = "values")]
     weight: Option<u32>,
@@ -159,7 +162,12 @@ impl OneSet {
 
 impl ValueFlags {
     fn patch(&self) -> SetPatch {
-        SetPatch { ttl: self.ttl, adopt: self.adopt.then_some(true), ..SetPatch::default() }
+        SetPatch {
+            ttl: self.ttl,
+            attributes: self.attributes.all(),
+            adopt: self.adopt.then_some(true),
+            ..SetPatch::default()
+        }
     }
 
     fn values(&self, contents: Vec<String>) -> Vec<ValueSpec> {

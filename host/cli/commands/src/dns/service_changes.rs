@@ -5,6 +5,7 @@ use portolan_dns::{LineCode, SiteCode, ZoneName};
 use portolan_shards::Name;
 use serde_json::{Value, json};
 
+use super::attributes::AttributeFlags;
 use super::check::CheckFlags;
 use super::service_choice::{ChoiceFlags, milliseconds};
 use super::site_changes::{NONE, number};
@@ -31,6 +32,8 @@ pub struct ServiceChanges {
     /// The TTL of its records, in seconds
     #[arg(long, value_name = "SECONDS")]
     ttl: Option<u32>,
+    #[command(flatten)]
+    attributes: AttributeFlags,
     /// The sites that it runs at
     #[arg(long, value_name = "CODE,...|all", value_parser = sites, conflicts_with = "follow")]
     sites: Option<Value>,
@@ -149,6 +152,7 @@ impl ServiceChanges {
             ("record", self.record.map(Value::from)),
             ("types", (!types.is_empty()).then(|| types.into())),
             ("ttl", self.ttl.map(Value::from)),
+            self.attributes.field(),
             ("target", target),
             ("follow", self.follow_data),
             (

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use portolan_dns::{DomainName, RecordKey, Ttl, ZoneName};
+use portolan_dns::{Attributes, DomainName, RecordKey, Ttl, ZoneName};
 use portolan_rdata::with_dots;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -22,6 +22,8 @@ pub struct Records {
 pub(crate) struct EditedSet {
     pub(crate) ttl: Ttl,
     values: Vec<EditedValue>,
+    #[serde(default, skip_serializing_if = "Attributes::is_empty")]
+    pub(crate) attributes: Attributes,
     /// `adopt`, and the fields of newer daemons.
     #[serde(flatten)]
     other: Map<String, Value>,
@@ -58,6 +60,7 @@ impl Records {
         let set = self.sets.entry(key.clone()).or_insert_with(|| EditedSet {
             ttl,
             values: Vec::new(),
+            attributes: Attributes::default(),
             other: Map::new(),
         });
         if !set.contents().any(|it| it == content) {

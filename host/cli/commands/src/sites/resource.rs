@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use portolan_api_types::resource::{NoOptions, Resource as _};
 use portolan_api_types::sites::{self, MoveRequest, ResourceList, ResourceView, SiteResources};
-use portolan_site_model::{Instance, InstanceRole, LossRule};
+use portolan_site_model::{Instance, LossRule};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -151,6 +151,9 @@ impl ResourceCommand {
                 session.query(SiteResources::get(&name), |view| details(&view, layout)).await
             }
             Self::Set { name, changes, credentials, access, file } => {
+                if changes.on_loss == Some(LossRule::Automatic) {
+                    session.note("if the resource has its own manager, such as Patroni, `automatic` means `follow`");
+                }
                 let mut fields = access.fields()?;
                 fields.insert("credentials".to_owned(), credentials.read()?.into());
                 if !changes.settings.is_empty() {
@@ -193,8 +196,7 @@ impl ResourceCommand {
 
 async fn move_to(session: &Session, name: &str, request: MoveRequest) -> Result<(), ClientError> {
     let mut reply = session.api.call(sites::move_resource(name, &request)).await?;
-    let before: Vec<Instance> =
-        serde_json::from_value(reply.json()["state"]["instances"].clone()).unwrap_or_default();
+
     while !reply.json()["state"]["order"].is_null() {
         sleep(LOOK_EVERY).await;
         reply = session.api.call(SiteResources::get(name)).await?;
@@ -203,10 +205,8 @@ async fn move_to(session: &Session, name: &str, request: MoveRequest) -> Result<
         return Err(ClientError::Failed(format!("the resource {name} was not moved: {failure}")));
     }
     session.print(&reply, |view| {
-        let mut standbys =
-            before.iter().filter(|it| request.force && it.role == InstanceRole::Standby);
-        let forced = standbys.find(|it| view.state.active.as_ref() == Some(&it.name));
-        let loss = forced.map(|it| format!("\nthe move may have lost data: {}", it.last_lag()));
+        let loss =
+            view.state.loss.as_ref().map(|lag| format!("\nthe move may have lost data: {lag}"));
         format!("the resource {name} is active at {}{}", active(&view), loss.unwrap_or_default())
     })
 }

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use portolan_dns::{BindingName, DomainName, ServiceName, SiteCode, Ttl, ZoneName};
+use portolan_dns::{Attributes, BindingName, DomainName, ServiceName, SiteCode, Ttl, ZoneName};
 use portolan_health::Check;
 use portolan_steering::Verification;
 use portolan_types::Message;
@@ -26,13 +26,17 @@ pub struct NameFailoverSpec {
     /// The TTL of its records. Defaults to that of any service.
     #[serde(default)]
     pub ttl: Option<Ttl>,
+    /// Attributes of its records at the provider, such as `proxied`. One that is left out stays as it is.
+    #[serde(default, skip_serializing_if = "Attributes::is_empty")]
+    pub attributes: Attributes,
     /// The health check. Defaults to a TCP connection to port 443, or to port 80 if more servers accept that.
     #[serde(default)]
     pub check: Option<Check>,
     /// Whether there is no check if `check` is left out.
     #[serde(default)]
     pub no_default_check: bool,
-    /// Whether to replace other addresses of the name, its records on other lines, or its CNAME.
+    /// Whether to replace all else that leads clients to a server: other or paused addresses, those of another family or line,
+    /// a CNAME, an ALIAS, or an HTTPS record with addresses.
     #[serde(default)]
     pub replace: bool,
 }
@@ -62,6 +66,12 @@ pub struct NameFailover {
     /// The health check in words, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<String>,
+    /// The seconds for which resolvers keep the answers of the provider, which may differ from the TTL that was asked for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ttl: Option<u32>,
+    /// Whether clients connect to a proxy of the provider, and so follow a failover without waiting for the TTL.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub proxied: bool,
     /// The servers, the preferred one first.
     pub servers: Vec<CheckedServer>,
     /// What still needs attention.

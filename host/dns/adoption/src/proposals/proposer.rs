@@ -210,6 +210,7 @@ impl Proposer {
             Family::Ipv6 => AddressType::Aaaa,
         });
         Ok(Service {
+            attributes: Default::default(),
             name: own_name.map_err(|why| InvalidField::new("service", why))?,
             zone: zone.clone(),
             record: name.to_string(),

@@ -81,7 +81,9 @@ impl LineTally {
                 self.measure(probed.took);
                 None
             }
-            Err(ProbeFailure::Down(_)) => Some(*self.failing_since.get_or_insert(ended)),
+            Err(ProbeFailure::Down(_) | ProbeFailure::Silent(_)) => {
+                Some(*self.failing_since.get_or_insert(ended))
+            }
             Err(ProbeFailure::Unable(_)) => None,
         };
         self.vote = match (state, failing_since.zip(elsewhere)) {

@@ -54,6 +54,20 @@ impl Default for Pace {
 }
 
 impl Pace {
+    /// Whether the time until a target is down was left at its default. A name then has patience with a silent server.
+    pub fn is_patient(&self) -> bool {
+        let timing = |it: &Self| {
+            (
+                it.interval_ms,
+                it.timeout_ms,
+                it.down_after,
+                it.interval_ms(TargetState::Down),
+                it.timeout(TargetState::Down),
+            )
+        };
+        timing(self) == timing(&Self::default())
+    }
+
     /// The interval for a target in this state.
     pub fn interval_ms(&self, state: TargetState) -> u64 {
         match state {

@@ -27,6 +27,9 @@ pub enum ProbeFailure {
     /// The target is at fault: it does not serve.
     #[error("{0}")]
     Down(Message),
+    /// The target has not answered. It may be dead, busy, or out of this member's reach.
+    #[error("{0}")]
+    Silent(Message),
     /// The member could not run the probe. That says nothing about the target, so it must not vote "down".
     #[error("{0}")]
     Unable(Message),

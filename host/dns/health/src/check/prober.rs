@@ -114,7 +114,7 @@ impl Prober {
         let begun = Instant::now();
         match tokio::time::timeout(timeout, self.ask(address, &check.kind)).await {
             Ok(answer) => answer.map(|()| Probed { took: begun.elapsed() }),
-            Err(_) => Err(ProbeFailure::Down(message!(
+            Err(_) => Err(ProbeFailure::Silent(message!(
                 "dial-no-answer-within-ms",
                 "no answer within {ms} ms",
                 ms = timeout.as_millis()

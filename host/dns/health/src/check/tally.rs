@@ -19,7 +19,7 @@ impl From<&Result<Probed, ProbeFailure>> for ProbeOutcome {
     fn from(result: &Result<Probed, ProbeFailure>) -> Self {
         match result {
             Ok(_) => Self::Success,
-            Err(ProbeFailure::Down(_)) => Self::Failure,
+            Err(ProbeFailure::Down(_) | ProbeFailure::Silent(_)) => Self::Failure,
             Err(ProbeFailure::Unable(_)) => Self::Inability,
         }
     }
@@ -117,9 +117,14 @@ impl Tally {
 
     /// The longest time from the death of a target that was up until it is seen down: it dies right after a probe, and
     /// all further ones time out, one after the other. Probes that overlap are quicker, but need not have room. Milliseconds.
-    pub fn detection_ms(pace: &Pace) -> u64 {
+    pub fn detection_ms(pace: &Pace, patience_s: u32) -> u64 {
         let (pause, failures) = (pace.interval_ms * 11 / 10, u64::from(pace.down_after.max(1)));
-        pause + failures * pace.timeout_ms + (failures - 1) * (pause / 5 * 2)
+        let silence = if pace.is_patient() {
+            2 * pause + u64::from(patience_s) * 1_000 + pace.timeout_ms
+        } else {
+            0
+        };
+        silence.max(pause + failures * pace.timeout_ms + (failures - 1) * (pause / 5 * 2))
     }
 
     fn count(&mut self, finding: ProbeOutcome) {

@@ -25,7 +25,7 @@
 //! # Flap damping
 //! Lines return when the target has been up for `stable_ms` without a break. The time is doubled if the
 //! target went down twice within an hour, doubled again if it went down three times, and so on, up to an
-//! hour. After an hour of quiet, earlier failures are forgotten.
+//! hour. After an hour of quiet, earlier failures are forgotten. A short silence doubles nothing.
 
 use portolan_types::{Document, Joined as _, Message, ToMessage, message};
 use serde::{Deserialize, Serialize};
@@ -121,6 +121,10 @@ pub struct Verdict {
     pub since_ms: u64,
     /// When it went down: the last time, and the times within an hour before that.
     pub flaps: Vec<u64>,
+    /// Set if its last outage is or was only a short silence: the longest patience that this has outlasted, in seconds.
+    /// From feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub silent_s: Option<u32>,
 }
 
 impl Document for Verdict {}
@@ -129,20 +133,26 @@ impl Verdict {
     /// The verdict on a target that was never judged: up, because a target that nobody has seen fail stays in
     /// use.
     pub fn presumed_up(at_ms: u64) -> Self {
-        Self { up: true, since_ms: at_ms, flaps: Vec::new() }
+        Self { up: true, since_ms: at_ms, flaps: Vec::new(), silent_s: None }
     }
 
     /// The new verdict at `at_ms`. None if this one remains valid.
     pub fn judge(&self, at_ms: u64, votes: &Votes) -> Option<Self> {
         match self.up {
-            true if votes.take_down() => {
-                Some(Self { up: false, since_ms: at_ms, flaps: self.flaps_with(at_ms) })
-            }
-            false if votes.bring_up() => {
-                Some(Self { up: true, since_ms: at_ms, flaps: self.flaps.clone() })
-            }
+            true if votes.take_down() => Some(Self {
+                up: false,
+                since_ms: at_ms,
+                flaps: self.flaps_with(at_ms),
+                silent_s: None,
+            }),
+            false if votes.bring_up() => Some(Self { up: true, since_ms: at_ms, ..self.clone() }),
             _ => None,
         }
+    }
+
+    /// Whether the target is down for a silence that a name with this patience still waits out.
+    pub fn is_excused_by(&self, patience_s: u32) -> bool {
+        !self.up && self.silent_s.is_some_and(|it| it < patience_s)
     }
 
     /// When the target's lines may return to it if it stays up. None while it is down. A target that was
@@ -151,7 +161,7 @@ impl Verdict {
         let further = match (self.up, self.flaps.len()) {
             (false, _) => return None,
             (true, 0) => return Some(self.since_ms),
-            (true, flaps) => flaps - 1,
+            (true, flaps) => (flaps - 1).saturating_sub(self.silent_s.is_some().into()),
         };
         let doubling = u32::try_from(further)
             .ok()
@@ -164,7 +174,8 @@ impl Verdict {
     /// Leaders' clocks differ, so a flap may lie after `at_ms`. Both directions count.
     fn flaps_with(&self, at_ms: u64) -> Vec<u64> {
         let recent = |flap: &u64| flap.abs_diff(at_ms) < HOUR_MS;
-        let mut flaps: Vec<u64> = self.flaps.iter().copied().filter(recent).collect();
+        let counted = self.flaps.len().saturating_sub(self.silent_s.is_some().into());
+        let mut flaps: Vec<u64> = self.flaps[..counted].iter().copied().filter(recent).collect();
         flaps.push(at_ms);
         flaps.split_off(flaps.len().saturating_sub(MAX_FLAPS))
     }
@@ -368,6 +379,18 @@ mod tests {
                 let wait = standing.returns_at_ms(&pace).unwrap() - standing.since_ms;
                 prop_assert!(wait >= stable_ms && wait <= HOUR_MS);
             }
+        }
+    }
+
+    #[test]
+    fn a_short_silence_does_not_double_the_wait() {
+        let [down, up] = [TargetState::Down, TargetState::Up].map(|it| Votes::count([Some(it)]));
+        let mut verdict = Verdict::presumed_up(0);
+        for (silent_s, minutes) in [(Some(0), 1), (Some(6), 1), (None, 1), (Some(0), 1), (None, 2)]
+        {
+            verdict =
+                Verdict { silent_s, ..verdict.judge(NOW, &down).unwrap() }.judge(NOW, &up).unwrap();
+            assert_eq!(verdict.returns_at_ms(&Pace::default()), Some(NOW + minutes * 60_000));
         }
     }
 }

@@ -129,7 +129,7 @@ fn the_line_has_addresses_where_a_cname_would_do_harm() {
         (
             |it| {
                 it.owned = vec![set("www A CT", &["192.0.2.1"])];
-                it.owned[0].extras = "proxied".to_owned();
+                it.owned[0].details.get_or_insert_default().facts.is_proxied = true;
             },
             "proxy",
         ),

@@ -41,6 +41,7 @@ impl Given {
                     ..Default::default()
                 },
                 record_types: types.iter().map(|it| RecordType::parse(it).unwrap()).collect(),
+                attributes: Default::default(),
                 max_values: 3,
                 ..Caps::default()
             },
@@ -469,11 +470,8 @@ prop_compose! {
             .iter()
             .zip(&adopt)
             .map(|(set, adopt)| Desired {
-                key: set.key.clone(),
-                ttl: Ttl::new(i64::from(set.data.ttl)).unwrap(),
-                values: set.data.values.clone(),
                 adopt: *adopt,
-                why: None,
+                ..Desired::new(set.key.clone(), Ttl::new(set.data.ttl.into()).unwrap(), set.data.values.clone())
             })
             .collect();
         let mut given = Given::new(wishes, observed.clone());

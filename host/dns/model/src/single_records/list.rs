@@ -8,7 +8,9 @@ use super::service::{Description, Record, RecordService};
 use super::weights::respell;
 use crate::page_count::PageCount;
 use crate::read_budget::{ReadBudget, allocation, key_texts, slot, text_in_set};
-use crate::{DomainName, ProviderError, RecordData, RecordKey, RecordSet, RecordValue, ZoneName};
+use crate::{
+    Details, DomainName, ProviderError, RecordData, RecordKey, RecordSet, RecordValue, ZoneName,
+};
 
 /// The limit of one list, as the plugins' contract states it.
 const MAX_PAGES: usize = 10_000;
@@ -95,7 +97,10 @@ fn size(record: &Record) -> usize {
     let set = size_of::<RecordSet>()
         + allocation(size_of::<RecordValue>())
         + allocation(record.value.content.len());
-    key_texts(&record.key) + listed + set
+    key_texts(&record.key)
+        + listed
+        + set
+        + 2 * record.details.as_deref().map_or(0, crate::read_budget::details)
 }
 
 /// The records of one key as a set; none without records. If their TTLs differ, the smallest one counts (RFC 2181,
@@ -108,5 +113,14 @@ pub(super) fn set_of(records: &[Record]) -> Option<RecordSet> {
     });
     values.dedup_by(|a, b| a.content == b.content);
     let data = RecordData { ttl: shortest.ttl, values };
-    Some(RecordSet::desired(shortest.key.clone(), data))
+    let mut all = Details::default();
+    for (record, own) in records.iter().filter_map(|it| Some((it, &it.details.as_ref()?.facts))) {
+        all.attributes.extend(
+            record.attributes().map(|it| (record.value.content.clone(), it.clone().that_are_set())),
+        );
+        all.facts.is_proxied |= own.is_proxied;
+        all.facts.resolver_ttl = all.facts.resolver_ttl.max(own.resolver_ttl);
+        all.facts.restriction = all.facts.restriction.or_else(|| own.restriction.clone());
+    }
+    Some(RecordSet::desired(shortest.key.clone(), data).with(all))
 }

@@ -8,7 +8,10 @@ use async_trait::async_trait;
 use portolan_quota::QuotaAccount;
 
 use super::weights::Weights;
-use crate::{DomainName, LineCode, ProviderError, RecordKey, RecordType, RecordValue, ZoneName};
+use crate::{
+    AttributeSchemas, Attributes, Details, DomainName, LineCode, ProviderError, RecordKey,
+    RecordSet, RecordType, RecordValue, ZoneName,
+};
 
 /// What a service supports.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -31,6 +34,8 @@ pub struct Description {
     pub can_pause: bool,
     /// None if its records have no weights.
     pub weights: Option<Weights>,
+    /// The attributes of its records.
+    pub attributes: AttributeSchemas,
 }
 
 /// One record.
@@ -44,6 +49,31 @@ pub struct Record {
     pub ttl: u32,
     /// Its content is in any spelling when it is listed, in canonical form or as plain text when it is written.
     pub value: RecordValue,
+    /// Its facts, and one entry of attributes, under any content.
+    pub details: Option<Box<Details>>,
+}
+
+impl Record {
+    /// Its attributes.
+    pub fn attributes(&self) -> Option<&Attributes> {
+        self.details.as_ref()?.attributes.values().next()
+    }
+
+    /// A value of a desired set as it is written, in place of `standing` if there is one.
+    pub(super) fn written(set: &RecordSet, value: &RecordValue, standing: Option<&Self>) -> Self {
+        let attributes = set.attributes(&value.content).over(standing.and_then(Self::attributes));
+        Self {
+            id: standing.map(|it| it.id.clone()).unwrap_or_default(),
+            key: set.key.clone(),
+            ttl: set.data.ttl,
+            value: value.clone(),
+            details: Details {
+                attributes: [(String::new(), attributes)].into(),
+                ..Details::default()
+            }
+            .boxed(),
+        }
+    }
 }
 
 /// A part of the list of a zone's records.

@@ -1,40 +1,38 @@
 //! The requests that turn the records of one key into a desired set (pure).
 
 use super::service::{Record, RecordRequest};
-use crate::record::{RecordData, RecordKey, RecordValue};
+use crate::{Attributes, RecordSet, RecordValue};
 
 /// The fewest steps. Records are updated in place, paused after all others are written, and deleted last: so the name
 /// is served at every moment, and records keep what else the service stores with them.
-pub(super) fn steps(
-    key: &RecordKey,
-    records: &[Record],
-    desired: Option<&RecordData>,
-) -> Vec<RecordRequest> {
+pub(super) fn steps(records: &[Record], desired: Option<&RecordSet>) -> Vec<RecordRequest> {
     let Some(desired) = desired else {
         return records.iter().cloned().map(RecordRequest::Delete).collect();
     };
-    let written = |id: &str, value: &RecordValue| Record {
-        id: id.to_owned(),
-        key: key.clone(),
-        ttl: desired.ttl,
-        value: value.clone(),
+    let written =
+        |standing: Option<&Record>, value: &RecordValue| Record::written(desired, value, standing);
+    let fits = |it: &Record| {
+        it.ttl == desired.data.ttl
+            && desired
+                .attributes(&it.value.content)
+                .are_met_by(it.attributes().unwrap_or(&Attributes::default()))
     };
     let (mut steps, mut missing) = (Vec::new(), Vec::new());
     let mut spare: Vec<&Record> = records.iter().collect();
     // Of two records with the same content, the one that is served stays.
     spare.sort_by_key(|record| !record.value.enabled);
-    for value in &desired.values {
+    for value in &desired.data.values {
         let place = spare.iter().position(|it| it.value.content == value.content);
         match place.map(|place| spare.remove(place)) {
-            Some(kept) if kept.ttl == desired.ttl && kept.value == *value => {}
-            Some(kept) => steps.push(RecordRequest::Update(written(&kept.id, value))),
+            Some(kept) if fits(kept) && kept.value == *value => {}
+            Some(kept) => steps.push(RecordRequest::Update(written(Some(kept), value))),
             None => missing.push(value),
         }
     }
     let mut spare = spare.into_iter();
     steps.extend(missing.into_iter().map(|value| match spare.next() {
-        Some(record) => RecordRequest::Update(written(&record.id, value)),
-        None => RecordRequest::Add(written("", value)),
+        Some(record) => RecordRequest::Update(written(Some(record), value)),
+        None => RecordRequest::Add(written(None, value)),
     }));
     steps.sort_by_key(|step| matches!(step, RecordRequest::Update(it) | RecordRequest::Add(it) if !it.value.enabled));
     steps.extend(spare.cloned().map(RecordRequest::Delete));

@@ -113,6 +113,7 @@ impl RecordService for Service {
 
 fn record(id: usize, ttl: u32, host: u8) -> Record {
     Record {
+        details: None,
         id: id.to_string(),
         key: key("www A"),
         ttl,
@@ -337,7 +338,7 @@ proptest! {
             records.iter().any(|one| one.value.content == it.value.content)
         };
         let serves = |records: &[Record]| records.iter().any(|it| it.value.enabled);
-        for step in steps(&key("www A"), &before, Some(&desired)) {
+        for step in steps(&before, Some(&RecordSet::desired(key("www A"), desired.clone()))) {
             state.write(&step).unwrap();
             prop_assert!(!state.records.is_empty());
             prop_assert!(serves(&state.records) || !serves(&before) || !serves(&after));

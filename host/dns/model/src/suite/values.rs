@@ -1,7 +1,7 @@
 //! The values of one set: added, removed, with another TTL, disabled, weighted.
 
 use super::{Checked, Suite, broken, ensure};
-use crate::{ProviderError, RecordSet};
+use crate::{AttributeType, AttributeValue, Attributes, Details, ProviderError, RecordSet};
 
 /// Longer than the smallest TTL of any provider.
 const TTLS: [u32; 2] = [3_600, 7_200];
@@ -44,6 +44,53 @@ impl Suite<'_> {
         set.data.ttl = 0;
         self.replace(STEP, &set).await?;
         self.clear(STEP, &set.key).await
+    }
+
+    /// Only texts are tried: a service may refuse a switch or a list for the suite's addresses, or in a free plan.
+    pub(super) async fn writes_the_attributes_that_it_declares(&self) -> Checked {
+        const STEP: &str = "writes the attributes that it declares";
+        let texts = self
+            .caps
+            .attributes
+            .iter()
+            .filter(|(_, it)| it.kind == AttributeType::String && it.record_types.is_empty());
+        for name in Vec::from_iter(texts.map(|(name, _)| name)) {
+            let with = |text: &str| {
+                Attributes::from_iter([(name.clone(), AttributeValue::Text(text.to_owned()))])
+            };
+            let mut standing = None;
+            for (address, written, expected) in [
+                ("192.0.2.1", Some("one"), "one"),
+                ("192.0.2.1", Some("two"), "two"),
+                ("192.0.2.2", None, "two"),
+                ("192.0.2.2", Some(""), ""),
+            ] {
+                let attributes = written.iter().map(|it| (address.to_owned(), with(it))).collect();
+                let set = self
+                    .a("suite-attributes", &[address])?
+                    .with(Details { attributes, ..Details::default() });
+                match standing {
+                    None => self.create(STEP, &set).await?,
+                    Some(_) => self.replace(STEP, &set).await?,
+                };
+                let mut read = self.existing(STEP, &set.key).await?;
+                if !with(expected).are_met_by(read.attributes(address)) {
+                    tokio::time::sleep(self.caps.settle).await;
+                    read = self.existing(STEP, &set.key).await?;
+                }
+                ensure(STEP, with(expected).are_met_by(read.attributes(address)), || {
+                    format!(
+                        "`{name}` should be {expected:?}, and the record has [{}]",
+                        read.attributes(address)
+                    )
+                })?;
+                standing = Some(set.key);
+            }
+            if let Some(key) = standing {
+                self.clear(STEP, &key).await?;
+            }
+        }
+        Ok(())
     }
 
     pub(super) async fn switches_values_off_if_it_says_so(&self) -> Checked {

@@ -82,12 +82,9 @@ fn changes_of(
         let found = old.binary_search_by(|set| set.key.cmp(&edit.key));
         let before = found.ok().map(|at| &old[at]);
         check_tag(&edit.key, edit.expected, before)?;
-        if before != edit.after.as_ref() {
-            let change = SetChange {
-                key: edit.key.clone(),
-                before: before.cloned(),
-                after: edit.after.clone(),
-            };
+        let after = edit.after.clone().map(|it| it.replacing(before));
+        if before != after.as_ref() {
+            let change = SetChange { key: edit.key.clone(), before: before.cloned(), after };
             changes.push((*index, change));
         }
     }

@@ -1,8 +1,8 @@
 //! What a request does to one record set.
 
 use portolan_dns::{
-    Desired, DomainName, InvalidField, LineCode, RecordKey, RecordType, RecordValue, SetId, Ttl,
-    ZoneName,
+    Attributes, Desired, DomainName, InvalidField, LineCode, RecordKey, RecordType, RecordValue,
+    SetId, Ttl, ZoneName,
 };
 use portolan_types::message;
 use schemars::JsonSchema;
@@ -27,6 +27,11 @@ pub struct SetSpec {
     /// Whether to take over a set that the provider has already, and replace its values.
     #[serde(default)]
     adopt: bool,
+    /// Attributes of its records at the provider, such as `proxied`. One that is left out stays as it is.
+    #[serde(default)]
+    attributes: Attributes,
+    #[serde(rename = "provider_attributes")]
+    _provider_attributes: Option<Attributes>,
     name: Option<String>,
     #[serde(rename = "type")]
     rtype: Option<RecordType>,
@@ -58,6 +63,9 @@ pub struct SetPatch {
     /// Whether to take over a set that the provider has already, and replace its values.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub adopt: Option<bool>,
+    /// Attributes of its records at the provider, such as `proxied`. One that is left out stays as it is.
+    #[serde(skip_serializing_if = "Attributes::is_empty")]
+    pub attributes: Attributes,
     /// The values in place of all that it has.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub values: Option<Vec<ValueSpec>>,
@@ -144,7 +152,13 @@ impl SetSpec {
             let why = message!("dns-path-query-say", "the path and the query say {key}");
             return Err(InvalidField::new(field, why));
         }
-        let set = spec(key, self.ttl, self.values.clone(), self.adopt).check(zone)?;
+        let spec = RecordSpec {
+            values: self.values.clone(),
+            adopt: self.adopt,
+            attributes: self.attributes.clone(),
+            ..Desired::new(key.clone(), self.ttl, Vec::new()).into()
+        };
+        let set = spec.check(zone)?;
         if self.paused == Some(set.serves()) {
             let why = message!(
                 "dns-follows-enabled-values-says-otherwise",
@@ -196,6 +210,8 @@ impl SetPatch {
             ttl: ttl.unwrap_or(Ttl::new(STANDARD_TTL).unwrap_or(Ttl::MAX)),
             values,
             adopt: self.adopt.unwrap_or(current.is_some_and(|set| set.adopt)),
+            attributes: self.attributes.clone(),
+            carried: Default::default(),
             why: None,
         };
         Ok(Some(RecordSpec::from(set).check(zone)?))
@@ -207,18 +223,6 @@ pub fn for_shell(name: &DomainName) -> String {
     match name.as_str().starts_with('*') {
         true => format!("'{name}'"),
         false => name.to_string(),
-    }
-}
-
-fn spec(key: &RecordKey, ttl: Ttl, values: Vec<ValueSpec>, adopt: bool) -> RecordSpec {
-    RecordSpec {
-        name: key.name.to_string(),
-        rtype: key.rtype.clone(),
-        line: key.line.clone(),
-        set_id: key.set_id.clone(),
-        ttl,
-        values,
-        adopt,
     }
 }
 

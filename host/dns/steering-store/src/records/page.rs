@@ -9,8 +9,8 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use portolan_consensus::documents::{decode, encode};
 use portolan_consensus::{Space, State};
 use portolan_dns::{
-    BindingName, Desired, DomainName, LineCode, RecordKey, RecordType, ServiceName, Ttl, ZoneName,
-    from_key_part, to_key_part,
+    AttributeSchemas, BindingName, Desired, DomainName, LineCode, RecordKey, RecordType,
+    ServiceName, Ttl, ZoneName, from_key_part, to_key_part,
 };
 use portolan_types::message;
 use schemars::JsonSchema;
@@ -19,8 +19,8 @@ use serde::{Deserialize, Serialize};
 use crate::records::matcher::Matcher;
 use crate::records::view::RecordSetView;
 use crate::{
-    DesiredSets, NameDocument, OwnedSets, ServicesAt, SteeringError, ZoneCopy, ZoneStatus, keys,
-    set_texts,
+    AttributesAt, DesiredSets, NameDocument, OwnedSets, ServicesAt, SteeringError, ZoneCopy,
+    ZoneStatus, keys, set_texts,
 };
 
 /// Takes the end of a document's key, and its text.
@@ -88,6 +88,9 @@ pub struct RecordSetPage {
     /// The state of the zone at its providers, once it has records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<ZoneStatus>,
+    /// The attributes that records can have at the providers of the zone. Only a list of one `name` has them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub attributes: AttributeSchemas,
 }
 
 /// Tells whether a service may have written records of a type.
@@ -149,6 +152,11 @@ pub fn read_page(
     for (at, sets) in steered {
         pager.add(&at, &sets.text, &sets.services)?;
     }
+    for (view, set) in pager.page.sets.iter_mut().zip(&pager.listed) {
+        if let Some(kept) = document::<AttributesAt>(state, copy, &set.key.name)? {
+            view.provider_attributes = kept.records.of(&set.key, &set.values);
+        }
+    }
     Ok(pager.page)
 }
 
@@ -180,13 +188,11 @@ fn steered_at(
     for (key, owned) in owned.into_iter().flatten() {
         let service = at.services.iter().find(|it| writes(it, &key.rtype));
         if let Some((service, data)) = service.zip(owned.last) {
-            let set = Desired {
-                key: key.clone(),
-                ttl: Ttl::new(data.ttl.into()).unwrap_or(Ttl::MAX),
-                values: data.values,
-                adopt: false,
-                why: None,
-            };
+            let set = Desired::new(
+                key.clone(),
+                Ttl::new(data.ttl.into()).unwrap_or(Ttl::MAX),
+                data.values,
+            );
             sets.entry(key).or_insert((set, Some(service.clone())));
         }
     }
@@ -201,8 +207,8 @@ struct Pager {
     limit: usize,
     /// The last set of the page before, and the end of its document's key.
     after: Option<(String, RecordKey)>,
-    /// The last set of this page so far.
-    last: Option<RecordKey>,
+    /// The sets of this page so far.
+    listed: Vec<Desired>,
     bytes: usize,
     page: RecordSetPage,
 }
@@ -241,7 +247,7 @@ impl Pager {
             only_services: filter.source == Some(SetSource::Service),
             limit,
             after: after.map(|it| it.ok_or_else(unknown)).transpose()?,
-            last: None,
+            listed: Vec::new(),
             bytes: 0,
             page: RecordSetPage {
                 zone: zone.clone(),
@@ -250,6 +256,7 @@ impl Pager {
                 total: 0,
                 next: None,
                 status: None,
+                attributes: BTreeMap::new(),
             },
         })
     }
@@ -286,14 +293,14 @@ impl Pager {
             if self.after.as_ref().is_some_and(|(at, key)| at == part && set.key <= *key) {
                 continue;
             }
-            if let Some(last) = &self.last
+            if let Some(last) = self.listed.last().map(|it| &it.key)
                 && (self.page.sets.len() == self.limit || self.bytes > PAGE_BYTES)
             {
                 let text = serde_json::to_vec(last).unwrap_or_default();
                 self.page.next = Some(URL_SAFE_NO_PAD.encode(text));
                 break;
             }
-            self.last = Some(set.key.clone());
+            self.listed.push(set.clone());
             self.page
                 .sets
                 .push(RecordSetView { service: service(index).cloned(), ..set.clone().into() });

@@ -4,8 +4,8 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 
 use portolan_dns::{
-    BindingName, Desired, DomainName, InvalidField, LineCode, RecordKey, RecordType, RecordValue,
-    SetId, Ttl, ZoneName, cannot_coexist, canonical,
+    Attributes, BindingName, Desired, DomainName, InvalidField, LineCode, RecordKey, RecordType,
+    RecordValue, SetId, Ttl, ZoneName, cannot_coexist, canonical,
 };
 use portolan_types::{Message, message};
 use schemars::JsonSchema;
@@ -56,6 +56,9 @@ pub struct RecordSpec {
     /// Whether to take over a set that the zone has already.
     #[serde(default)]
     pub adopt: bool,
+    /// Attributes of its records at the provider, such as `proxied`. One that is left out stays as it is.
+    #[serde(default, skip_serializing_if = "Attributes::is_empty")]
+    pub attributes: Attributes,
 }
 
 /// Checks each record, and then the records against one another. The result is sorted by key.
@@ -140,7 +143,12 @@ impl RecordSpec {
         }
         values.sort();
         let key = RecordKey { name, rtype: self.rtype, line: self.line, set_id: self.set_id };
-        Ok(Desired { key, ttl: self.ttl, values, adopt: self.adopt, why: None })
+        self.attributes.check()?;
+        Ok(Desired {
+            adopt: self.adopt,
+            attributes: self.attributes,
+            ..Desired::new(key, self.ttl, values)
+        })
     }
 }
 
@@ -225,6 +233,7 @@ impl From<Desired> for RecordSpec {
             ttl: desired.ttl,
             values: desired.values.into_iter().map(ValueSpec).collect(),
             adopt: desired.adopt,
+            attributes: desired.attributes,
         }
     }
 }

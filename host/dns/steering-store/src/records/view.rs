@@ -1,7 +1,7 @@
 //! One record set, as answers show it.
 
 use portolan_dns::{
-    Desired, LineCode, RecordKey, RecordType, ServiceName, SetId, Ttl, unicode_name,
+    Attributes, Desired, LineCode, RecordKey, RecordType, ServiceName, SetId, Ttl, unicode_name,
 };
 use portolan_types::{Message, Revision};
 use schemars::JsonSchema;
@@ -32,6 +32,12 @@ pub struct RecordSetView {
     pub values: Vec<ValueSpec>,
     /// Whether it takes over a set that the provider has already.
     pub adopt: bool,
+    /// The attributes that were set through Portolan, which keeps them so.
+    #[serde(default, skip_serializing_if = "Attributes::is_empty")]
+    pub attributes: Attributes,
+    /// The attributes that its records were last seen to share at the provider. The answer to a change leaves this out.
+    #[serde(default, skip_serializing_if = "Attributes::is_empty")]
+    pub provider_attributes: Attributes,
     /// Whether all of its values are paused.
     pub paused: bool,
     /// Its `ETag`, without the quotes. It changes only with this set.
@@ -78,6 +84,8 @@ impl From<Desired> for RecordSetView {
             ttl: spec.ttl,
             values: spec.values,
             adopt: spec.adopt,
+            attributes: spec.attributes,
+            provider_attributes: Attributes::default(),
             paused,
             etag,
             service: None,

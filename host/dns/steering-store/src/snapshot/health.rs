@@ -30,8 +30,8 @@ pub struct SnapshotHealth<'a> {
     holds_until_ms: AtomicU64,
 }
 
-/// A site as a line sees it, or without one as the voters do.
-type SiteOnLine = (SiteCode, Option<LineCode>);
+/// A site as a line sees it, or without one as the voters do, and with so many seconds of patience.
+type SiteOnLine = (SiteCode, Option<LineCode>, u32);
 
 impl<'a> SnapshotHealth<'a> {
     /// The health at `now_ms`.
@@ -66,13 +66,26 @@ impl<'a> SnapshotHealth<'a> {
 
     /// The same for the clients of a line, or without one for the voters.
     pub fn site_health_on(&self, line: Option<&LineCode>, site: &Site) -> Arc<SiteHealth> {
+        self.site_health_for(line, site, 0)
+    }
+
+    /// The same for a service with this patience.
+    pub(super) fn site_health_for(
+        &self,
+        line: Option<&LineCode>,
+        site: &Site,
+        patience_s: u32,
+    ) -> Arc<SiteHealth> {
         let line = line.filter(|_| !self.snapshot.line_verdicts.is_empty());
         let mut sites = self.sites.lock();
-        let health = sites.entry((site.code.clone(), line.cloned())).or_insert_with(|| {
-            let health_of = |target: &Target| self.target(line, target, &target.id(), site, None);
-            let dead = self.snapshot.dead_uplinks(site).map(|(family, _)| family);
-            Arc::new(SiteHealth::of(site, self.addresses, health_of).without(site, dead))
-        });
+        let health =
+            sites.entry((site.code.clone(), line.cloned(), patience_s)).or_insert_with(|| {
+                let health_of = |target: &Target| {
+                    self.target(line, (target, &target.id()), site, None, patience_s)
+                };
+                let dead = self.snapshot.dead_uplinks(site).map(|(family, _)| family);
+                Arc::new(SiteHealth::of(site, self.addresses, health_of).without(site, dead))
+            });
         Arc::clone(health)
     }
 
@@ -93,9 +106,11 @@ impl<'a> SnapshotHealth<'a> {
         site: &Site,
         family: Family,
     ) -> Vec<(IpAddr, Health)> {
-        let health_of =
-            |target: &Target| self.target(line, target, &target.id(), site, Some(service));
-        self.site_health_on(line, site).for_service(service, site, family, health_of)
+        let patience_s = self.snapshot.patience_s(service);
+        let health_of = |target: &Target| {
+            self.target(line, (target, &target.id()), site, Some(service), patience_s)
+        };
+        self.site_health_for(line, site, patience_s).for_service(service, site, family, health_of)
     }
 
     /// Like [`Self::each_address_on`]. An only address is never left out, so it need not be judged again.
@@ -125,12 +140,17 @@ impl<'a> SnapshotHealth<'a> {
     pub(super) fn target(
         &self,
         line: Option<&LineCode>,
-        target: &Target,
-        id: &TargetId,
+        (target, id): (&Target, &TargetId),
         site: &Site,
         service: Option<&Service>,
+        patience_s: u32,
     ) -> Health {
         if let Some(verdict) = self.snapshot.verdict_on(line, id) {
+            if !verdict.up
+                && self.snapshot.verdict(id).is_some_and(|it| it.is_excused_by(patience_s))
+            {
+                return Health::Pending;
+            }
             let health = targets::health(target, verdict, self.now_ms);
             if let Health::Returning { at_ms } = health {
                 self.changes_at(at_ms);

@@ -24,18 +24,23 @@ impl SnapshotHealth<'_> {
         before: &Owners,
         advice: &Advice,
     ) -> Owners {
-        assign_with(service, sites, &self.of_one_service(), before, advice, self.now_ms)
+        assign_with(service, sites, &self.of_one_service(service), before, advice, self.now_ms)
     }
 
     /// Why no site serves a service, or some of its lines.
     pub fn why_unserved(&self, service: &Service, sites: &[Site]) -> Option<Message> {
         let (owners, nobody) = (self.snapshot.owners.get(service.name.as_str()), Owners::default());
         let owners = owners.map_or(&nobody, |stored| &stored.document);
-        why_unserved(service, owners, sites, &self.of_one_service())
+        why_unserved(service, owners, sites, &self.of_one_service(service))
     }
 
-    fn of_one_service(&self) -> ServiceHealth<'_> {
-        ServiceHealth { all: self, ids: RefCell::default(), known: RefCell::default() }
+    fn of_one_service(&self, service: &Service) -> ServiceHealth<'_> {
+        ServiceHealth {
+            all: self,
+            patience_s: self.snapshot.patience_s(service),
+            ids: RefCell::default(),
+            known: RefCell::default(),
+        }
     }
 }
 
@@ -45,6 +50,7 @@ type FamilyOnLine = (Family, SiteCode, Option<LineCode>);
 /// [`SnapshotHealth`] for one service.
 struct ServiceHealth<'a> {
     all: &'a SnapshotHealth<'a>,
+    patience_s: u32,
     ids: RefCell<Vec<(Target, TargetId)>>,
     known: RefCell<BTreeMap<FamilyOnLine, Health>>,
 }
@@ -64,11 +70,11 @@ impl ServiceHealth<'_> {
                 ids.push((target.clone(), target.id()));
                 ids.len() - 1
             });
-            self.all.target(line, target, &ids[at].1, site, Some(service))
+            self.all.target(line, (target, &ids[at].1), site, Some(service), self.patience_s)
         };
         let key = (family, site.code.clone(), line.cloned());
         *self.known.borrow_mut().entry(key).or_insert_with(|| {
-            let own = self.all.site_health_on(line, site);
+            let own = self.all.site_health_for(line, site, self.patience_s);
             SiteHealth::of_family(site, &own.for_service(service, site, family, health_of))
         })
     }

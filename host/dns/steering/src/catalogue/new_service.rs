@@ -15,6 +15,7 @@ impl Services {
     pub async fn create_in(&self, txn: Txn, service: &Service) -> Result<Txn, SteeringError> {
         let service = &service.clone().with_named_check(None);
         check_level(&self.store.member, "update_only", service.update_only)?;
+        check_level(&self.store.member, "attributes", !service.attributes.is_empty())?;
         for field in service.choice_fields() {
             check_level(&self.store.member, field, true)?;
         }

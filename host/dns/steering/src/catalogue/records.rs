@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::documents::until_settled;
-use portolan_dns::{BindingName, Desired, RecordKey, RecordType, ZoneName};
+use portolan_dns::{AttributeSchemas, BindingName, Desired, RecordKey, RecordType, ZoneName};
 use portolan_steering_store::records::check_zone;
 pub use portolan_steering_store::records::{
     EditCounts, EditSpec, EditsSpec, KeySpec, RecordSetPage, RecordSetView, RecordSpec,
@@ -32,6 +32,7 @@ use serde_json::Value;
 use self::edit::Attempt;
 pub use self::edit::{EditOptions, Edited};
 use self::refusals::refused_by_all;
+use super::attributes::schemas_of;
 use super::input;
 use crate::changes::Recorder;
 use crate::connections::Connections;
@@ -51,6 +52,9 @@ pub struct RecordsView {
     /// Only after a dry run: the changed record sets of other types that no provider of the zone can hold as they are.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refused: Vec<RefusalView>,
+    /// Only after a dry run: the attributes that the providers of the zone have.
+    #[serde(default, skip_serializing_if = "AttributeSchemas::is_empty")]
+    pub attributes: AttributeSchemas,
     /// The document's revision, for `ETag` and `If-Match`. Zero if no records were ever set.
     #[serde(skip)]
     pub revision: Revision,
@@ -168,14 +172,22 @@ impl Records {
             self.attempt(&read, attempt).await
         })
         .await?;
-        let (mut unsupported_types, mut refused) = Default::default();
+        let (mut unsupported_types, mut refused, mut attributes) = Default::default();
         if options.dry_run {
             let touched = edited.changes.iter().map(|it| &it.key.name).collect();
             (unsupported_types, refused) =
                 refused_by_all(&self.connections, &zone, &records, &touched, true).await?;
+            attributes = match schemas_of(&self.connections, &zone).await {
+                // An import would leave out the attributes of its file.
+                Err(error @ (SteeringError::Compiling { .. } | SteeringError::Awaited { .. })) => {
+                    return Err(error);
+                }
+                schemas => schemas.unwrap_or_default(),
+            };
         }
         Ok(RecordsView {
             unsupported_types,
+            attributes,
             refused,
             ..view(zone, Some(edited.provider), records, edited.revision)
         })
@@ -204,6 +216,7 @@ fn view(
         records,
         unsupported_types: BTreeSet::new(),
         refused: Vec::new(),
+        attributes: AttributeSchemas::new(),
         revision,
     }
 }

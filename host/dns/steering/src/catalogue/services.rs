@@ -11,7 +11,10 @@ use std::sync::Arc;
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::documents::{Stored, encode};
 use portolan_consensus::{Space, Txn};
-use portolan_dns::{Desired, DnsProvider as _, LineCode, RecordKey, ServiceName, SiteCode};
+use portolan_dns::{
+    AttributeValue, Desired, DnsProvider as _, Family, LineCode, RecordKey, RecordType,
+    ServiceName, SiteCode,
+};
 use portolan_lines::Service;
 use portolan_plugins::Adopter;
 use portolan_steering_store::{
@@ -27,6 +30,7 @@ use serde_json::Value;
 pub use self::fail_back::ReleasedLines;
 pub use self::page::{ServicePage, ServiceQuery};
 pub use self::view::{OwnerView, ServiceView};
+use super::attributes::check_attributes;
 use super::conflicts::{check_hosts_of, leave_the_line, may_write, record_of};
 use super::lines::check_lines;
 use super::{check_level, input};
@@ -119,7 +123,11 @@ impl Services {
         self.change(&name, revision, |current| async {
             let stored = current.clone().ok_or_else(|| SteeringError::no_service(&name))?;
             let document = input::patched(&stored.document, &patch)?;
-            self.replace(current, parse(&name, document)?).await
+            let mut service = parse(&name, document)?;
+            for name in stored.document.attributes.0.into_keys() {
+                service.attributes.0.entry(name).or_insert(AttributeValue::Unmanaged);
+            }
+            self.replace(current, service).await
         })
         .await
     }
@@ -243,7 +251,8 @@ impl Services {
         service: Service,
     ) -> Result<ServiceView, SteeringError> {
         let before = current.as_ref().map(|it| &it.document);
-        let service = service.with_named_check(before);
+        let mut service = service.with_named_check(before);
+        service.attributes = service.attributes.over(before.map(|it| &it.attributes));
         self.check(&service, before).await?;
         let key = keys::service(&service.name);
         let txn = put_if(key, revision_of(&current), &service);
@@ -277,6 +286,15 @@ impl Services {
         self.check_sites(service, before).await?;
         check_hosts_of(&self.store, service).await?;
         check_level(&self.store.member, "update_only", service.update_only)?;
+        check_level(&self.store.member, "attributes", !service.attributes.is_empty())?;
+        let place = (&service.zone, &RecordType::of_family(Family::Ipv4));
+        check_attributes(
+            &self.connections,
+            place,
+            &service.attributes,
+            before.map(|it| &it.attributes),
+        )
+        .await?;
         check_level(&self.store.member, "max_recovery_ms", service.max_recovery_ms.is_some())?;
         check_level(&self.store.member, "max_data_loss", service.max_data_loss.is_some())?;
         check_level(

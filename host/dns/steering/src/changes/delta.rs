@@ -1,6 +1,8 @@
 //! One record set or service, before and after a change.
 
-use portolan_dns::{Desired, DomainName, RecordData, RecordKey, RecordValue, ServiceName, Ttl};
+use portolan_dns::{
+    Attributes, Desired, DomainName, RecordData, RecordKey, RecordValue, ServiceName, Ttl,
+};
 use portolan_lines::{Owners, Service};
 use portolan_types::{Message, ToMessage, message};
 use schemars::JsonSchema;
@@ -34,6 +36,8 @@ pub struct DeltaSet {
     pub(crate) values: Vec<RecordValue>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) adopt: bool,
+    #[serde(default, skip_serializing_if = "Attributes::is_empty")]
+    pub(crate) attributes: Attributes,
 }
 
 impl DeltaSet {
@@ -54,18 +58,21 @@ pub enum DeltaState {
 
 impl DeltaState {
     pub(crate) fn of_set(set: &Desired) -> Self {
-        Self::Set(DeltaSet { ttl: set.ttl, values: set.values.clone(), adopt: set.adopt })
+        Self::Set(DeltaSet {
+            ttl: set.ttl,
+            values: set.values.clone(),
+            adopt: set.adopt,
+            attributes: set.attributes.clone(),
+        })
     }
 
     /// The record set with this key, if it is the state of one.
     pub fn to_set(&self, key: &RecordKey) -> Option<Desired> {
         let Self::Set(set) = self else { return None };
         Some(Desired {
-            key: key.clone(),
-            ttl: set.ttl,
-            values: set.values.clone(),
             adopt: set.adopt,
-            why: None,
+            attributes: set.attributes.clone(),
+            ..Desired::new(key.clone(), set.ttl, set.values.clone())
         })
     }
 
@@ -92,7 +99,7 @@ impl DeltaState {
         match self {
             Self::Set(set) => {
                 let values = set.values.iter().map(|it| it.content.len() + AROUND);
-                AROUND + values.sum::<usize>()
+                AROUND + values.sum::<usize>() + set.attributes.to_string().len()
             }
             Self::Service(service) => serde_json::to_vec(service).map_or(0, |it| it.len()),
         }

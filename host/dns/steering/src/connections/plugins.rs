@@ -1,5 +1,6 @@
 //! Installed plugins as [`Providers`]: translates between the types of the sandbox and those of this crate.
 
+mod details;
 mod records;
 
 use std::sync::Arc;
@@ -7,9 +8,10 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use portolan_dns::{
-    Caps, Change, ConnectError, DnsProvider, DomainName, Features, InvalidValue, Line, LineCode,
-    LineMap, Outcome, PerItem, ProviderError, Providers, RecordData, RecordKey, RecordPage,
-    RecordSet, RecordType, RecordValue, Recorder, SetId, UnsealedBinding, Zone, ZoneName, ZonePage,
+    AttributeSchemas, AttributeValue, Attributes, Caps, Change, ConnectError, Details, DnsProvider,
+    DomainName, Features, InvalidValue, Line, LineCode, LineMap, Outcome, PerItem, ProviderError,
+    Providers, RecordData, RecordKey, RecordPage, RecordSet, RecordType, RecordValue, Recorder,
+    SetId, UnsealedBinding, Zone, ZoneName, ZonePage,
 };
 use portolan_quota::QuotaAccount;
 use portolan_sandbox::{
@@ -20,6 +22,7 @@ use portolan_types::{Message, ToMessage, message};
 use serde_json::Value;
 use tokio::sync::watch;
 
+use self::details::of_sets::{from_facts, from_value, to_value};
 use self::records::parse_all;
 
 /// The most that is kept of the exchanges of a test.
@@ -144,7 +147,16 @@ fn connect_with(
         );
         refuse("plugin".to_owned(), message)
     };
-    if let Some(provider) = records::connect(plugin, &grants) {
+    let attributes = attribute_schemas(plugin).map_err(|why| {
+        refuse(
+            "plugin".to_owned(),
+            message!(
+                "dns-attributes-manifest",
+                "`attributes` in the manifest of the plugin {name}: {why}"
+            ),
+        )
+    })?;
+    if let Some(provider) = records::connect(plugin, &grants, &attributes) {
         return match codes.is_empty() {
             true => Ok(provider),
             false => Err(wrong_lines(message!(
@@ -157,7 +169,22 @@ fn connect_with(
         plugin: plugin.dns(grants),
         line_map: LineMap::new(codes).map_err(|why| wrong_lines(why.0))?,
         cname: plugin.manifest().cname.clone(),
+        attributes,
     }))
+}
+
+fn attribute_schemas(plugin: &Plugin) -> Result<AttributeSchemas, Message> {
+    let declared = plugin.manifest().attributes.clone();
+    if !declared.is_empty() && !plugin.has_attributes() {
+        return Err(message!(
+            "dns-attributes-world",
+            "they need `dns-provider@0.3.0` or `records-provider@0.4.0`"
+        ));
+    }
+    let names =
+        Attributes::from_iter(declared.keys().map(|it| (it.clone(), AttributeValue::Unmanaged)));
+    names.check().map_err(|error| error.message)?;
+    serde_json::from_value(declared.into()).map_err(|error| error.to_message())
 }
 
 /// Converts hosts to the sandbox's type.
@@ -217,6 +244,7 @@ struct PluginProvider {
     plugin: DnsPlugin,
     line_map: LineMap,
     cname: Vec<CnameSupport>,
+    attributes: AttributeSchemas,
 }
 
 #[async_trait]
@@ -230,7 +258,7 @@ impl DnsProvider for PluginProvider {
     }
 
     async fn describe(&self) -> Result<Caps, ProviderError> {
-        caps(self.plugin.describe().await.map_err(reading)?, &self.cname)
+        caps(self.plugin.describe().await.map_err(reading)?, &self.cname, &self.attributes)
     }
 
     async fn validate(&self) -> Result<(), ProviderError> {
@@ -354,7 +382,11 @@ fn provider_error(error: sandbox::ProviderError) -> ProviderError {
     }
 }
 
-fn caps(caps: sandbox::Caps, cname: &[CnameSupport]) -> Result<Caps, ProviderError> {
+fn caps(
+    caps: sandbox::Caps,
+    cname: &[CnameSupport],
+    attributes: &AttributeSchemas,
+) -> Result<Caps, ProviderError> {
     let has = |feature| caps.features.contains(feature);
     Ok(Caps {
         features: Features {
@@ -371,6 +403,7 @@ fn caps(caps: sandbox::Caps, cname: &[CnameSupport]) -> Result<Caps, ProviderErr
         },
         record_types: parse_all(&caps.record_types, RecordType::parse)?,
         max_values: caps.max_values,
+        attributes: attributes.clone(),
         changes_per_call: caps.changes_per_call,
         settle: Duration::from_millis(caps.settle_ms.into()),
     })
@@ -388,12 +421,17 @@ fn from_plugin(set: sandbox::RecordSet) -> Result<RecordSet, InvalidValue> {
         weight: value.weight,
         enabled: value.enabled,
     });
+    let mut details = Details { facts: from_facts(set.facts), ..Details::default() };
+    for it in set.attributes {
+        details.attributes.entry(it.content).or_default().0.insert(it.name, from_value(it.value));
+    }
     Ok(RecordSet {
         key,
         data: RecordData { ttl: set.ttl, values: values.collect() },
         comment: set.comment,
         handle: set.handle,
         extras: set.extras,
+        details: details.boxed(),
     })
 }
 
@@ -403,6 +441,15 @@ fn to_plugin(set: &RecordSet) -> sandbox::RecordSet {
         weight: value.weight,
         enabled: value.enabled,
     });
+    let attributes = set.data.values.iter().flat_map(|RecordValue { content, .. }| {
+        set.attributes(content).0.iter().filter_map(|(name, value)| {
+            Some(sandbox::Attribute {
+                content: content.clone(),
+                name: name.clone(),
+                value: to_value(value)?,
+            })
+        })
+    });
     sandbox::RecordSet {
         key: key_to_plugin(&set.key),
         ttl: set.data.ttl,
@@ -410,6 +457,8 @@ fn to_plugin(set: &RecordSet) -> sandbox::RecordSet {
         comment: set.comment.clone(),
         handle: set.handle.clone(),
         extras: set.extras.clone(),
+        attributes: attributes.collect(),
+        facts: sandbox::Facts::NONE,
     }
 }
 

@@ -10,6 +10,7 @@ use portolan_lines::{FailBack, Owners, Service, line_news, moves};
 use portolan_steering_store::{EventKind, SnapshotHealth, SteeringSnapshot, keys};
 use portolan_types::{Message, Revision, message};
 
+use super::patience::postpone;
 use crate::monitor::evaluator::Writes;
 use crate::policies::Advices;
 
@@ -45,9 +46,10 @@ impl Decision {
 }
 
 /// The writes for the services whose lines get other owners. With `leaves_out`, owners may name dead addresses that
-/// their records omit.
+/// their records omit. A move waits unless it also follows from the `foreseen` health.
 pub(crate) fn changed_owners(
     health_view: &SnapshotHealth<'_>,
+    foreseen: Option<&SnapshotHealth<'_>>,
     advices: &Advices,
     leaves_out: bool,
 ) -> Writes {
@@ -63,10 +65,16 @@ pub(crate) fn changed_owners(
         let stored = snapshot.owners.get(name);
         let before = stored.map_or(&nobody, |stored| &stored.document);
         // Where there are thousands, they were made in series from one pattern.
-        if !decided
-            .is_some_and(|(other, owners)| owners == before && service.is_steered_like(other))
-        {
+        if !decided.is_some_and(|(other, owners)| {
+            owners == before
+                && service.is_steered_like(other)
+                && snapshot.patience_s(service) == snapshot.patience_s(other)
+        }) {
             let mut after = health_view.assign(service, &sites, before, advices.of(name));
+            if let Some(foreseen) = foreseen.filter(|_| after != *before) {
+                let foreseen = foreseen.assign(service, &sites, before, advices.of(name));
+                writes.is_postponed |= postpone(before, &mut after, &foreseen);
+            }
             if !leaves_out {
                 after.leave_nothing_out();
             }

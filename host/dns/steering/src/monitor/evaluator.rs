@@ -15,6 +15,7 @@ use portolan_types::{Message, Revision, now_ms};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use super::patience::{Patience, foreseen};
 use crate::monitor::HealthMonitor;
 use crate::monitor::assignment::{changed_owners, next_decision_ms};
 use crate::monitor::line_verdicts::{LineJudge, next_return_ms};
@@ -38,6 +39,8 @@ struct AssignmentCache {
     /// Whether the votes in `members` change no verdict of `snapshot`.
     is_settled: bool,
     targets: BTreeMap<TargetId, (Target, Vec<Message>)>,
+    /// That of `targets`, once a silence has needed it.
+    patience: Option<Patience>,
     /// When the passing of time alone can change a decision.
     again_ms: u64,
     /// Whether the owners could name addresses that are left out.
@@ -53,6 +56,8 @@ pub(crate) struct Writes {
     pub(crate) events: Vec<(EventKind, Message)>,
     /// The sites that get lines.
     pub(crate) moved_to: Vec<SiteCode>,
+    /// Whether a move waits for the next probes.
+    pub(crate) is_postponed: bool,
 }
 
 /// Turns the observations of the members into verdicts and owners, for one term of this member as leader.
@@ -99,13 +104,19 @@ impl Evaluator<'_> {
         let store = &self.monitor.store;
         let mut snapshot = store.snapshot();
         if !snapshot.has_same_targets(&cache.snapshot) {
-            cache.targets = snapshot.purposes();
+            (cache.targets, cache.patience) = (snapshot.purposes(), None);
         }
         snapshot.check_readable()?;
         let judges_lines = store.member.has_feature(Feature::LineHealth);
         let is_due = cache.lines.is_due(now_ms()) || judges_lines != cache.judges_lines;
         if votes_changed || is_due || !was_settled || !snapshot.has_same_decisions(&cache.snapshot)
         {
+            let mut reports = reports.clone();
+            if reports.has_silence() {
+                let patience = cache.patience.get_or_insert_with(|| Patience::of(&snapshot));
+                let can_store = store.member.has_feature(Feature::RecordAttributes);
+                reports = patience.apply(reports, &snapshot, &cache.targets, can_store);
+            }
             let verdicts = changed_verdicts(&snapshot, &cache.targets, &reports, now_ms());
             snapshot = self.write_verdicts(verdicts, snapshot, cache).await?;
             if judges_lines {
@@ -127,10 +138,16 @@ impl Evaluator<'_> {
         }
         let addresses = snapshot.addresses();
         let health_view = SnapshotHealth::new(&snapshot, &addresses, now_ms());
-        self.write(changed_owners(&health_view, &advices, leaves_out)).await?;
+        let foreseen = foreseen(&snapshot, &reports, health_view.now_ms);
+        let foreseen =
+            foreseen.as_ref().map(|it| SnapshotHealth::new(it, &addresses, health_view.now_ms));
+        let owners = changed_owners(&health_view, foreseen.as_ref(), &advices, leaves_out);
+        let latest_ms = if owners.is_postponed { 0 } else { u64::MAX };
+        self.write(owners).await?;
         (cache.leaves_out, cache.advices) = (leaves_out, advices);
         cache.again_ms = next_decision_ms(&snapshot, &cache.targets, health_view.now_ms)
-            .min(next_return_ms(&snapshot, &cache.targets, health_view.now_ms));
+            .min(next_return_ms(&snapshot, &cache.targets, health_view.now_ms))
+            .min(latest_ms);
         cache.snapshot = (*snapshot).clone();
         self.measure(&health_view);
         Ok(())
@@ -148,7 +165,7 @@ impl Evaluator<'_> {
         };
         let after = self.monitor.store.snapshots.at(revision).await;
         if !after.has_same_targets(&before) {
-            cache.targets = after.purposes();
+            (cache.targets, cache.patience) = (after.purposes(), None);
         }
         Ok(after)
     }

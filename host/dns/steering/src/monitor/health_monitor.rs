@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use portolan_health::{Check, ProbeFailure, Probed, TargetState};
@@ -109,7 +110,7 @@ impl HealthMonitor {
 
     /// Probes a target once, beside its routine, and with all the time that its check allows.
     pub async fn try_now(&self, target: &Target) -> Result<Probed, ProbeFailure> {
-        self.probe(target, TargetState::Up).await
+        self.probe(target, target.pace().timeout(TargetState::Up)).await
     }
 
     /// Why this member cannot run the check of a site, or of a service there, if the group has no verdict on it.
@@ -226,17 +227,19 @@ impl HealthMonitor {
 }
 
 impl TargetProber for HealthMonitor {
-    async fn probe(&self, target: &Target, state: TargetState) -> Result<Probed, ProbeFailure> {
+    async fn probe(&self, target: &Target, timeout: Duration) -> Result<Probed, ProbeFailure> {
         let (member, began) = (&self.store.member, Instant::now());
         match target {
             Target::Server { address, check } => {
-                let timeout = check.pace.timeout(state);
                 return self.prober.probe(*address, check, timeout).await;
             }
             Target::Member(id) if *id == member.id() => {}
             Target::Member(id) => {
-                let asked = member.ask(*id, HERE, Vec::new(), target.pace().timeout(state));
-                asked.await.map_err(|error| ProbeFailure::Down(error.to_message()))?;
+                let asked = member.ask(*id, HERE, Vec::new(), timeout);
+                asked.await.map_err(|error| match began.elapsed() < timeout / 2 {
+                    true => ProbeFailure::Down(error.to_message()),
+                    false => ProbeFailure::Silent(error.to_message()),
+                })?;
             }
         }
         let took = began.elapsed();

@@ -47,8 +47,10 @@ pub struct LossVerdicts {
     pub lapse_ms: u64,
     /// The checks that too few voters can run at some address of the site.
     outvoted: HashSet<Check>,
-    /// How long the site's member or uplink takes to count as down, if that decides.
-    silence_ms: Option<u64>,
+    /// Whether the site has no check, and its member is lost.
+    misses_member: bool,
+    /// How long the site's uplink takes to count as down, if that decides.
+    uplink_ms: Option<u64>,
     /// How long the leader takes to hear the votes.
     voting_ms: u64,
 }
@@ -57,11 +59,17 @@ impl LossVerdicts {
     /// How long it takes at most until the site counts as down for a service, under a leader that stays.
     pub fn detection_ms(&self, site: &Site, service: &Service) -> u64 {
         let checks = || site.check.iter().chain(service.check_at(&site.code));
-        let time = |check: &Check| Tally::detection_ms(&check.pace);
+        let patience_s = self.detected.patience_s(service);
+        let time = |check: &Check| Tally::detection_ms(&check.pace, patience_s);
+        let of_member =
+            self.misses_member.then(|| Tally::detection_ms(&Pace::default(), patience_s));
         let decisive = checks().filter(|it| !self.outvoted.contains(it)).map(time);
         // Otherwise observers decide, who need one more series of failures to rule out their own uplink.
-        let fastest =
-            decisive.chain(self.silence_ms).min().or_else(|| checks().map(|it| 2 * time(it)).max());
+        let fastest = decisive
+            .chain(of_member)
+            .chain(self.uplink_ms)
+            .min()
+            .or_else(|| checks().map(|it| 2 * time(it)).max());
         fastest.unwrap_or(0) + self.voting_ms
     }
 }
@@ -94,7 +102,7 @@ impl SiteLoss<'_> {
             Target::Member(_) => None,
         });
         let outvoted = outvoted.collect();
-        let silence_ms = self.silence(&mut after);
+        let uplink_ms = self.lose_uplinks(&mut after);
 
         let (mut judge, observers) = (LineJudge::default(), reports.observers());
         let mut judge_at = |mut snapshot: SteeringSnapshot, at_ms| {
@@ -115,7 +123,9 @@ impl SiteLoss<'_> {
             lapse_ms: grace_ms.unwrap_or(0),
             detected,
             outvoted,
-            silence_ms,
+            misses_member: self.site.check.is_none()
+                && self.site.member.is_some_and(|it| self.lost.contains(&it)),
+            uplink_ms,
             voting_ms: self.options.judge_interval_ms + waits_ms,
         }
     }
@@ -154,7 +164,7 @@ impl SiteLoss<'_> {
         };
         for id in dead.keys().filter(|_| view.has_answered) {
             let seen = view.observations.get(id);
-            if seen.is_none_or(|it| it.state == TargetState::Up) {
+            if seen.is_none_or(|it| it.state == TargetState::Up || it.silent_s.is_some()) {
                 let down = TargetObservation {
                     state: TargetState::Down,
                     since_ms: self.now_ms,
@@ -162,28 +172,29 @@ impl SiteLoss<'_> {
                     reason: Message::default(),
                     vote: seen.and_then(|it| it.vote).map(|_| LineVote::Down),
                     latency_ms: None,
+                    silent_s: None,
+                    is_missed: true,
                 };
                 view.observations.insert(id.clone(), down);
             }
         }
     }
 
-    /// How long it takes to miss the site's member, if the site has no check. A member that outlives one of its uplinks
-    /// marks that as down in `after`.
-    fn silence(&self, after: &mut SteeringSnapshot) -> Option<u64> {
+    /// How long a member that outlives its uplinks takes to notice that. They are marked as down in `after`.
+    fn lose_uplinks(&self, after: &mut SteeringSnapshot) -> Option<u64> {
         let site = self.site;
         if self.lost.contains(&site.member?) {
-            return site.check.is_none().then(|| Tally::detection_ms(&Pace::default()));
+            return None;
         }
         let stored = after.detected.get_mut(&site.code.as_str().to_ascii_lowercase())?;
-        let mut silence_ms = None;
+        let mut uplink_ms = None;
         for (family, _) in uplinks::detected_by_member(site) {
             if let Some(known) = stored.document.known.get_mut(&family) {
                 known.uplink_down_ms = Some(self.now_ms);
-                silence_ms = Some(self.options.address_interval_ms);
+                uplink_ms = Some(self.options.address_interval_ms);
             }
         }
-        silence_ms
+        uplink_ms
     }
 }
 

@@ -30,12 +30,25 @@ pub(crate) struct TargetObservation {
     /// How long its probes take, smoothed. Only a member on a line reports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) latency_ms: Option<u32>,
+    /// Set if it is down only for a short silence: the seconds for which it has not answered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) silent_s: Option<u32>,
+    /// Whether an answer is overdue, or a silence has only just ended.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_missed: bool,
 }
 
 impl TargetObservation {
     /// What the leader must hear of when it changes.
-    fn news(&self) -> (TargetState, &str, Option<LineVote>, Option<u32>) {
-        (self.state, &self.reason, self.vote, self.latency_ms)
+    fn news(&self) -> impl PartialEq {
+        (
+            self.state,
+            self.reason.as_str(),
+            self.vote,
+            self.latency_ms,
+            self.silent_s,
+            self.is_missed,
+        )
     }
 }
 
@@ -215,6 +228,8 @@ mod tests {
 
     fn see(own: &OwnObservations, target: &str, state: TargetState) {
         let seen = TargetObservation {
+            silent_s: None,
+            is_missed: false,
             state,
             since_ms: 0,
             last_up_ms: rand::random(),

@@ -2,27 +2,29 @@
 //!
 //! A target that has gone silent makes each probe wait for its whole timeout. So the next probe begins as soon as one is
 //! overdue, on a connection of its own. Each keeps its whole timeout, and the first success ends all the others.
+//! During a silence, one more probe waits for as long as any name would, so that a slow server is told from a dead one.
 
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use portolan_health::{ProbeFailure, ProbeOutcome, Probed, TargetState};
+use portolan_health::Silence;
+use portolan_health::{ProbeFailure, ProbeOutcome, Probed};
 use portolan_lines::targets::Target;
 use portolan_types::now_ms;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-use crate::monitor::observations::OwnObservations;
+use crate::monitor::observations::{OwnObservations, TargetObservation};
 use crate::monitor::target_watch::{Failures, TargetWatch};
 use crate::monitor::vantage::Vantage;
 
 /// What reaches the targets.
 pub(crate) trait TargetProber {
-    /// Probes a target, with the timeout for this state.
+    /// Probes a target, with this timeout.
     fn probe(
         &self,
         target: &Target,
-        state: TargetState,
+        timeout: Duration,
     ) -> impl Future<Output = Result<Probed, ProbeFailure>> + Send;
 
     /// Whether a further probe of a target may begin now.
@@ -46,7 +48,7 @@ impl ProbeLoop<'_> {
             observations.set(id, inherited);
         }
         let bell = vantage.map(|it| it.bell(id)).unwrap_or_default();
-        let mut under_way = FuturesUnordered::new();
+        let (mut under_way, mut late) = (FuturesUnordered::new(), FuturesUnordered::new());
         // When the next probe begins, and how soon it may if the bell rings.
         let (mut due, mut soonest) = (Instant::now(), Instant::now());
         loop {
@@ -60,6 +62,12 @@ impl ProbeLoop<'_> {
                     }
                     let now = Instant::now();
                     observations.set(id, watch.record((attempt, &result), vantage, now_ms(), now));
+                    let has_timed_out = matches!(result, Err(ProbeFailure::Silent(_))) && now >= attempt.overdue_at;
+                    if !watch.awaits_late_answer() {
+                        late.clear();
+                    } else if late.is_empty() && has_timed_out && prober.may_overlap(target) {
+                        late.push(prober.probe(target, Silence::LONGEST));
+                    }
                     if result.is_ok() || watch.at_once() == 1 {
                         under_way.clear();
                     }
@@ -68,18 +76,22 @@ impl ProbeLoop<'_> {
                         due = now + Duration::from_millis(pause_ms);
                     }
                 }
+                Some(result) = late.next() => watch.record_late(result.is_ok(), Instant::now()),
                 () = end.cancelled(), if is_idle => return,
                 () = sleep_until(due), if has_room && !end.is_cancelled() => {
                     let now = Instant::now();
                     let attempt = watch.begin(vantage, now, !is_idle);
                     (due, soonest) = (attempt.overdue_at, now + (attempt.overdue_at - now) / 2);
                     if !is_idle {
+                        if watch.is_up() && let Some(seen) = observations.of(id) {
+                            observations.set(id, TargetObservation { is_missed: true, ..seen });
+                        }
                         if !prober.may_overlap(target) {
                             continue;
                         }
                         vantage.inspect(|it| it.call_peers(id));
                     }
-                    under_way.push(async move { (attempt, prober.probe(target, attempt.state).await) });
+                    under_way.push(async move { (attempt, prober.probe(target, attempt.timeout).await) });
                 }
                 () = bell.notified(), if is_idle && watch.is_up() => due = due.min(soonest),
             }

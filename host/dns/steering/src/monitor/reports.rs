@@ -29,6 +29,11 @@ impl MemberReports {
             && pairs.all(|(one, other)| one.view.observations.ptr_eq(&other.view.observations))
     }
 
+    /// Whether a member has a target down for a short silence.
+    pub(crate) fn has_silence(&self) -> bool {
+        self.0.iter().flat_map(|it| it.view.observations.values()).any(|it| it.silent_s.is_some())
+    }
+
     /// All voters, whether they answer or not.
     pub(crate) fn voters(&self) -> impl Iterator<Item = &MemberView> {
         self.0.iter().filter(|it| it.is_voter).map(|it| &it.view)

@@ -140,7 +140,7 @@ impl<'a> SimulatedGroup<'a> {
         if !self.snapshot.has_same_decisions(&self.decided) {
             let addresses = self.snapshot.addresses();
             let health = SnapshotHealth::new(&self.snapshot, &addresses, self.now_ms);
-            self.store(changed_owners(&health, &Advices::default(), true));
+            self.store(changed_owners(&health, None, &Advices::default(), true));
             self.decided = self.snapshot.clone();
         }
     }
@@ -170,9 +170,8 @@ impl SimulatedMember<'_> {
                 watch.due_ms(random.random())
             } else {
                 let attempt = watch.begin(vantage, now, false);
-                let timeout = watch.target.pace().timeout(attempt.state);
                 let (_, result) = under_way.insert((attempt, probe(watch.target)));
-                at_ms + result.as_ref().map_or(timeout, |it| it.took).as_millis() as u64
+                at_ms + result.as_ref().map_or(attempt.timeout, |it| it.took).as_millis() as u64
             };
             self.due.insert((next_ms, index));
         }

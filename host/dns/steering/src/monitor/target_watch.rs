@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
+use portolan_health::Silence;
 use portolan_health::{
     Elsewhere, LineTally, LineVote, Pace, ProbeFailure, ProbeOutcome, Probed, Tally, TargetState,
 };
@@ -39,8 +40,8 @@ impl Failures {
 /// A probe that is under way.
 #[derive(Clone, Copy)]
 pub(crate) struct Attempt {
-    /// The state on which its timeout depends.
-    pub(crate) state: TargetState,
+    pub(crate) timeout: Duration,
+    began: Instant,
     pub(crate) overdue_at: Instant,
     /// What was known of the other sites when it began, if the vote needs that.
     elsewhere: Option<Elsewhere>,
@@ -55,6 +56,11 @@ pub(crate) struct TargetWatch<'a> {
     last_up_ms: u64,
     /// How long the last good probe took.
     usual: Duration,
+    silence: Silence,
+    /// Whether the target answers, but after the timeout.
+    is_slow: bool,
+    /// When the target, which was down, was last silent.
+    silent_at: Option<Instant>,
 }
 
 impl<'a> TargetWatch<'a> {
@@ -67,6 +73,9 @@ impl<'a> TargetWatch<'a> {
             on_line: LineTally::default(),
             last_up_ms: 0,
             usual: Duration::ZERO,
+            silence: Silence::default(),
+            is_slow: false,
+            silent_at: None,
         }
     }
 
@@ -84,6 +93,8 @@ impl<'a> TargetWatch<'a> {
                 ),
                 vote: None,
                 latency_ms: None,
+                silent_s: None,
+                is_missed: false,
             }
         })
     }
@@ -103,15 +114,31 @@ impl<'a> TargetWatch<'a> {
 
     /// How many probes may be under way together. Only failures that would move a line are in a hurry.
     pub(crate) fn at_once(&self) -> usize {
-        let is_urgent = self.is_up() || self.on_line.vote() == Some(LineVote::Suspect);
+        let is_urgent = self.is_up()
+            || self.silence.is_running() && self.silent_at.is_some()
+            || self.on_line.vote() == Some(LineVote::Suspect);
         if is_urgent { self.pace.down_after.clamp(1, MOST_AT_ONCE) as usize } else { 1 }
+    }
+
+    /// Whether a name may still wait for an answer that comes after the timeout.
+    pub(crate) fn awaits_late_answer(&self) -> bool {
+        self.silence.is_running()
+    }
+
+    /// Records the end of a probe that had the longest patience for its timeout.
+    pub(crate) fn record_late(&mut self, is_good: bool, ended: Instant) {
+        self.is_slow = is_good;
+        if is_good {
+            self.silence.answered_late(ended);
+        }
     }
 
     /// A probe that begins now. One that `overlaps` follows another that is overdue.
     pub(crate) fn begin(&self, vantage: Option<&Vantage>, now: Instant, overlaps: bool) -> Attempt {
         let in_doubt = vantage.filter(|_| overlaps || self.on_line.needs_elsewhere());
         Attempt {
-            state: self.tally.state(),
+            timeout: self.pace.timeout(self.tally.state()),
+            began: now,
             overdue_at: now + self.pace.overdue(self.usual),
             elsewhere: in_doubt.map(|vantage| vantage.elsewhere(self.id)),
         }
@@ -133,6 +160,16 @@ impl<'a> TargetWatch<'a> {
         if tally.record(at_ms, ProbeOutcome::from(result), &self.pace) {
             tracing::debug!(%target, sight = ?tally.state(), reason = reason.as_deref(), "target state changed");
         }
+        let state = tally.state();
+        self.silence.record(result, (attempt.began, ended), state == TargetState::Up, &self.pace);
+        self.is_slow &= result.is_err();
+        if state == TargetState::Down && matches!(result, Err(ProbeFailure::Silent(_))) {
+            self.silent_at = Some(ended);
+        }
+        // If this member's own link was at fault, the other targets need two probes to show that.
+        let round = Duration::from_millis(self.pace.interval_ms(TargetState::Down))
+            + self.pace.timeout(TargetState::Down);
+        self.silent_at.take_if(|at| ended > *at + 2 * round);
         let mut votes = false;
         if let (Some(vantage), Target::Server { .. }) = (vantage, target) {
             let began = result.as_ref().ok().and_then(|it| ended.checked_sub(it.took));
@@ -147,6 +184,10 @@ impl<'a> TargetWatch<'a> {
             reason: reason.unwrap_or_default(),
             vote: self.on_line.vote().filter(|_| votes),
             latency_ms: self.on_line.latency_ms(),
+            silent_s: self.silence.seconds().filter(|_| state == TargetState::Down),
+            is_missed: !self.is_slow
+                && (self.silent_at.is_some()
+                    || ProbeOutcome::from(result) == ProbeOutcome::Failure),
         }
     }
 }

@@ -81,6 +81,8 @@ impl Leader {
         let is_up = vote == LineVote::Up;
         for (id, (target, _)) in self.snapshot.purposes() {
             let seen = TargetObservation {
+                silent_s: None,
+                is_missed: false,
                 state: [TargetState::Down, TargetState::Up][usize::from(is_up)],
                 since_ms: 0,
                 last_up_ms: 0,
@@ -105,7 +107,7 @@ impl Leader {
         self.store(writes);
         let addresses = self.snapshot.addresses();
         let health_view = SnapshotHealth::new(&self.snapshot, &addresses, self.now_ms);
-        let owners = changed_owners(&health_view, &crate::policies::Advices::default(), true);
+        let owners = changed_owners(&health_view, None, &crate::policies::Advices::default(), true);
         self.store(owners);
         written
     }

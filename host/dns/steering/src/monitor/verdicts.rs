@@ -30,7 +30,8 @@ pub(crate) fn changed_verdicts(
             |all: &Observations| all.get(id).map_or(TargetState::Unknown, |seen| seen.state);
         let votes = Votes::count(observations.voters().map(|it| it.observations().map(state)));
         let before = stored.map(|it| &it.document);
-        let Some(after) = next_verdict(before, at_ms, &votes) else {
+        let turned = next_verdict(before, at_ms, &votes);
+        let Some(after) = with_silence(before, turned, || silence(id, observations)) else {
             if let Some(stored) = stored.filter(|it| is_unfounded(&it.document, &votes)) {
                 let key = keys::verdict(&id.0);
                 writes.documents.push((key, stored.modified, None));
@@ -50,6 +51,36 @@ pub(crate) fn changed_verdicts(
         writes.documents.push((key, stored.modified, None));
     }
     writes
+}
+
+/// The silence that a majority of the voters reports, or [`u32::MAX`] if no patience applies.
+fn silence(id: &TargetId, reports: &MemberReports) -> u32 {
+    let mut all = Vec::from_iter(reports.voters().map(|voter| {
+        let down = voter
+            .observations()
+            .and_then(|it| it.get(id))
+            .filter(|it| it.state == TargetState::Down);
+        down.map_or(0, |it| it.silent_s.unwrap_or(u32::MAX))
+    }));
+    all.sort_unstable();
+    all.iter().rev().nth(all.len() / 2).copied().unwrap_or(0)
+}
+
+/// Notes in a verdict how long its target has been silent. None if the verdict stays as it is.
+fn with_silence(
+    before: Option<&Verdict>,
+    turned: Option<Verdict>,
+    seconds: impl Fn() -> u32,
+) -> Option<Verdict> {
+    let noted =
+        |it: Verdict| Verdict { silent_s: Some(seconds()).filter(|it| *it < u32::MAX), ..it };
+    match (before, turned) {
+        (Some(_), Some(down)) if !down.up => Some(noted(down)),
+        (Some(down), None) if !down.up && down.is_excused_by(seconds()) => {
+            Some(noted(down.clone()))
+        }
+        (_, turned) => turned,
+    }
 }
 
 /// The first verdict on a target needs evidence, whether it is up or down.
@@ -83,6 +114,7 @@ fn event(
     let what = purposes.first_few(NAMED_PURPOSES, ", ");
     match (before, after.up) {
         (None, true) => None,
+        (Some(before), up) if before.up == up => None,
         (_, true) => Some((
             EventKind::Up,
             message!("dns-up-again-what-target", "{what}: up again ({target}; {votes})"),

@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 
 use portolan_dns::{
     Caps, Desired, DnsProvider as _, LineCode, Observation, Ownership, Plan, PlanInput, RecordKey,
-    ZoneName, decide, leave_out_paused, normalize,
+    ZoneName, decide, fit_attributes, leave_out_paused, normalize,
 };
 use portolan_lines::{
     Composed, Served, Site, ZoneContext, fit, mirror_limits, spare_unmanaged_names, use_cnames,
 };
-use portolan_steering_store::{SteeringError, SteeringSnapshot};
+use portolan_steering_store::{AttributesAt, NameWrite, SteeringError, SteeringSnapshot};
 use portolan_types::{Message, now_ms};
 
+use super::learnt::Learnt;
 use crate::connections::{CopyBinding, ProviderCalls};
 use crate::hosts::cname_targets;
 
@@ -23,6 +24,7 @@ pub(super) struct Comparer<'a> {
     pub(super) caps: &'a Caps,
     pub(super) services: &'a [Served],
     pub(super) snapshot: &'a SteeringSnapshot,
+    pub(super) learnt: &'a Learnt,
     /// The record sets that must not change, because a site may hold them without the group.
     pub(super) pinned: &'a BTreeMap<RecordKey, Message>,
 }
@@ -30,6 +32,7 @@ pub(super) struct Comparer<'a> {
 /// A plan, and the record sets that it was made from. All have the provider's keys.
 pub(super) struct Compared {
     pub(super) plan: Plan,
+    pub(super) attributes: Vec<NameWrite<AttributesAt>>,
     pub(super) desired: Vec<Desired>,
     pub(super) kept: BTreeMap<RecordKey, Message>,
     /// The nested lines that the provider's codes stand for.
@@ -65,7 +68,16 @@ impl Comparer<'_> {
         desired.retain(|desired| !self.pinned.contains_key(&desired.key));
         kept.extend(self.pinned.clone());
         let translation = line_map.translate(&mut desired, &mut kept, &mut observed.sets);
+        left_alone.extend(fit_attributes(&mut desired, &caps.attributes));
+        // A name whose records are paused is still in use.
+        let names = desired.iter().map(|it| &it.key).chain(kept.keys()).map(|it| it.name.clone());
+        let in_use = (!caps.attributes.is_empty()).then(|| names.collect());
         leave_out_paused(&mut desired, &caps.features, observed);
+        let attributes = in_use
+            .map(|in_use| {
+                self.learnt.carry(&mut desired, (observed, owned), &caps.attributes, &in_use)
+            })
+            .unwrap_or_default();
         let reduced = match held.is_mirrored {
             true => mirror_limits::reduce(&mut desired, &caps.features),
             false => Vec::new(),
@@ -73,13 +85,16 @@ impl Comparer<'_> {
         let mut normalized = normalize(provider, zone, caps, &desired, observed)
             .await
             .map_err(|error| provider.failed("normalize", error))?;
-        // A set that needs no write keeps its desired TTL, even one that the provider would raise in a write.
+        // A set that needs no write keeps its desired TTL, even one that the provider would raise in a write. Behind a
+        // proxy, the TTL is the provider's business.
         for desired in &desired {
             if let Some(Ok(normal)) = normalized.get_mut(&desired.key)
-                && let Some(existing) = observed.sets.get(&desired.key).map(|it| &it.data)
-                && (existing.ttl, &existing.values) == (desired.ttl.seconds(), &normal.data.values)
+                && let Some(existing) = observed.sets.get(&desired.key)
+                && (existing.data.ttl == desired.ttl.seconds() || existing.facts().is_proxied)
+                && existing.data.values == normal.data.values
+                && existing.has_attributes_of(normal)
             {
-                normal.data.ttl = existing.ttl;
+                normal.data.ttl = existing.data.ttl;
             }
         }
         let mut plan = decide(PlanInput {
@@ -97,6 +112,6 @@ impl Comparer<'_> {
         plan.refused.extend(translation.refused);
         plan.warnings.extend(left_alone);
         plan.warnings.extend(reduced);
-        Ok(Compared { plan, desired, kept, nested_lines: translation.nested })
+        Ok(Compared { plan, attributes, desired, kept, nested_lines: translation.nested })
     }
 }

@@ -17,6 +17,7 @@ use portolan_steering_store::{
 use portolan_types::Revision;
 
 use super::comparison::Comparer;
+use super::learnt::Learnt;
 use super::{OwnershipIndex, Planner, service_names};
 use crate::connections::{CopyBinding, ProviderCalls};
 
@@ -38,6 +39,7 @@ pub struct ZoneDraft {
     caps: Caps,
     line_map: LineMap,
     index: OwnershipIndex,
+    learnt: Learnt,
     /// The revision at which the desired record sets of each name were read.
     read: HashMap<DomainName, Revision>,
 }
@@ -64,6 +66,7 @@ impl Planner {
         let read = records.revisions();
         let records = records.into_documents().flat_map(|it| it.records);
         Ok(ZoneDraft {
+            learnt: Learnt::load(store, &copy, scope).await?,
             observed: Observation::default(),
             records: records.map(|it| (it.key.clone(), it)).collect(),
             snapshot: Arc::new(snapshot),
@@ -80,6 +83,11 @@ impl Planner {
 }
 
 impl ZoneDraft {
+    /// What the provider can do.
+    pub fn caps(&self) -> &Caps {
+        &self.caps
+    }
+
     /// The provider's own codes for nested lines.
     pub fn line_map(&self) -> &LineMap {
         &self.line_map
@@ -127,6 +135,7 @@ impl ZoneDraft {
         let (addresses, weights) = (self.snapshot.addresses(), self.snapshot.weights());
         let composed = compose(records, &self.services, &addresses, &weights, &self.caps);
         let comparer = Comparer {
+            learnt: &self.learnt,
             zone: &self.copy.zone,
             held: &self.held,
             provider: &self.provider,

@@ -41,7 +41,7 @@ impl ZoneVerifier {
         let survey = self.read_back(copy, names, force, deadline).await?;
         let sets = survey.observed.sets.values();
         let served = sets.filter(|it| names.contains(&it.key.name) && holds_addresses(&it.key));
-        let ttl = Duration::from_secs(served.map(|it| it.data.ttl).max().unwrap_or(0).into());
+        let ttl = Duration::from_secs(served.map(|it| it.client_ttl()).max().unwrap_or(0).into());
         let is_answered =
             survey.is_verified && self.until_answered(&survey, names, deadline).await?;
         Ok(if is_answered { ttl } else { ttl + survey.caps.settle })

@@ -195,20 +195,20 @@ pub(super) fn expected<'a>(
         let mut stored = AddressSets::default();
         for (key, set) in at_name(&survey.observed.sets, name) {
             if !replaced.contains(key) {
-                stored.add(key, &set.data.values, &set.extras);
+                stored.add(key, &set.data.values, set.facts().is_proxied);
             }
         }
         expected.at_provider = Some(stored);
     }
     for set in survey.kept.iter().filter_map(|key| survey.observed.sets.get(key)) {
         if let Some(expected) = names.get_mut(&set.key.name) {
-            expected.desired.add(&set.key, &set.data.values, "");
+            expected.desired.add(&set.key, &set.data.values, false);
         }
     }
     for set in made.iter().filter_map(|action| action.after.as_ref()) {
         let expected = names.get_mut(&set.key.name);
         if let Some(stored) = expected.and_then(|it| it.at_provider.as_mut()) {
-            stored.add(&set.key, &set.data.values, &set.extras);
+            stored.add(&set.key, &set.data.values, set.facts().is_proxied);
         }
     }
     for key in survey.plan.changes().filter(|it| it.after.is_none()).map(|it| &it.key) {
@@ -236,7 +236,7 @@ pub(super) fn expected_of(
     }
     for set in desired {
         if let Some(expected) = names.get_mut(&set.key.name) {
-            expected.desired.add(&set.key, &set.values, "");
+            expected.desired.add(&set.key, &set.values, false);
         }
     }
     names

@@ -29,7 +29,7 @@ impl ZoneVerifier {
         let scope = Scope::Names(expected.iter().map(|it| it.name.clone()).collect());
         for set in self.composition(copy, &scope).await?.unheld {
             if let Some(name) = expected.iter_mut().find(|it| it.name == set.key.name) {
-                name.desired.add(&set.key, &set.values, "");
+                name.desired.add(&set.key, &set.values, false);
             }
         }
         Ok(())

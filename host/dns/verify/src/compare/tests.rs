@@ -8,18 +8,18 @@ const BJ: &str = "192.0.2.1";
 const SH: &str = "192.0.2.2";
 const DEAD: &str = "192.0.2.9";
 
-fn sets(lines: &[(&str, &[&str])], extras: &str) -> AddressSets {
+fn sets(lines: &[(&str, &[&str])], is_proxied: bool) -> AddressSets {
     let mut sets = AddressSets::default();
     for (line, addresses) in lines {
         let set = set(&format!("www A {line}"), addresses);
-        sets.add(&set.key, &set.data.values, extras);
+        sets.add(&set.key, &set.data.values, is_proxied);
     }
     sets
 }
 
 /// `default` is at bj and CT at sh, in the desired state and at the provider.
 fn in_sync() -> Expected {
-    let desired = sets(&[("default", &[BJ]), ("CT", &[SH])], "");
+    let desired = sets(&[("default", &[BJ]), ("CT", &[SH])], false);
     Expected {
         name: key("www A").name,
         services: vec![],
@@ -69,7 +69,7 @@ fn another_lines_answer_is_wrong_only_if_the_server_must_know_the_line() {
 #[test]
 fn a_line_without_records_must_get_those_of_the_nearest_line_around_it() {
     let mut expected = in_sync();
-    expected.desired = sets(&[("default", &[BJ]), ("internal", &[SH])], "");
+    expected.desired = sets(&[("default", &[BJ]), ("internal", &[SH])], false);
     expected.at_provider = Some(expected.desired.clone());
     let [own, nested] = ["internal", "country-CN"].map(|it| LineCode::parse(it).unwrap());
     expected.rename_lines(&[(own, nested)].into());
@@ -87,7 +87,7 @@ fn the_reason_says_who_gets_what_and_where_to_look() {
     let what = "A queries on the line CT get 192.0.2.9 instead of 192.0.2.2: ";
     assert!(reason(&expected).starts_with(what));
     assert!(reason(&expected).contains("registrar"));
-    expected.at_provider = Some(sets(&[("default", &[BJ]), ("CT", &[DEAD])], ""));
+    expected.at_provider = Some(sets(&[("default", &[BJ]), ("CT", &[DEAD])], false));
     assert_eq!(reason(&expected), format!("{what}{}", not_stored()));
 }
 
@@ -95,18 +95,18 @@ fn the_reason_says_who_gets_what_and_where_to_look() {
 fn a_server_may_pick_among_weights_and_a_proxy_has_its_own_addresses() {
     let verdict = |expected: &Expected, got: &[&str]| ct_gets(expected, got, true, true).verdict;
     let mut expected = in_sync();
-    expected.desired = sets(&[("CT", &[BJ, SH])], "");
+    expected.desired = sets(&[("CT", &[BJ, SH])], false);
     expected.at_provider = Some(expected.desired.clone());
     assert_eq!(verdict(&expected, &[SH]), Verdict::Wrong);
 
     let mut weighted = set("www A CT", &[BJ, SH]);
     weighted.data.values[0].weight = Some(3);
     expected.desired = AddressSets::default();
-    expected.desired.add(&weighted.key, &weighted.data.values, "");
+    expected.desired.add(&weighted.key, &weighted.data.values, false);
     assert_eq!(verdict(&expected, &[SH]), Verdict::Right);
     assert_eq!(verdict(&expected, &[DEAD]), Verdict::Wrong);
 
-    expected.at_provider = Some(sets(&[("CT", &[BJ, SH])], "proxied tag eu"));
+    expected.at_provider = Some(sets(&[("CT", &[BJ, SH])], true));
     assert_eq!(verdict(&expected, &[DEAD]), Verdict::Right);
     assert_eq!(verdict(&expected, &[]), Verdict::Wrong);
 }
@@ -114,7 +114,7 @@ fn a_server_may_pick_among_weights_and_a_proxy_has_its_own_addresses() {
 #[test]
 fn an_unmanaged_set_on_another_line_is_a_notice() {
     let mut expected = in_sync();
-    expected.desired = sets(&[("default", &[BJ])], "");
+    expected.desired = sets(&[("default", &[BJ])], false);
     let report = ct_gets(&expected, &[SH], true, true);
     assert_eq!(report.verdict, Verdict::NotVerified);
     assert!(report.reason.unwrap().contains("no check watches it"));
@@ -123,7 +123,7 @@ fn an_unmanaged_set_on_another_line_is_a_notice() {
 #[test]
 fn an_own_set_that_could_not_be_deleted_is_a_wrong_answer() {
     let mut expected = in_sync();
-    expected.desired = sets(&[("default", &[BJ])], "");
+    expected.desired = sets(&[("default", &[BJ])], false);
     expected.at_provider.as_mut().unwrap().mark_leftover(&key("www A CT"));
     let report = ct_gets(&expected, &[SH], true, true);
     assert_eq!(report.verdict, Verdict::Wrong);
@@ -134,7 +134,7 @@ fn an_own_set_that_could_not_be_deleted_is_a_wrong_answer() {
 fn a_leftover_of_the_other_family_is_a_notice() {
     let (mut expected, old) = (in_sync(), set("www AAAA", &["2001:db8::dead"]));
     let stored = expected.at_provider.as_mut().unwrap();
-    stored.add(&old.key, &old.data.values, "");
+    stored.add(&old.key, &old.data.values, false);
     let reason = ct_gets(&expected, &[SH], true, true).reason.unwrap();
     assert!(reason.starts_with("AAAA queries on the line default get 2001:db8::dead"));
 }
@@ -152,7 +152,7 @@ fn a_view_without_the_name_is_wrong() {
 
     let (mut expected, alias) = (in_sync(), set("www CNAME CU", &["cdn.example.net"]));
     let stored = expected.at_provider.as_mut().unwrap();
-    stored.add(&alias.key, &alias.data.values, "");
+    stored.add(&alias.key, &alias.data.values, false);
     let verdict = compare(&expected, &views(&["CU"]), &[]).verdict;
     assert_eq!(verdict, Verdict::NotVerified);
 }
@@ -161,8 +161,8 @@ fn a_view_without_the_name_is_wrong() {
 fn a_line_with_a_desired_cname_must_not_get_addresses() {
     let mut expected = in_sync();
     let cname = set("www CNAME CT", &["edge.cdn.test"]);
-    expected.desired = sets(&[("default", &[BJ])], "");
-    expected.desired.add(&cname.key, &cname.data.values, "");
+    expected.desired = sets(&[("default", &[BJ])], false);
+    expected.desired.add(&cname.key, &cname.data.values, false);
     let what = "A queries on the line CT get 192.0.2.2 instead of a CNAME to edge.cdn.test";
     let reason = ct_gets(&expected, &[SH], true, true).reason;
     assert_eq!(reason.unwrap(), format!("{what}: {}", not_stored()));
@@ -174,7 +174,7 @@ fn a_family_is_still_asked_after_its_records_are_deleted() {
     let (mut before, mut after, mut later) = (in_sync(), in_sync(), in_sync());
     let gone = set("www AAAA CT", &["2001:db8::9"]);
     let stored = before.at_provider.as_mut().unwrap();
-    stored.add(&gone.key, &gone.data.values, "");
+    stored.add(&gone.key, &gone.data.values, false);
     let question = (Family::Ipv6, gone.key.line);
     assert!(!lines(&later, &Servers::default()).contains(&question));
     after.remember_deleted(&before);

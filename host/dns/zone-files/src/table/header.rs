@@ -39,10 +39,11 @@ pub(super) enum Column {
     Domain,
     SetId,
     Adopt,
+    Remark,
 }
 
 /// The names of each column, as [`plain`] writes them.
-const NAMES: [(Column, &str); 11] = [
+const NAMES: [(Column, &str); 12] = [
     (
         Column::Name,
         "name host hostname hostrecord recordname subdomain rr 主机记录 主机 主机名 子域名 名称 记录名 记录名称 主機記錄 主機紀錄",
@@ -60,6 +61,7 @@ const NAMES: [(Column, &str); 11] = [
     (Column::Domain, "domain domainname zone 域名 主域名 所属域名"),
     (Column::SetId, "setid"),
     (Column::Adopt, "adopt"),
+    (Column::Remark, "remark remarks 备注 備註"),
 ];
 
 /// What Alibaba calls the column of lines.

@@ -1,7 +1,8 @@
 //! Reads one row of a table.
 
 use portolan_dns::{
-    DomainName, LineCode, RecordKey, RecordType, RecordValue, SetId, Ttl, ZoneName,
+    AttributeValue, Attributes, DomainName, LineCode, RecordKey, RecordType, RecordValue, SetId,
+    Ttl, ZoneName,
 };
 use portolan_rdata::{is_known, is_made_by_servers};
 use portolan_steering_store::records::{RecordSpec, ValueSpec};
@@ -25,6 +26,7 @@ pub(super) struct RowRecord {
     pub(super) ttl: u32,
     pub(super) value: RecordValue,
     pub(super) adopt: bool,
+    pub(super) attributes: Attributes,
     pub(super) was_cname: bool,
     /// Whether it is from an export of Portolan, in which everything is meant as it is written.
     pub(super) is_exact: bool,
@@ -113,6 +115,7 @@ impl RowReader<'_> {
             set_id: set_id.unwrap_or_else(SetId::none),
             ttl: self.ttl(notes)?,
             values: Vec::new(),
+            attributes: Attributes::default(),
             adopt: self.optional(Column::Adopt, cells::is_on)?.unwrap_or(false),
         };
         let enabled = self.optional(Column::Status, cells::is_on)?.unwrap_or(true);
@@ -133,19 +136,26 @@ impl RowReader<'_> {
                 ),
             );
         }
+        let remark = Some(self.text(Column::Remark)).filter(|it| !matches!(*it, "" | "-"));
         let mut records = Vec::new();
         for content in self.contents(&spec.rtype)? {
             spec.values = vec![ValueSpec(RecordValue::plain(content))];
             let checked = spec.clone().check(zone).map_err(|wrong| wrong.message);
             let desired = self.within(Column::Value, checked)?;
-            records.extend(desired.values.into_iter().map(|value| RowRecord {
-                key: desired.key.clone(),
-                ttl: desired.ttl.seconds(),
-                value: RecordValue { weight, enabled, ..value },
-                adopt: desired.adopt,
-                was_cname,
-                is_exact,
-                place: self.place.clone(),
+            records.extend(desired.values.into_iter().map(|value| {
+                RowRecord {
+                    key: desired.key.clone(),
+                    ttl: desired.ttl.seconds(),
+                    value: RecordValue { weight, enabled, ..value },
+                    adopt: desired.adopt,
+                    attributes: remark
+                        .iter()
+                        .map(|it| ("remark".to_owned(), AttributeValue::Text((*it).to_owned())))
+                        .collect(),
+                    was_cname,
+                    is_exact,
+                    place: self.place.clone(),
+                }
             }));
         }
         Ok(RowMeaning::Records(records))

@@ -51,7 +51,7 @@ pub(super) fn join_records(records: Vec<RowRecord>, file: &mut FileRecords) {
             }
             let (values, adopt) = (vec![record.value], record.adopt);
             let more = FileSet {
-                set: DesiredSet { ttl, values, adopt },
+                set: DesiredSet { ttl, values, adopt, attributes: record.attributes },
                 place: record.place,
                 was_cname: record.was_cname,
             };

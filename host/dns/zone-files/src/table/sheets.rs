@@ -162,7 +162,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Lists remarks, times and whatever else a record has that a desired record has not.
+    /// Lists times and whatever else a record has that a desired record has not.
     fn unused_cells(&mut self, header: &Header<'_>, row: &Row, place: &Place) {
         for (index, (cell, column)) in row.cells.iter().zip(&header.columns).enumerate() {
             if column.is_none() && !matches!(cell.text.as_str(), "" | "-") {

@@ -45,7 +45,7 @@ fn alibabas_table_becomes_sets_and_the_rest_is_listed() {
     let CheckedImport { sets, report } = read(ALIBABA);
     assert_eq!(listed(&sets), RECORDS);
     let left_out = [
-        "row 2: the column H (备注), for which",
+        "row 3: the attributes in which the records of www.example.com A differ",
         "row 7: NS, which the zone's provider manages",
         "row 8: go.example.com is URL forwarding",
     ];

@@ -88,18 +88,19 @@ y TLSA 3 1 1 abcd
 
 #[test]
 fn cloudflares_export_keeps_its_meaning_or_names_the_loss() {
-    let (file, sets) = read(
+    let (mut file, sets) = read(
         "example.com. 1 IN CNAME pages.example.net. ; cf_tags=cf-proxied:false
-app.example.com. 1 IN A 198.51.100.1 ; the app cf_tags=cf-proxied:true
+app.example.com. 1 IN A 198.51.100.1 ; the app cf_tags=eu,team:\"a,b\",cf-proxied:true
 app.example.com. 1 IN TXT \"a\"
 ",
     );
     let expected = [
-        "app A: 300 198.51.100.1",
+        "app A: 300 198.51.100.1 (comment=the app; proxied=true; tags=eu,team:a,b)",
         "app TXT: 300 \"a\"",
-        "example.com ALIAS: 300 pages.example.net",
+        "example.com ALIAS: 300 pages.example.net (proxied=false)",
     ];
     assert_eq!(listed(&sets), expected);
+    file.fit_attributes(&Default::default());
     let notes = ["line 1: the TTL 1 is Cloudflare's", "line 2: app.example.com A was proxied"];
     begin_with(&file.notes, &notes);
     begin_with(&read("a 1 A 192.0.2.1").0.notes, &["line 1: the TTL 1 stays"]);
@@ -253,7 +254,7 @@ fn any_set() -> impl Strategy<Value = (RecordKey, DesiredSet)> {
             let mut values: Vec<RecordValue> = values.collect::<Option<_>>()?;
             values.sort();
             values.dedup();
-            Some((key, DesiredSet { ttl, values, adopt }))
+            Some((key, DesiredSet { ttl, values, adopt, attributes: Default::default() }))
         },
     )
 }

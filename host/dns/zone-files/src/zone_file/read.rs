@@ -221,10 +221,12 @@ impl Reader<'_> {
             weight: marks.weight.or(self.weight_of_route53(&key, line, comment)?),
             enabled: !marks.is_off,
         };
-        let set = DesiredSet { ttl: self.ttl(record)?, values: vec![value], adopt: marks.adopt };
-        if let Some(lost) = vendors::lost_of_cloudflare(comment) {
-            self.note(line, message!("{key} {lost}"));
-        }
+        let set = DesiredSet {
+            ttl: self.ttl(record)?,
+            values: vec![value],
+            adopt: marks.adopt,
+            attributes: vendors::attributes_of_cloudflare(comment),
+        };
         if !self.file.is_complete && !key.name.is_plain() {
             self.note_once(
                 line,

@@ -1,5 +1,8 @@
 //! What the exports of vendors mean. Pure.
 
+use std::collections::BTreeSet;
+
+use portolan_dns::{AttributeValue, Attributes};
 use portolan_rdata::Words;
 use portolan_rdata::zonefile::Entry;
 use portolan_types::{Message, message};
@@ -32,20 +35,34 @@ pub(super) fn is_vendors_server(host: &str) -> bool {
     host.split('.').skip(1).any(is_vendor)
 }
 
-/// What is lost of a record with Cloudflare's tags in its comment.
-pub(super) fn lost_of_cloudflare(comment: &str) -> Option<Message> {
-    let (_, tags) = comment.split_once("cf_tags=")?;
-    if tags.contains("cf-proxied:true") {
-        return Some(message!(
-            "import-proxied-cloudflare",
-            "was proxied by Cloudflare; the import does not keep that, and without the proxy clients get its value itself"
-        ));
+/// The attributes in a comment of Cloudflare's export: `the shop cf_tags=team:web,cf-proxied:true`.
+pub(super) fn attributes_of_cloudflare(comment: &str) -> Attributes {
+    let Some((text, tags)) = comment.split_once("cf_tags=") else { return Attributes::default() };
+    let (mut all, mut own) = (Attributes::default(), BTreeSet::new());
+    let mut set = |name: &str, value| drop(all.0.insert(name.to_owned(), value));
+    // A comma within quotation marks belongs to its tag.
+    let mut is_quoted = false;
+    let tags = tags.trim().split(|it| {
+        is_quoted ^= it == '"';
+        it == ',' && !is_quoted
+    });
+    for tag in tags.filter(|it| !it.is_empty()) {
+        match tag.split_once(':').unwrap_or((tag, "true")) {
+            ("cf-proxied", value) => set("proxied", AttributeValue::Boolean(value == "true")),
+            ("cf-flatten-cname", value) => {
+                set("flatten_cname", AttributeValue::Boolean(value == "true"))
+            }
+            _ => drop(own.insert(tag.replace('"', ""))),
+        }
     }
-    let lost = message!(
-        "import-flattened-cloudflare",
-        "was flattened by Cloudflare; it is a plain CNAME now"
-    );
-    tags.contains("cf-flatten-cname").then_some(lost)
+    let others = [
+        ("comment", AttributeValue::Text(text.trim().to_owned())),
+        ("tags", AttributeValue::Texts(own)),
+    ];
+    for (name, value) in others.into_iter().filter(|it| it.1.is_set()) {
+        set(name, value);
+    }
+    all
 }
 
 /// A routing policy of Route 53 that a record set can express.

@@ -116,6 +116,9 @@ pub enum Feature {
     /// What shows that a server is a node of a cluster, the settings that Portolan has replaced at a node, and the
     /// Sentinels that decide for a replica set.
     NodeIdentity,
+    /// The attributes of records, the plugins that have them, the TTL that clients get, the silence in a verdict,
+    /// and the possible loss of a forced move.
+    RecordAttributes,
 }
 
 impl Feature {
@@ -148,7 +151,7 @@ impl Feature {
             | Self::Timeline
             | Self::SiteResources
             | Self::GroupSettings => 3,
-            Self::NodeIdentity => 4,
+            Self::NodeIdentity | Self::RecordAttributes => 4,
         }
     }
 }

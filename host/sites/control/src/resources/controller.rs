@@ -7,7 +7,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use portolan_consensus::Consistency::Stale;
 use portolan_consensus::documents::LostRace as _;
-use portolan_consensus::{Revision, Worker};
+use portolan_consensus::{Feature, Revision, Worker};
 use portolan_site_model::{
     Effort, Instance, InstanceRole, LossRule, MoveOrder, ResourceState, SiteEvent, SitesError,
     Trial,
@@ -226,16 +226,16 @@ async fn conclude(
         return Ok(());
     }
     let failure: Option<Message> = result.as_ref().err().map(|it| it.to_message());
-    let text = match (&failure, result.ok().flatten()) {
+    let lag = result.ok().flatten().map(|it| it.last_lag());
+    let text = match (&failure, &lag) {
         (Some(error), _) => (state.failure != failure)
             .then(|| message!("site-resource-move-failed", "the move has failed: {error}")),
-        (None, Some(target)) => Some(message!(
+        (None, Some(lag)) => Some(message!(
             "{loss}: {lag}",
             loss = message!(
                 "site-resource-may-have-lost",
                 "the plugin of {name} says that its move may have lost data"
-            ),
-            lag = target.last_lag()
+            )
         )),
         (None, None) => None,
     };
@@ -243,6 +243,7 @@ async fn conclude(
     let end = |it: &mut ResourceState| {
         if it.order.take_if(|it| it == order).is_some() {
             it.failure.clone_from(&failure);
+            it.loss = lag.clone().filter(|_| store.member.has_feature(Feature::RecordAttributes));
         }
     };
     states::change(store, name, &events, end).await.map(drop)

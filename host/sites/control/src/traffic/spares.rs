@@ -151,7 +151,7 @@ pub(crate) async fn try_out(
 async fn run(steering: &Steering, target: &Target) -> Finding {
     match steering.health.try_now(target).await {
         Ok(_) => Finding::proven(),
-        Err(ProbeFailure::Down(reason)) => Finding::new(
+        Err(ProbeFailure::Down(reason) | ProbeFailure::Silent(reason)) => Finding::new(
             Proof::Failed,
             message!("site-check-fails", "the check {target} fails: {reason}"),
         ),

@@ -1,4 +1,5 @@
-//! The types of `portolan:records` that differ in its versions 0.1.0 and 0.2.0. Neither has pauses or weights.
+//! The types of `portolan:records` that differ in its older versions. Pauses and weights came with 0.3.0, and attributes
+//! with 0.4.0.
 
 use wasmtime::component::{ComponentType, Lift, Lower};
 
@@ -107,7 +108,7 @@ impl From<PageV2> for super::Page {
     }
 }
 
-/// In both versions.
+/// In 0.1.0 and 0.2.0.
 #[derive(ComponentType, Lift, Lower)]
 #[component(record)]
 pub(super) struct DnsRecord {
@@ -130,6 +131,8 @@ impl From<DnsRecord> for super::DnsRecord {
             content: old.content,
             weight: None,
             paused: false,
+            attributes: Vec::new(),
+            facts: super::Facts::NONE,
         }
     }
 }
@@ -145,5 +148,47 @@ impl From<super::DnsRecord> for DnsRecord {
             ttl: new.ttl,
             content: new.content,
         }
+    }
+}
+
+/// In 0.3.0.
+#[derive(ComponentType, Lift)]
+#[component(record)]
+pub(super) struct PageV3 {
+    records: Vec<DnsRecordV3>,
+    next: Option<String>,
+    total: Option<u32>,
+}
+
+impl From<PageV3> for super::Page {
+    fn from(PageV3 { records, next, total }: PageV3) -> Self {
+        Self { records: records.into_iter().map(Into::into).collect(), next, total }
+    }
+}
+
+#[derive(ComponentType, Lift, Lower)]
+#[component(record)]
+pub(super) struct DnsRecordV3 {
+    id: String,
+    name: String,
+    rtype: String,
+    line: String,
+    ttl: u32,
+    content: String,
+    weight: Option<u32>,
+    paused: bool,
+}
+
+impl From<DnsRecordV3> for super::DnsRecord {
+    fn from(old: DnsRecordV3) -> Self {
+        let DnsRecordV3 { id, name, rtype, line, ttl, content, weight, paused } = old;
+        Self { weight, paused, ..DnsRecord { id, name, rtype, line, ttl, content }.into() }
+    }
+}
+
+impl From<super::DnsRecord> for DnsRecordV3 {
+    fn from(new: super::DnsRecord) -> Self {
+        let super::DnsRecord { id, name, rtype, line, ttl, content, weight, paused, .. } = new;
+        Self { id, name, rtype, line, ttl, content, weight, paused }
     }
 }

@@ -89,6 +89,11 @@ impl Plugins {
         Some(included.component.digest)
     }
 
+    /// As [`Plugins::included_digest`], unless a file of the plugin directory takes the place of that version.
+    pub fn offered_digest(&self, name: &str) -> Option<&'static str> {
+        Some(self.shared.standing_in(&self.shared.files.lock(), name)?.component.digest)
+    }
+
     /// The included component with this digest.
     pub fn included_package(&self, digest: &str) -> Option<Package> {
         let component = self.shared.included_with(digest)?.component.bytes().ok()?;

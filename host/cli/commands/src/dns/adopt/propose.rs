@@ -93,7 +93,7 @@ async fn list(session: &Session, zone: &ZoneName, page: &PageFlags) -> Result<()
 }
 
 fn text(
-    ServiceConversion { proposal, changes }: &ServiceConversion,
+    ServiceConversion { proposal, changes, .. }: &ServiceConversion,
     is_accepted: bool,
     width: Option<u16>,
 ) -> String {

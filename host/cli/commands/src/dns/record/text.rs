@@ -19,6 +19,7 @@ pub(super) fn table(sets: &[RecordSetView], has_tags: bool, width: Option<u16>) 
             ("VALUE", value.content.clone()),
             ("WEIGHT", or_empty(value.weight)),
             ("STATE", or_empty((!value.enabled).then_some("paused"))),
+            ("ATTRIBUTES", set.attributes.over(Some(&set.provider_attributes)).to_string()),
             ("SERVICE", or_empty(set.service.as_ref())),
             ("ETAG", or_empty(has_tags.then_some(&set.etag))),
         ]

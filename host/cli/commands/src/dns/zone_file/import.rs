@@ -180,6 +180,7 @@ async fn check(
     match dry_run(session, zone, &RecordsSpec::from(records), true).await {
         Ok(Some(view)) => CheckAnswer::Accepted {
             unsupported: view.unsupported_types,
+            attributes: view.attributes,
             refused: Vec::from_iter(view.refused.into_iter().map(|it| (it.key, it.reason))),
         },
         Ok(None) => CheckAnswer::Unchecked,

@@ -5,10 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_dns::{DomainName, RecordKey, Ttl, ZoneName, at_name};
+use portolan_dns::{AttributeValue, DomainName, RecordKey, Ttl, ZoneName, at_name};
 use serde::Deserialize;
 
-use super::endpoint::{Endpoint, nullable};
+use super::endpoint::{Endpoint, PROXIED, nullable};
 use super::ownership;
 use crate::gateways::records::{EditedSet, Records, zone_of};
 
@@ -56,6 +56,8 @@ struct SetState {
     contents: BTreeSet<String>,
     /// None stands for any TTL.
     ttl: Option<Ttl>,
+    /// None leaves the proxy to the provider.
+    proxied: Option<AttributeValue>,
 }
 
 impl Changes {
@@ -104,7 +106,11 @@ impl NameChange {
     pub(super) fn apply(&self, records: &mut Records, ttl: Ttl) -> Result<(), String> {
         self.move_ownership_off_lines(records);
         let mut sets = self.sets.iter();
-        let is_repeated = sets.all(|(key, change)| change.after.matches(records.sets.get(key)));
+        let is_repeated = sets.all(|(key, SetChange { after, .. })| {
+            let set = records.sets.get(key);
+            after.matches(set)
+                && set.and_then(|it| it.attributes.0.get(PROXIED)) == after.proxied.as_ref()
+        });
         if is_repeated {
             return Ok(());
         }
@@ -116,8 +122,14 @@ impl NameChange {
                 records.add(key, content, ttl);
             }
             records.retain(key, |content| after.contents.contains(content));
-            if let (Some(set), Some(ttl)) = (records.sets.get_mut(key), after.ttl) {
-                set.ttl = ttl;
+            if let Some(set) = records.sets.get_mut(key) {
+                set.ttl = after.ttl.unwrap_or(set.ttl);
+                if set.attributes.0.get(PROXIED) != after.proxied.as_ref() {
+                    set.attributes.0.insert(
+                        PROXIED.to_owned(),
+                        after.proxied.clone().unwrap_or(AttributeValue::Unmanaged),
+                    );
+                }
             }
         }
         Ok(())
@@ -163,7 +175,7 @@ fn parse(
         true => ownership::stored(&key),
         false => key,
     };
-    Ok((key, SetState { contents, ttl }))
+    Ok((key, SetState { contents, ttl, proxied: endpoint.proxied()? }))
 }
 
 impl SetChange {

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use portolan_dns::{DomainName, LineCode, RecordKey, RecordType, SetId, canonical};
+use portolan_dns::{AttributeValue, DomainName, LineCode, RecordKey, RecordType, SetId, canonical};
 use portolan_rdata::{quote, strings};
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -13,6 +13,10 @@ use crate::gateways::records::EditedSet;
 
 /// The property that the annotation `external-dns.kubernetes.io/webhook-line` becomes.
 const LINE_PROPERTY: &str = "webhook/line";
+/// The property for the attribute `proxied`, as Portolan sends it.
+const PROXIED_PROPERTY: &str = "cloudflare/proxied";
+/// The attribute that it sets.
+pub(super) const PROXIED: &str = "proxied";
 /// The label of an ownership record, with the name that it claims.
 const OWNED_RECORD: &str = "ownedRecord";
 
@@ -30,16 +34,22 @@ pub(super) struct Endpoint {
     pub(super) record_ttl: i64,
     #[serde(deserialize_with = "nullable")]
     labels: BTreeMap<String, String>,
-    /// Never sent: properties are not stored, and external-dns updates an endpoint as long as they differ.
-    #[serde(deserialize_with = "nullable", skip_serializing)]
+    /// Only those that are stored are sent, because external-dns updates an endpoint as long as they differ.
+    #[serde(deserialize_with = "nullable", skip_serializing_if = "Vec::is_empty")]
     provider_specific: Vec<Property>,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Property {
     name: String,
     value: String,
+}
+
+fn properties(proxied: Option<impl ToString>) -> Vec<Property> {
+    Vec::from_iter(
+        proxied.map(|it| Property { name: PROXIED_PROPERTY.to_owned(), value: it.to_string() }),
+    )
 }
 
 /// Go writes an empty list or map as `null`.
@@ -61,6 +71,7 @@ impl Endpoint {
             record_type: key.rtype.to_string(),
             set_identifier: set_identifier(key.line.as_str()),
             record_ttl: set.ttl.seconds().into(),
+            provider_specific: properties(set.attributes.0.get(PROXIED)),
             ..Self::default()
         }
     }
@@ -69,6 +80,7 @@ impl Endpoint {
     /// one stays, and is refused when it is written: if it were dropped, external-dns would delete its records.
     pub(super) fn adjust(&mut self) {
         self.set_identifier = set_identifier(self.line());
+        self.provider_specific = properties(self.proxied_text());
         let Ok(key) = self.key() else { return };
         self.dns_name = key.name.to_string();
         self.record_type = key.rtype.to_string();
@@ -106,6 +118,23 @@ impl Endpoint {
     pub(super) fn subject(&self) -> String {
         let name = self.labels.get(OWNED_RECORD).unwrap_or(&self.dns_name);
         DomainName::parse(name).map_or_else(|_| name.clone(), String::from)
+    }
+
+    /// The attribute `proxied`, if the endpoint names it.
+    pub(super) fn proxied(&self) -> Result<Option<AttributeValue>, String> {
+        let parsed = self.proxied_text().map(|it| it.parse().map(AttributeValue::Boolean));
+        parsed.transpose().map_err(|_| format!("{PROXIED_PROPERTY} is true or false"))
+    }
+
+    /// Older versions of external-dns pass the whole name of the annotation. Ownership records inherit all properties.
+    fn proxied_text(&self) -> Option<String> {
+        let property = self
+            .provider_specific
+            .iter()
+            .find(|it| it.name == PROXIED_PROPERTY || it.name.ends_with("/cloudflare-proxied"))?;
+        self.key()
+            .is_ok_and(|it| it.leads_to_servers())
+            .then(|| property.value.to_ascii_lowercase())
     }
 
     fn line(&self) -> &str {

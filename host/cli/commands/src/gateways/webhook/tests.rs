@@ -171,3 +171,25 @@ async fn a_new_owner_takes_over_what_it_has_read_and_nothing_else() {
         assert_eq!(twin.values(), [""; 0]);
     }
 }
+
+#[tokio::test]
+async fn the_proxy_of_an_endpoint_reads_back_as_it_was_adjusted() {
+    let (twin, mut old) = (Twin::default(), json!([]));
+    for (name, value) in [
+        ("cloudflare/proxied", "true"),
+        ("external-dns.alpha.kubernetes.io/cloudflare-proxied", "False"),
+    ] {
+        let mut endpoint = www("192.0.2.1");
+        endpoint["providerSpecific"] =
+            json!([{"name": name, "value": value}, {"name": "aws/weight", "value": "1"}]);
+        let mut endpoint: endpoint::Endpoint = from_value(endpoint).unwrap();
+        endpoint.adjust();
+        apply(&twin, json!({"updateOld": old, "updateNew": [endpoint]})).await.unwrap();
+        old = json!(provider(&twin).endpoints().await.unwrap());
+        let expected = json!([{"name": "cloudflare/proxied", "value": value.to_lowercase()}]);
+        assert_eq!(
+            [&old[0]["providerSpecific"], &json!(endpoint)["providerSpecific"]],
+            [&expected; 2]
+        );
+    }
+}

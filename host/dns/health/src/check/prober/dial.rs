@@ -34,11 +34,11 @@ pub(super) fn unreachable(address: IpAddr, error: &io::Error) -> ProbeFailure {
     match error.kind() {
         ErrorKind::ConnectionRefused
         | ErrorKind::ConnectionReset
-        | ErrorKind::ConnectionAborted
-        | ErrorKind::TimedOut => ProbeFailure::Down(words(error)),
+        | ErrorKind::ConnectionAborted => ProbeFailure::Down(words(error)),
+        ErrorKind::TimedOut => ProbeFailure::Silent(words(error)),
         // Either a router on the way reports this, or this host has no route and sent nothing.
         ErrorKind::NetworkUnreachable | ErrorKind::HostUnreachable => match has_route(address) {
-            true => ProbeFailure::Down(words(error)),
+            true => ProbeFailure::Silent(words(error)),
             false => ProbeFailure::Unable(message!(
                 "check-member-no-route",
                 "this member has no route to {address}"

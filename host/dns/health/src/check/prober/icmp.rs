@@ -31,7 +31,7 @@ pub(super) async fn echo(address: IpAddr) -> Result<(), ProbeFailure> {
     loop {
         // An error that arrives here is an ICMP message from a router or the host.
         let length =
-            socket.recv(&mut buffer).await.map_err(|error| ProbeFailure::Down(words(&error)))?;
+            socket.recv(&mut buffer).await.map_err(|error| ProbeFailure::Silent(words(&error)))?;
         if is_reply(address, &buffer[..length], &token) {
             return Ok(());
         }

@@ -40,7 +40,7 @@ async fn why_down_within(prober: &Prober, given: Value, timeout: Duration) -> Op
             assert!(took <= timeout);
             None
         }
-        Err(ProbeFailure::Down(why)) => Some(why.to_string()),
+        Err(ProbeFailure::Down(why) | ProbeFailure::Silent(why)) => Some(why.to_string()),
         Err(ProbeFailure::Unable(why)) => panic!("could not look: {why}"),
     }
 }

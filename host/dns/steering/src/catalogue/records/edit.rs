@@ -223,6 +223,7 @@ impl Records {
             let Some(set) = &change.after else { continue };
             check_level(&self.store.member, "\"enabled\": false for all values", !set.serves())?;
             check_level(&self.store.member, "name", !set.key.name.is_plain())?;
+            check_level(&self.store.member, "attributes", !set.attributes.is_empty())?;
             if services.is_some() {
                 indices.push(*index);
                 written.push(set.clone());
@@ -319,5 +320,5 @@ impl ZoneReading {
 fn size_of_set(set: &Desired) -> usize {
     let [of_set, of_value] = OVERHEAD;
     let values = set.values.iter().map(|value| of_value + value.content.len());
-    of_set + values.sum::<usize>()
+    of_set + values.sum::<usize>() + set.attributes.to_string().len()
 }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_dns::{
     Desired, DnsProvider as _, DomainName, Observation, RecordKey, RecordType, ZoneName,
-    admissible, cannot_coexist, leave_out_paused, normalize,
+    admissible, cannot_coexist, fit_attributes, leave_out_paused, normalize,
 };
 use portolan_steering_store::records::for_shell;
 use portolan_steering_store::{OwnedSets, Scope, SteeringError, ZoneCopy};
@@ -117,6 +117,7 @@ pub(super) async fn refused_by_all(
         types.retain(|rtype| !caps.holds(rtype));
         let nothing = Observation::default();
         leave_out_paused(&mut records, &caps.features, &nothing);
+        fit_attributes(&mut records, &caps.attributes);
         let normalized = match calls_remote || !provider.is_remote() {
             true => normalize(&provider, zone, &caps, &records, &nothing).await.unwrap_or_default(),
             false => BTreeMap::new(),

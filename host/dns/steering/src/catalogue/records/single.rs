@@ -17,6 +17,7 @@ use tokio::time::timeout;
 
 use super::edit::{Attempt, EditOptions};
 use super::{Records, refusals};
+use crate::catalogue::attributes::{check_attributes, schemas_of};
 use crate::catalogue::conflicts::may_write;
 use crate::catalogue::input;
 use crate::changes::Recorder;
@@ -37,7 +38,11 @@ impl Records {
         let zone = zone_name(zone)?;
         let (_, provider) = self.head(&zone).await?;
         let page = self.page(&zone, filter).await?;
-        Ok(RecordSetPage { provider, ..page })
+        let attributes = match filter.name {
+            Some(_) => schemas_of(&self.connections, &zone).await.unwrap_or_default(),
+            None => BTreeMap::new(),
+        };
+        Ok(RecordSetPage { provider, attributes, ..page })
     }
 
     /// One record set, fixed or of a service, without `trouble`.
@@ -108,6 +113,9 @@ impl Records {
         {
             let scope = Scope::Names([key.name.clone()].into());
             self.check_lines(&zone, "line", [&key.line].into(), &scope).await?;
+            let stored = before.as_ref().map(|it| &it.attributes);
+            check_attributes(&self.connections, (&zone, &key.rtype), &after.attributes, stored)
+                .await?;
             let asking = refusals::check_set(self, &zone, &after, before.is_none());
             timeout(ASKS_WITHIN, asking).await.unwrap_or(Ok(()))?;
         }
@@ -153,7 +161,7 @@ impl Records {
             recorder,
         };
         self.attempt(&read, attempt).await?;
-        Ok((before.cloned(), after))
+        Ok((before.cloned(), after.map(|it| it.replacing(before))))
     }
 
     /// A page, as this member has the zone now.

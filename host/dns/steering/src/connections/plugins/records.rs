@@ -8,29 +8,38 @@ use portolan_dns::single_records::{
     Description, Page, Record, RecordRequest, RecordService, RecordSets, Weights,
 };
 use portolan_dns::{
-    DnsProvider, DomainName, InvalidValue, LineCode, ProviderError, RecordKey, RecordType,
-    RecordValue, SetId, ZoneName,
+    AttributeSchemas, Details, DnsProvider, DomainName, InvalidValue, LineCode, ProviderError,
+    RecordKey, RecordType, RecordValue, SetId, ZoneName,
 };
 use portolan_quota::QuotaAccount;
-use portolan_sandbox::records::{DnsRecord, RecordsPlugin};
+use portolan_sandbox::records::{Attribute, DnsRecord, Facts, RecordsPlugin};
 use portolan_sandbox::{Grants, Plugin};
 use portolan_types::message;
 
+use super::details::of_records::{from_facts, from_value, to_value};
 use super::{nonsense, reading, writing};
 
 /// The provider of one binding; none if the plugin is of another world.
-pub(super) fn connect(plugin: &Plugin, grants: &Arc<Grants>) -> Option<Arc<dyn DnsProvider>> {
-    Some(Arc::new(RecordSets::new(PluginRecords { plugin: plugin.records(grants)? })))
+pub(super) fn connect(
+    plugin: &Plugin,
+    grants: &Arc<Grants>,
+    attributes: &AttributeSchemas,
+) -> Option<Arc<dyn DnsProvider>> {
+    Some(Arc::new(RecordSets::new(PluginRecords {
+        plugin: plugin.records(grants)?,
+        attributes: attributes.clone(),
+    })))
 }
 
 struct PluginRecords {
     plugin: RecordsPlugin,
+    attributes: AttributeSchemas,
 }
 
 #[async_trait]
 impl RecordService for PluginRecords {
     fn charged_to(&self, account: Arc<QuotaAccount>) -> Option<Self> {
-        Some(Self { plugin: self.plugin.charged_to(account) })
+        Some(Self { plugin: self.plugin.charged_to(account), attributes: self.attributes.clone() })
     }
 
     async fn describe(&self) -> Result<Description, ProviderError> {
@@ -59,6 +68,7 @@ impl RecordService for PluginRecords {
             settle: Duration::from_millis(service.settle_ms.into()),
             plain_txt: service.plain_txt,
             can_pause: service.can_pause,
+            attributes: self.attributes.clone(),
             weights,
         })
     }
@@ -107,7 +117,14 @@ pub(super) fn parse_all<T, All: FromIterator<T>>(
 
 /// None if its key is not valid. We never write such a record, so it belongs to somebody else.
 fn from_plugin(record: DnsRecord) -> Option<Record> {
+    let attributes =
+        record.attributes.into_iter().map(|it| (it.name, from_value(it.value))).collect();
     Some(Record {
+        details: Details {
+            attributes: [(String::new(), attributes)].into(),
+            facts: from_facts(record.facts),
+        }
+        .boxed(),
         key: RecordKey {
             name: DomainName::parse_plain(&record.name).ok()?,
             rtype: RecordType::parse(&record.rtype).ok()?,
@@ -125,6 +142,10 @@ fn from_plugin(record: DnsRecord) -> Option<Record> {
 }
 
 fn to_plugin(record: &Record) -> DnsRecord {
+    let attributes = record.attributes().into_iter().flat_map(|it| &it.0);
+    let attributes = attributes.filter_map(|(name, value)| {
+        Some(Attribute { name: name.clone(), value: to_value(value)? })
+    });
     DnsRecord {
         id: record.id.clone(),
         name: record.key.name.to_string(),
@@ -134,5 +155,7 @@ fn to_plugin(record: &Record) -> DnsRecord {
         content: record.value.content.clone(),
         weight: record.value.weight,
         paused: !record.value.enabled,
+        attributes: attributes.collect(),
+        facts: Facts::NONE,
     }
 }

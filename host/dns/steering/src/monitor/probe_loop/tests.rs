@@ -24,11 +24,11 @@ struct Outside {
 }
 
 impl TargetProber for Outside {
-    async fn probe(&self, target: &Target, state: TargetState) -> Result<Probed, ProbeFailure> {
+    async fn probe(&self, target: &Target, timeout: Duration) -> Result<Probed, ProbeFailure> {
         let (which, now) = (usize::from(target.to_string() != TARGETS[0]), self.now());
         self.begun.lock().extend((which == 0).then_some(now));
         if self.cuts[which].contains(&now) {
-            sleep(target.pace().timeout(state)).await;
+            sleep(timeout).await;
             return Err(ProbeFailure::Down(Message::default()));
         }
         let took = Duration::from_millis(self.latency);
@@ -125,4 +125,57 @@ async fn probes_do_not_overlap_at_a_target_that_is_always_slow_or_without_room()
     assert!(
         begun.iter().filter(|at| **at >= 5_000).is_sorted_by(|one, next| **one + 1_500 < **next)
     );
+}
+
+/// Answers at once for five seconds, and then each probe takes a time that it chooses.
+struct Slowing<F>(Instant, F);
+
+impl<F: Fn() -> Duration + Sync> TargetProber for Slowing<F> {
+    async fn probe(&self, _: &Target, timeout: Duration) -> Result<Probed, ProbeFailure> {
+        let took = if self.0.elapsed().as_secs() < 5 { Duration::ZERO } else { self.1() };
+        sleep(took.min(timeout)).await;
+        if took < timeout {
+            Ok(Probed { took })
+        } else {
+            Err(ProbeFailure::Silent(Message::default()))
+        }
+    }
+
+    fn may_overlap(&self, _: &Target) -> bool {
+        true
+    }
+}
+
+/// The longest silence that is reported within some minutes; [`u32::MAX`] for one beyond all patience.
+async fn longest_silence(minutes: u64, takes_ms: impl Fn() -> u64 + Sync) -> Option<u32> {
+    let (snapshot, observations, end) =
+        (snapshot(), OwnObservations::default(), CancellationToken::new());
+    let (targets, id) = (snapshot.purposes(), id_of(&snapshot, TARGETS[0]));
+    let (watch, of_site) = (TargetWatch::new(&id, &targets[&id].0, now_ms()), Failures::default());
+    let (prober, mut longest) =
+        (Slowing(Instant::now(), || Duration::from_millis(takes_ms())), None);
+    let looking = async {
+        for _ in 0..minutes * 600 {
+            sleep(Duration::from_millis(100)).await;
+            let down =
+                observations.of(&id).filter(|it| it.state == portolan_health::TargetState::Down);
+            longest = longest.max(down.map(|it| it.silent_s.unwrap_or(u32::MAX)));
+        }
+        end.cancel();
+    };
+    tokio::join!(
+        ProbeLoop { watch, of_site, observations: &observations, vantage: None }.run(&prober, &end),
+        looking
+    );
+    longest
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_server_and_a_lossy_link_stay_within_the_patience_of_a_minutes_ttl() {
+    use rand::{Rng as _, SeedableRng as _};
+    assert!(matches!(longest_silence(2, || 3_000).await, Some(3..6)));
+    let random = Mutex::new(rand::rngs::StdRng::seed_from_u64(1));
+    let lossy = || if random.lock().random_ratio(1, 5) { 60_000 } else { 480 };
+    assert!(matches!(longest_silence(60, lossy).await, Some(1..6)));
+    assert_eq!(longest_silence(1, || 60_000).await, Some(u32::MAX));
 }

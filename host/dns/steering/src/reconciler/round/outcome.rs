@@ -5,7 +5,8 @@ use std::collections::{BTreeSet, HashSet};
 use portolan_consensus::Feature;
 use portolan_consensus::documents::until_settled;
 use portolan_dns::{
-    Action, BindingName, DomainName, Outcome, ProviderError, RecordSet, ZoneName, ownership,
+    Action, BindingName, DomainName, Outcome, ProviderError, RecordData, RecordSet, ZoneName,
+    ownership,
 };
 use portolan_steering_store::{History, HistoryEntry, SteeringError, per_name};
 use portolan_types::now_ms;
@@ -116,8 +117,9 @@ impl Round<'_> {
         let steered =
             HashSet::<&DomainName>::from_iter(survey.services.iter().map(|(name, _)| name));
         for (Action { key, before, .. }, _) in results.iter().filter(|it| is_made(&it.1)) {
-            let before = before.as_ref().map(|set| &set.data);
-            applied.former_answers.add(key, before, at_ms, steered.contains(&key.name));
+            let before =
+                before.as_ref().map(|set| RecordData { ttl: set.client_ttl(), ..set.data.clone() });
+            applied.former_answers.add(key, before.as_ref(), at_ms, steered.contains(&key.name));
         }
         let newest = results.iter().rev().filter(|it| matches!(it.1, Ok(Outcome::Applied)));
         for (action, _) in newest.take(History::MAX_ENTRIES) {

@@ -117,6 +117,7 @@ impl Round<'_> {
         sorted.due.retain(|action| ticket.covers(&action.key.name));
         let is_partial = sorted.due.len() < due;
 
+        self.write_learnt(&survey).await?;
         let mut index = std::mem::take(&mut survey.index);
         let moved = self.write_intent(&survey, &mut index, &sorted.due).await?;
         sorted.due.retain(|action| !moved.contains(&action.key.name));

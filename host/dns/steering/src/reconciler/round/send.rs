@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use portolan_consensus::{Error, Txn};
+use portolan_consensus::{Error, Feature, Txn};
 use portolan_dns::{
     Action, ActionKind, Change, DnsProvider as _, DomainName, Outcome, ProviderError, batches,
     ownership,
@@ -23,6 +23,21 @@ pub(super) struct SentChanges {
 }
 
 impl Round<'_> {
+    /// Stores the attributes of records before any of them is deleted, and the TTLs that clients get.
+    pub(super) async fn write_learnt(&self, survey: &Survey) -> Result<(), SteeringError> {
+        let store = &self.reconciler.store;
+        if !store.member.has_feature(Feature::RecordAttributes) {
+            return Ok(());
+        }
+        for (txn, _) in per_name::transactions(self.copy, &survey.attributes, |txn, _| txn) {
+            store.commit(txn).await?;
+        }
+        for (txn, _) in per_name::transactions(&self.copy.zone, &survey.client_ttls, |txn, _| txn) {
+            store.commit(txn).await?;
+        }
+        Ok(())
+    }
+
     /// Stores which record sets are about to be owned, and what the plan found out about those that are.
     /// Returns the names for which the basis of the plan has changed meanwhile. Nothing is done there.
     pub(super) async fn write_intent(

@@ -159,7 +159,7 @@ impl Decision<'_> {
                 from: names(from),
                 to: names(to),
                 detection_ms,
-                ttl_seconds: service.ttl.seconds(),
+                ttl_seconds: self.assumed.snapshot.client_ttl(service),
             };
             outcome.add_move(kind, service);
         }

@@ -92,6 +92,8 @@ impl<'a> Providers<'a> {
             }
             let (mut ttl, mut provider_ms) = (kind.ttl_seconds, None);
             // A provider raises equal TTLs alike, so one name stands for all.
+            let service = self.snapshot.services.get(services[0].as_str());
+            ttl = ttl.max(service.map_or(0, |it| self.snapshot.client_ttl(&it.document)));
             let first = Scope::Names(self.domain(&services[0]).into_iter().collect());
             for active in self.copies_with(kind) {
                 for owned in

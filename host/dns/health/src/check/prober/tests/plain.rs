@@ -217,7 +217,11 @@ async fn an_address_that_this_host_cannot_send_to_is_not_down() {
 #[test]
 fn only_what_comes_from_the_target_or_the_way_to_it_counts_against_it() {
     use io::ErrorKind::*;
-    for kind in [ConnectionRefused, ConnectionReset, TimedOut, HostUnreachable] {
+    for kind in [TimedOut, HostUnreachable] {
+        let failure = dial::unreachable(HERE, &kind.into());
+        assert!(matches!(failure, ProbeFailure::Silent(_)), "{kind}: {failure}");
+    }
+    for kind in [ConnectionRefused, ConnectionReset] {
         let failure = dial::unreachable(HERE, &kind.into());
         assert!(matches!(failure, ProbeFailure::Down(_)), "{kind}: {failure}");
     }

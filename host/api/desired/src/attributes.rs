@@ -1,0 +1,68 @@
+//! An export and a diff show the attributes that providers have, beside those that an operator has set.
+
+use std::collections::BTreeMap;
+
+use portolan_consensus::Consistency::Stale;
+use portolan_dns::{AttributeValue, Attributes, Desired, RecordKey, ServiceName, ZoneName};
+use portolan_steering::SteeringError;
+use portolan_steering_store::SteeringStore;
+use serde_json::Value;
+
+use crate::section::{Entries, SectionEntry};
+use crate::wanted::WantedEntry;
+
+/// The stored attributes of the record sets that are shown with others.
+pub(crate) type OwnAttributes = BTreeMap<RecordKey, Attributes>;
+
+/// Gives stored record sets the attributes that are shown.
+pub(crate) async fn show(
+    store: &SteeringStore,
+    zone: &ZoneName,
+    sets: &mut [Desired],
+) -> Result<OwnAttributes, SteeringError> {
+    let stored = Vec::from_iter(sets.iter_mut().map(|it| std::mem::take(&mut it.attributes)));
+    store.add_provider_attributes(zone, sets).await?;
+    let mut replaced = OwnAttributes::new();
+    for (set, own) in sets.iter_mut().zip(stored) {
+        for (name, value) in &own.0 {
+            if !set.attributes.0.get(name).is_some_and(|it| spells(value, it)) {
+                set.attributes.0.insert(name.clone(), value.clone());
+            }
+        }
+        if set.attributes != own {
+            replaced.insert(set.key.clone(), own);
+        }
+    }
+    Ok(replaced)
+}
+
+/// Whether a text is this list, as it is typed on the command line.
+fn spells(text: &AttributeValue, list: &AttributeValue) -> bool {
+    matches!((text, list), (AttributeValue::Text(text), AttributeValue::Texts(list))
+        if *list == text.split(',').map(|it| it.trim().to_owned()).collect())
+}
+
+/// Hides the attributes of stored services that only a provider has, and that a request leaves to it with `null`. They would
+/// differ after every apply.
+pub(crate) async fn hide_unmanaged(
+    store: &SteeringStore,
+    wanted: &BTreeMap<String, WantedEntry>,
+    stored: &mut Entries,
+) -> Result<(), SteeringError> {
+    const FIELD: &str = "attributes";
+    for (name, SectionEntry { fields, .. }) in stored {
+        if let Some(asked) = wanted.get(name).and_then(|it| it.entry.as_ref()?.fields.get(FIELD))
+            && let Some(Value::Object(shown)) = fields.get_mut(FIELD)
+            && let Ok(name) = ServiceName::parse(name)
+            && let Some(own) = store.load_service(&name, Stale).await?
+        {
+            shown.retain(|it, _| {
+                asked.get(it) != Some(&Value::Null) || own.document.attributes.0.contains_key(it)
+            });
+            if shown.is_empty() {
+                fields.remove(FIELD);
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,158 @@
+//! Whether a failover gets control of everything that the clients of its name get. Pure.
+
+use std::net::IpAddr;
+
+use portolan_dns::{
+    AttributeSchema, Family, Plan, RecordData, RecordKey, RecordSet, RecordType, RecordValue,
+};
+use portolan_lines::Service;
+use portolan_steering::ZoneDraft;
+use portolan_steering_store::SteeringError;
+use portolan_types::{Message, message};
+
+use super::NameFailoverSpec;
+use crate::conversion::present_sets;
+
+/// How the providers will serve the name.
+#[derive(Default)]
+pub(super) struct Takeover {
+    /// The longest time for which resolvers keep an answer. Seconds.
+    pub(super) ttl: Option<u32>,
+    pub(super) is_proxied: bool,
+    pub(super) notes: Vec<Message>,
+}
+
+fn cannot(reason: Message) -> SteeringError {
+    SteeringError::Conflict(message!(
+        "adopt-name-cannot-fail-over",
+        "the name could not fail over, so nothing was changed: {reason}"
+    ))
+}
+
+/// Refuses a family with one address, because its record would stay at a dead server.
+pub(super) fn check_families(spec: &NameFailoverSpec) -> Result<(), SteeringError> {
+    for family in Family::ALL {
+        let own = spec.servers.iter().map(|it| it.address).filter(|it| Family::of(*it) == family);
+        if let [address] = Vec::from_iter(own)[..] {
+            let reason = message!(
+                "adopt-family-without-spare",
+                "{address} is the only {family} address, so its clients would stay at a dead server; add another, or leave it out"
+            );
+            return Err(SteeringError::invalid("servers", reason));
+        }
+    }
+    Ok(())
+}
+
+/// Whether clients reach a server through this set. An HTTPS record may only describe the name's own servers.
+fn leads_to_servers(key: &RecordKey, data: &RecordData) -> bool {
+    let names_one = |it: &RecordValue| {
+        it.content.contains("hint=")
+            || it.content.split(' ').nth(1).is_none_or(|it| it != "." && it != key.name.as_str())
+    };
+    key.leads_to_servers() || key.rtype.is("HTTPS") && data.values.iter().any(names_one)
+}
+
+/// The record sets that the service takes over. It fails if one cannot be changed, or if clients or the operator would lose
+/// something that the request does not name.
+pub(super) fn replaced(
+    spec: &NameFailoverSpec,
+    drafts: &[ZoneDraft],
+) -> Result<Vec<RecordKey>, SteeringError> {
+    for draft in drafts {
+        check_control(spec, draft)?;
+    }
+    let schemas = drafts.iter().flat_map(|it| it.caps().attributes.clone()).collect();
+    for (name, value) in &spec.attributes.over(None).0 {
+        let fitting =
+            AttributeSchema::fit(&schemas, &RecordType::of_family(Family::Ipv4), name, value);
+        fitting.map_err(|why| SteeringError::invalid(format!("attributes.{name}"), why))?;
+    }
+    let mut sets = present_sets(drafts);
+    sets.retain(|key, data| leads_to_servers(key, data));
+    let is_given = |value: &RecordValue| {
+        value.enabled
+            && value
+                .content
+                .parse()
+                .is_ok_and(|address: IpAddr| spec.servers.iter().any(|it| it.address == address))
+    };
+    let other = sets.iter().find(|(key, data)| {
+        !key.line.is_default() || !key.set_id.is_none() || !data.values.iter().all(is_given)
+    });
+    match other.filter(|_| !spec.replace) {
+        Some((key, data)) => Err(SteeringError::Conflict(message!(
+            "adopt-name-has-other-records",
+            "{key} is {data} now; nothing was changed: to replace that, repeat this with `--replace`",
+            data = data.to_string()
+        ))),
+        None => Ok(sets.into_keys().collect()),
+    }
+}
+
+fn check_control(spec: &NameFailoverSpec, draft: &ZoneDraft) -> Result<(), SteeringError> {
+    if draft.observed.foreign > 0 {
+        return Err(cannot(message!(
+            "adopt-name-foreign-records",
+            "the provider has records there that Portolan cannot express; delete them at the provider"
+        )));
+    }
+    if draft.services.len() > 1 {
+        return Err(cannot(message!(
+            "adopt-name-several-services",
+            "several services steer it; delete all but one"
+        )));
+    }
+    for (key, set) in &draft.observed.sets {
+        if key.rtype.is("NS") && !spec.name.is_apex(&draft.copy.zone) {
+            return Err(cannot(message!(
+                "adopt-name-delegated",
+                "it is delegated to other name servers"
+            )));
+        }
+        if let Some(reason) = set.restriction().filter(|_| leads_to_servers(key, &set.data)) {
+            return Err(cannot(message!("{key} {reason}")));
+        }
+    }
+    Ok(())
+}
+
+impl Takeover {
+    /// What follows from the plan of each draft. It fails if a provider refuses one of the changes.
+    pub(super) fn of(
+        service: &Service,
+        drafts: &[ZoneDraft],
+        plans: &[Plan],
+    ) -> Result<Self, SteeringError> {
+        let (mut served, mut notes) = (Vec::<&RecordSet>::new(), Vec::new());
+        for (draft, plan) in drafts.iter().zip(plans) {
+            if let Some(it) = plan.refused.iter().find(|it| it.key.leads_to_servers()) {
+                return Err(cannot(message!("{key}: {reason}", key = it.key, reason = it.reason)));
+            }
+            served.extend(
+                draft
+                    .observed
+                    .sets
+                    .values()
+                    .filter(|set| plan.changes().all(|it| it.key != set.key)),
+            );
+            served.extend(plan.changes().filter_map(|it| it.after.as_ref()));
+            let deleted =
+                plan.changes().filter(|it| it.after.is_none()).filter_map(|it| it.before.as_ref());
+            notes.extend(deleted.filter_map(|it| {
+                it.discarded().map(|reason| message!("{key}: {reason}", key = it.key))
+            }));
+        }
+        served.retain(|it| it.key.leads_to_servers());
+        let ttl = served.iter().map(|it| it.facts().resolver_ttl.unwrap_or(it.data.ttl)).max();
+        let is_proxied = ttl.is_some() && served.iter().all(|it| it.facts().is_proxied);
+        let asked = service.ttl.seconds();
+        notes.extend(ttl.filter(|it| *it != asked && !is_proxied).map(|given| {
+            message!(
+                "record-ttl-wanted-provider-makes",
+                "a TTL of {asked} s is wanted, and the provider makes it {given} s"
+            )
+        }));
+        Ok(Self { ttl, is_proxied, notes })
+    }
+}

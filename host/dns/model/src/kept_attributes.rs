@@ -1,0 +1,181 @@
+//! Remembers the attributes at one name, so that a record gets them back when it is created again. Pure.
+//!
+//! The provider is the authority on a record that exists. Addresses, a CNAME and an ALIAS on one line stand in for one
+//! another, so each inherits from the others.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    AttributeSchema, AttributeSchemas, AttributeValue, Attributes, Desired, Ownership, RecordKey,
+    RecordSet, RecordValue, Refusal,
+};
+
+/// How many records of a name are remembered after they have gone.
+const MAX_GONE: usize = 200;
+
+/// The records that a name has or had. Those that were seen last come last.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeptAttributes(Vec<KeptRecord>);
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct KeptRecord {
+    key: RecordKey,
+    content: String,
+    attributes: Attributes,
+}
+
+impl KeptRecord {
+    fn is_in(&self, sets: &[&RecordSet]) -> bool {
+        sets.iter().any(|set| set.key == self.key && has(&set.data.values, &self.content))
+    }
+}
+
+fn has(values: &[RecordValue], content: &str) -> bool {
+    values.iter().any(|it| it.content == content)
+}
+
+fn stands_in(one: &RecordKey, other: &RecordKey) -> bool {
+    one.line == other.line
+        && (one.rtype == other.rtype || one.leads_to_servers() && other.leads_to_servers())
+}
+
+/// Whether a change has added a record, and has ended before the record got its attributes.
+fn is_half_made(set: &RecordSet, content: &str, owned: &Ownership) -> bool {
+    set.attributes(content).is_empty()
+        && owned.get(&set.key).is_some_and(|it| {
+            it.pending.contains(content)
+                && it.last.as_ref().is_none_or(|last| !has(&last.values, content))
+        })
+}
+
+impl KeptAttributes {
+    /// Whether no record has an attribute.
+    pub fn is_empty(&self) -> bool {
+        self.0.iter().all(|it| it.attributes.is_empty())
+    }
+
+    /// The [shared](Attributes::shared) attributes of these records.
+    pub fn of(&self, key: &RecordKey, values: &[RecordValue]) -> Attributes {
+        Attributes::shared(
+            self.0
+                .iter()
+                .filter(|it| it.key == *key && has(values, &it.content))
+                .map(|it| &it.attributes),
+        )
+    }
+
+    /// The same of all addresses that the name has had, so that a failover does not change them.
+    pub fn of_addresses(&self) -> Attributes {
+        let addresses = self.0.iter().filter(|it| matches!(it.key.rtype.as_str(), "A" | "AAAA"));
+        Attributes::shared(addresses.map(|it| &it.attributes))
+    }
+
+    /// Takes in what the provider has at the name. A change there also applies to the records that are gone and had the
+    /// same value: a proxy that is switched off during a failover stays off after the return.
+    pub fn learn(&mut self, standing: &[&RecordSet], owned: &Ownership) {
+        let (known, mut gone): (Vec<_>, Vec<_>) =
+            self.0.drain(..).partition(|it| it.is_in(standing));
+        for set in standing {
+            for content in set.data.contents() {
+                let mut attributes = set.attributes(content);
+                match known.iter().find(|it| it.content == content && it.key == set.key) {
+                    Some(before) if is_half_made(set, content, owned) => {
+                        attributes = &before.attributes
+                    }
+                    Some(before) if before.attributes != *attributes => {
+                        for other in gone.iter_mut().filter(|it| stands_in(&it.key, &set.key)) {
+                            follow(&mut other.attributes, &before.attributes, attributes);
+                        }
+                    }
+                    _ => {}
+                }
+                self.0.push(KeptRecord {
+                    key: set.key.clone(),
+                    content: content.to_owned(),
+                    attributes: attributes.clone().that_are_set(),
+                });
+            }
+        }
+        self.0.splice(..0, gone.split_off(gone.len().saturating_sub(MAX_GONE)));
+    }
+
+    /// Gives each value of a desired set the attributes that the provider would not have for it, and remembers them.
+    pub fn carry(
+        &mut self,
+        desired: &mut Desired,
+        standing: &[&RecordSet],
+        schemas: &AttributeSchemas,
+    ) {
+        let key = &desired.key;
+        let alike = Vec::from_iter(self.0.iter().filter(|it| stands_in(&it.key, key)).cloned());
+        let present = Vec::from_iter(alike.iter().filter(|it| it.is_in(standing)));
+        let mut switches = Attributes::shared(present.iter().map(|it| &it.attributes));
+        switches.0.retain(|_, it| *it == AttributeValue::Boolean(true));
+        let is_replaced = |it: &&KeptRecord| {
+            key.displaces(&it.key) || it.key == *key && !has(&desired.values, &it.content)
+        };
+        let mut replaced = present.iter().copied().filter(is_replaced);
+        let existing = standing.iter().find(|set| set.key == *key);
+        for RecordValue { content, .. } in &desired.values {
+            let is_own = |it: &KeptRecord| it.content == *content && it.key == *key;
+            let own = alike.iter().find(|it| is_own(it));
+            if own.zip(existing).is_some_and(|(it, set)| {
+                it.is_in(standing) && it.attributes.are_met_by(set.attributes(content))
+            }) {
+                continue;
+            }
+            let source =
+                own.or_else(|| replaced.next()).or(alike.last().filter(|_| present.is_empty()));
+            let mut carried = switches.over(source.map(|it| &it.attributes));
+            carried.0.retain(|name, value| {
+                AttributeSchema::fit(schemas, &key.rtype, name, value).is_ok_and(|it| it == *value)
+            });
+            let attributes = desired.attributes.over(Some(&carried)).that_are_set();
+            match self.0.iter_mut().find(|it| is_own(it)) {
+                Some(known) => known.attributes = attributes,
+                None => self.0.push(KeptRecord {
+                    key: key.clone(),
+                    content: content.clone(),
+                    attributes,
+                }),
+            }
+            desired.carried.insert(content.clone(), carried);
+        }
+    }
+}
+
+/// Makes the change from `before` to `after` in those attributes that are as in `before`.
+fn follow(attributes: &mut Attributes, before: &Attributes, after: &Attributes) {
+    for name in before.0.keys().chain(after.0.keys()) {
+        if attributes.0.get(name) == before.0.get(name) {
+            attributes.0.remove(name);
+            attributes.0.extend(after.0.get(name).map(|it| (name.clone(), it.clone())));
+        }
+    }
+}
+
+/// Leaves out the desired attributes that a provider cannot store, so that they keep no record from being written. Returns
+/// one warning for each reason.
+pub fn fit_attributes(desired: &mut [Desired], schemas: &AttributeSchemas) -> Vec<Refusal> {
+    let mut warnings = std::collections::BTreeMap::new();
+    for Desired { key, attributes, .. } in desired {
+        attributes.0.retain(|name, value| {
+            match AttributeSchema::fit(schemas, &key.rtype, name, value) {
+                Ok(fitting) => {
+                    *value = fitting;
+                    true
+                }
+                Err(reason) => {
+                    if value.is_set() {
+                        warnings.entry(reason).or_insert_with(|| key.clone());
+                    }
+                    false
+                }
+            }
+        });
+    }
+    warnings.into_iter().map(|(reason, key)| Refusal { key, reason }).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,138 @@
+//! Keeps names from moves that are not worth their cost. Pure.
+//!
+//! * A silence is no vote against a target until it has outlasted the patience of one of the names there.
+//! * A member that sees no server at all may have lost its own link, so its votes wait for the longest patience.
+//! * A line does not move while a verdict that would change the move is about to turn.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use portolan_health::{LineVote, TargetState, Votes};
+use portolan_lines::targets::{self, Target, TargetId};
+use portolan_lines::{Owners, Service};
+use portolan_steering_store::SteeringSnapshot;
+use portolan_types::Message;
+
+use super::observations::TargetObservation;
+use super::reports::{MemberReport, MemberReports};
+
+/// The patience of the names that depend on each target, in seconds.
+pub(super) struct Patience(HashMap<TargetId, BTreeSet<u32>>);
+
+impl Patience {
+    pub(super) fn of(snapshot: &SteeringSnapshot) -> Self {
+        let mut alike: BTreeMap<u32, Vec<&Service>> = BTreeMap::new();
+        for service in snapshot.services.values().map(|it| &it.document) {
+            alike.entry(snapshot.patience_s(service)).or_default().push(service);
+        }
+        let (mut all, addresses) = (Self(HashMap::new()), snapshot.addresses());
+        for (seconds, services) in alike {
+            let sites = snapshot.sites.values().map(|it| &it.document);
+            let sites = Vec::from_iter(
+                sites.filter(|site| services.iter().any(|it| it.runs_at(&site.code))),
+            );
+            for id in targets::all(&sites, services.into_iter(), &addresses).into_keys() {
+                all.0.entry(id).or_default().insert(seconds);
+            }
+        }
+        all
+    }
+
+    /// The reports as they count. Each silence is cut to the longest patience that it has outlasted, or left out unless
+    /// a verdict `can_store` it.
+    pub(super) fn apply(
+        &self,
+        mut reports: MemberReports,
+        snapshot: &SteeringSnapshot,
+        targets: &BTreeMap<TargetId, (Target, Vec<Message>)>,
+        can_store: bool,
+    ) -> MemberReports {
+        for member in &mut reports.0 {
+            let (is_blind, line) = (is_blind(member, targets), member.view.line().cloned());
+            for (id, seen) in &member.view.observations.clone() {
+                let Some(silent_s) = seen.silent_s else { continue };
+                let outlasted = self
+                    .0
+                    .get(id)
+                    .map_or(Some(0), |it| it.range(..=silent_s).next_back().copied())
+                    .filter(|_| !is_blind);
+                let mut counted = TargetObservation {
+                    silent_s: can_store.then(|| outlasted.unwrap_or(0)),
+                    ..seen.clone()
+                };
+                let is_excused = |line| {
+                    outlasted.is_none() && snapshot.verdict_on(line, id).is_some_and(|it| it.up)
+                };
+                if is_excused(None) {
+                    counted.state = TargetState::Up;
+                }
+                if seen.vote == Some(LineVote::Down) && is_excused(line.as_ref()) {
+                    counted.vote = Some(LineVote::Up);
+                }
+                member.view.observations.insert(id.clone(), counted);
+            }
+        }
+        reports
+    }
+}
+
+/// Whether a member checks several addresses, and misses all of them.
+fn is_blind(member: &MemberReport, targets: &BTreeMap<TargetId, (Target, Vec<Message>)>) -> bool {
+    let mut addresses = BTreeSet::new();
+    for (id, seen) in
+        member.view.observations.iter().filter(|it| it.1.state != TargetState::Unknown)
+    {
+        match targets.get(id).map(|it| &it.0) {
+            Some(Target::Member(id)) if *id == member.id => {}
+            _ if !seen.is_missed => return false,
+            Some(Target::Server { address, .. })
+                if seen.silent_s.is_some() || seen.state == TargetState::Up =>
+            {
+                addresses.insert(address);
+            }
+            _ => {}
+        }
+    }
+    addresses.len() > 1
+}
+
+/// The snapshot as it will be if the last probes are confirmed. None if no verdict would turn.
+pub(super) fn foreseen(
+    snapshot: &SteeringSnapshot,
+    reports: &MemberReports,
+    now_ms: u64,
+) -> Option<SteeringSnapshot> {
+    let mut foreseen = None;
+    for (key, stored) in &snapshot.verdicts {
+        let (id, verdict) = (TargetId(key.clone()), &stored.document);
+        let trend = |seen: &TargetObservation| match (seen.state, verdict.up) {
+            (TargetState::Unknown, _) => TargetState::Unknown,
+            (_, true) if seen.is_missed => TargetState::Down,
+            (_, true) if seen.silent_s.is_some() => TargetState::Up,
+            (_, false) if seen.reason.is_empty() => TargetState::Up,
+            (state, _) => state,
+        };
+        let votes = reports
+            .voters()
+            .map(|it| Some(it.observations()?.get(&id).map_or(TargetState::Unknown, trend)));
+        if let Some(turned) = verdict.judge(now_ms, &Votes::count(votes)) {
+            foreseen.get_or_insert_with(|| snapshot.clone()).verdicts[key].document = turned;
+        }
+    }
+    foreseen
+}
+
+/// Takes back the moves from `before` to `after` that are not `foreseen`, too. Returns whether there were any.
+pub(super) fn postpone(before: &Owners, after: &mut Owners, foreseen: &Owners) -> bool {
+    let mut is_postponed = false;
+    for (line, families) in before.lines.iter() {
+        for (family, owner) in families {
+            let [was, is, will_be] = [before, &*after, foreseen]
+                .map(|it| it.of(line, *family).map(|it| (&it.sites, &it.left_out)));
+            if is != was && is != will_be {
+                after.lines_mut().entry(line.clone()).or_default().insert(*family, owner.clone());
+                is_postponed = true;
+            }
+        }
+    }
+    is_postponed
+}

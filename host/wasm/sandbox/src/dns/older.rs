@@ -1,0 +1,85 @@
+//! The record sets of `portolan:dns` before its version 0.3.0, which have neither attributes nor facts.
+
+use wasmtime::component::{ComponentType, Lift, Lower};
+
+use super::{Facts, RecordKey, RecordValue};
+
+#[derive(ComponentType, Lift, Lower)]
+#[component(record)]
+pub(super) struct RecordSet {
+    key: RecordKey,
+    ttl: u32,
+    values: Vec<RecordValue>,
+    comment: Option<String>,
+    handle: String,
+    extras: String,
+}
+
+impl From<RecordSet> for super::RecordSet {
+    fn from(RecordSet { key, ttl, values, comment, handle, extras }: RecordSet) -> Self {
+        Self {
+            key,
+            ttl,
+            values,
+            comment,
+            handle,
+            extras,
+            attributes: Vec::new(),
+            facts: Facts::NONE,
+        }
+    }
+}
+
+impl From<&super::RecordSet> for RecordSet {
+    fn from(new: &super::RecordSet) -> Self {
+        let super::RecordSet { key, ttl, values, comment, handle, extras, .. } = new.clone();
+        Self { key, ttl, values, comment, handle, extras }
+    }
+}
+
+/// In 0.1.0, which has no `total`.
+#[derive(ComponentType, Lift)]
+#[component(record)]
+pub(super) struct PageV1 {
+    sets: Vec<RecordSet>,
+    next: Option<String>,
+}
+
+impl From<PageV1> for super::RecordPage {
+    fn from(PageV1 { sets, next }: PageV1) -> Self {
+        PageV2 { sets, next, total: None }.into()
+    }
+}
+
+/// In 0.2.0.
+#[derive(ComponentType, Lift)]
+#[component(record)]
+pub(super) struct PageV2 {
+    sets: Vec<RecordSet>,
+    next: Option<String>,
+    total: Option<u32>,
+}
+
+impl From<PageV2> for super::RecordPage {
+    fn from(PageV2 { sets, next, total }: PageV2) -> Self {
+        Self { sets: sets.into_iter().map(Into::into).collect(), next, total }
+    }
+}
+
+#[derive(ComponentType, Lower)]
+#[component(record)]
+pub(super) struct Change {
+    key: RecordKey,
+    before: Option<RecordSet>,
+    after: Option<RecordSet>,
+}
+
+impl From<&super::Change> for Change {
+    fn from(new: &super::Change) -> Self {
+        Self {
+            key: new.key.clone(),
+            before: new.before.as_ref().map(Into::into),
+            after: new.after.as_ref().map(Into::into),
+        }
+    }
+}

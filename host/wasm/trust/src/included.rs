@@ -1,0 +1,80 @@
+//! An included plugin has the trust of the program that brings it, so its new version takes over after an upgrade.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use portolan_consensus::{Consistency, Feature};
+use portolan_sandbox::{CredentialAsk, Plugin};
+
+use crate::{PluginTrust, PluginsError, Trusted, VersionDiff};
+
+/// Asks with the name of a plugin for the digest of the included version, unless a file takes its place.
+const OFFERS: &str = "plugin-included";
+const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
+/// Who accepts such a version.
+const BY: &str = "the upgrade of all members";
+
+impl PluginTrust {
+    pub(crate) fn tell_what_is_included(self: &Arc<Self>) {
+        let plugins = Arc::downgrade(self);
+        self.member.on_ask(OFFERS, move |name| {
+            let digest = plugins
+                .upgrade()
+                .and_then(|it| it.plugins.offered_digest(str::from_utf8(&name).ok()?));
+            std::future::ready(digest.unwrap_or_default().into())
+        });
+    }
+
+    /// Accepts the included versions that all members have. One that does not qualify stays held for an operator.
+    pub(crate) async fn upgrade_included(&self) -> Result<(), PluginsError> {
+        if !self.member.has_feature(Feature::RecordAttributes) {
+            return Ok(());
+        }
+        for (name, trusted) in self.records(Consistency::Stale).await? {
+            if let Some(digest) = self.plugins.offered_digest(&name)
+                && !trusted.replaces_included
+                && digest != trusted.digest.to_string()
+                && self.is_offered_by_all(&name, digest).await
+                && let Some(new) = self.plugins.prepare_version(digest).await
+                && self.plugins.get(&name).is_some_and(|old| succeeds(&new, &old, &trusted))
+                && let Some(package) = self.plugins.included_package(digest)
+                && let Err(error) = self.take_in(&name, package, (BY, false), Some(&trusted)).await
+            {
+                tracing::debug!(plugin = name, %error, "the included version stays held");
+            }
+        }
+        Ok(())
+    }
+
+    async fn is_offered_by_all(&self, name: &str, digest: &str) -> bool {
+        for id in self.member.addresses().into_keys().filter(|id| *id != self.member.id()) {
+            let answer = self.member.ask(id, OFFERS, name.into(), ANSWERS_WITHIN).await;
+            if !answer.is_ok_and(|it| it == digest.as_bytes()) {
+                return false;
+            }
+        }
+        true
+    }
+}
+
+/// Whether `new` is a later build of the same plugin, and asks for no more rights. Somebody's own plugin may have the name
+/// of an included one.
+fn succeeds(new: &Plugin, old: &Plugin, trusted: &Trusted) -> bool {
+    let (manifest, before) = (new.manifest(), old.manifest());
+    let diff = VersionDiff::new(
+        trusted.clone(),
+        manifest.version.clone(),
+        &manifest.asks(),
+        new.imports(),
+    );
+    let was_granted = |ask: &CredentialAsk| {
+        before.credentials.iter().any(|it| {
+            (&it.name, &it.token) == (&ask.name, &ask.token)
+                && ask.uses.iter().all(|way| it.uses.contains(way))
+        })
+    };
+    (&manifest.description, manifest.provenance()) == (&before.description, before.provenance())
+        && diff.hosts.is_empty()
+        && diff.uncovered_tokens.is_empty()
+        && diff.credentials.iter().all(was_granted)
+}

@@ -1,0 +1,50 @@
+//! The comments of a record set. Those of other accounts are the attribute `comments`, each as `ACCOUNT: TEXT`. Pure.
+
+use portolan_plugin::attributes::AttributeValue;
+use portolan_plugin::dns::{Error, RecordSet};
+
+use crate::api::Comment;
+
+pub(crate) const ATTRIBUTE: &str = "comments";
+/// The account of our own comment.
+pub(crate) const ACCOUNT: &str = "portolan";
+
+fn entry(comment: &Comment) -> String {
+    format!("{}: {}", comment.account, comment.content)
+}
+
+/// The same set with the comments that the server has for it.
+pub(crate) fn read(set: RecordSet, standing: &[Comment]) -> RecordSet {
+    let ours = standing.iter().find(|it| it.account == ACCOUNT);
+    let others = standing.iter().filter(|it| it.account != ACCOUNT).map(entry);
+    RecordSet { comment: ours.map(|it| it.content.clone()), ..set }
+        .with_shared_attribute(ATTRIBUTE, &AttributeValue::Texts(others.collect()))
+}
+
+/// Refuses an entry that would not read back.
+pub(crate) fn check(wanted: &RecordSet) -> Result<(), Error> {
+    let mut entries =
+        wanted.shared_attribute(ATTRIBUTE).into_iter().flat_map(AttributeValue::into_texts);
+    match entries.all(|it| it.split_once(": ").is_some_and(|(account, _)| account != ACCOUNT)) {
+        true => Ok(()),
+        false => Err(Error::Invalid(format!(
+            "each entry of `{ATTRIBUTE}` is `ACCOUNT: TEXT`, with another account than `{ACCOUNT}`"
+        ))),
+    }
+}
+
+/// The comments to write. `None` if they do not change, so that a backend without comments never gets any.
+pub(crate) fn written(wanted: &RecordSet, standing: &[Comment]) -> Option<Vec<Comment>> {
+    let mut entries = match wanted.shared_attribute(ATTRIBUTE) {
+        Some(named) => named.into_texts(),
+        None => standing.iter().filter(|it| it.account != ACCOUNT).map(entry).collect(),
+    };
+    entries.extend(wanted.comment.iter().map(|it| format!("{ACCOUNT}: {it}")));
+    let all = Vec::from_iter(entries.iter().map(|text| {
+        let (account, content) = text.split_once(": ").unwrap_or_default();
+        let new =
+            || Comment { content: content.into(), account: account.into(), modified_at: None };
+        standing.iter().find(|it| entry(it) == *text).cloned().unwrap_or_else(new)
+    }));
+    (all.len() != standing.len() || !all.iter().all(|it| standing.contains(it))).then_some(all)
+}

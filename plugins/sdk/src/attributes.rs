@@ -1,0 +1,236 @@
+//! What a service stores with a record besides its data, and how it serves the record.
+//!
+//! A provider declares its attributes in the manifest, and is exported with `export_provider!(Acme, attributes)`. It adds
+//! them to what it reads with [`Record::with_attributes`] or [`RecordSet::with_attribute`], and writes those that
+//! [`RecordSet::attribute`] finds in a desired set. `wit/dns-0.3.0/provider.wit` has the rules.
+//!
+//! The SDK's structs cannot gain fields without breaking their users. So within a plugin, attributes and facts travel at the
+//! end of `extras`, in a form that only this module knows.
+
+mod export;
+
+pub use crate::bindings::attributed::exports::portolan::dns::provider::{
+    AttributeValue, Facts, Restriction,
+};
+use crate::dns::RecordSet;
+use crate::records::Record;
+
+/// Begins each entry. An attribute has the fields content, name, kind and texts. A fact has an empty content.
+const ENTRY: char = '\u{1e}';
+/// Ends each field.
+const FIELD: char = '\u{1f}';
+
+impl AttributeValue {
+    /// Whether a record with this value has the attribute.
+    pub fn is_set(&self) -> bool {
+        match self {
+            Self::Boolean(is_on) => *is_on,
+            Self::Text(text) => !text.is_empty(),
+            Self::Texts(texts) => !texts.is_empty(),
+        }
+    }
+
+    /// The text; empty for another type.
+    pub fn into_text(self) -> String {
+        if let Self::Text(text) = self { text } else { String::new() }
+    }
+
+    /// The texts; none for another type.
+    pub fn into_texts(self) -> Vec<String> {
+        if let Self::Texts(texts) = self { texts } else { Vec::new() }
+    }
+
+    fn is_met_by(&self, standing: Option<&Self>) -> bool {
+        match (self, standing) {
+            (Self::Texts(one), Some(Self::Texts(other))) => {
+                one.len() == other.len() && one.iter().all(|it| other.contains(it))
+            }
+            (_, Some(standing)) => self == standing,
+            (_, None) => !self.is_set(),
+        }
+    }
+}
+
+impl From<Option<String>> for AttributeValue {
+    fn from(text: Option<String>) -> Self {
+        Self::Text(text.unwrap_or_default())
+    }
+}
+
+impl Record {
+    /// The same record with these attributes, and with its lock as a fact. Its content must not change afterwards.
+    #[must_use]
+    pub fn with_attributes(mut self, attributes: &[(&str, AttributeValue)]) -> Self {
+        for (name, value) in attributes.iter().filter(|(_, value)| value.is_set()) {
+            push(&mut self.extras, &self.value.content, name, value);
+        }
+        if let Some(reason) = &self.locked {
+            push(&mut self.extras, "", "locked", &AttributeValue::Text(reason.clone()));
+        }
+        self
+    }
+
+    /// The value of an attribute, if the record has it.
+    pub fn attribute(&self, name: &str) -> Option<AttributeValue> {
+        find(&self.extras, &self.value.content, name)
+    }
+}
+
+impl RecordSet {
+    /// The value of an attribute for one content. In a desired set, none means that it stays as it is.
+    pub fn attribute(&self, content: &str, name: &str) -> Option<AttributeValue> {
+        find(&self.extras, content, name)
+    }
+
+    /// The value of an attribute that the service stores once for the set.
+    pub fn shared_attribute(&self, name: &str) -> Option<AttributeValue> {
+        entries(&self.extras).find(|it| !it.0.is_empty() && it.1 == name).map(|it| it.2)
+    }
+
+    /// The same set, in which one content has this attribute.
+    #[must_use]
+    pub fn with_attribute(mut self, content: &str, name: &str, value: &AttributeValue) -> Self {
+        push(&mut self.extras, content, name, value);
+        self
+    }
+
+    /// The same set that was read, in which all values have this attribute if it is set.
+    #[must_use]
+    pub fn with_shared_attribute(mut self, name: &str, value: &AttributeValue) -> Self {
+        for it in self.values.iter().filter(|_| value.is_set()) {
+            push(&mut self.extras, &it.content, name, value);
+        }
+        self
+    }
+
+    /// Whether this set has the attributes that a desired one names.
+    pub fn has_attributes_of(&self, wanted: &Self) -> bool {
+        are_met(wanted, None, &self.extras)
+    }
+
+    /// How the service serves it.
+    pub fn facts(&self) -> Facts {
+        let text = |name| find(&self.extras, "", name).map(AttributeValue::into_text);
+        Facts {
+            proxied: text("proxied").is_some(),
+            resolver_ttl: text("ttl").and_then(|it| it.parse().ok()),
+            restriction: text("alias")
+                .map(Restriction::Alias)
+                .or_else(|| text("locked").map(Restriction::Locked)),
+        }
+    }
+
+    /// The same set, whose clients get addresses of the service.
+    #[must_use]
+    pub fn behind_proxy(self) -> Self {
+        self.with_fact("proxied", String::new())
+    }
+
+    /// The same set, which resolvers keep for so many seconds whatever its TTL says.
+    #[must_use]
+    pub fn with_resolver_ttl(self, seconds: u32) -> Self {
+        self.with_fact("ttl", seconds.to_string())
+    }
+
+    /// The same set, which the daemon cannot change if there is a restriction.
+    #[must_use]
+    pub fn restricted(self, restriction: Option<Restriction>) -> Self {
+        match restriction {
+            Some(Restriction::Locked(reason)) => self.with_fact("locked", reason),
+            Some(Restriction::Alias(reason)) => self.with_fact("alias", reason),
+            None => self,
+        }
+    }
+
+    fn with_fact(self, name: &str, text: String) -> Self {
+        match find(&self.extras, "", name) {
+            Some(_) => self,
+            None => self.with_attribute("", name, &AttributeValue::Text(text)),
+        }
+    }
+}
+
+/// Whether `extras` have the attributes of a desired set, or those of one of its contents.
+pub(crate) fn are_met(wanted: &RecordSet, only: Option<&str>, extras: &str) -> bool {
+    entries(&wanted.extras)
+        .filter(|it| !it.0.is_empty() && only.is_none_or(|only| only == it.0))
+        .all(|(content, name, value)| value.is_met_by(find(extras, content, name).as_ref()))
+}
+
+/// The plugin's own part of `extras`, and the entries.
+pub(crate) fn split(extras: &str) -> (&str, &str) {
+    extras.split_at_checked(extras.find(ENTRY).unwrap_or(extras.len())).unwrap_or_default()
+}
+
+fn push(extras: &mut String, content: &str, name: &str, value: &AttributeValue) {
+    let (kind, texts) = match value {
+        AttributeValue::Boolean(is_on) => (if *is_on { "on" } else { "off" }, &[][..]),
+        AttributeValue::Text(text) => ("text", std::slice::from_ref(text)),
+        AttributeValue::Texts(texts) => ("texts", &texts[..]),
+    };
+    extras.push(ENTRY);
+    for field in [content, name, kind].into_iter().chain(texts.iter().map(String::as_str)) {
+        extras.extend(field.chars().filter(|it| ![ENTRY, FIELD].contains(it)));
+        extras.push(FIELD);
+    }
+}
+
+/// The content, the name and the value of each entry.
+fn entries(extras: &str) -> impl Iterator<Item = (&str, &str, AttributeValue)> {
+    extras.split(ENTRY).skip(1).filter_map(entry)
+}
+
+fn entry(text: &str) -> Option<(&str, &str, AttributeValue)> {
+    let mut fields = text.split_terminator(FIELD);
+    let (content, name) = (fields.next()?, fields.next()?);
+    let value = match fields.next()? {
+        "text" => AttributeValue::Text(fields.next()?.to_owned()),
+        "texts" => AttributeValue::Texts(fields.map(str::to_owned).collect()),
+        kind => AttributeValue::Boolean(kind == "on"),
+    };
+    Some((content, name, value))
+}
+
+fn find(extras: &str, content: &str, name: &str) -> Option<AttributeValue> {
+    let of_content = extras.split(ENTRY).skip(1).filter(|it| it.starts_with(content));
+    of_content.filter_map(entry).find(|it| (it.0, it.1) == (content, name)).map(|it| it.2)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::dns::RecordKey;
+
+    fn set() -> RecordSet {
+        RecordSet::new(RecordKey::new("a.test".into(), "A".into(), "default"), 60, vec![])
+    }
+
+    #[test]
+    fn values_read_back_for_their_content_alone() {
+        use AttributeValue::{Boolean, Text, Texts};
+        for value in [
+            Boolean(false),
+            Boolean(true),
+            Text(String::new()),
+            Text("机房\n7".into()),
+            Texts(vec![]),
+            Texts(vec![String::new(), "a".into()]),
+        ] {
+            let set = set().with_attribute("192.0.2.10", "note", &value);
+            assert_eq!(set.attribute("192.0.2.10", "note"), Some(value));
+            assert_eq!(set.attribute("192.0.2.1", "note"), None);
+        }
+    }
+
+    #[test]
+    fn a_text_cannot_pose_as_a_fact() {
+        let proxied = set().behind_proxy();
+        assert!(proxied.facts().proxied);
+        assert!(
+            !set()
+                .with_attribute("192.0.2.1", "note", &AttributeValue::Text(proxied.extras))
+                .facts()
+                .proxied
+        );
+    }
+}
