@@ -1,6 +1,6 @@
 PORTOLAN ?= portolan
 GO       ?= go
-WIT      := ../../wit/records-0.3.0
+WIT      := ../../wit/records-0.4.0
 
 .DELETE_ON_ERROR:
 

@@ -104,7 +104,7 @@ async fn ready_ms(home: &Path) -> f64 {
 async fn idle_mb(home: &Path, count: usize) -> f64 {
     let component = format!("{EXAMPLES}/rust/component.wasm");
     let mut member =
-        with_copies(home, &component, "portolan:records/records-provider@0.3.0", count);
+        with_copies(home, &component, "portolan:records/records-provider@0.4.0", count);
     member.start_ready().await;
     tokio::time::sleep(SETTLE).await;
     let resident = member.running().resident_bytes();

@@ -31,6 +31,11 @@ async fn service(folder: &Path) -> (Child, String, String) {
 
 /// Starts a plugin `acme` with these flags, and runs its tests. Returns its folder, and what they have printed.
 pub(crate) async fn started(home: &Path, flags: &str) -> (PathBuf, String) {
+    started_with(home, flags, |_| {}).await
+}
+
+/// The same, with an edit before the plugin is built.
+async fn started_with(home: &Path, flags: &str, edit: impl FnOnce(&Path)) -> (PathBuf, String) {
     // Compilers keep what they have made of other people's code, as on an author's machine.
     let caches = portolan_tests::target().join("tmp/authors");
     fs::create_dir_all(&caches).unwrap();
@@ -41,6 +46,7 @@ pub(crate) async fn started(home: &Path, flags: &str) -> (PathBuf, String) {
     }
     let folder = home.join("acme");
     ran(&format!("plugin new {flags} {}", folder.display()), &[]).await.done();
+    edit(&folder);
     let mut make = make(home, &folder, "test");
     make.env("CARGO_BUILD_BUILD_DIR", caches.join("cargo"));
     make.env("GOCACHE", caches.join("go"));
@@ -308,4 +314,21 @@ async fn the_example_for_haproxy_moves_the_clients_of_a_real_one() {
         .unwrap();
     let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert!(output.status.success() && said.contains("passes the conformance suite"), "{said}");
+}
+
+#[tokio::test]
+async fn a_provider_for_records_0_3_0_still_passes_the_conformance_suite() {
+    let home = TempDir::new().unwrap();
+    let without_attributes = |folder: &Path| {
+        let older = include_str!("../../wit/records-0.3.0/records.wit");
+        fs::write(folder.join("wit/records.wit"), older).unwrap();
+        go::replace(&folder.join("manifest.json"), "@0.4.0", "@0.3.0");
+        let mut source =
+            fs::read_to_string(folder.join("src/lib.rs")).unwrap().replace("Facts, ", "");
+        let from = source.find("attributes:").unwrap();
+        source.drain(from..from + source[from..].find("},").unwrap() + 2);
+        fs::write(folder.join("src/lib.rs"), source).unwrap();
+    };
+    let (_, said) = started_with(home.path(), "--lang rust", without_attributes).await;
+    assert!(said.contains("passes the conformance suite"), "{said}");
 }

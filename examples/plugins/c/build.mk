@@ -6,7 +6,7 @@ component.wasm: provider.c json.h bindings/wit.c | .venv/bin/python-zig
 	  provider.c bindings/wit.c bindings/wit_component_type.o -o $@
 
 bindings/wit.c: wit/records.wit | $(WIT_BINDGEN)
-	$(WIT_BINDGEN) c wit --out-dir bindings --rename-world wit --rename portolan:records/records@0.3.0=records \
+	$(WIT_BINDGEN) c wit --out-dir bindings --rename-world wit --rename portolan:records/records@0.4.0=records \
 	  --rename portolan:plugin/http@0.2.0=http --rename portolan:plugin/settings@0.2.0=settings
 
 .tools/bin/wit-bindgen:

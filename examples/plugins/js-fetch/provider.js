@@ -41,7 +41,13 @@ export const records = {
   },
 };
 
-const fromApi = ({ type, ...record }) => ({ ...record, rtype: type, line: "default" });
+const fromApi = ({ type, ...record }) => ({
+  ...record,
+  rtype: type,
+  line: "default",
+  attributes: [],
+  facts: { proxied: false },
+});
 const toApi = ({ name, rtype, ttl, content, weight, paused }) => ({ name, type: rtype, ttl, content, weight, paused });
 
 // Sends one request, and returns the JSON of its response.

@@ -8,6 +8,7 @@ from componentize_py_types import Err
 from wit_world import exports
 from wit_world.exports.records import (
     DnsRecord,
+    Facts,
     Failure_NoResponse,
     Failure_Refused,
     Page,
@@ -68,6 +69,8 @@ def from_api(record):
         content=record["content"],
         weight=record["weight"],
         paused=record["paused"],
+        attributes=[],
+        facts=Facts(proxied=False, resolver_ttl=None, restriction=None),
     )
 
 

@@ -1,7 +1,7 @@
 //! Plugins in Go. Their bindings are written by hand, so every function of the host is tried.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use axum::Router;
 use axum::http::HeaderMap;
@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::process::Command;
 
-use super::{a_new_provider_changes_a_record, started};
+use super::{a_new_provider_changes_a_record, make, printed, started};
 use crate::access::ran;
 use crate::stage::{RealStage, key_in, takes_write};
 
@@ -146,8 +146,29 @@ async fn built(home: &Path, flags: &str, edit: impl FnOnce(&Path)) -> String {
     folder
 }
 
-fn replace(file: &Path, old: &str, new: &str) {
+pub(super) fn replace(file: &Path, old: &str, new: &str) {
     let text = fs::read_to_string(file).unwrap();
     assert!(text.contains(old), "{text}");
     fs::write(file, text.replace(old, new)).unwrap();
+}
+
+#[tokio::test]
+#[ignore = "it needs Go, and compiling it takes a minute: `make examples`"]
+async fn the_attributes_of_a_provider_with_single_records_reach_its_service_and_return() {
+    let home = TempDir::new().unwrap();
+    let add_remarks = |folder: &Path| {
+        let declared = r#""attributes": {"remark": {"type": "string"}}, "hosts""#;
+        replace(&folder.join("manifest.json"), r#""hosts""#, declared);
+        let source = folder.join("provider.go");
+        replace(&source, "`json:\"paused\"`", "`json:\"paused\"`\nNotes []records.Attribute");
+        replace(&source, "Paused: r.Paused,", "Paused: r.Paused, Attributes: r.Notes,");
+        replace(&source, "Paused: r.Paused}", "Paused: r.Paused, Notes: r.Attributes}");
+    };
+    let acme = PathBuf::from(built(home.path(), "", add_remarks).await);
+    let forgetful = make(home.path(), &acme, "test").output().await.unwrap();
+    assert!(format!("{forgetful:?}").contains("`remark` should be"), "{forgetful:?}");
+
+    replace(&acme.join("service.py"), "new |= {", r#"new |= {"Notes": given.get("Notes"), "#);
+    let said = printed(make(home.path(), &acme, "test")).await;
+    assert!(said.contains("passes the conformance suite"), "{said}");
 }

@@ -1,7 +1,7 @@
 //! A DNS provider for the service in service.py. wit/records.wit says what each function does.
 
 use exports::portolan::records::records::{
-    DnsRecord, Failure, Guest, Objection, Page, Refusal, Service, WeightRange, ZoneRef,
+    DnsRecord, Facts, Failure, Guest, Objection, Page, Refusal, Service, WeightRange, ZoneRef,
 };
 use portolan::plugin::http::{self, Method, Request, Response};
 use portolan::plugin::settings;
@@ -114,6 +114,12 @@ fn from_api(record: ApiRecord) -> DnsRecord {
         content: record.content,
         weight: record.weight,
         paused: record.paused,
+        attributes: Vec::new(),
+        facts: Facts {
+            proxied: false,
+            resolver_ttl: None,
+            restriction: None,
+        },
     }
 }
 

@@ -85,6 +85,8 @@ const fromApi = ({ name, type, ttl, values }) => ({
   values: values.map(({ content, weight, paused }) => ({ content, weight, enabled: !paused })),
   handle: "",
   extras: "",
+  attributes: [],
+  facts: { proxied: false },
 });
 
 // As JSON with sorted values, so that sets can be compared. One that does not exist has no values.

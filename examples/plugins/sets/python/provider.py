@@ -101,7 +101,8 @@ def normal(wanted: dns.RecordSet) -> Ok | Err:
 def from_api(found: dict[str, Any]) -> dns.RecordSet:
     key = dns.RecordKey(found["name"], found["type"], LINE, set_id="")
     values = [dns.RecordValue(value["content"], value["weight"], not value["paused"]) for value in found["values"]]
-    return dns.RecordSet(key, found["ttl"], values, comment=None, handle="", extras="")
+    facts = dns.Facts(proxied=False, resolver_ttl=None, restriction=None)
+    return dns.RecordSet(key, found["ttl"], values, comment=None, handle="", extras="", attributes=[], facts=facts)
 
 
 def to_api(key: dns.RecordKey, record_set: dns.RecordSet | None) -> dict[str, Any]:

@@ -42,8 +42,8 @@ impl World {
     /// Its name in a manifest.
     pub(crate) fn id(self) -> &'static str {
         match self {
-            Self::RecordsProvider => "portolan:records/records-provider@0.3.0",
-            Self::DnsProvider => "portolan:dns/dns-provider@0.2.0",
+            Self::RecordsProvider => "portolan:records/records-provider@0.4.0",
+            Self::DnsProvider => "portolan:dns/dns-provider@0.3.0",
             Self::MigrationPolicy => "portolan:migration/migration-policy@0.2.0",
             Self::Notifier => "portolan:notify/notifier@0.1.0",
             Self::SteeringPolicy => "portolan:steering/steering-policy@0.1.0",
@@ -54,8 +54,8 @@ impl World {
     /// Its package with `deps`, as the tools of all languages read it, and the manual.
     pub(crate) fn files(self) -> Vec<File<'static>> {
         let own: Files = match self {
-            Self::RecordsProvider => files!("wit/records-0.3.0": "records.wit"),
-            Self::DnsProvider => files!("wit/dns-0.2.0": "provider.wit"),
+            Self::RecordsProvider => files!("wit/records-0.4.0": "records.wit"),
+            Self::DnsProvider => files!("wit/dns-0.3.0": "provider.wit"),
             Self::MigrationPolicy => files!("wit/migration-0.2.0": "policy.wit"),
             Self::Notifier => return [NOTIFY, NOTIFIERS, IMPORTS, MANUAL].concat(),
             Self::SiteResource => return [SITE, SITE_RESOURCES, IMPORTS, MANUAL].concat(),

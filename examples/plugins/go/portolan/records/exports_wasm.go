@@ -8,22 +8,22 @@ import (
 	"portolan/internal/abi"
 )
 
-//go:wasmexport portolan:records/records@0.3.0#describe
+//go:wasmexport portolan:records/records@0.4.0#describe
 func describe() uint32 {
 	return answer(Provider.Describe)
 }
 
-//go:wasmexport portolan:records/records@0.3.0#list-zones
+//go:wasmexport portolan:records/records@0.4.0#list-zones
 func listZones() uint32 {
 	return answer(Provider.ListZones)
 }
 
-//go:wasmexport portolan:records/records@0.3.0#find-zone
+//go:wasmexport portolan:records/records@0.4.0#find-zone
 func findZone(a, b uint32) uint32 {
 	return answer(func(provider Provider) (string, error) { return provider.FindZone(abi.Argument[string](a, b)) })
 }
 
-//go:wasmexport portolan:records/records@0.3.0#list-records
+//go:wasmexport portolan:records/records@0.4.0#list-records
 func listRecords(a, b, c, d, e, f, g, h, i, j uint32) uint32 {
 	zone := abi.Argument[Zone](a, b, c, d)
 	name, cursor := abi.Argument[optionalText](e, f, g), abi.Argument[optionalText](h, i, j)
@@ -33,7 +33,7 @@ func listRecords(a, b, c, d, e, f, g, h, i, j uint32) uint32 {
 	})
 }
 
-//go:wasmexport portolan:records/records@0.3.0#check-records
+//go:wasmexport portolan:records/records@0.4.0#check-records
 func checkRecords(a, b uint32) uint32 {
 	provider, err := configured()
 	if err != nil {
@@ -43,17 +43,17 @@ func checkRecords(a, b uint32) uint32 {
 	return abi.Lower(provider.CheckRecords(abi.Argument[[]Record](a, b)))
 }
 
-//go:wasmexport portolan:records/records@0.3.0#add-record
+//go:wasmexport portolan:records/records@0.4.0#add-record
 func addRecord(address uint32) uint32 {
 	return change(Provider.AddRecord, address)
 }
 
-//go:wasmexport portolan:records/records@0.3.0#update-record
+//go:wasmexport portolan:records/records@0.4.0#update-record
 func updateRecord(address uint32) uint32 {
 	return change(Provider.UpdateRecord, address)
 }
 
-//go:wasmexport portolan:records/records@0.3.0#delete-record
+//go:wasmexport portolan:records/records@0.4.0#delete-record
 func deleteRecord(address uint32) uint32 {
 	return change(Provider.DeleteRecord, address)
 }

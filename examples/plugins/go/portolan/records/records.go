@@ -3,7 +3,11 @@
 // Its structs have the fields of that file in the same order, which is how they reach the daemon: do not change them.
 package records
 
-import "fmt"
+import (
+	"fmt"
+
+	"portolan/internal/abi"
+)
 
 // Provider is a DNS service that lists, adds, updates and deletes single records. Each call has a fresh instance.
 //
@@ -68,6 +72,37 @@ type Record struct {
 	Content string  // As in a zone file: 10 mail.example.com.
 	Weight  *uint32 // Its share of the answers. Only with Service.Weights.
 	Paused  bool    // Whether it is kept but not served. Only with Service.CanPause.
+
+	Attributes []Attribute // Only those that the manifest declares.
+	Facts      Facts
+}
+
+// Attribute is something that the service stores with a record besides its data, such as a remark.
+type Attribute struct {
+	Name  string
+	Value AttributeValue
+}
+
+// AttributeValue has exactly one of its fields. False and empty values mean that the record lacks the attribute.
+type AttributeValue struct {
+	_       abi.Variant
+	Boolean *bool
+	Text    *string
+	Texts   *[]string
+}
+
+// Facts say how the service serves a record.
+type Facts struct {
+	Proxied     bool    // Whether clients get addresses of the service.
+	ResolverTTL *uint32 // How long resolvers keep the answer, if TTL does not say that.
+	Restriction *Restriction
+}
+
+// Restriction says in exactly one of its fields why the daemon cannot change a record.
+type Restriction struct {
+	_      abi.Variant
+	Locked *string
+	Alias  *string
 }
 
 // Page is a part of a list.

@@ -1,8 +1,8 @@
 //! A DNS provider for the record sets of the service in service.py. wit/provider.wit says what each function does.
 
 use exports::portolan::dns::provider::{
-    Caps, Change, DnsLine, Error, Features, Guest, Outcome, RecordKey, RecordPage, RecordSet,
-    RecordValue, Throttle, Zone, ZonePage, ZoneRef,
+    Caps, Change, DnsLine, Error, Facts, Features, Guest, Outcome, RecordKey, RecordPage,
+    RecordSet, RecordValue, Throttle, Zone, ZonePage, ZoneRef,
 };
 use portolan::plugin::http::{self, Method, Request, Response};
 use portolan::plugin::settings;
@@ -190,6 +190,12 @@ fn from_api(set: ApiSet) -> RecordSet {
         comment: None,
         handle: String::new(),
         extras: String::new(),
+        attributes: Vec::new(),
+        facts: Facts {
+            proxied: false,
+            resolver_ttl: None,
+            restriction: None,
+        },
     }
 }
 
