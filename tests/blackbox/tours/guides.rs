@@ -22,6 +22,7 @@ macro_rules! guides {
 guides! {
     quick_start: "quick-start",
     alibaba_cloud: "alibaba-cloud",
+    cloudflare: "cloudflare",
     isp_lines: "isp-lines",
     replace_sentinel: "replace-sentinel",
     kvrocks: "kvrocks",
