@@ -30,8 +30,12 @@ async fn has_keys(member: &Daemon, name: &str) {
 
 pub(crate) fn copy(from: &Path, to: &Path) {
     let mut copy = Command::new("cp");
-    copy.arg("-a").arg(from).arg(to);
-    assert!(copy.status().unwrap().success());
+    let copied = copy.env("LC_ALL", "C").arg("-a").arg(from).arg(to).output().unwrap();
+    // A running member may rename a temporary file after `cp` has listed it.
+    let is_renamed = |line: &str| line.contains(".new'") && line.contains("No such file");
+    let errors = String::from_utf8_lossy(&copied.stderr);
+    let is_excused = !errors.is_empty() && errors.lines().all(is_renamed);
+    assert!(copied.status.success() || is_excused, "{errors}");
 }
 
 /// Replaces `data` with the copy.
