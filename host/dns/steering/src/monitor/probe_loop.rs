@@ -62,7 +62,7 @@ impl ProbeLoop<'_> {
                     }
                     let now = Instant::now();
                     observations.set(id, watch.record((attempt, &result), vantage, now_ms(), now));
-                    let has_timed_out = matches!(result, Err(ProbeFailure::Silent(_))) && now >= attempt.overdue_at;
+                    let has_timed_out = matches!(result, Err(ProbeFailure::Silent(_))) && attempt.has_expired(now);
                     if !watch.awaits_late_answer() {
                         late.clear();
                     } else if late.is_empty() && has_timed_out && prober.may_overlap(target) {

@@ -47,6 +47,13 @@ pub(crate) struct Attempt {
     elsewhere: Option<Elsewhere>,
 }
 
+impl Attempt {
+    /// Whether the probe has had its whole timeout. After a slow answer, that is sooner than it is overdue.
+    pub(crate) fn has_expired(&self, now: Instant) -> bool {
+        now >= self.began + self.timeout
+    }
+}
+
 pub(crate) struct TargetWatch<'a> {
     pub(crate) id: &'a TargetId,
     pub(crate) target: &'a Target,

@@ -179,3 +179,10 @@ async fn a_slow_server_and_a_lossy_link_stay_within_the_patience_of_a_minutes_tt
     assert!(matches!(longest_silence(60, lossy).await, Some(1..6)));
     assert_eq!(longest_silence(1, || 60_000).await, Some(u32::MAX));
 }
+
+#[tokio::test(start_paused = true)]
+async fn late_answers_count_also_after_an_answer_that_came_just_in_time() {
+    let first = Mutex::new(Some(1_400));
+    let silence = longest_silence(2, || first.lock().take().unwrap_or(2_000)).await;
+    assert!(matches!(silence, Some(0..6)), "{silence:?}");
+}
