@@ -100,8 +100,10 @@ pub(crate) fn properties(set: &RecordSet) -> Result<Value, String> {
     if let Some(metadata) = set.shared_attribute("metadata") {
         properties["metadata"] = json!({});
         for entry in metadata.into_texts() {
-            let (name, value) =
-                entry.split_once('=').ok_or("each entry of `metadata` is name=value")?;
+            let (name, value) = entry
+                .split_once('=')
+                .filter(|(name, _)| properties["metadata"].get(name).is_none())
+                .ok_or("each entry of `metadata` is name=value, each name once")?;
             properties["metadata"][name] = value.into();
         }
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use portolan_plugin::{
     Host, Provider,
+    attributes::AttributeValue,
     dns::{Change, Error, Outcome, RecordKey, RecordSet},
     http::encode,
     names::{absolute, relative_name},
@@ -221,9 +222,13 @@ impl<'a> Apply<'a> {
         let mut steps = Vec::new();
         let same_ttl =
             RecordSet { ttl: current.ttl, comment: current.comment.clone(), ..after.clone() };
+        let changes_comment = after.values.iter().any(|value| {
+            let [wanted, has] = [after, &current].map(|it| it.attribute(&value.content, "comment"));
+            wanted.is_some() && wanted.filter(AttributeValue::is_set) != has
+        });
         // Each step replaces its part at once, so something is always served. The contents matter more
         // than the TTL: if the second step fails, the contents are already right.
-        if !same(&same_ttl, &current) || !current.has_attributes_of(after) {
+        if !same(&same_ttl, &current) || changes_comment {
             let records = Some(rrset::records(self.zone, after, &rrset.records));
             steps.push(action("set_records", Body { records, ..Body::default() }));
         }

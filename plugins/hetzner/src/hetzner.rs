@@ -81,6 +81,7 @@ impl Provider for Hetzner {
     }
 
     fn normal(&self, zone: &str, wanted: RecordSet) -> Result<RecordSet, Error> {
+        rrset::check_labels(&wanted)?;
         let wanted = wanted.with_ttl_in(MIN_TTL..=MAX_TTL);
         normalize_with(zone, wanted, &CAPS, canonical)
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use portolan_plugin::attributes::{AttributeValue, Restriction};
 use portolan_plugin::{
     content::all::{canonical_in, with_dots},
-    dns::{RecordKey, RecordSet, RecordValue},
+    dns::{Error, RecordKey, RecordSet, RecordValue},
     names::absolute,
     sets::DEFAULT_LINE,
 };
@@ -64,6 +64,18 @@ pub(crate) fn labels(wanted: &RecordSet) -> Option<BTreeMap<String, String>> {
         all.insert(name.to_owned(), value.to_owned());
     }
     Some(all)
+}
+
+/// Refuses labels that would not read back.
+pub(crate) fn check_labels(wanted: &RecordSet) -> Result<(), Error> {
+    let entries =
+        wanted.shared_attribute("labels").map(AttributeValue::into_texts).unwrap_or_default();
+    match entries.iter().any(|it| it.ends_with('='))
+        || labels(wanted).is_some_and(|it| it.len() < entries.len())
+    {
+        true => Err(Error::Invalid("each label is `name` or `name=value`, each name once".into())),
+        false => Ok(()),
+    }
 }
 
 /// Whether the set has this key.

@@ -1,5 +1,6 @@
 //! The provider against a stand-in for the service: changes that succeed.
 
+use portolan_plugin::attributes::AttributeValue;
 use portolan_plugin::{
     dns::{Error, Outcome, RecordSet},
     sets::same,
@@ -95,6 +96,24 @@ async fn comments_and_labels_are_preserved() {
     assert_eq!(records(&bench.vendor, "www", "A"), ["192.0.2.3", "192.0.2.4 (rack 1)"]);
     let labels = bench.vendor.rrset("www", "A").unwrap().labels;
     assert_eq!(labels["team"], "ops");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn labels_change_alone_and_those_that_would_not_read_back_are_refused() {
+    let bench = bench().await;
+    bench.vendor.insert(commented("www", "A", &[("192.0.2.1", "rack 1")]));
+    let label = |entries: &str| {
+        let labels = AttributeValue::Texts(entries.split(',').map(str::to_owned).collect());
+        let wanted = with_ttl(3_600, www(&["192.0.2.1"])).with_shared_attribute("labels", &labels);
+        bench.apply(vec![update(bench.only("www.example.com"), wanted)]).remove(0)
+    };
+    assert_eq!(label("live,team=web"), Ok(Outcome::Applied));
+    for wrong in ["team=", "team=a,team=b"] {
+        assert!(matches!(label(wrong), Err(Error::Invalid(_))), "{wrong}");
+    }
+    let labels = bench.vendor.rrset("www", "A").unwrap().labels;
+    assert_eq!([&labels["live"], &labels["team"]], ["", "web"]);
+    assert_eq!(records(&bench.vendor, "www", "A"), ["192.0.2.1 (rack 1)"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

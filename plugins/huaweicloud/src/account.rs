@@ -105,7 +105,8 @@ impl Account<'_> {
     /// Adds a set.
     pub(crate) fn create(&self, zone: &Zone, set: &RecordSet) -> Result<(), Failure> {
         let what = format!("adding {}", show(set));
-        let body = Body { line: Some(line::theirs(&set.key.line)), ..written(set) };
+        let tags = set::tags(set).unwrap_or_default();
+        let body = Body { line: Some(line::theirs(&set.key.line)), tags, ..written(set) };
         let path = ["v2.1", "zones", &zone.id, "recordsets"];
         self.change(Method::Post, &path, Some(body), &what)
     }

@@ -99,6 +99,8 @@ pub(crate) struct Body<'a> {
     pub(crate) status: Option<&'a str>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) recordsets: Vec<Body<'a>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) tags: Vec<crate::set::Tag>,
 }
 
 /// The reply to any call. It is one type for the same reason.

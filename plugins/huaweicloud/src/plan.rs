@@ -49,6 +49,10 @@ pub(crate) fn plan<'a>(change: &Change, sets: &'a [Set]) -> Result<Plan<'a>, Err
     let Some(after) = &change.after else {
         return Ok(Plan::Delete(set));
     };
+    if !set.has_tags_of(after) {
+        let reason = "the tags of an existing set can be changed only in the Huawei Cloud console";
+        return Err(Error::Unsupported(reason.into()));
+    }
     let enable = set.state() == State::Paused;
     for value in &mut told.values {
         value.enabled = true;

@@ -8,7 +8,7 @@ use portolan_plugin::{
     pages::Item,
     sets::{DEFAULT_LINE, show},
 };
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use crate::line::ours;
 
@@ -34,7 +34,13 @@ pub(crate) struct Set {
     pub(crate) weight: Option<u32>,
     pub(crate) description: Option<String>,
     alias_target: Option<Alias>,
-    tags: Option<Vec<serde::de::IgnoredAny>>,
+    tags: Option<Vec<Tag>>,
+}
+
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub(crate) struct Tag {
+    key: String,
+    value: Option<String>,
 }
 
 /// The target of a set that follows another resource of the account.
@@ -104,6 +110,7 @@ impl Set {
             ..RecordSet::new(self.key(), self.ttl.unwrap_or_default(), values)
         }
         .with_shared_attribute("remark", &self.description.clone().into())
+        .with_shared_attribute("tags", &AttributeValue::Texts(self.tags()))
         .restricted(
             (self.state() == State::Frozen)
                 .then(|| Restriction::Locked("is frozen; ask the service's support why".into())),
@@ -112,14 +119,19 @@ impl Set {
 
     /// What else the service stores with the set, where it differs from the defaults.
     fn extras(&self) -> String {
-        let mut extras = String::new();
-        if let Some(weight) = self.weight.filter(|weight| *weight != 1) {
-            extras.push_str(&format!("weight {weight}\n"));
-        }
-        if self.tags.as_ref().is_some_and(|it| !it.is_empty()) {
-            extras.push_str("tags\n");
-        }
-        extras
+        self.weight.filter(|it| *it != 1).map(|it| format!("weight {it}\n")).unwrap_or_default()
+    }
+
+    fn tags(&self) -> Vec<String> {
+        let entry = |it: &Tag| format!("{}={}", it.key, it.value.as_deref().unwrap_or_default());
+        self.tags.iter().flatten().map(entry).collect()
+    }
+
+    /// Whether the set has the tags that a desired set names.
+    pub(crate) fn has_tags_of(&self, wanted: &RecordSet) -> bool {
+        let (has, named) =
+            (self.tags(), wanted.shared_attribute("tags").map(AttributeValue::into_texts));
+        named.is_none_or(|all| all.len() == has.len() && all.iter().all(|it| has.contains(it)))
     }
 
     pub(crate) fn description(&self) -> Option<&str> {
@@ -186,6 +198,16 @@ fn text(key: &RecordKey) -> (&str, &str, &str) {
 /// The description that a desired set is to get, if it names one.
 pub(crate) fn remark(set: &RecordSet) -> Option<String> {
     set.shared_attribute("remark").map(AttributeValue::into_text)
+}
+
+/// The tags that a desired set names. None if an entry is not `key=value`.
+pub(crate) fn tags(set: &RecordSet) -> Option<Vec<Tag>> {
+    let mut tags = Vec::new();
+    for entry in &set.shared_attribute("tags").map(AttributeValue::into_texts).unwrap_or_default() {
+        let (key, value) = entry.split_once('=')?;
+        tags.push(Tag { key: key.to_owned(), value: Some(value.to_owned()) });
+    }
+    Some(tags)
 }
 
 /// The values in the service's form.

@@ -107,6 +107,25 @@ async fn normalize_clamps_ttls_and_refuses_what_cannot_be_held() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_set_that_is_created_again_has_its_tags() {
+    let bench = bench().await;
+    let tags = vec![("team".to_owned(), "web".to_owned()), ("live".to_owned(), String::new())];
+    bench.vendor.insert(HuaweiSet {
+        tags: tags.clone(),
+        ..HuaweiSet::new("www.example.com", "A", &["192.0.2.1"])
+    });
+    let standing = bench.only("www.example.com");
+    let other = RecordSet { extras: standing.extras.replace("web", "ops"), ..standing.clone() };
+    assert!(matches!(
+        bench.apply(vec![update(standing.clone(), other)])[..],
+        [Err(Error::Unsupported(_))]
+    ));
+    assert_eq!(bench.apply(vec![delete(standing.clone())]), [Ok(Outcome::Applied)]);
+    assert_eq!(bench.apply(vec![create(standing)]), [Ok(Outcome::Applied)]);
+    assert_eq!(bench.vendor.sets()[0].tags, tags);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn updates_of_several_sets_leave_together_and_keep_what_is_not_managed() {
     let bench = bench().await;
     for (line, weight) in [("default_view", 7), ("Dianxin", 0), ("Abroad", 1)] {

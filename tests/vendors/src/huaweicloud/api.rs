@@ -182,7 +182,11 @@ fn create(state: &mut State, zone: &str, body: &Value) -> Answered {
     }
     check(&set, &state.sets)?;
     let weight = set.weight.or(Some(1));
-    let id = state.add(HuaweiSet { weight, ..set });
+    // As in the request of the vendor's SDK.
+    let text = |it: &Value| it.as_str().unwrap_or_default().to_owned();
+    let tags = body["tags"].as_array().into_iter().flatten();
+    let tags = tags.map(|it| (text(&it["key"]), text(&it["value"]))).collect();
+    let id = state.add(HuaweiSet { weight, tags, ..set });
     Ok((202, state.begin(&id, "PENDING_CREATE")))
 }
 
