@@ -17,16 +17,9 @@ pub(super) struct RecordSet {
 
 impl From<RecordSet> for super::RecordSet {
     fn from(RecordSet { key, ttl, values, comment, handle, extras }: RecordSet) -> Self {
-        Self {
-            key,
-            ttl,
-            values,
-            comment,
-            handle,
-            extras,
-            attributes: Vec::new(),
-            facts: Facts::NONE,
-        }
+        // These versions have no other way to tell of a proxy.
+        let facts = Facts { proxied: extras.split(' ').next() == Some("proxied"), ..Facts::NONE };
+        Self { key, ttl, values, comment, handle, extras, attributes: Vec::new(), facts }
     }
 }
 
@@ -80,6 +73,33 @@ impl From<&super::Change> for Change {
             key: new.key.clone(),
             before: new.before.as_ref().map(Into::into),
             after: new.after.as_ref().map(Into::into),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn extras_that_begin_with_proxied_tell_of_a_proxy() {
+        for (extras, is_proxied) in [("proxied comment", true), ("not proxied", false), ("", false)]
+        {
+            let key = RecordKey {
+                name: "a.test".into(),
+                rtype: "A".into(),
+                line: "default".into(),
+                set_id: String::new(),
+            };
+            let old = RecordSet {
+                key,
+                ttl: 1,
+                values: vec![],
+                comment: None,
+                handle: String::new(),
+                extras: extras.into(),
+            };
+            assert_eq!(crate::dns::RecordSet::from(old).facts.proxied, is_proxied, "{extras}");
         }
     }
 }
