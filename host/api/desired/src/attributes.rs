@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use portolan_consensus::Consistency::Stale;
-use portolan_dns::{AttributeValue, Attributes, Desired, RecordKey, ServiceName, ZoneName};
+use portolan_dns::{Attributes, Desired, RecordKey, ServiceName, ZoneName};
 use portolan_steering::SteeringError;
 use portolan_steering_store::SteeringStore;
 use serde_json::Value;
@@ -25,7 +25,7 @@ pub(crate) async fn show(
     let mut replaced = OwnAttributes::new();
     for (set, own) in sets.iter_mut().zip(stored) {
         for (name, value) in &own.0 {
-            if !set.attributes.0.get(name).is_some_and(|it| spells(value, it)) {
+            if set.attributes.0.get(name) != Some(&value.to_list()) {
                 set.attributes.0.insert(name.clone(), value.clone());
             }
         }
@@ -34,12 +34,6 @@ pub(crate) async fn show(
         }
     }
     Ok(replaced)
-}
-
-/// Whether a text is this list, as it is typed on the command line.
-fn spells(text: &AttributeValue, list: &AttributeValue) -> bool {
-    matches!((text, list), (AttributeValue::Text(text), AttributeValue::Texts(list))
-        if *list == text.split(',').map(|it| it.trim().to_owned()).collect())
 }
 
 /// Hides the attributes of stored services that only a provider has, and that a request leaves to it with `null`. They would

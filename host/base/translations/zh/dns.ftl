@@ -802,6 +802,7 @@ record-attribute-long = 属性 `{ $name }` 最多 { $most } 个字符
 record-attribute-none = 该服务商的 { $rtype } 记录没有属性，因此不能设置 `{ $name }`
 record-attribute-unknown = 该服务商的 { $rtype } 记录没有属性 `{ $name }`；可用的有 { $known }
 record-attributes-name = 名称由 1 到 { $max_name_bytes } 个小写字母、数字和 `_` 组成，且不能是 { $reserved }
+record-attributes-refused = 服务商拒绝了它的属性：{ $why }
 record-attributes-too-many = 超过 { $max_attributes } 个
 record-attributes-value = 值最多 { $max_value_bytes } 字节，且不能含控制字符
 record-bytes-more-than = 有 { $count } 字节，最多 { $max_content } 字节

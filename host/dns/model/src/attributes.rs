@@ -38,6 +38,27 @@ impl AttributeValue {
         }
     }
 
+    /// Whether it is a switch, which decides what clients get. Texts are only notes for people.
+    pub fn is_switch(&self) -> bool {
+        matches!(self, Self::Boolean(_))
+    }
+
+    /// The value as a list. Commas separate the entries of a text.
+    #[must_use]
+    pub fn to_list(&self) -> Self {
+        match self {
+            Self::Texts(_) => self.clone(),
+            _ => Self::Texts(
+                self.to_string()
+                    .split(',')
+                    .map(str::trim)
+                    .filter(|it| !it.is_empty())
+                    .map(str::to_owned)
+                    .collect(),
+            ),
+        }
+    }
+
     /// Whether a record with this value has the attribute.
     pub fn is_set(&self) -> bool {
         match self {
@@ -199,7 +220,7 @@ impl AttributeSchema {
         name: &str,
         value: &AttributeValue,
     ) -> Result<AttributeValue, Message> {
-        use AttributeValue::{Boolean, Text, Texts};
+        use AttributeValue::{Boolean, Text};
         let mut of_type = all
             .iter()
             .filter(|(_, it)| it.record_types.is_empty() || it.record_types.contains(rtype));
@@ -217,21 +238,11 @@ impl AttributeSchema {
             });
         };
         match (schema.kind, value) {
-            (AttributeType::Boolean, Boolean(_)) | (AttributeType::Array, Texts(_)) => {
-                Ok(value.clone())
-            }
+            (AttributeType::Boolean, Boolean(_)) => Ok(value.clone()),
             (AttributeType::Boolean, _) => {
                 Err(message!("record-attribute-boolean", "the attribute `{name}` is true or false"))
             }
-            (AttributeType::Array, _) => Ok(Texts(
-                value
-                    .to_string()
-                    .split(',')
-                    .map(str::trim)
-                    .filter(|it| !it.is_empty())
-                    .map(str::to_owned)
-                    .collect(),
-            )),
+            (AttributeType::Array, _) => Ok(value.to_list()),
             (AttributeType::String, _) => match (value.to_string(), schema.max_length) {
                 (text, Some(most)) if text.chars().count() > most => Err(message!(
                     "record-attribute-long",

@@ -67,7 +67,7 @@ pub use line_map::{LineMap, Translation};
 pub use names::{
     BindingName, DomainName, LineCode, RecordType, ServiceName, SetId, SiteCode, Ttl, ZoneName,
 };
-pub use normalize::normalize;
+pub use normalize::{leave_out_refused_texts, normalize};
 pub use observe::{Observation, all_zones, observe, observe_names};
 pub use paused::leave_out_paused;
 pub use plan::{

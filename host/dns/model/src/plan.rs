@@ -56,7 +56,7 @@ impl Desired {
         Self { attributes: self.attributes.over(before.map(|it| &it.attributes)), ..self }
     }
 
-    fn names_attributes(&self) -> bool {
+    pub(crate) fn names_attributes(&self) -> bool {
         !self.attributes.is_empty() || !self.carried.is_empty()
     }
 

@@ -2,10 +2,13 @@
 
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::{
-    AttributeSchema, AttributeSchemas, Attributes, DnsProvider as _, RecordType, ZoneName,
+    AttributeSchema, AttributeSchemas, Attributes, Desired, DnsProvider, Observation, Refusal,
+    ZoneName, fit_attributes, leave_out_refused_texts, normalize,
 };
 use portolan_steering_store::SteeringError;
+use tokio::time::timeout;
 
+use super::records::ASKS_WITHIN;
 use crate::connections::Connections;
 
 /// The attributes that any provider of a zone has.
@@ -23,19 +26,37 @@ pub(super) async fn schemas_of(
     Ok(all)
 }
 
-/// Refuses an attribute that no provider has, unless it is stored like that.
+/// Refuses an attribute of a set that no provider has, or whose value a plugin rejects, unless it is stored like that.
 pub(super) async fn check_attributes(
     connections: &Connections,
-    (zone, rtype): (&ZoneName, &RecordType),
-    wanted: &Attributes,
+    zone: &ZoneName,
+    mut set: Desired,
     stored: Option<&Attributes>,
 ) -> Result<(), SteeringError> {
-    for (name, value) in &wanted.0 {
-        if stored.and_then(|it| it.0.get(name)) != Some(value) {
-            let fitting =
-                AttributeSchema::fit(&schemas_of(connections, zone).await?, rtype, name, value);
-            fitting.map_err(|why| SteeringError::invalid(format!("attributes.{name}"), why))?;
+    set.attributes.0.retain(|name, value| stored.and_then(|it| it.0.get(name)) != Some(value));
+    if set.attributes.is_empty() {
+        return Ok(());
+    }
+    let schemas = schemas_of(connections, zone).await?;
+    for (name, value) in &set.attributes.0 {
+        let fitting = AttributeSchema::fit(&schemas, &set.key.rtype, name, value);
+        fitting.map_err(|why| SteeringError::invalid(format!("attributes.{name}"), why))?;
+    }
+    for (name, binding) in connections.bindings_of(zone, Stale).await? {
+        let provider = connections.connect(&name, &binding)?;
+        if let Ok(Some(refusal)) = timeout(ASKS_WITHIN, refusal(&provider, zone, set.clone())).await
+        {
+            return Err(SteeringError::invalid("attributes", refusal.reason));
         }
     }
     Ok(())
+}
+
+/// Why a provider refuses the attributes of a set. None also if it cannot be asked.
+async fn refusal(provider: &dyn DnsProvider, zone: &ZoneName, set: Desired) -> Option<Refusal> {
+    let (caps, mut sets) = (provider.describe().await.ok()?, [set]);
+    fit_attributes(&mut sets, &caps.attributes);
+    let mut answers =
+        normalize(provider, zone, &caps, &sets, &Observation::default()).await.ok()?;
+    leave_out_refused_texts(provider, zone, &caps, &mut sets, &mut answers).await.ok()?.pop()
 }

@@ -13,7 +13,7 @@ use portolan_consensus::documents::{Stored, encode};
 use portolan_consensus::{Space, Txn};
 use portolan_dns::{
     AttributeValue, Desired, DnsProvider as _, Family, LineCode, RecordKey, RecordType,
-    ServiceName, SiteCode,
+    RecordValue, ServiceName, SetId, SiteCode,
 };
 use portolan_lines::Service;
 use portolan_plugins::Adopter;
@@ -287,14 +287,25 @@ impl Services {
         check_hosts_of(&self.store, service).await?;
         check_level(&self.store.member, "update_only", service.update_only)?;
         check_level(&self.store.member, "attributes", !service.attributes.is_empty())?;
-        let place = (&service.zone, &RecordType::of_family(Family::Ipv4));
-        check_attributes(
-            &self.connections,
-            place,
-            &service.attributes,
-            before.map(|it| &it.attributes),
-        )
-        .await?;
+        if let Ok(name) = service.domain() {
+            let key = RecordKey {
+                name,
+                rtype: RecordType::of_family(Family::Ipv4),
+                line: LineCode::default_line(),
+                set_id: SetId::none(),
+            };
+            let sample = Desired {
+                attributes: service.attributes.clone(),
+                ..Desired::new(key, service.ttl, vec![RecordValue::plain("192.0.2.1".into())])
+            };
+            check_attributes(
+                &self.connections,
+                &service.zone,
+                sample,
+                before.map(|it| &it.attributes),
+            )
+            .await?;
+        }
         check_level(&self.store.member, "max_recovery_ms", service.max_recovery_ms.is_some())?;
         check_level(&self.store.member, "max_data_loss", service.max_data_loss.is_some())?;
         check_level(

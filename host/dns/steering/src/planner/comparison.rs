@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use portolan_dns::{
     Caps, Desired, DnsProvider as _, LineCode, Observation, Ownership, Plan, PlanInput, RecordKey,
-    ZoneName, decide, fit_attributes, leave_out_paused, normalize,
+    ZoneName, decide, fit_attributes, leave_out_paused, leave_out_refused_texts, normalize,
 };
 use portolan_lines::{
     Composed, Served, Site, ZoneContext, fit, mirror_limits, spare_unmanaged_names, use_cnames,
@@ -85,6 +85,10 @@ impl Comparer<'_> {
         let mut normalized = normalize(provider, zone, caps, &desired, observed)
             .await
             .map_err(|error| provider.failed("normalize", error))?;
+        let refused_texts =
+            leave_out_refused_texts(provider, zone, caps, &mut desired, &mut normalized)
+                .await
+                .map_err(|error| provider.failed("normalize", error))?;
         // A set that needs no write keeps its desired TTL, even one that the provider would raise in a write. Behind a
         // proxy, the TTL is the provider's business.
         for desired in &desired {
@@ -109,6 +113,7 @@ impl Comparer<'_> {
             now_ms: now_ms(),
         });
         plan.refused.extend(refused);
+        plan.refused.extend(refused_texts);
         plan.refused.extend(translation.refused);
         plan.warnings.extend(left_alone);
         plan.warnings.extend(reduced);

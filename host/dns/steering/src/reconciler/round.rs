@@ -9,6 +9,7 @@ mod part;
 mod pipeline;
 mod send;
 mod troubles;
+mod without_texts;
 
 use std::sync::Arc;
 use std::time::Duration;

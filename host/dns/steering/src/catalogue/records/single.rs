@@ -23,7 +23,7 @@ use crate::catalogue::input;
 use crate::changes::Recorder;
 
 /// How long a change waits for what providers say about it. After that it is accepted, and its round finds out.
-const ASKS_WITHIN: Duration = Duration::from_secs(3);
+pub(in crate::catalogue) const ASKS_WITHIN: Duration = Duration::from_secs(3);
 
 /// A set before and after a change.
 type Outcome = (Option<Desired>, Option<Desired>);
@@ -39,7 +39,11 @@ impl Records {
         let (_, provider) = self.head(&zone).await?;
         let page = self.page(&zone, filter).await?;
         let attributes = match filter.name {
-            Some(_) => schemas_of(&self.connections, &zone).await.unwrap_or_default(),
+            Some(_) => timeout(ASKS_WITHIN, schemas_of(&self.connections, &zone))
+                .await
+                .ok()
+                .and_then(Result::ok)
+                .unwrap_or_default(),
             None => BTreeMap::new(),
         };
         Ok(RecordSetPage { provider, attributes, ..page })
@@ -114,8 +118,7 @@ impl Records {
             let scope = Scope::Names([key.name.clone()].into());
             self.check_lines(&zone, "line", [&key.line].into(), &scope).await?;
             let stored = before.as_ref().map(|it| &it.attributes);
-            check_attributes(&self.connections, (&zone, &key.rtype), &after.attributes, stored)
-                .await?;
+            check_attributes(&self.connections, &zone, after.clone(), stored).await?;
             let asking = refusals::check_set(self, &zone, &after, before.is_none());
             timeout(ASKS_WITHIN, asking).await.unwrap_or(Ok(()))?;
         }

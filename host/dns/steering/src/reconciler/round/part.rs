@@ -117,10 +117,11 @@ impl Round<'_> {
         sorted.due.retain(|action| ticket.covers(&action.key.name));
         let is_partial = sorted.due.len() < due;
 
-        self.write_learnt(&survey).await?;
+        let again = self.write_learnt(&survey).await?;
         let mut index = std::mem::take(&mut survey.index);
-        let moved = self.write_intent(&survey, &mut index, &sorted.due).await?;
+        let mut moved = self.write_intent(&survey, &mut index, &sorted.due).await?;
         sorted.due.retain(|action| !moved.contains(&action.key.name));
+        moved.extend(again);
         let asked: Vec<RecordKey> = sorted.due.iter().map(|it| it.key.clone()).collect();
         let sent = self.send_changes(&survey, sorted.due, memory.one_by_one).await;
         Ok(Box::new(ChangedPart {

@@ -10,8 +10,8 @@ use portolan_dns::{
 use portolan_steering_store::{SteeringError, per_name};
 use portolan_types::{message, now_ms};
 
-use super::Round;
 use super::outcome::is_made;
+use super::{Round, without_texts};
 use crate::planner::{OwnershipIndex, Survey};
 
 /// The results of the changes that were sent to the provider.
@@ -23,19 +23,31 @@ pub(super) struct SentChanges {
 }
 
 impl Round<'_> {
-    /// Stores the attributes of records before any of them is deleted, and the TTLs that clients get.
-    pub(super) async fn write_learnt(&self, survey: &Survey) -> Result<(), SteeringError> {
-        let store = &self.reconciler.store;
+    /// Stores the attributes of records before any of them is deleted, and the TTLs that clients get. Returns the names whose
+    /// TTLs the round of a mirror has stored first. They need another round, but their changes do not wait for it.
+    pub(super) async fn write_learnt(
+        &self,
+        survey: &Survey,
+    ) -> Result<Vec<DomainName>, SteeringError> {
+        let (store, mut again) = (&self.reconciler.store, Vec::new());
         if !store.member.has_feature(Feature::RecordAttributes) {
-            return Ok(());
+            return Ok(again);
         }
         for (txn, _) in per_name::transactions(self.copy, &survey.attributes, |txn, _| txn) {
             store.commit(txn).await?;
         }
-        for (txn, _) in per_name::transactions(&self.copy.zone, &survey.client_ttls, |txn, _| txn) {
-            store.commit(txn).await?;
+        for (txn, some) in
+            per_name::transactions(&self.copy.zone, &survey.client_ttls, |txn, _| txn)
+        {
+            match store.commit(txn).await.map_err(SteeringError::from) {
+                Ok(_) => {}
+                Err(SteeringError::Store(Error::GuardFailed { .. })) => {
+                    again.extend(some.iter().map(|write| write.name.clone()))
+                }
+                Err(error) => return Err(error),
+            }
         }
-        Ok(())
+        Ok(again)
     }
 
     /// Stores which record sets are about to be owned, and what the plan found out about those that are.
@@ -87,6 +99,13 @@ impl Round<'_> {
         };
         let mut sent = SentChanges::default();
         self.send_batches(survey, &due, size, &mut sent).await;
+        // A provider that takes all changes or none has not said which one is at fault.
+        if sent.stopped.is_none()
+            && (one_by_one || due.len() == 1 || !survey.caps.features.atomic_zone)
+        {
+            let plain = without_texts::take(&mut sent.results, &survey.observed);
+            self.send_batches(survey, &plain, size, &mut sent).await;
+        }
         // A record set is not deleted as long as its replacement is not in place.
         let failed: BTreeSet<DomainName> = sent
             .results
