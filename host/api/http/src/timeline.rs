@@ -101,8 +101,9 @@ async fn availability(
 ) -> Result<Json<AvailabilityPage>, ApiError> {
     check_int64("offset", query.offset)?;
     let (name, find) = (given("name", query.name)?, given("find", query.find)?);
-    let (limit, timeline) = (checked_limit(query.limit)?, Timeline::of(&state.member).await?);
+    // In this order, a gap that is being stored is in at least one of the two.
     let unobserved_ms = state.monitor.unobserved_ms();
+    let (limit, timeline) = (checked_limit(query.limit)?, Timeline::of(&state.member).await?);
     computed(move || {
         let filter = AvailabilityFilter {
             kind: query.kind,

@@ -93,9 +93,10 @@ impl Recorder {
 
     /// Since when nobody observes, as far as this member knows; none while a leader does.
     pub(crate) fn unobserved_ms(&self, member: &Member) -> Option<u64> {
-        let until_ms = self.presence.last(member).until_ms;
-        (now_ms().saturating_sub(until_ms) > BRIDGED_MS && !leads_with_quorum(member))
-            .then_some(until_ms)
+        let last = self.presence.last(member);
+        // After a restart, only the leader's first step stores the gap.
+        let observes = last.leader.is_some() && leads_with_quorum(member);
+        (now_ms().saturating_sub(last.until_ms) > BRIDGED_MS && !observes).then_some(last.until_ms)
     }
 
     /// The incidents, as of a step that begins after this call.
