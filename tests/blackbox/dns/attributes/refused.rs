@@ -34,7 +34,8 @@ async fn a_label_that_the_plugin_rejects_is_refused_in_a_request_and_left_out_in
         [format!("dns failover {WWW} {SERVERS}"), format!("dns record set {ZONE} mail A 192.0.2.8")]
     {
         for _ in ["a new name", "one that exists"] {
-            let refusal = account.run(&format!("{line} --attribute labels=team=")).await.refused();
+            let refusal =
+                account.run(&format!("{line} --attribute labels=team=")).await.complaint();
             assert!(refusal.contains(REASON), "{refusal}");
             account.run(&line).await.done();
         }
