@@ -44,5 +44,5 @@ async fn a_label_that_the_plugin_rejects_is_refused_in_a_request_and_left_out_in
     let mut service = account.run("export --json").await.json()["services"][WWW].take();
     service["attributes"] = json!({"labels": ["team="]});
     let reply = client.put(&path, &service).await;
-    assert!(reply.status == 400 && reply.body.contains(REASON), "{}", reply.complaint());
+    assert!(reply.status == 422 && reply.body.contains(REASON), "{}", reply.complaint());
 }
