@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use portolan_engine::NodeAddr;
+use portolan_engine::{NodeAddr, NodeId};
 use portolan_types::{Message, ToMessage as _};
 
 use crate::model::{Cluster, Loss, Node, Outage, Shard};
@@ -69,8 +69,8 @@ pub(crate) struct Lookout {
     shards: Vec<ShardSighting>,
     /// When the last round began.
     began_ms: Option<u64>,
-    /// The process of each shard's master when it last took writes.
-    processes: BTreeMap<u64, Option<String>>,
+    /// The master of each shard that last took writes, and its process.
+    processes: BTreeMap<u64, (NodeId, Option<String>)>,
 }
 
 impl Lookout {
@@ -134,7 +134,9 @@ impl Lookout {
             };
             let Some(reason) = reason.or_else(|| is_replaced.then(Message::default)) else {
                 let process = seen.as_ref().ok()?.process.clone();
-                let is_restarted = self.processes.insert(id, process.clone()) != Some(process);
+                let last = self.processes.insert(id, (master.id.clone(), process.clone()));
+                let is_restarted =
+                    last.is_some_and(|(node, last)| node == master.id && last != process);
                 // It is over before it has counted. The next round ends it.
                 let was_real = |it: &NodeFailure| match it.addr == master.addr {
                     true => is_restarted && it.since_ms.is_some(),
@@ -196,5 +198,39 @@ impl Sightings {
         let kept = &mut *self.0.lock();
         let latest = kept.latest.iter();
         kept.unread = latest.map(|(name, it)| (name.clone(), vec![it.clone()])).collect();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_engine::{ClusterState, Probe, Role};
+
+    use super::*;
+    use crate::model::samples::cluster;
+
+    /// Whether a round confirms a stall. Each node answers with a role and a process.
+    fn confirms(lookout: &mut Lookout, cluster: &Cluster, nodes: [(Role, &str); 2]) -> bool {
+        let seen = nodes.map(|(role, process)| {
+            Ok(Probe {
+                process: Some(process.into()),
+                ..Probe::new(ClusterState::At(cluster.version), role, 1)
+            })
+        });
+        lookout.look((cluster, cluster), &seen, (0, 0));
+        lookout.shards[0].stall.as_ref().is_some_and(|it| it.is_confirmed)
+    }
+
+    #[test]
+    fn a_short_stall_counts_after_a_restart_and_not_in_a_handover() {
+        use Role::{Master, Slave};
+        let (lookout, mut cluster) = (&mut Lookout::default(), cluster(1, 2));
+        assert!(!confirms(lookout, &cluster, [(Master, "a"), (Slave, "b")]));
+        let successor = cluster.shards[0].nodes[1].id.clone();
+        cluster.promote(0, &successor, Some(1)).unwrap();
+        assert!(!confirms(lookout, &cluster, [(Master, "a"), (Slave, "b")]));
+        assert!(!confirms(lookout, &cluster, [(Slave, "a"), (Master, "b")]));
+
+        assert!(!confirms(lookout, &cluster, [(Slave, "a"), (Slave, "c")]));
+        assert!(confirms(lookout, &cluster, [(Slave, "a"), (Master, "c")]));
     }
 }
