@@ -1,5 +1,6 @@
 //! The operations on sharded clusters that the API offers.
 
+mod adoption;
 mod clusters;
 mod evidence;
 mod failover;
