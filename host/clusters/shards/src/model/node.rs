@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use portolan_engine::{NodeAddr, NodeId, Role};
+use portolan_engine::{NodeAddr, NodeId, Probe, Role};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -112,6 +112,11 @@ impl Node {
         if let Some(mark) = &mut self.evacuation {
             mark.has_drained = false;
         }
+    }
+
+    /// Whether it is a Kvrocks node, and another process answers than the one that an operator has added.
+    pub(crate) fn was_restarted_since_added(&self, probe: &Probe) -> bool {
+        probe.lineage.is_none() && self.adopted.is_some() && self.adopted != probe.process
     }
 
     /// Whether it is a replica that readers may be sent to.

@@ -62,9 +62,20 @@ fn rare_orders_of_faults_lose_nothing_in_silence() {
         (2_426, "a successor is emptied before the old master follows it"),
         (5_235, "a master is emptied just after it has got its first replica"),
         (6_621, "a former master is removed while its successor still follows it"),
+        (5_216, "a target is emptied while its replica catches up"),
+        (6_120, "a new replica has the most data when its master dies"),
+        (6_493, "a target is emptied after its source has forgotten the migration"),
+        (6_622, "two replicas have the writes of two processes of their master"),
     ] {
         assert_eq!(run(seed, None).failure, None, "{seed}: {what}");
     }
+}
+
+#[test]
+fn a_restart_before_the_first_probe_is_noticed() {
+    let is_noticed =
+        |line: &String| line.contains("10.0.0.4:6666, the master of shard 1, was restarted");
+    assert!(run(5_121, None).trace.iter().any(is_noticed));
 }
 
 #[test]

@@ -62,6 +62,8 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             Some(DataFinding::MissesImport)
         } else if !node.needs_resync && health.unlike_master(&node.id) >= UNLIKE_MASTER {
             Some(DataFinding::UnlikeMaster)
+        } else if has_overtaken_copies(shard, node) {
+            Some(DataFinding::CaughtUp)
         } else {
             let goal = goal.filter(|_| health.unlike_master(&node.id) == 0);
             finding(cluster.version, shard, (node, seen), before(&node.id), goal)
@@ -137,6 +139,20 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             plan.events.push((EventKind::Resynced, text));
         }
     }
+}
+
+/// Whether a new Kvrocks replica has got further than all proven ones before its master ended.
+pub(super) fn has_overtaken_copies(shard: ProbedShard<'_>, node: &Node) -> bool {
+    if node.synced_at > 0 || !matches!(shard.master(), Some((_, Err(_)))) {
+        return false;
+    }
+    let best = shard.copies().map(|(_, probe)| probe.sequence).max();
+    shard.followers().any(|(it, probe)| {
+        it.id == node.id
+            && probe.is_held
+            && probe.lineage.is_none()
+            && best.is_some_and(|best| probe.sequence > best)
+    })
 }
 
 /// Whether a replica of Redis or Valkey is linked to the stranger at its master's address, as its replication id shows.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use portolan_engine::{EngineKind, NodeError, NodeId, Peer, Probe, SHORTEST_WRITE, WriteRefusal};
 use portolan_types::{Message, message};
 
-use super::{RoundInputs, RoundPlan, deposed, objection};
+use super::{RoundInputs, RoundPlan, data, deposed, objection};
 use crate::control::health::DataReading;
 use crate::events::{EventKind, NewEvent, writes_lost};
 use crate::model::{Node, Shortfall};
@@ -59,11 +59,13 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     }
 }
 
-/// Whether a replica with the data has missed a probe, and does not count as down yet. That replica may have the most data.
+/// Whether a replica that may have the most data cannot be chosen yet: it has missed a probe and does not count as down, or this
+/// round is the first to see it with the data.
 fn has_replica_in_doubt(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) -> bool {
     shard.replicas().any(|(node, seen)| {
         let has_missed = seen.as_ref().is_err_and(NodeError::is_absence);
         has_missed && node.has_synced && node.outage.is_none() && !inputs.health.is_down(&node.id)
+            || data::has_overtaken_copies(shard, node)
     })
 }
 

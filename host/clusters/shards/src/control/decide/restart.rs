@@ -276,11 +276,18 @@ pub(super) fn record(inputs: &RoundInputs<'_>, index: usize, loss: Loss, plan: &
 
 /// Whether a replica that may have the data is about to answer.
 fn awaits_replica(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, master: &Probe) -> bool {
+    let newest = shard.shard.forks.newest();
+    let has_missed_failover =
+        |it: &Probe| matches!(it.cluster_state, ClusterState::At(at) if at < newest);
     shard.replicas().any(|(node, seen)| match seen {
         _ if node.needs_resync => false,
-// A held replica that has missed the last failover gets its topology first.
-Ok(probe) if probe.is_held && probe.sequence > master.sequence && matches!(probe.cluster_state, ClusterState::At(at) if at < shard.shard.forks.newest()) => true,
-_ if !node.has_synced => false,
+        // A held replica that has missed the last failover gets its topology first.
+        Ok(probe)
+            if probe.is_held && probe.sequence > master.sequence && has_missed_failover(probe) =>
+        {
+            true
+        }
+        _ if !node.has_synced => false,
         Err(NodeError::Loading) => true,
         Err(error) => error.is_absence() && !inputs.health.is_down(&node.id),
         // A node that has forgotten its role is held and made a replica first.

@@ -7,7 +7,7 @@ use portolan_engine::{ClusterState, NodeError, NodeId, Probe, Role};
 use portolan_types::message;
 use tokio::time::Instant;
 
-use super::{ProbeHistory, RECHECK, Streak, leads};
+use super::{DataReading, ProbeHistory, RECHECK, Streak, leads};
 use crate::events::EventKind;
 use crate::model::{Cluster, Node};
 use crate::nodes::has_timed_out;
@@ -167,6 +167,22 @@ impl ProbeHistory {
 
     fn record_data(&mut self, node: &Node, probe: &Probe, probed: ProbedShard<'_>) {
         let (shard, is_restarted) = (probed.shard, !self.is_trusted(&node.id, probe));
+        // A master that was restarted before its first probe is checked like any other. It was empty when it was added.
+        if node.role == Role::Master
+            && shard.replaced.is_none()
+            && self.reading(&node.id).is_none()
+            && node.was_restarted_since_added(probe)
+        {
+            self.trust(
+                &node.id,
+                DataReading {
+                    sequence: 0,
+                    written: 0,
+                    process: node.adopted.clone(),
+                    lineage: None,
+                },
+            );
+        }
         let is_unreported = is_deposed(node, probe) && self.reading(&node.id).is_some();
         if is_restarted && (leads(probed.cluster, shard, node) || is_unreported) {
             return;

@@ -93,6 +93,13 @@ impl Migrator<'_> {
         };
         let reached = replicas.iter().map(|node| self.reaches(cluster, shard, node, goal));
         let reached = join_all(reached).await;
+        // The target may have ended while its replicas were catching up.
+        if source_has_keys && reached.contains(&false) {
+            let seen = self.nodes.probe(cluster, master).await;
+            if let Some(reason) = self.may_have_lost_import(cluster, master, &seen).await {
+                return (NextStep::Wait(reason), vec![]);
+            }
+        }
         let ids = replicas.iter().map(|node| node.id.clone());
         (next, ids.zip(reached).collect())
     }

@@ -24,7 +24,9 @@ impl Migrator<'_> {
         let master = cluster.shards[index].master()?;
         let probe = self.nodes.probe(cluster, master).await.ok()?;
         let readings = Readings::load(self.store, self.cluster_ref).await;
-        if cluster.shards[index].replaced.is_some() && readings.of(&master.id).is_none() {
+        let is_new =
+            cluster.shards[index].replaced.is_some() || master.was_restarted_since_added(&probe);
+        if is_new && readings.of(&master.id).is_none() {
             return Some(message!(
                 "cluster-shard-changing-master",
                 "shard {index} is changing its master"
@@ -138,6 +140,13 @@ impl Migrator<'_> {
             let Some(is) = self.receiver(cluster, to).await else {
                 continue;
             };
+            // A target that has come back empty may yet be replaced by a replica that has those writes.
+            if is.sequence <= was.sequence
+                && is.process != was.process
+                && self.unchecked(cluster, to).await.is_some()
+            {
+                continue;
+            }
             let writes = is.sequence.saturating_sub(was.sequence);
             if (&is.id, &is.process) != (&was.id, &was.process) && writes > 0 {
                 let cause = message!(

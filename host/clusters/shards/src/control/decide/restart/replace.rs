@@ -98,11 +98,13 @@ pub(super) fn replace(
             for (node, seen) in shard.replicas() {
                 let is_witness = ahead.iter().any(|it| it.node.id == node.id);
                 let is_safe = |it: &Probe| it.is_held && it.sequence <= best.shared;
+                // A successor that has never synced may have the writes of another process than a held replica.
+                let is_in_step = |it: &Probe| it.is_held && best.node.has_synced;
                 if !is_witness && !seen.as_ref().is_ok_and(is_safe) {
                     plan.cluster.change_node(&node.id, Node::require_resync);
                 } else if let Ok(theirs) = seen
                     && node.id != best.node.id
-                    && !theirs.is_held
+                    && !is_in_step(theirs)
                     && inputs.is_at_level_3
                 {
                     plan.cluster.change_node(&node.id, |it| {
