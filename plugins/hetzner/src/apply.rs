@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use portolan_plugin::{
     Host, Provider,
-    attributes::AttributeValue,
     dns::{Change, Error, Outcome, RecordKey, RecordSet},
     http::encode,
     names::{absolute, relative_name},
@@ -224,7 +223,7 @@ impl<'a> Apply<'a> {
             RecordSet { ttl: current.ttl, comment: current.comment.clone(), ..after.clone() };
         let changes_comment = after.values.iter().any(|value| {
             let [wanted, has] = [after, &current].map(|it| it.attribute(&value.content, "comment"));
-            wanted.is_some() && wanted.filter(AttributeValue::is_set) != has
+            wanted.is_some_and(|it| !it.is_met_by(has.as_ref()))
         });
         // Each step replaces its part at once, so something is always served. The contents matter more
         // than the TTL: if the second step fails, the contents are already right.

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use portolan_plugin::{
+    attributes::AttributeValue,
     content::{from_plain, through_plain, to_plain, txt_octets},
     dns::{Error, RecordKey, RecordSet, RecordValue},
     lines::Codes,
@@ -19,8 +20,8 @@ pub(crate) const LINES: Codes = Codes(["-1", "1", "2", "3", "CNEdu", "4"]);
 const MAX_TXT: usize = 255;
 /// The `resolvingStatus` of a paused record.
 const PAUSED: u64 = 4;
-/// The extras of a record that is marked as pointing to a resource at JD Cloud.
-const RESOURCE: &str = "jcloudRes";
+/// The attribute that marks a record as pointing to a resource at JD Cloud.
+pub(crate) const RESOURCE: &str = "jcloud_resource";
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -149,7 +150,7 @@ impl ServiceRecord {
             _ => self.host_value,
         };
         let line = self.view_value.last().unwrap_or(&-1).to_string();
-        let extras = (self.jcloud_res == Some(true)).then_some(RESOURCE);
+
         Record {
             id: self.id.to_string(),
             ttl: self.ttl,
@@ -160,8 +161,9 @@ impl ServiceRecord {
             },
             key: RecordKey::new(absolute(&self.host_record, zone), self.rtype, LINES.ours(&line)),
             locked: None,
-            extras: extras.unwrap_or_default().to_owned(),
+            extras: String::new(),
         }
+        .with_attributes(&[(RESOURCE, AttributeValue::Boolean(self.jcloud_res == Some(true)))])
     }
 }
 
@@ -190,9 +192,11 @@ pub(crate) fn written(
     if takes_weight(&key.rtype) {
         fields = fields.with("weight", &value.weight.unwrap_or(PLAIN_WEIGHT));
     }
-    if let Some(record) = standing {
-        fields = fields.with("domainName", zone).with(RESOURCE, &(record.extras == RESOURCE));
+    if standing.is_some() {
+        fields = fields.with("domainName", zone);
     }
+    let mark = set.attribute(&value.content, RESOURCE).or_else(|| standing?.attribute(RESOURCE));
+    fields = fields.with("jcloudRes", &mark.is_some_and(|it| it.is_set()));
     Ok(fields.with("hostValue", rest).within("req"))
 }
 

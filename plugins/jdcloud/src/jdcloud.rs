@@ -19,7 +19,7 @@ use portolan_plugin::{
 
 use crate::{
     client::Client,
-    entry::{self, Domain, LINES, ServiceRecord, View},
+    entry::{self, Domain, LINES, RESOURCE, ServiceRecord, View},
 };
 
 /// The host of the public API.
@@ -139,7 +139,10 @@ impl Records for JdCloud {
         // A set can gain or lose its weights while this record keeps the plain one.
         let weight = |value: &RecordValue| value.weight.unwrap_or(PLAIN_WEIGHT);
         let old = (&record.value.content, record.ttl, weight(&record.value));
-        if old == (&value.content, set.ttl, weight(value)) {
+        let mark = set.attribute(&value.content, RESOURCE);
+        if old == (&value.content, set.ttl, weight(value))
+            && mark.is_none_or(|it| it.is_met_by(record.attribute(RESOURCE).as_ref()))
+        {
             return Ok(());
         }
         let what = format!("updating {} to {}", show(set), value.content);

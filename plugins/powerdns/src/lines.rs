@@ -118,11 +118,6 @@ impl Lines {
         Ok(())
     }
 
-    /// Whether a set may become a part of a Lua record, which has no place for its comments.
-    pub(crate) fn may_compute(&self, set: &RecordSet) -> bool {
-        !self.is_empty() && SPLIT_TYPES.contains(&set.key.rtype.as_str())
-    }
-
     /// The content of the Lua record that answers with these sets, all of one name and type.
     pub(crate) fn render(&self, sets: &[RecordSet]) -> String {
         let Some(first) = sets.first() else {

@@ -80,7 +80,7 @@ fn is_split(name: &str, changes: &[&(usize, Change)], zone: &Zone) -> bool {
     is_now || changes.iter().any(|(_, change)| change.key.line != DEFAULT_LINE)
 }
 
-fn on_a_line(set: &RecordSet) -> bool {
+pub(crate) fn on_a_line(set: &RecordSet) -> bool {
     set.key.line != DEFAULT_LINE
 }
 
@@ -108,16 +108,18 @@ fn split(name: &str, changes: &[&(usize, Change)], zone: &Zone, lines: &Lines) -
             sets.retain(|set| set.key.line != change.key.line);
             sets.extend(change.after.clone());
         }
-        let stands = zone.rrset(name, rtype).filter(|rrset| !rrset.records.is_empty());
+        let stands = zone.rrset(name, rtype);
         match sets.as_slice() {
-            [] => writes.extend(stands.map(|_| rrset::clear(name, rtype))),
+            [] => writes.extend(stands.filter(|_| is_changed).map(|_| rrset::clear(name, rtype))),
             [alone] if !on_a_line(alone) => {
-                if is_changed || stands.is_none() {
+                if is_changed || stands.is_none_or(|it| it.records.is_empty()) {
                     writes.push(rrset::replace(alone, stands));
                 }
             }
             sets => {
-                writes.extend(stands.map(|_| rrset::clear(name, rtype)));
+                let default = sets.iter().find(|it| !on_a_line(it));
+                let comments = default.and_then(|it| rrset::only_comments(it, stands));
+                writes.extend(comments.or_else(|| stands.map(|_| rrset::clear(name, rtype))));
                 let content = lines.render(sets);
                 code.push(Rr { content, disabled: false });
                 computed.extend_from_slice(sets);

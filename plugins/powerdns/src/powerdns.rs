@@ -125,14 +125,7 @@ impl Provider for PowerDns {
             Some(name) => read_names(&self.api, host, zone, &[name])?,
             None => read_zone(&self.api, host, zone)?,
         };
-        let sets = Zone::new(&rrsets, &self.lines).into_sets().map(|mut set| {
-            if let Some(all) =
-                set.shared_attribute(comments::ATTRIBUTE).filter(|_| self.lines.may_compute(&set))
-            {
-                set.extras = all.into_texts().join("\n");
-            }
-            set
-        });
+        let sets = Zone::new(&rrsets, &self.lines).into_sets();
         let sets = sets.filter(|set| name.is_none_or(|name| set.key.name == name));
         let networks = name.filter(|name| *name == imported::name(zone));
         let networks = networks.and_then(|_| imported::read(&rrsets, zone));
@@ -145,7 +138,8 @@ impl Provider for PowerDns {
             normalize_with(zone, wanted, self.caps.get_or_init(|| self.caps()), canonical)?;
         self.lines.check(&set)?;
         comments::check(&set)?;
-        if self.lines.may_compute(&set) {
+        // The server stores comments by name and type. They belong to the set on the default line.
+        if plan::on_a_line(&set) {
             set.extras.clear();
         }
         Ok(set)

@@ -51,6 +51,15 @@ pub(crate) fn replace(wanted: &RecordSet, current: Option<&RrSet>) -> Write {
     }
 }
 
+/// The write that leaves only the comments of a set whose addresses a Lua record gives. None if it has no comments.
+pub(crate) fn only_comments(wanted: &RecordSet, current: Option<&RrSet>) -> Option<Write> {
+    let write = replace(wanted, current);
+    // The server deletes comments with their last record, so unchanged comments are sent too.
+    let comments =
+        write.comments.or_else(|| Some(current?.comments.clone())).filter(|it| !it.is_empty())?;
+    Some(Write { records: Vec::new(), comments: Some(comments), ..write })
+}
+
 /// The write that deletes a set.
 pub(crate) fn delete(key: &RecordKey) -> Write {
     clear(&key.name, &key.rtype)

@@ -9,7 +9,9 @@ use portolan_plugin::{
 
 use crate::{
     api::{Rr, RrSet},
+    comments,
     lines::{LUA, Lines},
+    plan::on_a_line,
     rrset,
 };
 
@@ -26,11 +28,20 @@ impl<'a> Zone<'a> {
     pub(crate) fn new(rrsets: &'a [RrSet], lines: &Lines) -> Self {
         let mut zone = Self { rrsets, sets: BTreeMap::new() };
         zone.add(rrsets.iter().filter_map(rrset::read));
+        let commented = Vec::from_iter(rrsets.iter().filter(|it| !it.comments.is_empty()));
         // Last, because a computed record takes precedence over plain ones.
         for rrset in rrsets.iter().filter(|rrset| rrset.rtype == LUA) {
             let name = without_dot(&rrset.name);
             for record in rrset.records.iter().filter(|record| !record.disabled) {
-                zone.add(lines.read(&name, &record.content).into_iter().flatten());
+                for set in lines.read(&name, &record.content).into_iter().flatten() {
+                    let plain = commented.iter().find(|it| {
+                        it.rtype == set.key.rtype && it.name.eq_ignore_ascii_case(&rrset.name)
+                    });
+                    zone.add([match plain.filter(|_| !on_a_line(&set)) {
+                        Some(plain) => comments::read(set, &plain.comments),
+                        None => set,
+                    }]);
+                }
             }
         }
         zone

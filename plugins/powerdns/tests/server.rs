@@ -229,6 +229,31 @@ async fn our_comment_changes_and_others_stay() {
 }
 
 #[tokio::test]
+async fn comments_stay_while_the_addresses_of_a_name_differ_by_line() {
+    const WWW: &str = "www.example.com";
+    let bench = bench_with_lines(&["198.51.100.0/24"]).await;
+    let theirs = AttributeValue::Texts(vec!["admin: ask ops first".into()]);
+    let [home, spare, mut line] =
+        ["192.0.2.1", "192.0.2.2", "192.0.2.3"].map(|it| set(WWW, "A", 60, &[it]));
+    line.key.line = "CT".into();
+    let home = home.with_shared_attribute("comments", &theirs);
+    for (change, address) in [
+        (create(home.clone()), "192.0.2.1"),
+        (create(line.clone()), "192.0.2.1"),
+        (update(home, spare), "192.0.2.2"),
+        (delete(line), "192.0.2.2"),
+    ] {
+        assert_eq!(bench.apply(vec![change]), [Ok(Outcome::Applied)]);
+        assert_eq!(served(&bench, WWW, "A"), [address]);
+        for name in [Some(WWW), None] {
+            let comments =
+                bench.read(name).into_iter().filter_map(|it| it.shared_attribute("comments"));
+            assert_eq!(Vec::from_iter(comments), slice::from_ref(&theirs), "{address} {name:?}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn zones_that_are_copied_from_elsewhere_are_not_offered() {
     let bench = bench().await;
     let copied = json!({ "name": "copied.example.", "kind": "Slave", "masters": ["192.0.2.1"] });

@@ -40,7 +40,8 @@ impl AttributeValue {
         if let Self::Texts(texts) = self { texts } else { Vec::new() }
     }
 
-    fn is_met_by(&self, standing: Option<&Self>) -> bool {
+    /// Whether a record with the value `standing` needs no change to have this desired value.
+    pub fn is_met_by(&self, standing: Option<&Self>) -> bool {
         match (self, standing) {
             (Self::Texts(one), Some(Self::Texts(other))) => {
                 one.len() == other.len() && one.iter().all(|it| other.contains(it))

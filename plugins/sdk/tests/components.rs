@@ -89,7 +89,7 @@ const SHIPPED: &[(&str, &Kind, &[&str])] = &[
     ("huaweicloud", &ATTRIBUTED, &["dns.cn-north-4.myhuaweicloud.com"]),
     ("volcengine", &ATTRIBUTED, &["dns.volcengineapi.com"]),
     ("baidu", &ATTRIBUTED, &["dns.baidubce.com"]),
-    ("jdcloud", &PROVIDER, &["domainservice.jdcloud-api.com"]),
+    ("jdcloud", &ATTRIBUTED, &["domainservice.jdcloud-api.com"]),
     ("rfc2136", &PROVIDER, &[]),
     ("route53", &ATTRIBUTED, &["route53.amazonaws.com"]),
     ("google", &ATTRIBUTED, &["dns.googleapis.com", "oauth2.googleapis.com"]),

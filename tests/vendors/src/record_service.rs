@@ -21,6 +21,9 @@ pub use signature::AccessKey;
 pub use store::StoredRecord;
 use store::{Store, Zone};
 
+/// A remark that somebody has made in the console. At JD Cloud, it stands for the mark of a resource.
+const NOTE: &str = "by \"hand\"";
+
 /// What differs between the services.
 struct Api {
     plugin: &'static str,
@@ -148,7 +151,7 @@ impl Vendor for Front<RecordService> {
             rtype: "A".to_owned(),
             value: address.to_owned(),
             ttl: 600,
-            note: "by \"hand\"".to_owned(),
+            note: NOTE.to_owned(),
             ..StoredRecord::new(ZONE_ID, self.api.lines[0])
         };
         self.store().write(record).is_ok()

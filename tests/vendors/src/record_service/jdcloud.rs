@@ -144,7 +144,7 @@ fn write(store: &mut Store, fields: &Value, old: StoredRecord) -> Result<StoredR
         port: number(fields, "port", unless(&["SRV"]))?,
         weight: number(fields, "weight", Some(0))?,
         note: match fields["jcloudRes"] == true {
-            true => old.note,
+            true => super::NOTE.to_owned(),
             false => String::new(),
         },
         rtype,
