@@ -528,6 +528,7 @@ impl<'a> Decision<'a> {
             unmanaged: unmanaged + observed.foreign,
             actions: in_order(self.actions, needs_default_line),
             refused: self.refused,
+            refused_texts: Vec::new(),
             warnings: self.warnings,
             confirmed: self.confirmed,
             forgotten: self.forgotten,

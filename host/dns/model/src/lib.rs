@@ -43,6 +43,7 @@ mod plan;
 mod provider;
 mod read_budget;
 mod record;
+mod refused_texts;
 pub mod single_records;
 pub mod suite;
 mod text_filter;
@@ -67,7 +68,7 @@ pub use line_map::{LineMap, Translation};
 pub use names::{
     BindingName, DomainName, LineCode, RecordType, ServiceName, SetId, SiteCode, Ttl, ZoneName,
 };
-pub use normalize::{leave_out_refused_texts, normalize};
+pub use normalize::normalize;
 pub use observe::{Observation, all_zones, observe, observe_names};
 pub use paused::leave_out_paused;
 pub use plan::{
@@ -82,4 +83,5 @@ pub use record::{
     Details, Facts, RecordData, RecordKey, RecordSet, RecordValue, Restriction, at_name,
     cannot_coexist,
 };
+pub use refused_texts::{Omission, leave_out_refused_texts};
 pub use text_filter::{TextFilter, unicode_name};

@@ -1,12 +1,11 @@
 //! Asking a provider how desired record sets will read back.
 
-use portolan_types::{ToMessage as _, message};
+use portolan_types::message;
 
 use crate::decide::admissible;
 use crate::lookup::SortedLookup;
 use crate::{
-    Caps, Desired, DnsProvider, Normalized, Observation, ProviderError, RecordSet, Refusal,
-    ZoneName,
+    Caps, Desired, DnsProvider, Normalized, Observation, ProviderError, RecordSet, ZoneName,
 };
 
 /// Asks how the desired sets that the provider can hold will read back. A set that exists exactly as
@@ -64,43 +63,4 @@ pub async fn normalize(
         (set.key, answer)
     });
     Ok(answers.chain(unusual).collect())
-}
-
-/// Takes the texts out of the attributes of each set that the provider has refused only for them, and replaces its answer in
-/// `normalized`. So a comment or a tag keeps no address from being written. Returns the provider's reasons.
-///
-/// # Errors
-/// As [`normalize`].
-pub async fn leave_out_refused_texts(
-    provider: &dyn DnsProvider,
-    zone: &ZoneName,
-    caps: &Caps,
-    desired: &mut [Desired],
-    normalized: &mut Normalized,
-) -> Result<Vec<Refusal>, ProviderError> {
-    let (mut refused, mut plain) = (Vec::new(), Vec::new());
-    for set in desired.iter_mut().filter(|it| it.names_attributes()) {
-        if let Some(Err(error)) = normalized.get(&set.key)
-            && error.is_rejection()
-        {
-            let mut other = set.clone();
-            for attributes in other.carried.values_mut().chain([&mut other.attributes]) {
-                attributes.0.retain(|_, value| value.is_switch());
-            }
-            plain.push(other);
-            refused.push((set, error.to_message()));
-        }
-    }
-    let mut answers = normalize(provider, zone, caps, &plain, &Observation::default()).await?;
-    let mut reasons = Vec::new();
-    for ((set, why), plain) in refused.into_iter().zip(plain) {
-        if let Some(answer @ Ok(_)) = answers.remove(&set.key) {
-            *set = plain;
-            normalized.insert(set.key.clone(), answer);
-            let reason =
-                message!("record-attributes-refused", "the provider refuses its attributes: {why}");
-            reasons.push(Refusal { key: set.key.clone(), reason });
-        }
-    }
-    Ok(reasons)
 }

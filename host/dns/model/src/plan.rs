@@ -242,6 +242,8 @@ pub struct Plan {
     pub actions: Vec<Action>,
     /// What is not done.
     pub refused: Vec<Refusal>,
+    /// The sets that are written without comments or tags that the provider refuses.
+    pub refused_texts: Vec<Refusal>,
     /// What is done differently than desired.
     pub warnings: Vec<Refusal>,
     /// How many sets of the zone are neither desired nor owned.

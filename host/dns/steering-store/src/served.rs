@@ -90,7 +90,7 @@ mod tests {
     #[test]
     fn the_documents_of_feature_level_4_read_back_whole() {
         let stored: Value = serde_json::from_str(include_str!("served/level-4.json")).unwrap();
-        let read: (AttributesAt, ClientTtls, Desired, Verdict, Service) =
+        let read: (AttributesAt, ClientTtls, Desired, Verdict, Service, crate::RecordTrouble) =
             from_value(stored.clone()).unwrap();
         assert_eq!(json!(read), stored);
     }

@@ -55,12 +55,15 @@ pub struct RecordTrouble {
     /// 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rejected_ms: Option<u64>,
+    /// Whether only comments or tags are missing, so that clients get the desired answers. From feature level 4.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub only_texts: bool,
 }
 
 impl RecordTrouble {
     /// A trouble that is no rejection.
     pub fn new(key: RecordKey, kind: RecordTroubleKind, reason: Message) -> Self {
-        Self { key, kind, reason, rejected_ms: None }
+        Self { key, kind, reason, rejected_ms: None, only_texts: false }
     }
 }
 

@@ -13,6 +13,7 @@ mod services;
 mod sites;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use portolan_consensus::{Feature, Member};
 use portolan_plugins::Adopter;
@@ -32,6 +33,9 @@ pub use self::sites::{SiteOrder, SiteSpec, SiteView, Sites};
 use crate::HealthMonitor;
 use crate::connections::Connections;
 use crate::policies::Policies;
+
+/// How long a change waits for what providers say about it. After that it is accepted, and its round finds out.
+const ASKS_WITHIN: Duration = Duration::from_secs(3);
 
 /// The catalogue of the desired state. It works on any member, and changes nothing but the store.
 pub struct Catalogue {

@@ -8,13 +8,13 @@ mod learnt;
 mod ownership;
 mod wildcards;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use portolan_consensus::Consistency::{self, Stale};
 use portolan_dns::{
-    Caps, Desired, DnsProvider as _, DomainName, LineCode, Observation, Ownership, Plan, RecordKey,
-    Refusal, ServiceName, ZoneName,
+    Attributes, Caps, Desired, DnsProvider as _, DomainName, LineCode, Observation, Ownership,
+    Plan, RecordKey, Refusal, ServiceName, ZoneName,
 };
 use portolan_lines::{Composed, Served, compose, mirror_limits};
 use portolan_quota::Priority;
@@ -51,6 +51,8 @@ pub(crate) struct Survey {
     /// The zone as it was read.
     pub(crate) observed: Observation,
     pub(crate) plan: Plan,
+    /// The attributes that operators have set for the sets that the plan changes.
+    pub(crate) requested_attributes: BTreeMap<RecordKey, Attributes>,
     /// What a round stores of what was read.
     pub(crate) attributes: Vec<NameWrite<AttributesAt>>,
     pub(crate) client_ttls: Vec<NameWrite<ClientTtls>>,
@@ -192,10 +194,16 @@ impl Planner {
                  effect, and is left alone"),
         }));
         let has_records = !desired.is_empty();
+        let changed = HashSet::<&RecordKey>::from_iter(plan.changes().map(|it| &it.key));
+        let requested =
+            desired.iter().filter(|it| !it.attributes.is_empty() && changed.contains(&it.key));
+        let requested_attributes =
+            requested.map(|it| (it.key.clone(), it.attributes.clone())).collect();
         desired.retain(|desired| basis.services.contains_key(&desired.key.name));
         desired.shrink_to_fit();
         Ok(Survey {
             attributes,
+            requested_attributes,
             client_ttls: learnt.client_ttls(&services, &observed, &plan, held.is_mirrored),
             copy: copy.clone(),
             is_mirrored: held.is_mirrored,

@@ -126,7 +126,9 @@ impl Takeover {
     ) -> Result<Self, SteeringError> {
         let (mut served, mut notes) = (Vec::<&RecordSet>::new(), Vec::new());
         for (draft, plan) in drafts.iter().zip(plans) {
-            if let Some(it) = plan.refused.iter().find(|it| it.key.leads_to_servers()) {
+            if let Some(it) =
+                plan.refused.iter().chain(&plan.refused_texts).find(|it| it.key.leads_to_servers())
+            {
                 return Err(cannot(message!("{key}: {reason}", key = it.key, reason = it.reason)));
             }
             served.extend(

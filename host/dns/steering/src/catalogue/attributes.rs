@@ -2,13 +2,14 @@
 
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::{
-    AttributeSchema, AttributeSchemas, Attributes, Desired, DnsProvider, Observation, Refusal,
-    ZoneName, fit_attributes, leave_out_refused_texts, normalize,
+    AttributeSchema, AttributeSchemas, Attributes, Desired, DnsProvider as _, ZoneName,
 };
 use portolan_steering_store::SteeringError;
+use portolan_types::Message;
 use tokio::time::timeout;
 
-use super::records::ASKS_WITHIN;
+use super::ASKS_WITHIN;
+use super::records::refused_by_all;
 use crate::connections::Connections;
 
 /// The attributes that any provider of a zone has.
@@ -26,7 +27,7 @@ pub(super) async fn schemas_of(
     Ok(all)
 }
 
-/// Refuses an attribute of a set that no provider has, or whose value a plugin rejects, unless it is stored like that.
+/// Refuses an attribute of a set that no provider has, or whose value all of them reject, unless it is stored like that.
 pub(super) async fn check_attributes(
     connections: &Connections,
     zone: &ZoneName,
@@ -42,21 +43,26 @@ pub(super) async fn check_attributes(
         let fitting = AttributeSchema::fit(&schemas, &set.key.rtype, name, value);
         fitting.map_err(|why| SteeringError::invalid(format!("attributes.{name}"), why))?;
     }
-    for (name, binding) in connections.bindings_of(zone, Stale).await? {
-        let provider = connections.connect(&name, &binding)?;
-        if let Ok(Some(refusal)) = timeout(ASKS_WITHIN, refusal(&provider, zone, set.clone())).await
+    match refusal(connections, zone, &set).await {
+        Some(why)
+            if refusal(
+                connections,
+                zone,
+                &Desired::new(set.key.clone(), set.ttl, set.values.clone()),
+            )
+            .await
+            .is_none() =>
         {
-            return Err(SteeringError::invalid("attributes", refusal.reason));
+            Err(SteeringError::invalid("attributes", why))
         }
+        _ => Ok(()),
     }
-    Ok(())
 }
 
-/// Why a provider refuses the attributes of a set. None also if it cannot be asked.
-async fn refusal(provider: &dyn DnsProvider, zone: &ZoneName, set: Desired) -> Option<Refusal> {
-    let (caps, mut sets) = (provider.describe().await.ok()?, [set]);
-    fit_attributes(&mut sets, &caps.attributes);
-    let mut answers =
-        normalize(provider, zone, &caps, &sets, &Observation::default()).await.ok()?;
-    leave_out_refused_texts(provider, zone, &caps, &mut sets, &mut answers).await.ok()?.pop()
+/// Why all providers of a zone refuse a set. None also if one of them cannot be asked.
+async fn refusal(connections: &Connections, zone: &ZoneName, set: &Desired) -> Option<Message> {
+    let names = [&set.key.name].into();
+    let asking = refused_by_all(connections, zone, std::slice::from_ref(set), &names, true);
+    let (_, mut refused) = timeout(ASKS_WITHIN, asking).await.ok()?.ok()?;
+    Some(refused.pop()?.reason)
 }

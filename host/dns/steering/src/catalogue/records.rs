@@ -31,8 +31,7 @@ use serde_json::Value;
 
 use self::edit::Attempt;
 pub use self::edit::{EditOptions, Edited};
-use self::refusals::refused_by_all;
-pub(super) use self::single::ASKS_WITHIN;
+pub(super) use self::refusals::refused_by_all;
 use super::attributes::schemas_of;
 use super::input;
 use crate::changes::Recorder;

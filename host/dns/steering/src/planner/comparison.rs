@@ -86,9 +86,7 @@ impl Comparer<'_> {
             .await
             .map_err(|error| provider.failed("normalize", error))?;
         let refused_texts =
-            leave_out_refused_texts(provider, zone, caps, &mut desired, &mut normalized)
-                .await
-                .map_err(|error| provider.failed("normalize", error))?;
+            leave_out_refused_texts(provider, zone, caps, &mut desired, &mut normalized).await;
         // A set that needs no write keeps its desired TTL, even one that the provider would raise in a write. Behind a
         // proxy, the TTL is the provider's business.
         for desired in &desired {
@@ -113,7 +111,7 @@ impl Comparer<'_> {
             now_ms: now_ms(),
         });
         plan.refused.extend(refused);
-        plan.refused.extend(refused_texts);
+        plan.refused_texts = refused_texts;
         plan.refused.extend(translation.refused);
         plan.warnings.extend(left_alone);
         plan.warnings.extend(reduced);

@@ -186,7 +186,7 @@ impl From<Plan> for PlanView {
             error: None,
             actions,
             refused: plan.refused.into_iter().map(view).collect(),
-            warnings: plan.warnings.into_iter().map(view).collect(),
+            warnings: plan.warnings.into_iter().chain(plan.refused_texts).map(view).collect(),
             unmanaged: plan.unmanaged,
         }
     }

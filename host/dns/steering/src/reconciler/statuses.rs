@@ -136,7 +136,7 @@ pub(crate) fn zone_troubles(status: &ZoneStatus, copies: &CopyIndex) -> Vec<Trou
     }
     // Only the first failing change at each name is reported: the others usually have the same cause, or wait for it.
     let mut names = BTreeSet::new();
-    let failing = status.troubles.iter();
+    let failing = status.troubles.iter().filter(|it| !it.only_texts);
     let failing =
         failing.filter(|it| it.kind == RecordTroubleKind::Failing && names.insert(&it.key.name));
     for RecordTrouble { key, reason, .. } in failing {
@@ -150,9 +150,15 @@ pub(crate) fn zone_troubles(status: &ZoneStatus, copies: &CopyIndex) -> Vec<Trou
         );
     }
     let refused = status.troubles.iter();
-    let refused = refused.filter(|trouble| trouble.kind == RecordTroubleKind::Refused);
-    for RecordTrouble { key, reason, .. } in refused {
-        let message = message!("dns-is-refused", "{key} is refused{at}: {reason}");
+    let refused = refused.filter(|it| it.kind == RecordTroubleKind::Refused || it.only_texts);
+    for RecordTrouble { key, reason, only_texts, .. } in refused {
+        let message = match only_texts {
+            true => message!(
+                "dns-texts-refused",
+                "{key} is served{at}, but lacks a comment or tag: {reason}"
+            ),
+            false => message!("dns-is-refused", "{key} is refused{at}: {reason}"),
+        };
         open.push(
             Trouble::new(TroubleKind::RecordRefused, format!("{key}{at}"), message).since(since_ms),
         );

@@ -319,7 +319,7 @@ impl ZoneMemory {
 
     /// The refusals that are new, with their reasons. Only these are logged.
     pub(crate) fn new_refusals(&mut self, scope: &Scope, plan: &Plan) -> Vec<(RecordKey, Message)> {
-        let refused = plan.refused.iter();
+        let refused = plan.refused_texts.iter().chain(&plan.refused);
         let refused = refused.map(|refusal| (refusal.key.clone(), refusal.reason.clone()));
         let mut refusals: BTreeMap<RecordKey, Message> = refused.collect();
         let before = std::mem::take(&mut self.refusals);

@@ -107,6 +107,16 @@ app.example.com. 1 IN TXT \"a\"
 }
 
 #[test]
+fn an_edited_comment_keeps_the_proxy_or_is_refused() {
+    for tags in ["cf-proxied:true;", "cf-proxied:true ; checked", " CF-Proxied: TRUE,"] {
+        let (_, sets) = read(&format!("app 300 A 192.0.2.1 ; cf_tags={tags}"));
+        assert_eq!(listed(&sets), ["app A: 300 192.0.2.1 (proxied=true)"], "{tags}");
+    }
+    let (file, _) = read("app 300 A 192.0.2.1 ; cf_tags=cf-proxied:yes");
+    begin_with(&file.problems, &["line 1: `cf-proxied:yes` is neither"]);
+}
+
+#[test]
 fn route53s_weights_are_kept_and_its_other_routing_is_refused() {
     let (file, sets) = read(
         r#"$TTL 60

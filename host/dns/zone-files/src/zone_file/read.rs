@@ -225,7 +225,7 @@ impl Reader<'_> {
             ttl: self.ttl(record)?,
             values: vec![value],
             adopt: marks.adopt,
-            attributes: vendors::attributes_of_cloudflare(comment),
+            attributes: vendors::attributes_of_cloudflare(comment)?,
         };
         if !self.file.is_complete && !key.name.is_plain() {
             self.note_once(

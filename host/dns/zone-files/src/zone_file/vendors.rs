@@ -36,22 +36,32 @@ pub(super) fn is_vendors_server(host: &str) -> bool {
 }
 
 /// The attributes in a comment of Cloudflare's export: `the shop cf_tags=team:web,cf-proxied:true`.
-pub(super) fn attributes_of_cloudflare(comment: &str) -> Attributes {
-    let Some((text, tags)) = comment.split_once("cf_tags=") else { return Attributes::default() };
+pub(super) fn attributes_of_cloudflare(comment: &str) -> Result<Attributes, Message> {
+    let Some((text, tags)) = comment.split_once("cf_tags=") else {
+        return Ok(Attributes::default());
+    };
     let (mut all, mut own) = (Attributes::default(), BTreeSet::new());
     let mut set = |name: &str, value| drop(all.0.insert(name.to_owned(), value));
-    // A comma within quotation marks belongs to its tag.
-    let mut is_quoted = false;
-    let tags = tags.trim().split(|it| {
-        is_quoted ^= it == '"';
-        it == ',' && !is_quoted
-    });
-    for tag in tags.filter(|it| !it.is_empty()) {
-        match tag.split_once(':').unwrap_or((tag, "true")) {
-            ("cf-proxied", value) => set("proxied", AttributeValue::Boolean(value == "true")),
-            ("cf-flatten-cname", value) => {
-                set("flatten_cname", AttributeValue::Boolean(value == "true"))
-            }
+    // A separator within quotation marks belongs to its tag. A semicolon begins a remark that somebody has added to the file.
+    let unquoted = |separator: char| {
+        let mut is_quoted = false;
+        move |it: char| {
+            is_quoted ^= it == '"';
+            it == separator && !is_quoted
+        }
+    };
+    let tags = tags.split(unquoted(';')).next().unwrap_or_default().split(unquoted(','));
+    for tag in tags.map(str::trim).filter(|it| !it.is_empty()) {
+        let switch =
+            |value: &str| {
+                value.trim().parse().map(AttributeValue::Boolean).map_err(|_| {
+                    message!("import-switch-unclear", "`{tag}` is neither true nor false")
+                })
+            };
+        let lowercase = tag.to_ascii_lowercase();
+        match lowercase.split_once(':').unwrap_or((&lowercase, "true")) {
+            ("cf-proxied", value) => set("proxied", switch(value)?),
+            ("cf-flatten-cname", value) => set("flatten_cname", switch(value)?),
             _ => drop(own.insert(tag.replace('"', ""))),
         }
     }
@@ -62,7 +72,7 @@ pub(super) fn attributes_of_cloudflare(comment: &str) -> Attributes {
     for (name, value) in others.into_iter().filter(|it| it.1.is_set()) {
         set(name, value);
     }
-    all
+    Ok(all)
 }
 
 /// A routing policy of Route 53 that a record set can express.

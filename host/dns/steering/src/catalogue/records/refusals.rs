@@ -95,7 +95,7 @@ async fn check_unmanaged(
 
 /// The types among `records` that no provider holds, and the sets of other types at the `changed` names that all refuse.
 /// Without `calls_remote`, a provider outside of the group is judged by its capabilities alone.
-pub(super) async fn refused_by_all(
+pub(in crate::catalogue) async fn refused_by_all(
     connections: &Connections,
     zone: &ZoneName,
     records: &[Desired],

@@ -1,7 +1,6 @@
 //! One record set at a time, and the list of them.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use portolan_consensus::Consistency::Stale;
 use portolan_consensus::documents::until_settled;
@@ -19,11 +18,8 @@ use super::edit::{Attempt, EditOptions};
 use super::{Records, refusals};
 use crate::catalogue::attributes::{check_attributes, schemas_of};
 use crate::catalogue::conflicts::may_write;
-use crate::catalogue::input;
+use crate::catalogue::{ASKS_WITHIN, input};
 use crate::changes::Recorder;
-
-/// How long a change waits for what providers say about it. After that it is accepted, and its round finds out.
-pub(in crate::catalogue) const ASKS_WITHIN: Duration = Duration::from_secs(3);
 
 /// A set before and after a change.
 type Outcome = (Option<Desired>, Option<Desired>);

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use portolan_consensus::{Error, Feature, Txn};
 use portolan_dns::{
-    Action, ActionKind, Change, DnsProvider as _, DomainName, Outcome, ProviderError, batches,
-    ownership,
+    Action, ActionKind, Change, DnsProvider as _, DomainName, Omission, Outcome, ProviderError,
+    batches, ownership,
 };
 use portolan_steering_store::{SteeringError, per_name};
 use portolan_types::{message, now_ms};
@@ -100,11 +100,13 @@ impl Round<'_> {
         let mut sent = SentChanges::default();
         self.send_batches(survey, &due, size, &mut sent).await;
         // A provider that takes all changes or none has not said which one is at fault.
-        if sent.stopped.is_none()
-            && (one_by_one || due.len() == 1 || !survey.caps.features.atomic_zone)
-        {
-            let plain = without_texts::take(&mut sent.results, &survey.observed);
-            self.send_batches(survey, &plain, size, &mut sent).await;
+        let knows_culprit = one_by_one || due.len() == 1 || !survey.caps.features.atomic_zone;
+        for omission in Omission::IN_TURN {
+            if knows_culprit && sent.stopped.is_none() {
+                let plain =
+                    without_texts::take(&mut sent.results, omission, &survey.requested_attributes);
+                self.send_batches(survey, &plain, size, &mut sent).await;
+            }
         }
         // A record set is not deleted as long as its replacement is not in place.
         let failed: BTreeSet<DomainName> = sent

@@ -1,5 +1,7 @@
 //! The record sets that a round leaves in trouble.
 
+use std::collections::BTreeSet;
+
 use portolan_dns::{Action, Outcome, Plan, ProviderError, RecordKey, Refusal};
 use portolan_steering_store::{RecordTrouble, RecordTroubleKind};
 use portolan_types::{Message, ToMessage as _};
@@ -20,15 +22,20 @@ pub(super) fn of(
         };
         Some((action.key.clone(), reason))
     });
+    let of_texts =
+        BTreeSet::from_iter(plan.changes().filter(|it| it.changes_only_texts()).map(|it| &it.key));
     let failing = failed.chain(waiting).map(|(key, reason)| RecordTrouble {
         rejected_ms: memory.rejected_ms(&key),
+        only_texts: of_texts.contains(&key),
         ..RecordTrouble::new(key, RecordTroubleKind::Failing, reason)
     });
     let of_kind =
         |kind| move |it: &Refusal| RecordTrouble::new(it.key.clone(), kind, it.reason.clone());
     let refused = plan.refused.iter().map(of_kind(RecordTroubleKind::Refused));
+    let texts = plan.refused_texts.iter().map(of_kind(RecordTroubleKind::Refused));
+    let texts = texts.map(|it| RecordTrouble { only_texts: true, ..it });
     let strays = plan.warnings.iter();
     let strays = strays.filter(|warning| !warning.key.name.is_within(&plan.zone));
     let strays = strays.map(of_kind(RecordTroubleKind::Stray));
-    failing.chain(refused).chain(strays).collect()
+    failing.chain(refused).chain(texts).chain(strays).collect()
 }

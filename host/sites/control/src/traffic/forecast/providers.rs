@@ -254,6 +254,7 @@ impl<'a> Providers<'a> {
             failure = failure.or(status.error.filter(|_| status.state == ZoneState::Failing));
             status.troubles.retain(|it| {
                 matches!(it.kind, RecordTroubleKind::Refused | RecordTroubleKind::Failing)
+                    && !it.only_texts
                     && holds_addresses(&it.key)
             });
             for (kind, services) in moves.iter().filter(|_| !status.troubles.is_empty()) {

@@ -1,0 +1,96 @@
+//! Keeps a refused comment or tag from holding a name at a dead server.
+//!
+//! Switches are never left out, because a record without its proxy would publish the origin's address.
+
+use portolan_types::{ToMessage as _, message};
+
+use crate::{
+    Action, Attributes, Caps, Desired, DnsProvider, Normalized, Observation, RecordSet, Refusal,
+    ZoneName, normalize,
+};
+
+/// Which texts of a refused set another attempt leaves out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Omission {
+    /// The texts that an operator has set. They stay in the desired state, so nothing is lost.
+    Requested,
+    /// Also the texts that the set inherits from earlier records.
+    All,
+}
+
+impl Omission {
+    /// The attempts, in their order.
+    pub const IN_TURN: [Self; 2] = [Self::Requested, Self::All];
+
+    fn apply(self, attributes: &mut Attributes, requested: Option<&Attributes>) {
+        let is_omitted =
+            |name: &str| self == Self::All || requested.is_some_and(|it| it.0.contains_key(name));
+        attributes.0.retain(|name, value| value.is_switch() || !is_omitted(name));
+    }
+
+    /// The set without these texts, if it has any. `requested` are the attributes that an operator has set.
+    pub fn of_set(self, set: &RecordSet, requested: Option<&Attributes>) -> Option<RecordSet> {
+        let mut plain = set.clone();
+        plain.details.as_mut()?.attributes.values_mut().for_each(|it| self.apply(it, requested));
+        (plain != *set).then_some(plain)
+    }
+
+    fn of_desired(self, set: &Desired) -> Option<Desired> {
+        let mut plain = set.clone();
+        for attributes in plain.carried.values_mut().chain([&mut plain.attributes]) {
+            self.apply(attributes, Some(&set.attributes));
+        }
+        (plain != *set).then_some(plain)
+    }
+}
+
+impl Action {
+    /// Whether the change concerns only comments and tags, so that clients get the same without it.
+    pub fn changes_only_texts(&self) -> bool {
+        self.before.as_ref().zip(self.after.as_ref()).is_some_and(|(before, after)| {
+            before.data == after.data
+                && Omission::All.of_set(after, None).is_some_and(|it| before.has_attributes_of(&it))
+        })
+    }
+}
+
+/// Takes texts out of each set that the provider has refused only for them, and replaces its answer in `normalized`. Returns the
+/// provider's reasons. A set stays refused if the provider cannot be asked again.
+pub async fn leave_out_refused_texts(
+    provider: &dyn DnsProvider,
+    zone: &ZoneName,
+    caps: &Caps,
+    desired: &mut [Desired],
+    normalized: &mut Normalized,
+) -> Vec<Refusal> {
+    let mut reasons = Vec::new();
+    for omission in Omission::IN_TURN {
+        let (mut refused, mut plain) = (Vec::new(), Vec::new());
+        for set in desired.iter_mut().filter(|it| it.names_attributes()) {
+            if let Some(Err(error)) = normalized.get(&set.key)
+                && error.is_rejection()
+                && let Some(other) = omission.of_desired(set)
+            {
+                plain.push(other);
+                refused.push((set, error.to_message()));
+            }
+        }
+        let Ok(mut answers) =
+            normalize(provider, zone, caps, &plain, &Observation::default()).await
+        else {
+            break;
+        };
+        for ((set, why), plain) in refused.into_iter().zip(plain) {
+            if let Some(answer @ Ok(_)) = answers.remove(&set.key) {
+                *set = plain;
+                normalized.insert(set.key.clone(), answer);
+                let reason = message!(
+                    "record-attributes-refused",
+                    "the provider refuses its attributes: {why}"
+                );
+                reasons.push(Refusal { key: set.key.clone(), reason });
+            }
+        }
+    }
+    reasons
+}
