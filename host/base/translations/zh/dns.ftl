@@ -366,6 +366,7 @@ dns-provider-not-sealed-group-key = 服务商 { $binding } 的{ $secret } 不是
 dns-proxy-login = 代理登录信息
 dns-reach-no-other-site-either = ；观测点也无法访问其他站点，因此由投票成员判定
 dns-reading-zone-ended-abnormally = 读取域名时异常结束：{ $error }
+dns-record-contested = 有其他程序在不断修改它，因此 Portolan 降低了修复频率；请停止该写入方，例如 DDNS 客户端或另一个 Portolan 组
 dns-record-sets-take-bytes-more = { $name } 的解析记录共 { $bytes } 字节，超过了单个主机记录 { $max_name_bytes } 字节的上限
 dns-records-being-converted-older-format = { $zone } 的记录正在从旧格式转换，请稍后重试
 dns-redirects-more-than-times = 重定向超过 { $max_redirects } 次

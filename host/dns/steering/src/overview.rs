@@ -55,7 +55,9 @@ impl Steering {
         let mut open = self.health.troubles.of(&self.store.snapshot(), now_ms());
         open.extend(crate::policies::troubles(&self.store.snapshot()));
         let copies = self.store.copies(Stale).await?;
-        open.extend(zones.iter().flat_map(|it| zone_troubles(it, &copies)));
+        let managed =
+            zones.iter().filter(|it| self.reconciler.statuses.is_managed(&it.zone, &copies));
+        open.extend(managed.flat_map(|it| zone_troubles(it, &copies)));
         open.extend(verification_troubles(&self.store, &copies).await?);
         Ok(open)
     }

@@ -185,6 +185,10 @@ impl Planner {
         };
         let Compared { mut plan, attributes, mut desired, kept, nested_lines } =
             comparer.compare(composed, &mut observed, &index.owned).await?;
+        // A mirror that returns has to lose what the other providers have lost.
+        if !held.is_mirrored {
+            index.spare_inherited(&mut plan);
+        }
         let unheld = unheld.iter().map(|set| mirror_limits::warning(set, &caps.features));
         plan.warnings.extend(unheld);
         let strays = observed.strays.iter().take(STRAYS_NAMED);

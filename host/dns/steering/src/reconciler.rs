@@ -6,6 +6,7 @@
 //! `zone_memory` remembers what was
 //! tried, and `unmanaged` what else has changed. Any member shows the `plans` and the `statuses` of zones.
 
+mod contested;
 mod gauges;
 mod plans;
 mod round;

@@ -162,7 +162,10 @@ impl Services {
             let txn = delete_if(key, stored.modified).delete(Space::Steering, keys::owners(&name));
             let txn = txn.delete(Space::Steering, keys::figures(&name));
             let txn = self.index(txn, &stored.document, false).await?;
-            let (txn, fate) = match keep_records {
+            // Without a provider, the deletion would wait in the store until somebody adds one.
+            let is_served =
+                self.store.serving(&stored.document.zone, Linearizable).await?.is_some();
+            let (txn, fate) = match keep_records || !is_served {
                 true => (
                     self.disown(txn, &stored.document).await?,
                     message!("dns-stay-unmanaged", "stay, unmanaged"),

@@ -1,9 +1,11 @@
 //! Which record sets of a zone are owned, and what the store says about that.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use portolan_consensus::Consistency::Stale;
-use portolan_dns::{DomainName, Ownership, at_name};
+use portolan_dns::{
+    Action, ActionKind, DomainName, Ownership, Plan, RecordKey, at_name, cannot_coexist,
+};
 use portolan_steering_store::{
     BindingIdentity, NameWrite, OwnedSets, Scope, SteeringError, SteeringStore, ZoneCopy,
 };
@@ -14,6 +16,8 @@ use portolan_types::Revision;
 pub(crate) struct OwnershipIndex {
     pub(crate) owned: Ownership,
     written: HashMap<DomainName, Revision>,
+    /// The names that an earlier binding has written, and this one has not.
+    inherited: BTreeSet<DomainName>,
 }
 
 impl OwnershipIndex {
@@ -26,9 +30,33 @@ impl OwnershipIndex {
     ) -> Result<Self, SteeringError> {
         let stored = store.at_names::<OwnedSets>(copy, scope, Stale).await?;
         let written = stored.revisions();
+        let inherited = stored.iter().filter(|(_, it)| it.origin != *origin);
+        let inherited = inherited.map(|(name, _)| name.clone()).collect();
         let owned = stored.into_documents().flat_map(|it| it.at(origin));
         let owned = owned.collect();
-        Ok(Self { owned, written })
+        Ok(Self { owned, written, inherited })
+    }
+
+    /// Gives up the inherited sets that a plan would delete without a replacement. Whoever removed the earlier binding was told
+    /// that its records stay as they are, and clients may have come to depend on them.
+    pub(super) fn spare_inherited(&self, plan: &mut Plan) {
+        let inherited = plan.actions.iter().filter(|it| self.inherited.contains(&it.key.name));
+        let staying = inherited.filter(|it| it.kind != ActionKind::Delete);
+        let staying = BTreeMap::from_iter(staying.map(|it| (it.key.clone(), ())));
+        let is_spared = |Action { kind, key, .. }: &mut Action| {
+            let replaces = |(other, ()): (&RecordKey, &())| {
+                other.rtype == key.rtype
+                    || cannot_coexist(key, other)
+                    || other.leads_to_servers() && key.leads_to_servers()
+            };
+            *kind == ActionKind::Delete
+                && self.inherited.contains(&key.name)
+                && !at_name(&staying, &key.name).any(replaces)
+        };
+        for action in plan.actions.extract_if(.., is_spared) {
+            plan.forgotten.insert(action.key);
+            plan.unmanaged += 1;
+        }
     }
 
     /// The revision at which the document of a name was read.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use portolan_consensus::Consistency::Stale;
 use portolan_consensus::documents::DocumentError;
-use portolan_dns::BindingName;
+use portolan_dns::{BindingName, ZoneName};
 use portolan_steering_store::{
     ActiveCopy, CopyIndex, RecordTrouble, RecordTroubleKind, SteeringError, SteeringStore,
     ZoneCopy, ZoneState, ZoneStatus, keys, put_if, revision_of,
@@ -32,12 +32,19 @@ impl ZoneStatuses {
         copies: &CopyIndex,
         provider: Option<&BindingName>,
     ) -> Result<Vec<ZoneStatus>, SteeringError> {
-        let zones = self.store.desired_zones(Stale).await?;
+        let mut zones = self.store.desired_zones(Stale).await?;
+        zones.retain(|zone| self.is_managed(zone, copies));
         let mut statuses = Vec::new();
         for active in copies.select(&zones, provider) {
             statuses.push(self.of(&active).await?);
         }
         Ok(statuses)
+    }
+
+    /// Whether a zone has a provider, or a service that needs one. The records of any other zone were left as they are on purpose.
+    pub(crate) fn is_managed(&self, zone: &ZoneName, copies: &CopyIndex) -> bool {
+        copies.of(zone).iter().any(|it| it.binding.is_some())
+            || self.store.snapshot().services.values().any(|it| it.document.zone == *zone)
     }
 
     /// The status of a copy, as far as this member knows it.

@@ -13,6 +13,7 @@ use portolan_steering_store::{
 use portolan_types::{Message, ToMessage as _, message, now_ms};
 use tokio::time::Instant;
 
+use super::contested::ContestedSets;
 use super::unmanaged::UnmanagedChanges;
 use crate::connections::backoff;
 
@@ -47,6 +48,7 @@ pub(crate) struct ZoneMemory {
     pub(crate) one_by_one: bool,
     /// Changes in the zone that nobody here asked for.
     pub(crate) unmanaged: UnmanagedChanges,
+    pub(crate) contested: ContestedSets,
     /// The last read of the whole zone.
     whole: Option<FullRead>,
     /// Changes that still have to be made.
@@ -177,6 +179,7 @@ impl ZoneMemory {
             failures: 0,
             one_by_one: false,
             unmanaged: UnmanagedChanges::default(),
+            contested: ContestedSets::default(),
             whole: None,
             pending: BTreeMap::new(),
             tried: BTreeMap::new(),
@@ -219,8 +222,14 @@ impl ZoneMemory {
     }
 
     /// Forgets changes that are no longer in the plan, and sorts the others by whether they are due. A
-    /// deletion waits as long as another change at its name does.
-    pub(crate) fn sort(&mut self, scope: &Scope, plan: &Plan, now: Instant) -> SortedChanges {
+    /// deletion waits as long as another change at its name does. A repair that `is_urgent` waits only after a failure.
+    pub(crate) fn sort(
+        &mut self,
+        scope: &Scope,
+        plan: &Plan,
+        now: Instant,
+        is_urgent: impl Fn(&Action) -> bool,
+    ) -> SortedChanges {
         let targets: BTreeMap<&RecordKey, Option<&RecordData>> =
             plan.changes().map(|action| (&action.key, target(action))).collect();
         let settling: BTreeSet<&RecordKey> =
@@ -235,17 +244,20 @@ impl ZoneMemory {
         for key in &over {
             self.tried.remove(key);
         }
-        let waits = |key: &RecordKey| {
-            let tried = self.tried.get(key)?;
-            (tried.not_before > now).then(|| tried.reason.clone())
+        let waits = |action: &Action| {
+            let tried = self.tried.get(&action.key).filter(|it| it.not_before > now);
+            let has_failed = tried.is_some_and(|it| it.writes < it.attempts);
+            let reason =
+                tried.map(|it| it.reason.clone()).or_else(|| self.contested.delay(action, now));
+            reason.filter(|_| has_failed || !action.drift || !is_urgent(action))
         };
-        let waiting = plan.changes().map(|action| &action.key);
-        let waiting = waiting.filter_map(|key| Some((key.clone(), waits(key)?)));
+        let waiting =
+            plan.changes().filter_map(|action| Some((action.key.clone(), waits(action)?)));
         let mut waiting: Vec<(RecordKey, Message)> = waiting.collect();
         let held = held_deletes(&plan.actions, waiting.iter().map(|(key, _)| key));
         let mut due = Vec::new();
         for action in plan.changes() {
-            if waits(&action.key).is_some() {
+            if waits(action).is_some() {
                 continue;
             }
             if held.contains_key(&action.key) {
@@ -269,6 +281,9 @@ impl ZoneMemory {
         if self.whole.as_ref().is_some_and(|it| !it.is_remote) {
             self.tried.remove(&action.key);
             return;
+        }
+        if action.drift {
+            self.contested.record_repair(action, Duration::from_millis(options.interval_ms), now);
         }
         let tried = self.entry(action, now);
         tried.attempts += 1;

@@ -1,5 +1,8 @@
 //! Lines that follow the health of sites: from a failing check to the record that moves.
 
+mod leaving;
+mod second_writer;
+
 use std::sync::Arc;
 
 use portolan_consensus::{Feature, Space, Txn};

@@ -1,11 +1,13 @@
 //! The three steps for one part of a zone: it is read, it is changed, and the results are noted.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use portolan_consensus::Consistency;
-use portolan_dns::{Action, ActionKind, DnsProvider as _, DomainName, RecordKey};
+use portolan_dns::{Action, ActionKind, DnsProvider as _, DomainName, RecordKey, RecordSet};
+use portolan_lines::targets::Target;
 use portolan_steering_store::{RecordTrouble, Scope, SteeringError, ZoneState};
 use portolan_types::{Message, now_ms};
 use tokio::time::Instant;
@@ -107,7 +109,7 @@ impl Round<'_> {
             tracing::warn!(%zone, %binding, %key, reason = reason.as_str(), "record set refused");
         }
         let now = Instant::now();
-        let mut sorted = memory.sort(scope, &survey.plan, now);
+        let mut sorted = memory.sort(scope, &survey.plan, now, self.strands_clients());
         let planned = survey.plan.changes().map(|action| action.key.clone());
         let planned = memory.left(scope, planned);
         self.gauges.planned(self.copy, planned, memory.refused());
@@ -135,6 +137,25 @@ impl Round<'_> {
             unmanaged,
             is_partial,
         }))
+    }
+
+    /// Tells whether a change ends an outage: it takes a record set away from a server that is down.
+    fn strands_clients(&self) -> impl Fn(&Action) -> bool {
+        let down = LazyCell::new(|| {
+            let snapshot = self.reconciler.store.snapshot();
+            let targets = snapshot.purposes().into_iter();
+            let down = targets.filter(|(id, _)| snapshot.verdict(id).is_some_and(|it| !it.up));
+            BTreeSet::from_iter(down.filter_map(|(_, (target, _))| match target {
+                Target::Server { address, .. } => Some(address.to_string()),
+                Target::Member(_) => None,
+            }))
+        });
+        move |action| {
+            let has_dead =
+                |set: &RecordSet| set.data.values.iter().any(|it| down.contains(&it.content));
+            action.before.as_ref().is_some_and(has_dead)
+                && !action.after.as_ref().is_some_and(has_dead)
+        }
     }
 
     /// Stores the results of a part's changes, and updates the status.
@@ -181,7 +202,9 @@ impl Round<'_> {
         if is_whole {
             status.unmanaged = survey.plan.unmanaged;
         }
-        let troubles = troubles::of(&survey.plan, waiting, &sent.results, memory);
+        let contested = memory.contested.troubles(scope, Instant::now());
+        let troubles =
+            troubles::of(&survey.plan, [waiting, contested].concat(), &sent.results, memory);
         // A failover does not show that a provider which has just joined has the rest of the zone.
         let is_known = memory.has_full_read() || !survey.is_mirrored;
         let status = &mut memory.status;

@@ -24,7 +24,9 @@ pub(super) fn of(
     });
     let of_texts =
         BTreeSet::from_iter(plan.changes().filter(|it| it.changes_only_texts()).map(|it| &it.key));
-    let failing = failed.chain(waiting).map(|(key, reason)| RecordTrouble {
+    let mut named = BTreeSet::new();
+    let failing = failed.chain(waiting).filter(|(key, _)| named.insert(key.clone()));
+    let failing = failing.map(|(key, reason)| RecordTrouble {
         rejected_ms: memory.rejected_ms(&key),
         only_texts: of_texts.contains(&key),
         ..RecordTrouble::new(key, RecordTroubleKind::Failing, reason)

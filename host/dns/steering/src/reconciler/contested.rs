@@ -1,0 +1,72 @@
+//! Notices record sets that somebody else keeps changing, and slows their repair. Pure: times are arguments.
+//!
+//! Two writers that undo each other's work make the answer flap, and use up the vendor's quota. Only an operator can end that.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use portolan_dns::{Action, RecordData, RecordKey};
+use portolan_steering_store::Scope;
+use portolan_types::{Message, message};
+use tokio::time::Instant;
+
+/// So many repairs of one set are no accident.
+const REPAIRS: u32 = 3;
+/// The count starts again after this long without a repair.
+const FORGOTTEN: Duration = Duration::from_secs(3_600);
+const LONGEST_PAUSE: Duration = Duration::from_secs(300);
+
+/// The record sets of one zone that were repaired lately.
+#[derive(Default)]
+pub(crate) struct ContestedSets(BTreeMap<RecordKey, Repairs>);
+
+struct Repairs {
+    count: u32,
+    last: Instant,
+    /// The pause after the last repair.
+    pause: Duration,
+    /// After so long without a repair, the other writer seems to have stopped.
+    quiet: Duration,
+    /// What the last repair has written.
+    ours: Option<RecordData>,
+}
+
+fn reason() -> Message {
+    message!(
+        "dns-record-contested",
+        "somebody else keeps changing it, so Portolan repairs it less often; stop the other writer, such as a DDNS client or \
+         a second group"
+    )
+}
+
+impl ContestedSets {
+    /// Counts a repair. `interval` is the time between two reads of the zone.
+    pub(crate) fn record_repair(&mut self, action: &Action, interval: Duration, now: Instant) {
+        let before = self.0.get(&action.key).filter(|it| now < it.last + FORGOTTEN);
+        let (count, gap) = before.map_or((1, Duration::ZERO), |it| (it.count + 1, now - it.last));
+        let pause = count.checked_sub(REPAIRS).map_or(Duration::ZERO, |more| {
+            interval.saturating_mul(4 << more.min(16)).min(LONGEST_PAUSE)
+        });
+        let ours = action.after.as_ref().map(|it| it.data.clone());
+        self.0.insert(
+            action.key.clone(),
+            Repairs { count, last: now, pause, quiet: 2 * gap.max(pause), ours },
+        );
+    }
+
+    /// Why a change waits. Only the repetition of a repair does.
+    pub(crate) fn delay(&self, action: &Action, now: Instant) -> Option<Message> {
+        let repairs =
+            self.0.get(&action.key).filter(|it| action.drift && now < it.last + it.pause)?;
+        (repairs.ours.as_ref() == action.after.as_ref().map(|it| &it.data)).then(reason)
+    }
+
+    /// The contested sets in a part of the zone, whoever has written last.
+    pub(crate) fn troubles(&mut self, scope: &Scope, now: Instant) -> Vec<(RecordKey, Message)> {
+        self.0.retain(|_, it| now < it.last + FORGOTTEN);
+        let open = scope
+            .entries(&self.0)
+            .filter(|(_, it)| it.count >= REPAIRS && now < it.last + it.quiet);
+        open.map(|(key, _)| (key.clone(), reason())).collect()
+    }
+}

@@ -1,0 +1,56 @@
+//! A provider is removed by force, and added again.
+
+use super::*;
+
+async fn has_failing_zone(rig: &Rig, is_expected: bool) {
+    for _ in 0..3_000 {
+        let troubles = rig.steering.overview().await.unwrap().troubles;
+        if troubles.iter().any(|it| it.kind == TroubleKind::ZoneFailing) == is_expected {
+            return;
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+    }
+    panic!("the trouble zone-failing is not {is_expected}");
+}
+
+#[tokio::test]
+async fn a_service_that_is_deleted_without_a_provider_leaves_its_records_and_no_trouble() {
+    let stage = Stage::new().await;
+    let (rig, work) = (&stage.rig, stage.rig.work());
+    rig.want(&[("mail A", &["192.0.2.1"])]).await;
+    stage.service(json!({})).await;
+    stage.line_is("default", BJ).await;
+    rig.in_sync().await;
+    let catalogue = &rig.steering.catalogue;
+    catalogue
+        .bindings
+        .put("main", json!({"plugin": "twin", "zones": []}), None, true)
+        .await
+        .unwrap();
+    has_failing_zone(rig, true).await;
+    catalogue.services.delete("shop", None, false).await.unwrap();
+    has_failing_zone(rig, false).await;
+
+    rig.bind(&["example.com"]).await;
+    rig.in_sync().await;
+    assert_eq!(stage.at("default"), [BJ]);
+    work.stop().await;
+}
+
+#[tokio::test]
+async fn a_deletion_that_was_never_made_does_not_wait_for_the_next_provider() {
+    let mut rig = Rig::bound().await;
+    let (work, note) = (rig.work(), ("www TXT", &["\"note\""][..]));
+    rig.want(&[("www A", &["192.0.2.1"]), ("ftp A", &["192.0.2.2"]), note]).await;
+    rig.in_sync().await;
+    work.stop().await;
+    rig.want(&[("ftp CNAME", &["files.example.net"]), note]).await;
+    rig.steering.catalogue.bindings.delete("main", None, true).await.unwrap();
+
+    rig.bind(&["example.com"]).await;
+    rig.succeed();
+    let work = rig.work();
+    assert_eq!(rig.in_sync().await.unmanaged, 1);
+    assert_eq!(["www A", "ftp A", "ftp CNAME"].map(|it| rig.at(it).is_some()), [true, false, true]);
+    work.stop().await;
+}

@@ -1,0 +1,32 @@
+//! Another program keeps changing a record of a service.
+
+use std::time::Duration;
+
+use super::*;
+
+#[tokio::test]
+async fn a_contested_record_is_a_trouble_and_is_repaired_less_often_unless_its_server_is_dead() {
+    let mut stage = Stage::new().await;
+    let work = stage.rig.work();
+    stage.service(json!({})).await;
+    stage.line_is("CT", SH).await;
+    for _ in 0..8 {
+        stage.rig.in_sync().await;
+        stage.rig.twin.put(set("www A CT", &["203.0.113.66"]));
+        stage.line_is("CT", SH).await;
+    }
+    stage.rig.in_sync().await;
+    let troubles = format!("{:?}", stage.rig.steering.overview().await.unwrap().troubles);
+    assert!(troubles.contains("somebody else keeps changing it"), "{troubles}");
+    stage.rig.twin.put(set("www A CT", &["203.0.113.66"]));
+    tokio::time::sleep(Duration::from_millis(300)).await;
+    assert_eq!(stage.at("CT"), ["203.0.113.66"]);
+
+    // If these repairs waited, the last pauses would take five minutes each.
+    stage.sh.kill().await;
+    for _ in 0..12 {
+        stage.line_is("CT", BJ).await;
+        stage.rig.twin.put(set("www A CT", &[SH]));
+    }
+    work.stop().await;
+}
