@@ -11,6 +11,7 @@ mod handover;
 mod harmless_restart;
 mod joining;
 mod kvctl;
+mod leaving;
 mod less_data;
 mod migration_source;
 mod migration_target;

@@ -19,6 +19,7 @@ mod placement;
 mod plan;
 mod progress;
 mod rebalance;
+mod release;
 mod settings;
 mod shard;
 mod slot_map;

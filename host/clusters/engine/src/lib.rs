@@ -21,6 +21,7 @@
 
 #![forbid(unsafe_code)]
 
+mod abandoned;
 mod clusterx;
 mod commands;
 mod engine;
@@ -61,6 +62,7 @@ pub mod suite;
 #[cfg(any(test, feature = "testing"))]
 pub mod twin;
 
+pub use self::abandoned::release_abandoned;
 pub use self::commands::EngineCommands;
 pub use self::engine::Engine;
 pub use self::engines::Engines;

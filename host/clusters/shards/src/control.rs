@@ -8,7 +8,7 @@
 //! * `exit_watchers` notice between rounds that a master has ended, and carry its early fence. `holds` remembers the
 //!   restraints that nodes do not show. `sentinel_watch` finds out whether Sentinels decide instead.
 //! * `migrate`, `rebalance` and `removed` run beside the rounds.
-//! * `rehearsals` run on every voter, whether it leads or not.
+//! * `rehearsals` run on every voter, whether it leads or not. `last_member` lifts precautions when the whole group stops.
 
 mod confirmations;
 mod decide;
@@ -16,6 +16,7 @@ mod exit_watchers;
 mod forecast;
 mod health;
 mod holds;
+mod last_member;
 mod migrate;
 mod observe;
 mod pings;
@@ -80,12 +81,14 @@ impl Controller {
     /// `shutdown`.
     pub async fn run(self, member: Member, shutdown: CancellationToken) {
         votes::answer(&member, &self.shards);
+        last_member::answer(&member, &shutdown);
         self.shards.inventory.answer_with_reports(&member);
         let work = |term, worker| self.clone().lead(member.clone(), term, worker);
         tokio::join!(
             shutdown.run_until_cancelled(Box::pin(rehearsals::run(&member, &self.shards))),
             member.while_leading("clusters", shutdown.clone(), work),
         );
+        Box::pin(last_member::lift_precautions(&member, &self.shards)).await;
     }
 
     /// This member's vote: whether it reaches a node; none if it does not know the node. [`Controller::run`] answers other

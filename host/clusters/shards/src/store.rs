@@ -131,6 +131,11 @@ impl ClusterStore {
         Ok(self.load(&key, Consistency::Stale).await?)
     }
 
+    /// Whether this member knows that a cluster no longer exists.
+    pub(crate) async fn is_deleted(&self, cluster_ref: &ClusterRef) -> bool {
+        self.revision(cluster_ref).await == Ok(None)
+    }
+
     /// The revision of a cluster on this member, which costs much less than the cluster.
     pub(crate) async fn revision(
         &self,

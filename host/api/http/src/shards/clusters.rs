@@ -129,8 +129,7 @@ pub(crate) async fn delete_cluster(
     State(state): Shared,
     Names((namespace, cluster)): Names<(String, String)>,
 ) -> Result<Data, ApiError> {
-    state.shards.provisioner.delete_cluster(&namespace, &cluster).await?;
-    Ok(done(None))
+    Ok(done(state.shards.provisioner.delete_cluster(&namespace, &cluster).await?))
 }
 
 /// `POST /api/v1/namespaces/{namespace}/clusters/{cluster}/sync`

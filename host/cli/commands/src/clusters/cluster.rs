@@ -46,7 +46,7 @@ pub enum ClusterCommand {
     Create(CreateCluster),
     /// Take over a running cluster or replica set, with the topology that its nodes report
     Import(ImportCluster),
-    /// Forget a cluster; its nodes keep running unchanged
+    /// Forget a cluster; its nodes keep their roles and data, and get their settings back
     Delete {
         /// The cluster
         #[arg(value_name = "NS/NAME")]

@@ -10,6 +10,7 @@ use super::listing::{ClusterFilter, each, print_all, with_field};
 use super::output::{done, show_any};
 use super::password::PasswordSource;
 use super::placement::PlacementChanges;
+use super::release::ReleaseNode;
 use super::words::one_of;
 use crate::maintenance::{DrainNode, ResumeNode};
 use crate::table::{json_text, or_empty, table};
@@ -99,6 +100,8 @@ pub enum NodeCommand {
         #[arg(value_name = "NODE_ID")]
         node: NodeId,
     },
+    /// Lift the restraints that Portolan has left at a server, without a daemon; a replica then copies its master
+    Release(ReleaseNode),
     /// Change the address of a node that has moved
     Move {
         /// The cluster
@@ -142,6 +145,7 @@ impl Run for NodeCommand {
                 done(session, api::adopt_node(&cluster, &node), format!("node {node} is adopted"))
                     .await
             }
+            Self::Release(release) => release.run(session).await,
             Self::Drain(drain) => drain.run(session).await,
             Self::Resume(resume) => resume.run(session).await,
             Self::Delete { cluster, shard, node } => {

@@ -65,7 +65,7 @@ impl Redis {
         }
     }
 
-    pub(super) async fn lift_fence(&self, node: &NodeAccess) -> Result<(), NodeError> {
+    pub(crate) async fn lift_fence(&self, node: &NodeAccess) -> Result<(), NodeError> {
         let max_lag = self.links.setting(node, MAX_LAG).await?;
         match max_lag.and_then(|it| ReplicaQuorum::decode(it.parse().ok()?)) {
             Some(own) => {

@@ -192,7 +192,15 @@ impl Context {
                 while reactions.try_join_next().is_some() {}
                 let (nodes, holder, wake_up) =
                     (self.nodes.clone(), self.holder.clone(), Arc::clone(&self.wake_up));
-                reactions.spawn(react_to_exit(nodes, holder, wake_up, cluster, master, process));
+                reactions.spawn(react_to_exit(
+                    nodes,
+                    holder,
+                    wake_up,
+                    self.cluster_ref.clone(),
+                    cluster,
+                    master,
+                    process,
+                ));
                 return;
             }
         }
@@ -254,6 +262,7 @@ async fn react_to_exit(
     nodes: Nodes,
     holder: ReplicaHolds,
     wake_up: Arc<Notify>,
+    cluster_ref: ClusterRef,
     cluster: Cluster,
     master: Node,
     process: Option<String>,
@@ -276,6 +285,9 @@ async fn react_to_exit(
         {
             let _turn = nodes.pace.lock().await;
             sleep(RETURN.0).await;
+            if nodes.store.is_deleted(&cluster_ref).await {
+                break;
+            }
         }
     };
     let _ = tokio::join!(timeout(RETURN.1, fenced), held);

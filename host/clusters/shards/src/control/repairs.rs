@@ -132,7 +132,10 @@ impl RepairTasks {
         probed_at: Instant,
     ) {
         repairs.retain(|(node, _)| !self.busy.contains(&node.id));
-        if repairs.is_empty() {
+        // A round can take seconds, and nobody would undo a repair in a cluster that was deleted meanwhile.
+        if repairs.is_empty()
+            || self.repairer.nodes.store.is_deleted(&self.repairer.cluster_ref).await
+        {
             return;
         }
         let desired =

@@ -89,6 +89,18 @@ impl<'a> Door<'a> {
         Ok(self.identify(node).await?.0)
     }
 
+    /// The same, also while the node loads its data, if it shows who it is.
+    async fn admit_loading(self, node: &Node, warrant: Warrant) -> Result<NodeAccess, NodeError> {
+        match self.admit(node, warrant).await {
+            Err(NodeError::Loading) => {
+                let (engine, access) = self.nodes.reach(self.cluster, node)?;
+                let process = engine.identify_loading(&access, &node.id).await?;
+                Ok(NodeAccess { process: Some(process.ok_or(NodeError::Loading)?), ..access })
+            }
+            admitted => admitted,
+        }
+    }
+
     /// The same for the source of a transfer. The engines check the id of its target with each batch.
     async fn admit_source(
         self,
@@ -198,17 +210,8 @@ impl Door<'_> {
 
 /// Restraints and settings.
 impl Door<'_> {
-    /// A replica is also held while it loads its data, if it shows who it is.
     pub(crate) async fn hold(self, node: &Node) -> Result<(), NodeError> {
-        let access = match self.admit(node, Warrant::Own).await {
-            Err(NodeError::Loading) => {
-                let (engine, access) = self.nodes.reach(self.cluster, node)?;
-                let process = engine.identify_loading(&access, &node.id).await?;
-                NodeAccess { process: Some(process.ok_or(NodeError::Loading)?), ..access }
-            }
-            admitted => admitted?,
-        };
-        self.commands().hold(&access).await
+        self.commands().hold(&self.admit_loading(node, Warrant::Own).await?).await
     }
 
     pub(crate) async fn release(self, node: &Node, topology: &Topology) -> Result<(), NodeError> {
@@ -276,7 +279,7 @@ impl Door<'_> {
     }
 
     pub(crate) async fn resume(self, node: &Node) -> Result<(), NodeError> {
-        self.commands().resume(&self.admit(node, Warrant::Undo).await?).await
+        self.commands().resume(&self.admit_loading(node, Warrant::Undo).await?).await
     }
 
     pub(crate) async fn bar(self, node: &Node, is_barred: bool) -> Result<(), NodeError> {

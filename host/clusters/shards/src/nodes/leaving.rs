@@ -1,7 +1,7 @@
-//! Undoes what Portolan has set at nodes that it no longer manages.
+//! Undoes what Portolan has set at nodes that were removed from their cluster.
 
 use futures_util::future::join_all;
-use portolan_engine::{EngineKind, NodeError, Role, Topology};
+use portolan_engine::{EngineKind, NodeError, Role};
 use portolan_types::message;
 
 use super::{DesiredTopology, Nodes, Unreached};
@@ -59,49 +59,8 @@ impl Nodes {
         Ok(())
     }
 
-    /// Releases all nodes of a deleted cluster. They keep their roles and their data.
-    pub(crate) async fn release_all(&self, cluster: &Cluster) {
-        let desired = &DesiredTopology::new(cluster.clone(), vec![]);
-        let released = cluster
-            .nodes()
-            .map(|(index, node)| self.release(desired, &cluster.shards[index], node));
-        for ((_, node), released) in cluster.nodes().zip(join_all(released).await) {
-            if let Err(error) = released {
-                tracing::warn!(addr = %node.addr, %error, "could not check a node of a deleted cluster");
-            }
-        }
-    }
-
-    async fn release(
-        &self,
-        desired: &DesiredTopology,
-        shard: &Shard,
-        node: &Node,
-    ) -> Result<(), NodeError> {
-        let (cluster, door) = (&desired.cluster, self.door(&desired.cluster));
-        let probe = self.probe(cluster, node).await?;
-        self.lift_stored_restraints(cluster, node).await?;
-        // In cluster mode, a former master may still have its fence.
-        if probe.is_held || cluster.uses_gossip() && probe.role == Role::Slave {
-            door.release(node, &desired.topology).await?;
-        }
-        if probe.lineage.is_some() && shard.loss.is_some() {
-            door.withhold(node, false).await?;
-        }
-        if cluster.min_replicas > Some(0) && node.role == Role::Master {
-            let unfenced = Topology { min_replicas: Some(0), ..desired.topology.clone() };
-            door.push(node, &unfenced, false).await?;
-        }
-        // A former master that is fenced has to stay so.
-        let stays_fenced = probe.is_fenced && node.role == Role::Slave;
-        if !cluster.mode.is_sharded() && !stays_fenced {
-            door.reset(node).await?;
-        }
-        self.restore_originals(cluster, node, &[]).await
-    }
-
     /// Lifts the restraints that only the store knows to be Portolan's.
-    async fn lift_stored_restraints(
+    pub(super) async fn lift_stored_restraints(
         &self,
         cluster: &Cluster,
         node: &Node,

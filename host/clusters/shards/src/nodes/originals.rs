@@ -123,6 +123,19 @@ impl Nodes {
         node: &Node,
         except: &[&str],
     ) -> Result<(), NodeError> {
+        let values = self.originals(node, except)?;
+        match values.is_empty() {
+            true => Ok(()),
+            false => self.door(cluster).restore_settings(node, &values).await,
+        }
+    }
+
+    /// The stored values of a node's settings, but for those in `except`.
+    pub(super) fn originals(
+        &self,
+        node: &Node,
+        except: &[&str],
+    ) -> Result<BTreeMap<String, String>, NodeError> {
         let mut values = BTreeMap::new();
         for (name, sealed) in
             node.originals.iter().filter(|(name, _)| !except.contains(&name.as_str()))
@@ -134,9 +147,6 @@ impl Nodes {
             let value = value.map_err(|error| NodeError::Password(error.to_message()))?;
             values.insert(name.clone(), value.to_string());
         }
-        match values.is_empty() {
-            true => Ok(()),
-            false => self.door(cluster).restore_settings(node, &values).await,
-        }
+        Ok(values)
     }
 }

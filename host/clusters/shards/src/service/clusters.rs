@@ -180,8 +180,13 @@ impl Provisioner {
         warnings
     }
 
-    /// Deletes a cluster from the store. Its nodes and their data stay as they are.
-    pub async fn delete_cluster(&self, namespace: &str, name: &str) -> Result<(), ShardsError> {
+    /// Deletes a cluster from the store. Its nodes keep their roles and their data. The report warns of what could not be
+    /// undone at them, if there is any.
+    pub async fn delete_cluster(
+        &self,
+        namespace: &str,
+        name: &str,
+    ) -> Result<Option<PushReport>, ShardsError> {
         // Without a quorum, requests fail here side by side instead of in turn.
         self.store.find(namespace, name).await?;
         let deleted = self.namespaces.change_namespace(|| async {
@@ -204,8 +209,13 @@ impl Provisioner {
             self.store.commit(txn).await?;
             Ok::<_, ShardsError>(stored.document)
         });
-        self.nodes.release_all(&deleted.await?).await;
-        Ok(())
+        let cluster = deleted.await?;
+        let warnings = self.nodes.release_all(&cluster).await;
+        Ok((!warnings.is_empty()).then(|| PushReport {
+            version: cluster.version,
+            warnings,
+            ..PushReport::default()
+        }))
     }
 
     /// Pushes the topology to all nodes again.

@@ -1,0 +1,81 @@
+//! Lifts restraints from a server that no group manages any more. Each restraint carries what is needed to undo it.
+
+use portolan_types::message;
+
+use crate::commands::EngineCommands as _;
+use crate::engine::Engine as _;
+use crate::info::field;
+use crate::kvrocks::Kvrocks;
+use crate::link::command;
+use crate::names::NodeAddr;
+use crate::node::{ClusterState, NodeAccess, NodeError};
+use crate::redis::Redis;
+use crate::standalone::Standalone;
+
+const CLIENT_NAME: &str = "portolan-release";
+
+/// Lifts a server's hold, fence and withholding of copies, and removes its tag. A server without them is not changed. A held
+/// Kvrocks replica does not know its `master`.
+///
+/// # Errors
+/// The server's, and [`NodeError::Unsupported`] if `master` is needed and is none.
+pub async fn release_abandoned(
+    node: &NodeAccess,
+    master: Option<&NodeAddr>,
+) -> Result<(), NodeError> {
+    let redis = Redis::new(CLIENT_NAME);
+    let info: String = redis.links.ask(node, &command(&["INFO"])).await?;
+    let is_sharded = field(&info, "cluster_enabled") == Some("1");
+    if field(&info, "kvrocks_version").is_some() {
+        return release_kvrocks(node, master, is_sharded).await;
+    }
+    let (is_held, is_withholding) = redis.dormant_restraints(node).await?;
+    redis.withhold(node, false).await?;
+    redis.restore_password(node).await?;
+    match is_sharded {
+        true => redis.lift_fence(node).await,
+        false => remove_mark(&Standalone::Redis(redis), node, is_held || is_withholding).await,
+    }
+}
+
+async fn release_kvrocks(
+    node: &NodeAccess,
+    master: Option<&NodeAddr>,
+    is_sharded: bool,
+) -> Result<(), NodeError> {
+    let kvrocks = Kvrocks::new(CLIENT_NAME);
+    let needs_master = || {
+        NodeError::Unsupported(message!(
+            "node-held-needs-master",
+            "is held, and needs the address of a master of its cluster in `--master`"
+        ))
+    };
+    if is_sharded {
+        if !kvrocks.probe(node).await?.is_held {
+            return Ok(());
+        }
+        let topology = kvrocks.topology(&node.to(master.ok_or_else(needs_master)?)).await?;
+        return kvrocks.release(node, &topology.ok_or_else(needs_master)?).await;
+    }
+    let engine = Standalone::Kvrocks(kvrocks.clone());
+    let is_held = engine.probe(node).await?.is_held;
+    if is_held {
+        let master = master.ok_or_else(needs_master)?;
+        let follow = command(&["SLAVEOF", master.host(), &master.port().to_string()]);
+        kvrocks.links.run(node, [follow]).await?;
+    }
+    remove_mark(&engine, node, is_held).await
+}
+
+/// This also rewrites the configuration file, into which a Sentinel may have written a restraint.
+async fn remove_mark(
+    engine: &Standalone,
+    node: &NodeAccess,
+    was_restrained: bool,
+) -> Result<(), NodeError> {
+    let probe = engine.probe(node).await?;
+    match was_restrained || probe.is_fenced || probe.cluster_state != ClusterState::Outside {
+        true => engine.reset(node).await,
+        false => Ok(()),
+    }
+}

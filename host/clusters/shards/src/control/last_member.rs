@@ -1,0 +1,61 @@
+//! Lifts the precautions at all servers when the last member stops in order. A held replica would otherwise never follow its
+//! master again. That member has no quorum and may not be the leader, so it goes by its own copy of the store.
+
+use std::time::Duration;
+
+use futures_util::stream::{self, FuturesUnordered, StreamExt as _};
+use portolan_consensus::Member;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+
+use super::votes::WAY;
+use crate::nodes::DesiredTopology;
+use crate::shards::Shards;
+
+/// Asks a member whether it goes on running. Members that stop together all lift the precautions, which does no harm.
+const STAYS: &str = "shards/stays";
+/// How long the servers may delay the shutdown.
+const PATIENCE: Duration = Duration::from_secs(4);
+const CLUSTERS_AT_ONCE: usize = 256;
+
+pub(super) fn answer(member: &Member, shutdown: &CancellationToken) {
+    let shutdown = shutdown.clone();
+    member.on_ask(STAYS, move |_| {
+        std::future::ready((!shutdown.is_cancelled()).to_string().into_bytes())
+    });
+}
+
+pub(super) async fn lift_precautions(member: &Member, shards: &Shards) {
+    let cluster_refs = shards.store.cluster_refs().await.unwrap_or_default();
+    // Members of earlier releases do not know the question.
+    if cluster_refs.is_empty() || !shards.store.is_at_level_4() || !is_last(member).await {
+        return;
+    }
+    let lifted = stream::iter(cluster_refs).for_each_concurrent(
+        CLUSTERS_AT_ONCE,
+        |cluster_ref| async move {
+            if let Ok(Some(stored)) = shards.store.here(&cluster_ref).await {
+                shards.nodes.lift_precautions(&DesiredTopology::new(stored.document, vec![])).await;
+            }
+        },
+    );
+    if timeout(PATIENCE, lifted).await.is_err() {
+        tracing::warn!(
+            "not all nodes were checked for restraints; `portolan node release` lifts them"
+        );
+    }
+}
+
+async fn is_last(member: &Member) -> bool {
+    let voters = member.voters();
+    let mut answers = FuturesUnordered::new();
+    for id in voters.iter().filter(|id| **id != member.id()) {
+        answers.push(member.ask(*id, STAYS, Vec::new(), WAY));
+    }
+    while let Some(answer) = answers.next().await {
+        if answer.is_ok_and(|it| it == b"true") {
+            return false;
+        }
+    }
+    voters.contains(&member.id())
+}

@@ -1,0 +1,203 @@
+//! Leaves the servers of a cluster to themselves: for good when it is deleted, and for a while when the last member stops.
+
+use futures_util::future::join_all;
+use portolan_engine::{EngineKind, NodeError, Probe, Role, Topology};
+use portolan_types::{Message, message};
+
+use super::last_copy::{self, Danger};
+use super::{DesiredTopology, Nodes};
+use crate::model::{Cluster, Node};
+use crate::probed::{ProbeResult, ProbedShard};
+
+/// The restraints that a node keeps.
+#[derive(Default)]
+struct Remaining {
+    is_held: bool,
+    is_withholding: bool,
+}
+
+impl Nodes {
+    /// Lifts the restraints that were imposed just in case. Without a member, nobody would lift them when their cause ends.
+    pub(crate) async fn lift_precautions(&self, desired: &DesiredTopology) {
+        let seen = self.probe_all(&desired.cluster).await;
+        let mut lifted = Vec::new();
+        for shard in desired.cluster.probed(&seen) {
+            for (node, seen) in shard.nodes() {
+                let Ok(probe) = seen else { continue };
+                lifted.push(async move {
+                    let (addr, command) = (&node.addr, release_command(shard, node));
+                    match self.lift_below(Danger::Evident, desired, shard, node, probe).await {
+                        Ok(Remaining { is_held: false, is_withholding: false }) => {}
+                        Ok(_) => tracing::warn!(%addr, lifted_by = command, "a restraint stays to protect data"),
+                        Err(error) => tracing::warn!(%addr, %error, lifted_by = command, "a restraint may stay"),
+                    }
+                });
+            }
+        }
+        join_all(lifted).await;
+    }
+
+    /// Undoes what Portolan has set at the nodes of a deleted cluster, and returns what remains. Roles and data stay.
+    pub(crate) async fn release_all(&self, cluster: &Cluster) -> Vec<Message> {
+        let desired = DesiredTopology::new(cluster.clone(), vec![]);
+        let seen = self.probe_all(cluster).await;
+        let mut released = Vec::new();
+        for shard in cluster.probed(&seen) {
+            for (node, seen) in shard.nodes() {
+                released.push(self.release(&desired, shard, node, seen));
+            }
+        }
+        let mut remains = join_all(released).await.concat();
+        for text in &remains {
+            tracing::warn!(%text, "a node of a deleted cluster is not as it was");
+        }
+        if cluster.engine == EngineKind::Redis && !cluster.mode.is_sharded() {
+            remains.push(message!(
+                "cluster-left-user-line",
+                "if a node has rewritten its configuration file, that has a line `user default`, which overrides \
+                 `requirepass`; delete the line before you change the password there"
+            ));
+        }
+        remains
+    }
+
+    /// Returns what remains at the node.
+    async fn release(
+        &self,
+        desired: &DesiredTopology,
+        shard: ProbedShard<'_>,
+        node: &Node,
+        seen: &ProbeResult,
+    ) -> Vec<Message> {
+        let released = match seen {
+            Ok(probe) => self.release_answering(desired, shard, node, probe).await,
+            // The pause after a restart would outlast the loading.
+            Err(NodeError::Loading)
+                if node.role == Role::Master && !shard.cluster.mode.is_sharded() =>
+            {
+                let _ = self.door(shard.cluster).resume(node).await;
+                Err(NodeError::Loading)
+            }
+            Err(error) => Err(error.clone()),
+        };
+        match released {
+            Ok(remains) => remains,
+            Err(NodeError::Stranger(_)) => vec![],
+            Err(error) => {
+                let (addr, command) = (&node.addr, release_command(shard, node));
+                let text = message!(
+                    "cluster-left-unreached",
+                    "{addr} was not released, because it {error}; run `{command}` later"
+                );
+                self.with_originals(node, text)
+            }
+        }
+    }
+
+    async fn release_answering(
+        &self,
+        desired: &DesiredTopology,
+        shard: ProbedShard<'_>,
+        node: &Node,
+        probe: &Probe,
+    ) -> Result<Vec<Message>, NodeError> {
+        let (cluster, door) = (&desired.cluster, self.door(&desired.cluster));
+        let (addr, command) = (&node.addr, release_command(shard, node));
+        self.lift_stored_restraints(cluster, node).await?;
+        let is_deposed = node.role == Role::Slave && probe.role == Role::Master;
+        if is_deposed && (probe.is_fenced || cluster.uses_gossip()) {
+            let text = message!(
+                "cluster-left-fenced",
+                "{addr} was replaced as the master, and keeps its fence; make it a replica, and then run `{command}`"
+            );
+            return Ok(self.with_originals(node, text));
+        }
+        let remaining = self.lift_below(Danger::Possible, desired, shard, node, probe).await?;
+        if remaining.is_held {
+            // Each further change would write the hold to the node's configuration file.
+            let text = message!(
+                "cluster-left-held",
+                "{addr} may have the last copy of data, and stays held so that its master cannot overwrite it; promote it or \
+                 check the master's data, and then run `{command}`"
+            );
+            return Ok(self.with_originals(node, text));
+        }
+        // In cluster mode, a former master may still have its fence.
+        if cluster.uses_gossip() && probe.role == Role::Slave {
+            door.release(node, &desired.topology).await?;
+        }
+        if cluster.min_replicas > Some(0) && node.role == Role::Master {
+            let unfenced = Topology { min_replicas: Some(0), ..desired.topology.clone() };
+            door.push(node, &unfenced, false).await?;
+        }
+
+        if !cluster.mode.is_sharded() {
+            door.reset(node).await?;
+        }
+        self.restore_originals(cluster, node, &[]).await?;
+        let withholds = message!(
+            "cluster-left-withholding",
+            "{addr} still sends no full copy, because a replica may have data that it has lost; compare them, and then run \
+             `{command}`"
+        );
+        Ok(Vec::from_iter(remaining.is_withholding.then_some(withholds)))
+    }
+
+    /// Lifts a node's hold and its withholding of copies, unless they avert at least this danger.
+    async fn lift_below(
+        &self,
+        least: Danger,
+        desired: &DesiredTopology,
+        shard: ProbedShard<'_>,
+        node: &Node,
+        probe: &Probe,
+    ) -> Result<Remaining, NodeError> {
+        let (cluster, door) = (&desired.cluster, self.door(&desired.cluster));
+        let (engine, access) = self.reach(cluster, node)?;
+        let (is_held, is_withholding) = engine.dormant_restraints(&access).await?;
+        let mut remaining = Remaining::default();
+        // The hold of a replaced master has no effect yet, and its release would also lift its fence.
+        if (is_held || probe.is_held) && (probe.role == Role::Slave || node.role == Role::Master) {
+            remaining.is_held =
+                node.role == Role::Slave && last_copy::to_replica(shard, node, probe) >= least;
+            if !remaining.is_held {
+                door.release(node, &desired.topology).await?;
+            }
+        }
+        if is_withholding {
+            remaining.is_withholding =
+                node.role == Role::Master && last_copy::from_master(shard, probe) >= least;
+            if !remaining.is_withholding {
+                door.withhold(node, false).await?;
+            }
+        }
+        Ok(remaining)
+    }
+
+    /// A text about a node, and then the settings that the node has not got back. The store is about to forget them.
+    fn with_originals(&self, node: &Node, text: Message) -> Vec<Message> {
+        let mut values = self.originals(node, &[]).unwrap_or_default();
+        if node.is_kept_from_elections {
+            values.insert("cluster-replica-no-failover".into(), "no".into());
+        }
+        let settings =
+            Vec::from_iter(values.iter().map(|(name, value)| format!("`{name} {value}`")))
+                .join(", ");
+        let rest = message!(
+            "cluster-left-settings",
+            "after that, give {addr} its own settings back: {settings}",
+            addr = node.addr
+        );
+        [text].into_iter().chain((!values.is_empty()).then_some(rest)).collect()
+    }
+}
+
+/// A held Kvrocks replica does not know its master.
+fn release_command(shard: ProbedShard<'_>, node: &Node) -> String {
+    let master = shard
+        .shard
+        .master()
+        .filter(|it| it.id != node.id && shard.cluster.engine == EngineKind::Kvrocks);
+    let flag = master.map(|it| format!(" --master {}", it.addr)).unwrap_or_default();
+    format!("portolan node release {}{flag}", node.addr)
+}
