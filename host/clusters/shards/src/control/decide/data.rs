@@ -62,7 +62,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             Some(DataFinding::MissesImport)
         } else if !node.needs_resync && health.unlike_master(&node.id) >= UNLIKE_MASTER {
             Some(DataFinding::UnlikeMaster)
-        } else if has_overtaken_copies(shard, node) {
+        } else if has_overtaken_copies(inputs, shard, node) {
             Some(DataFinding::CaughtUp)
         } else {
             let goal = goal.filter(|_| health.unlike_master(&node.id) == 0);
@@ -141,17 +141,25 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     }
 }
 
-/// Whether a new Kvrocks replica has got further than all proven ones before its master ended.
-pub(super) fn has_overtaken_copies(shard: ProbedShard<'_>, node: &Node) -> bool {
-    if node.synced_at > 0 || !matches!(shard.master(), Some((_, Err(_)))) {
+/// Whether a new Kvrocks replica has got further than all proven ones before its master ended. A replica that was ahead of
+/// them all along has a history of its own.
+pub(super) fn has_overtaken_copies(
+    inputs: &RoundInputs<'_>,
+    shard: ProbedShard<'_>,
+    node: &Node,
+) -> bool {
+    if node.synced_at > 0 || node.strayed_at > 0 || !matches!(shard.master(), Some((_, Err(_)))) {
         return false;
     }
     let best = shard.copies().map(|(_, probe)| probe.sequence).max();
+    let Some((before, best)) = inputs.health.sequence_before(&node.id).zip(best) else {
+        return false;
+    };
     shard.followers().any(|(it, probe)| {
         it.id == node.id
             && probe.is_held
             && probe.lineage.is_none()
-            && best.is_some_and(|best| probe.sequence > best)
+            && (before..probe.sequence).contains(&best)
     })
 }
 

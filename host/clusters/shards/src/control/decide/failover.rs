@@ -65,7 +65,7 @@ fn has_replica_in_doubt(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) -> boo
     shard.replicas().any(|(node, seen)| {
         let has_missed = seen.as_ref().is_err_and(NodeError::is_absence);
         has_missed && node.has_synced && node.outage.is_none() && !inputs.health.is_down(&node.id)
-            || data::has_overtaken_copies(shard, node)
+            || data::has_overtaken_copies(inputs, shard, node)
     })
 }
 

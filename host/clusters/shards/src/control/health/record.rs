@@ -167,7 +167,7 @@ impl ProbeHistory {
 
     fn record_data(&mut self, node: &Node, probe: &Probe, probed: ProbedShard<'_>) {
         let (shard, is_restarted) = (probed.shard, !self.is_trusted(&node.id, probe));
-        // A master that was restarted before its first probe is checked like any other. It was empty when it was added.
+        // A master that was restarted before its first probe is checked like any other.
         if node.role == Role::Master
             && shard.replaced.is_none()
             && self.reading(&node.id).is_none()

@@ -53,3 +53,15 @@ fn a_successor_that_restarts_before_it_has_taken_over_is_passed_over() {
     let plan = leader.round(&[old, emptied]);
     assert_eq!((leader.master(), kinds(&plan.events)), (1, vec![EventKind::FailoverRefused]));
 }
+
+#[test]
+fn a_new_replica_takes_over_only_if_it_has_got_its_lead_from_the_master() {
+    for (before, expected) in [(replica(true, 40), 3), (replica(false, 120), 2)] {
+        let mut leader = Leader::new(cluster(1, 3));
+        let new = &mut leader.cluster.shards[0].nodes[2];
+        (new.has_synced, new.synced_at) = (false, 0);
+        leader.rounds(2, &[master("first", 100), replica(true, 100), before]);
+        leader.rounds(3, &[gone(), held(110), held(120)]);
+        assert_eq!(leader.master(), expected);
+    }
+}
