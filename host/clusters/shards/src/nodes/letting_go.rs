@@ -1,7 +1,7 @@
 //! Leaves the servers of a cluster to themselves: for good when it is deleted, and for a while when the last member stops.
 
 use futures_util::future::join_all;
-use portolan_engine::{EngineKind, NodeError, Probe, Role, Topology};
+use portolan_engine::{ClusterState, EngineKind, NodeError, Probe, Role, Topology};
 use portolan_types::{Message, message};
 
 use super::last_copy::{self, Danger};
@@ -20,6 +20,11 @@ impl Nodes {
     /// Lifts the restraints that were imposed just in case. Without a member, nobody would lift them when their cause ends.
     pub(crate) async fn lift_precautions(&self, desired: &DesiredTopology) {
         let seen = self.probe_all(&desired.cluster).await;
+        // A member that is cut off takes itself for the last one, while the others go on without it.
+        let is_newer = |it: &Probe| matches!(it.cluster_state, ClusterState::At(at) if at > desired.cluster.version);
+        if seen.iter().flatten().any(is_newer) {
+            return;
+        }
         let mut lifted = Vec::new();
         for shard in desired.cluster.probed(&seen) {
             for (node, seen) in shard.nodes() {
