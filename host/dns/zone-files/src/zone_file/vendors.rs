@@ -42,15 +42,17 @@ pub(super) fn attributes_of_cloudflare(comment: &str) -> Result<Attributes, Mess
     };
     let (mut all, mut own) = (Attributes::default(), BTreeSet::new());
     let mut set = |name: &str, value| drop(all.0.insert(name.to_owned(), value));
-    // A separator within quotation marks belongs to its tag. A semicolon begins a remark that somebody has added to the file.
-    let unquoted = |separator: char| {
+    // A separator within quotation marks belongs to its tag.
+    let unquoted = |separators: &'static str| {
         let mut is_quoted = false;
         move |it: char| {
             is_quoted ^= it == '"';
-            it == separator && !is_quoted
+            separators.contains(it) && !is_quoted
         }
     };
-    let tags = tags.split(unquoted(';')).next().unwrap_or_default().split(unquoted(','));
+    // A semicolon begins a remark that somebody has added to the file, unless a switch follows it.
+    let remarked = tags.split_once(unquoted(";")).filter(|(_, rest)| !rest.contains("cf-"));
+    let tags = remarked.map_or(tags, |(tags, _)| tags).split(unquoted(",;"));
     for tag in tags.map(str::trim).filter(|it| !it.is_empty()) {
         let switch =
             |value: &str| {
