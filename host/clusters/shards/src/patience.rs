@@ -19,7 +19,8 @@ pub(crate) struct Patience {
 }
 
 impl Patience {
-    const USUAL: Self = Self { silent: Duration::from_secs(5), hung: Duration::from_secs(10) };
+    pub(crate) const USUAL: Self =
+        Self { silent: Duration::from_secs(5), hung: Duration::from_secs(10) };
 
     /// None at all if an operator has chosen a number of probes, or quicker probes. `options` include the `settings`.
     pub(crate) fn of(options: &ShardsOptions, settings: &ClusterSettings) -> Self {

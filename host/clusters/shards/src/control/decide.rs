@@ -115,6 +115,8 @@ pub(super) struct RoundPlan {
     undecided: Vec<NodeId>,
     /// Replicas that were chosen as masters, and have not taken over.
     failed_successors: Vec<NodeId>,
+    /// Replicas whose full copy may be one of a master that had lost data.
+    spoilt_copies: Vec<NodeId>,
     pub(super) repairs: Vec<(Node, Repair)>,
     /// Whether a shard is changing its master, so that the next rounds should come quickly.
     pub(super) is_urgent: bool,
@@ -125,6 +127,9 @@ impl RoundPlan {
     pub(super) fn record_in(&self, health: &mut ProbeHistory) {
         for (master, reading) in &self.trusted {
             health.trust(master, reading.clone());
+        }
+        for replica in &self.spoilt_copies {
+            health.forget_resync(replica);
         }
         for master in &self.suspects {
             health.suspect(master);
@@ -187,6 +192,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>) -> RoundPlan {
         unchecked: vec![],
         undecided: vec![],
         failed_successors: vec![],
+        spoilt_copies: vec![],
         repairs: vec![],
         is_urgent: false,
     };

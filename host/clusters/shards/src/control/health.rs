@@ -294,6 +294,11 @@ impl ProbeHistory {
         self.nodes.entry(id.clone()).or_default().resync = Some((self.now, mark));
     }
 
+    /// Has the resynchronisation of a node begin again.
+    pub(super) fn forget_resync(&mut self, id: &NodeId) {
+        self.nodes.entry(id.clone()).or_default().resync = None;
+    }
+
     /// Forgets the resynchronisations of nodes that need none.
     pub(super) fn forget_resyncs(&mut self, cluster: &Cluster) {
         for (_, node) in cluster.nodes().filter(|(_, node)| !node.needs_resync) {

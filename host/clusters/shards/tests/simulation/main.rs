@@ -58,6 +58,7 @@ fn whatever_happens_clusters_recover_and_account_for_every_write() {
 #[test]
 fn rare_orders_of_faults_lose_nothing_in_silence() {
     for (seed, what) in [
+        (321, "a master is emptied while a replica gets a full copy"),
         (630, "the answer to the push that demotes a master is lost"),
         (2_426, "a successor is emptied before the old master follows it"),
         (5_235, "a master is emptied just after it has got its first replica"),

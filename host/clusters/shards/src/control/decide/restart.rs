@@ -22,6 +22,8 @@ use super::{RoundInputs, RoundPlan, latecomer};
 use crate::control::health::DataReading;
 use crate::events::{EventKind, writes_lost};
 use crate::model::{Loss, Node};
+use crate::nodes::has_timed_out;
+use crate::patience::Patience;
 use crate::probed::ProbedShard;
 
 /// A replica that waits for a full copy has logged at least this much padding, which no client has written.
@@ -164,7 +166,9 @@ impl<'a> Restart<'a> {
         {
             Verdict::Accepted
         } else if self.known.is_some()
-            && (inputs.is_holding(shard) || awaits_replica(inputs, shard, self.probe))
+            && (inputs.is_holding(shard)
+                || awaits_replica(inputs, shard, self.probe)
+                || self.awaits_stalled_keeper())
         {
             Verdict::Wait
         } else if !self.successors.is_empty() {
@@ -175,6 +179,21 @@ impl<'a> Restart<'a> {
         } else {
             Verdict::Whole
         }
+    }
+
+    /// Whether a Kvrocks master has lost data, and a held replica that has it may only be stalled. Its release would destroy that copy.
+    fn awaits_stalled_keeper(&self) -> bool {
+        let RoundInputs { health, observation, .. } = self.inputs;
+        self.lost.is_some()
+            && self.probe.lineage.is_none()
+            && self.successors.is_empty()
+            && self.shard.replicas().any(|(node, seen)| {
+                node.has_synced
+                    && !node.needs_resync
+                    && has_timed_out(seen)
+                    && observation.holds.held.contains(&node.id)
+                    && health.silence(&node.id) < Patience::USUAL.hung
+            })
     }
 
     /// The most that any evidence says the master has lost.

@@ -102,6 +102,7 @@ pub(super) fn replace(
                 let is_in_step = |it: &Probe| it.is_held && best.node.has_synced;
                 if !is_witness && !seen.as_ref().is_ok_and(is_safe) {
                     plan.cluster.change_node(&node.id, Node::require_resync);
+                    plan.spoilt_copies.push(node.id.clone());
                 } else if let Ok(theirs) = seen
                     && node.id != best.node.id
                     && !is_in_step(theirs)
