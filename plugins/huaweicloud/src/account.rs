@@ -135,7 +135,7 @@ impl Account<'_> {
                 ttl: Some(wanted.ttl),
                 records: set::records(wanted),
                 // According to the documentation, this call resets what is left out to its default.
-                weight: set.weight,
+                weight: set::weight(wanted)?.or(set.weight),
                 description: set::remark(wanted).or_else(|| set.description().map(str::to_owned)),
                 ..Body::default()
             });
@@ -188,6 +188,7 @@ fn written(set: &RecordSet) -> Body<'_> {
         ttl: Some(set.ttl),
         records: set::records(set),
         description: set::remark(set),
+        weight: set::weight(set).unwrap_or_default(),
         ..Body::default()
     }
 }

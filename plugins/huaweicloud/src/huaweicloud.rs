@@ -114,6 +114,7 @@ impl Provider for HuaweiCloud {
         let wanted = wanted.with_ttl_in(1..=MAX_TTL);
         let set = sets::normalize(zone, wanted, &CAPS)?;
         set::check_values(&set)?;
+        set::weight(&set)?;
         set::tags(&set)
             .ok_or_else(|| Error::Invalid("each entry of `tags` is key=value".into()))?;
         Ok(set)

@@ -16,6 +16,8 @@ use crate::line::ours;
 pub(crate) const RECORD_TYPES: [&str; 8] = ["A", "AAAA", "CAA", "CNAME", "MX", "NS", "SRV", "TXT"];
 /// The longest TXT value in characters, with all of its strings and quotation marks.
 const MAX_TXT: usize = 4096;
+/// The attribute for the weight of a whole set. It is empty for the default, which is 1.
+const WEIGHT: &str = "set_weight";
 
 /// A record set as the service returns it.
 #[derive(Clone, Debug, Deserialize)]
@@ -106,20 +108,18 @@ impl Set {
         let values = self.records.iter().flatten().map(value).collect();
         RecordSet {
             handle: self.id.clone(),
-            extras: self.extras(),
             ..RecordSet::new(self.key(), self.ttl.unwrap_or_default(), values)
         }
         .with_shared_attribute("remark", &self.description.clone().into())
         .with_shared_attribute("tags", &AttributeValue::Texts(self.tags()))
+        .with_shared_attribute(
+            WEIGHT,
+            &self.weight.filter(|it| *it != 1).map(|it| it.to_string()).into(),
+        )
         .restricted(
             (self.state() == State::Frozen)
                 .then(|| Restriction::Locked("is frozen; ask the service's support why".into())),
         )
-    }
-
-    /// What else the service stores with the set, where it differs from the defaults.
-    fn extras(&self) -> String {
-        self.weight.filter(|it| *it != 1).map(|it| format!("weight {it}\n")).unwrap_or_default()
     }
 
     fn tags(&self) -> Vec<String> {
@@ -200,6 +200,18 @@ pub(crate) fn remark(set: &RecordSet) -> Option<String> {
     set.shared_attribute("remark").map(AttributeValue::into_text)
 }
 
+/// The weight that a desired set names.
+pub(crate) fn weight(set: &RecordSet) -> Result<Option<u32>, Error> {
+    let Some(text) = set.shared_attribute(WEIGHT).map(AttributeValue::into_text) else {
+        return Ok(None);
+    };
+    match text.parse::<u32>() {
+        _ if text.is_empty() => Ok(Some(1)),
+        Ok(weight @ (0 | 2..=1_000)) if weight.to_string() == text => Ok(Some(weight)),
+        _ => Err(Error::Invalid("`set_weight` is 0 or 2 to 1000, or empty for 1".into())),
+    }
+}
+
 /// The tags that a desired set names. None if an entry is not `key=value`.
 pub(crate) fn tags(set: &RecordSet) -> Option<Vec<Tag>> {
     let mut tags = Vec::new();
@@ -267,7 +279,7 @@ mod tests {
         assert_eq!(told.key.line, "CT");
         assert_eq!(told.values[0].content, "10 mail.example.com");
         assert!(told.values[0].enabled);
-        assert!(told.extras.starts_with("weight 0\n"));
+        assert_eq!(weight(&told), Ok(Some(0)));
         assert_eq!(remark(&told).as_deref(), Some("rack 7"));
         assert_eq!(records(&told), ["10 mail.example.com."]);
     }

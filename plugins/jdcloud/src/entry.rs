@@ -163,7 +163,10 @@ impl ServiceRecord {
             locked: None,
             extras: String::new(),
         }
-        .with_attributes(&[(RESOURCE, AttributeValue::Boolean(self.jcloud_res == Some(true)))])
+        .with_attributes(&[(
+            RESOURCE,
+            self.jcloud_res.filter(|it| *it).map(|_| "true".to_owned()).into(),
+        )])
     }
 }
 
@@ -196,7 +199,11 @@ pub(crate) fn written(
         fields = fields.with("domainName", zone);
     }
     let mark = set.attribute(&value.content, RESOURCE).or_else(|| standing?.attribute(RESOURCE));
-    fields = fields.with("jcloudRes", &mark.is_some_and(|it| it.is_set()));
+    let mark = mark.map(AttributeValue::into_text).unwrap_or_default();
+    if !matches!(mark.as_str(), "" | "true") {
+        return Err(Error::Invalid("`jcloud_resource` is `true` or empty".into()));
+    }
+    fields = fields.with("jcloudRes", &!mark.is_empty());
     Ok(fields.with("hostValue", rest).within("req"))
 }
 

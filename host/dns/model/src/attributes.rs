@@ -192,6 +192,10 @@ pub struct AttributeSchema {
     /// The most characters of a text.
     #[serde(default, rename = "maxLength", skip_serializing_if = "Option::is_none")]
     pub max_length: Option<usize>,
+    /// Valid texts, if not every text is valid. The conformance suite writes the first and the last.
+    #[serde(default, skip_serializing)]
+    #[schemars(skip)]
+    pub examples: Vec<String>,
     /// The types of the records that can have it. If there are none, all can.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub record_types: Vec<RecordType>,

@@ -16,16 +16,16 @@ async fn a_name_moves_behind_its_proxy_although_the_plan_has_no_tags() {
         .await
         .done();
     account.has(&["192.0.2.1 true shop"]).await;
-    account.run("dns site drain home").await.done();
-    account.has(&["192.0.2.2 true shop"]).await;
     status_says(&account.group.client(0), ZONE, &["exceeding the quota"]).await;
-    let check = account.run("site check spare").await;
+    let check = account.run("site check home").await;
     assert!(
-        check.stdout.contains("spare") && !check.stdout.contains("would not move"),
+        check.stdout.contains("home") && !check.stdout.contains("would not move"),
         "{}{}",
         check.stdout,
         check.stderr
     );
+    account.run("dns site drain home").await.done();
+    account.has(&["192.0.2.2 true shop"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -54,15 +54,17 @@ impl Suite<'_> {
             .attributes
             .iter()
             .filter(|(_, it)| it.kind == AttributeType::String && it.record_types.is_empty());
-        for name in Vec::from_iter(texts.map(|(name, _)| name)) {
+        for (name, schema) in Vec::from_iter(texts) {
+            let one = schema.examples.first().map_or("one", String::as_str);
+            let two = schema.examples.last().map_or("two", String::as_str);
             let with = |text: &str| {
                 Attributes::from_iter([(name.clone(), AttributeValue::Text(text.to_owned()))])
             };
             let mut standing = None;
             for (address, written, expected) in [
-                ("192.0.2.1", Some("one"), "one"),
-                ("192.0.2.1", Some("two"), "two"),
-                ("192.0.2.2", None, "two"),
+                ("192.0.2.1", Some(one), one),
+                ("192.0.2.1", Some(two), two),
+                ("192.0.2.2", None, two),
                 ("192.0.2.2", Some(""), ""),
             ] {
                 let attributes = written.iter().map(|it| (address.to_owned(), with(it))).collect();
