@@ -108,9 +108,13 @@ app.example.com. 1 IN TXT \"a\"
 
 #[test]
 fn an_edited_comment_keeps_the_proxy_or_is_refused() {
-    for tags in
-        [";cf-proxied:true", "cf-proxied:true;", "cf-proxied:true ; checked", " CF-Proxied: TRUE,"]
-    {
+    for tags in [
+        ";cf-proxied:true",
+        ";CF-Proxied:true",
+        "cf-proxied:true;",
+        "cf-proxied:true ; checked",
+        " CF-Proxied: TRUE,",
+    ] {
         let (_, sets) = read(&format!("app 300 A 192.0.2.1 ; cf_tags={tags}"));
         assert_eq!(listed(&sets), ["app A: 300 192.0.2.1 (proxied=true)"], "{tags}");
     }

@@ -51,7 +51,9 @@ pub(super) fn attributes_of_cloudflare(comment: &str) -> Result<Attributes, Mess
         }
     };
     // A semicolon begins a remark that somebody has added to the file, unless a switch follows it.
-    let remarked = tags.split_once(unquoted(";")).filter(|(_, rest)| !rest.contains("cf-"));
+    let remarked = tags
+        .split_once(unquoted(";"))
+        .filter(|(_, rest)| !rest.to_ascii_lowercase().contains("cf-"));
     let tags = remarked.map_or(tags, |(tags, _)| tags).split(unquoted(",;"));
     for tag in tags.map(str::trim).filter(|it| !it.is_empty()) {
         let switch =
