@@ -183,11 +183,12 @@ impl Planner {
             snapshot: &snapshot,
             pinned: &permit.pinned,
         };
+        let declared = index.still_declared(&composed.desired, &names);
         let Compared { mut plan, attributes, mut desired, kept, nested_lines } =
             comparer.compare(composed, &mut observed, &index.owned).await?;
         // A mirror that returns has to lose what the other providers have lost.
         if !held.is_mirrored {
-            index.spare_inherited(&mut plan);
+            index.spare_inherited(&mut plan, &declared);
         }
         let unheld = unheld.iter().map(|set| mirror_limits::warning(set, &caps.features));
         plan.warnings.extend(unheld);

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::{
-    Action, ActionKind, DomainName, Ownership, Plan, RecordKey, at_name, cannot_coexist,
+    Action, ActionKind, Desired, DomainName, Ownership, Plan, RecordKey, ServiceName, at_name,
+    cannot_coexist,
 };
 use portolan_steering_store::{
     BindingIdentity, NameWrite, OwnedSets, Scope, SteeringError, SteeringStore, ZoneCopy,
@@ -37,9 +38,21 @@ impl OwnershipIndex {
         Ok(Self { owned, written, inherited })
     }
 
+    /// The inherited sets that a service or a record still declares. A pause or a dead server may ask for their deletion.
+    pub(super) fn still_declared(
+        &self,
+        desired: &[Desired],
+        services: &[(DomainName, ServiceName)],
+    ) -> BTreeSet<RecordKey> {
+        let steered = services.iter().filter(|(name, _)| self.inherited.contains(name));
+        let steered = steered.flat_map(|(name, _)| at_name(&self.owned, name)).map(|(key, _)| key);
+        let fixed = desired.iter().map(|it| &it.key).filter(|it| self.inherited.contains(&it.name));
+        steered.filter(|it| it.leads_to_servers()).chain(fixed).cloned().collect()
+    }
+
     /// Gives up the inherited sets that a plan would delete without a replacement. Whoever removed the earlier binding was told
     /// that its records stay as they are, and clients may have come to depend on them.
-    pub(super) fn spare_inherited(&self, plan: &mut Plan) {
+    pub(super) fn spare_inherited(&self, plan: &mut Plan, declared: &BTreeSet<RecordKey>) {
         let inherited = plan.actions.iter().filter(|it| self.inherited.contains(&it.key.name));
         let staying = inherited.filter(|it| it.kind != ActionKind::Delete);
         let staying = BTreeMap::from_iter(staying.map(|it| (it.key.clone(), ())));
@@ -51,6 +64,7 @@ impl OwnershipIndex {
             };
             *kind == ActionKind::Delete
                 && self.inherited.contains(&key.name)
+                && !declared.contains(key)
                 && !at_name(&staying, &key.name).any(replaces)
         };
         for action in plan.actions.extract_if(.., is_spared) {

@@ -54,8 +54,9 @@ impl ContestedSets {
         );
     }
 
-    /// Why a change waits. Only the repetition of a repair does.
+    /// Why a change waits. Only the repetition of a repair does, and only while clients get some answer.
     pub(crate) fn delay(&self, action: &Action, now: Instant) -> Option<Message> {
+        action.before.as_ref().filter(|set| set.data.values.iter().any(|it| it.enabled))?;
         let repairs =
             self.0.get(&action.key).filter(|it| action.drift && now < it.last + it.pause)?;
         (repairs.ours.as_ref() == action.after.as_ref().map(|it| &it.data)).then(reason)

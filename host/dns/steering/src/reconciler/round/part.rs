@@ -109,7 +109,7 @@ impl Round<'_> {
             tracing::warn!(%zone, %binding, %key, reason = reason.as_str(), "record set refused");
         }
         let now = Instant::now();
-        let mut sorted = memory.sort(scope, &survey.plan, now, self.strands_clients());
+        let mut sorted = memory.sort(scope, &survey.plan, now, self.ends_outage());
         let planned = survey.plan.changes().map(|action| action.key.clone());
         let planned = memory.left(scope, planned);
         self.gauges.planned(self.copy, planned, memory.refused());
@@ -140,7 +140,7 @@ impl Round<'_> {
     }
 
     /// Tells whether a change ends an outage: it takes a record set away from a server that is down.
-    fn strands_clients(&self) -> impl Fn(&Action) -> bool {
+    fn ends_outage(&self) -> impl Fn(&Action) -> bool {
         let down = LazyCell::new(|| {
             let snapshot = self.reconciler.store.snapshot();
             let targets = snapshot.purposes().into_iter();

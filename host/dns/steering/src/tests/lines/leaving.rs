@@ -54,3 +54,24 @@ async fn a_deletion_that_was_never_made_does_not_wait_for_the_next_provider() {
     assert_eq!(["www A", "ftp A", "ftp CNAME"].map(|it| rig.at(it).is_some()), [true, false, true]);
     work.stop().await;
 }
+
+#[tokio::test]
+async fn a_pause_takes_effect_at_the_next_provider() {
+    let mut rig = Rig::bound().await;
+    rig.twin.set_caps(|caps| caps.features.disable = false);
+    let work = rig.work();
+    rig.want(&[("www A", &["192.0.2.1"])]).await;
+    rig.in_sync().await;
+    work.stop().await;
+    let values = json!([{"content": "192.0.2.1", "enabled": false}]);
+    let paused = json!({"records": [{"name": "www", "type": "A", "ttl": 300, "values": values}]});
+    rig.steering.catalogue.records.put("example.com", paused, None, true).await.unwrap();
+    rig.steering.catalogue.bindings.delete("main", None, true).await.unwrap();
+
+    rig.bind(&["example.com"]).await;
+    rig.succeed();
+    let work = rig.work();
+    rig.in_sync().await;
+    assert!(rig.at("www A").is_none());
+    work.stop().await;
+}

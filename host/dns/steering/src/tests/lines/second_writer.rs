@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::*;
 
 #[tokio::test]
-async fn a_contested_record_is_a_trouble_and_is_repaired_less_often_unless_its_server_is_dead() {
+async fn a_contested_record_is_a_trouble_and_is_repaired_less_often_unless_clients_are_stranded() {
     let mut stage = Stage::new().await;
     let work = stage.rig.work();
     stage.service(json!({})).await;
@@ -23,6 +23,11 @@ async fn a_contested_record_is_a_trouble_and_is_repaired_less_often_unless_its_s
     assert_eq!(stage.at("CT"), ["203.0.113.66"]);
 
     // If these repairs waited, the last pauses would take five minutes each.
+    for _ in 0..12 {
+        stage.rig.twin.remove(&set("www A CT", &[SH]).key);
+        stage.line_is("CT", SH).await;
+        stage.rig.in_sync().await;
+    }
     stage.sh.kill().await;
     for _ in 0..12 {
         stage.line_is("CT", BJ).await;
