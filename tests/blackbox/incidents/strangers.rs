@@ -276,3 +276,30 @@ async fn a_kvrocks_replica_that_compares_histories_rejoins_without_its_tag() {
     scene.daemon().resume();
     scene.is_copy(1, 0).await;
 }
+
+#[tokio::test]
+async fn a_replaced_kvrocks_master_that_returns_during_a_stall_of_its_successor_rejoins() {
+    needs_kvrocks!();
+    let mut scene = Scene::replica_set(&RedisOptions::standalone(Flavour::Kvrocks), 2).await;
+    scene.all_follow(0).await;
+    // The leader sees none of the shared writes, so it can only note one of the successor's.
+    scene.daemon().pause();
+    for n in 0..100 {
+        if n == 50 {
+            scene.nodes[1].caught_up_with(&scene.nodes[0]).await;
+            scene.nodes[1].call(&["SLAVEOF", "NO", "ONE"]).await;
+            scene.offer(1, "of-the-successor", "value").await.unwrap();
+        }
+        scene.offer(0, &format!("unseen:{n}"), "value").await.unwrap();
+    }
+    scene.nodes[0].kill();
+    scene.daemon().resume();
+    scene.is_master(0, 1).await;
+    scene.probed().await;
+    scene.probed().await;
+    scene.nodes[1].pause();
+    scene.nodes[0].restart().await;
+    scene.awaits_adoption(0).await;
+    scene.nodes[1].resume();
+    scene.is_copy(0, 1).await;
+}

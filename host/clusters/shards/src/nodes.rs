@@ -24,6 +24,7 @@ mod suitability;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use portolan_engine::{
@@ -61,6 +62,11 @@ use crate::surveys::LastAnswers;
 
 /// How many nodes a warning names.
 const NAMED: usize = 3;
+
+pub(crate) fn timed_out(patience: Duration) -> NodeError {
+    let ms = patience.as_millis();
+    NodeError::Unreachable(message!("dial-no-answer-within-ms", "no answer within {ms} ms"))
+}
 
 /// Whether a probe has waited for as long as it may.
 pub(crate) fn has_timed_out(seen: &ProbeResult) -> bool {
@@ -176,13 +182,7 @@ impl Nodes {
         answer: impl Future<Output = Result<T, NodeError>>,
     ) -> Result<T, NodeError> {
         let patience = self.options.with(&cluster.settings).probe_timeout();
-        timeout(patience, answer).await.unwrap_or_else(|_| {
-            let ms = patience.as_millis();
-            Err(NodeError::Unreachable(message!(
-                "dial-no-answer-within-ms",
-                "no answer within {ms} ms"
-            )))
-        })
+        timeout(patience, answer).await.unwrap_or_else(|_| Err(timed_out(patience)))
     }
 
     /// Probes all nodes at once. The results are in the order of [`Cluster::nodes`].

@@ -144,7 +144,7 @@ pub(super) struct StoredReadings {
     at: Option<Instant>,
     /// The histories of each shard, whether or not they are stored yet.
     histories: BTreeMap<u64, Vec<String>>,
-    /// When the log of each shard was last asked for a mark, and the reading of its master then.
+    /// When the log of each shard may be asked for its next mark, and the reading of its master at the last one.
     marked: BTreeMap<u64, (Instant, DataReading)>,
     sampler: Sampler,
 }
@@ -179,25 +179,31 @@ impl StoredReadings {
             // The log of a new master may begin after the last mark, as it does after a full copy.
             let is_due = |(at, then): &(Instant, DataReading)| {
                 then.process != reading.process
-                    || then.sequence != sequence && at.elapsed() >= MARK_EVERY
+                    || then.sequence != sequence && Instant::now() >= *at
             };
             if let Some(lineage) = &reading.lineage {
                 found.extend(lineage.ids().map(|id| (shard.id, id.clone())));
             } else if sequence > 1 && self.marked.get(&shard.id).is_none_or(is_due) {
-                self.marked.insert(shard.id, (Instant::now(), reading.clone()));
                 asked.push(async move {
                     let (engine, access) = nodes.reach(cluster, master).ok()?;
                     let access = NodeAccess { process: reading.process.clone(), ..access };
-                    let digest = nodes
-                        .in_time(cluster, engine.digest_at(&access, sequence))
-                        .await
-                        .ok()??;
-                    Some((shard.id, log_mark(sequence, &digest)))
+                    let digest = nodes.in_time(cluster, engine.digest_at(&access, sequence)).await;
+                    Some((shard.id, reading, digest))
                 });
             }
         }
-        for (shard, history) in found.into_iter().chain(join_all(asked).await.into_iter().flatten())
-        {
+        for (shard, reading, digest) in join_all(asked).await.into_iter().flatten() {
+            let (pause, sequence) = match digest {
+                Ok(_) => (MARK_EVERY, reading.sequence),
+                Err(_) => (EVERY, 0),
+            };
+            self.marked.insert(
+                shard,
+                (Instant::now() + pause, DataReading { sequence, ..reading.clone() }),
+            );
+            found.extend(digest.ok().flatten().map(|it| (shard, log_mark(reading.sequence, &it))));
+        }
+        for (shard, history) in found {
             let known = self.histories.entry(shard).or_default();
             if !known.contains(&history) {
                 known.push(history);

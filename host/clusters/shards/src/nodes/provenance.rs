@@ -106,9 +106,7 @@ impl<'a> Candidate<'a> {
             return Ok(false);
         }
         let mut verdict = self.compare_data(histories, remembered.as_ref().or(last.as_ref())).await;
-        if verdict == Some(false) {
-            nodes.known_processes.refute(&node.id, probe);
-        } else if verdict.is_none() {
+        if verdict.is_none() {
             verdict = self.has_sample(&stored).await?;
         }
         Ok(verdict
@@ -212,14 +210,21 @@ impl<'a> Candidate<'a> {
         self.probe.is_linked || !self.probe.replicas.is_empty()
     }
 
-    /// Whether its data is the shard's; none if nothing can tell.
+    /// Whether the candidate's data is the shard's; none if nothing can tell. A refutation is remembered for its process.
     async fn compare_data(self, histories: &[String], last: Option<&DataReading>) -> Option<bool> {
         let others = self.witnesses().filter(|it| it.id != self.node.id);
         let (marks, witnesses) = tokio::join!(
             join_all(histories.iter().map(|mark| self.has_logged(mark))),
             join_all(others.map(|witness| self.shares_data_with(witness, histories, last)))
         );
-        marks.into_iter().chain(witnesses).flatten().max()
+        let verdict = marks.iter().chain(&witnesses).flatten().max().copied();
+        // A replaced master has other writes than its successor, so the marks alone do not refute it for good.
+        if verdict == Some(false)
+            && (self.node.role == Role::Master || witnesses.contains(&verdict))
+        {
+            self.nodes.known_processes.refute(&self.node.id, self.probe);
+        }
+        verdict
     }
 
     /// Two databases of one application may have some keys in common, so a few keys do not vouch for many.

@@ -13,6 +13,7 @@ use portolan_types::Message;
 use tokio::time::Instant;
 
 use super::*;
+use crate::control::holds::HoldState;
 use crate::group::DownVotes;
 use crate::model::samples::cluster;
 use crate::probed::ProbeResult;
@@ -29,6 +30,7 @@ struct Leader {
     is_reached_by_others: bool,
     /// Whether its address accepts no connection.
     is_silent: bool,
+    holds: HoldState,
 }
 
 impl Leader {
@@ -53,6 +55,7 @@ impl Leader {
             since_start: SinceStart::default(),
             is_reached_by_others: false,
             is_silent: false,
+            holds: HoldState::default(),
         }
     }
 
@@ -81,6 +84,7 @@ impl Leader {
             evidence: evidence.collect(),
             seen,
             is_settled: true,
+            holds: self.holds.clone(),
             ..RoundProbes::default()
         };
         let plan = decide(&RoundInputs {

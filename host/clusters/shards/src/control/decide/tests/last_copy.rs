@@ -65,3 +65,13 @@ fn a_new_replica_takes_over_only_if_it_has_got_its_lead_from_the_master() {
         assert_eq!(leader.master(), expected);
     }
 }
+
+#[test]
+fn a_held_replica_that_stalls_still_replaces_a_master_with_less_data() {
+    let mut leader = Leader::of(1);
+    leader.holds.held.insert(leader.cluster.shards[0].nodes[1].id.clone());
+    let stalled = Err(crate::nodes::timed_out(Duration::from_secs(1)));
+    leader.rounds(5, &[master("second", 40), stalled]);
+    leader.round(&[master("second", 40), held(100)]);
+    assert_eq!(leader.master(), 2);
+}
