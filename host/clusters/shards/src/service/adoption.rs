@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use portolan_engine::{ClusterState, NodeId, Role, Topology};
 use portolan_types::message;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use super::clusters::shards_of;
 use super::host_names::keep_names;
@@ -25,6 +25,7 @@ impl Provisioner {
     /// # Errors
     /// [`ShardsError::Conflict`] while slots are moving, or if the reported topology is incomplete.
     pub async fn adopt(&self, namespace: &str, name: &str) -> Result<PushReport, ShardsError> {
+        self.await_agreement(&self.store.find(namespace, name).await?.1.document).await;
         let (cluster_ref, stored) = self.store.find(namespace, name).await?;
         let (_, queue) = self.store.queue(&cluster_ref).await?;
         if let Some(job) = queue.jobs.iter().find(|job| job.state.is_under_way()) {
@@ -36,9 +37,7 @@ impl Provisioner {
         }
         let cluster = stored.document;
         cluster.check_sharded()?;
-        if cluster.uses_gossip() {
-            let _ = timeout(AGREE_WITHIN, self.await_agreement(&cluster)).await;
-        }
+
         self.nothing_open(&cluster).await?;
         let topology = self.newest_topology(&cluster).await?;
         let (username, password) = match cluster.nodes().next() {
@@ -105,8 +104,9 @@ impl Provisioner {
     }
 
     /// Waits until all nodes that answer report the same members, masters and slots. Just after a change, each knows only a part.
-    async fn await_agreement(&self, cluster: &Cluster) {
-        loop {
+    pub(super) async fn await_agreement(&self, cluster: &Cluster) {
+        let deadline = Instant::now() + AGREE_WITHIN;
+        while cluster.uses_gossip() && Instant::now() < deadline {
             let mut asked = vec![];
             for (_, node) in cluster.nodes() {
                 asked.push(async move {

@@ -100,6 +100,11 @@ impl Provisioner {
             notes = carry_over(&watched, &self.nodes.options, &mut settings);
         }
         let (mut cluster, left_out) = self.known_by_any(&seeds, from, tls.as_ref()).await?;
+        if cluster.uses_gossip() {
+            cluster.sealed_tls = sealed_tls.clone();
+            self.await_agreement(&cluster).await;
+            cluster = self.known_by_any(&seeds, from, tls.as_ref()).await?.0;
+        }
         (cluster.sealed_tls, cluster.settings) = (sealed_tls, settings);
         if let Some(sentinel) = &request.sentinel {
             cluster.sentinel_login = sentinel.login(&self.nodes)?;
