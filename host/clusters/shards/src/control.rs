@@ -41,7 +41,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::decide::{
-    candidate, complete_handover, given_up, is_barred, note_versions, peers_object,
+    Restarted, candidate, complete_handover, given_up, is_barred, note_versions, peers_object,
     taken_since_start,
 };
 pub use self::forecast::SiteLoss;

@@ -45,7 +45,7 @@ pub(crate) use self::handover::complete_handover;
 pub(super) use self::objection::heard_for_s;
 pub(crate) use self::objection::peers_object;
 pub(super) use self::repair::Repair;
-pub(crate) use self::restart::taken_since_start;
+pub(crate) use self::restart::{Restarted, taken_since_start};
 use super::health::{DataReading, ProbeHistory};
 use super::observe::{Evidence, RoundProbes};
 use crate::events::{EventKind, NewEvent};

@@ -8,6 +8,7 @@ use portolan_consensus::Member;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
+use super::Readings;
 use super::votes::WAY;
 use crate::nodes::DesiredTopology;
 use crate::shards::Shards;
@@ -35,7 +36,11 @@ pub(super) async fn lift_precautions(member: &Member, shards: &Shards) {
         CLUSTERS_AT_ONCE,
         |cluster_ref| async move {
             if let Ok(Some(stored)) = shards.store.here(&cluster_ref).await {
-                shards.nodes.lift_precautions(&DesiredTopology::new(stored.document, vec![])).await;
+                let readings = Readings::load(&shards.store, &cluster_ref).await;
+                shards
+                    .nodes
+                    .lift_precautions(&DesiredTopology::new(stored.document, vec![]), &readings)
+                    .await;
             }
         },
     );

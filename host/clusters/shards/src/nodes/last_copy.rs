@@ -1,7 +1,9 @@
-//! Tells the restraints that protect data from those that were imposed just in case. Pure.
+//! Tells the restraints that protect data from those that were imposed just in case, by the evidence that a new leader would have.
 
-use portolan_engine::{NodeError, Probe};
+use portolan_engine::{LogComparison, NodeError, Probe};
 
+use super::Nodes;
+use crate::control::{Readings, Restarted};
 use crate::model::Node;
 use crate::probed::ProbedShard;
 
@@ -14,50 +16,86 @@ pub(super) enum Danger {
     Evident,
 }
 
-/// The danger to the data of a replica, if it connects to its master.
-pub(super) fn to_replica(shard: ProbedShard<'_>, node: &Node, replica: &Probe) -> Danger {
-    if replica.is_linked || is_empty(replica) {
-        return Danger::None;
-    }
-    match &shard.shard.loss {
-        Some(loss) if loss.is_accepted => return Danger::None,
-        Some(loss) if loss.kept_by.as_ref() == Some(&node.addr) => return Danger::Evident,
-        _ => {}
-    }
-    match shard.master().map(|(_, seen)| seen) {
-        Some(Ok(master)) if has_more(replica, master) => Danger::Evident,
-        Some(Ok(_)) => Danger::None,
-        Some(Err(NodeError::Stranger(_))) => Danger::Evident,
-        Some(Err(_)) | None => Danger::Possible,
-    }
+/// A shard, and what the store knows of its data.
+#[derive(Clone, Copy)]
+pub(super) struct Copies<'a> {
+    pub(super) nodes: &'a Nodes,
+    pub(super) shard: ProbedShard<'a>,
+    pub(super) readings: &'a Readings,
 }
 
-/// The danger to the replicas that are not held, if a master sends the copies that it has withheld.
-pub(super) fn from_master(shard: ProbedShard<'_>, master: &Probe) -> Danger {
-    let has_lost = shard.shard.loss.as_ref().map_or(is_empty(master), |it| !it.is_accepted);
-    let dangers = shard.replicas().map(|(node, seen)| match seen {
-        Ok(replica) if !replica.is_held => to_replica(shard, node, replica),
-        Ok(_) | Err(NodeError::Stranger(_)) => Danger::None,
-        Err(_) if !node.has_synced => Danger::None,
-        Err(_) if has_lost => Danger::Evident,
-        Err(_) => Danger::Possible,
-    });
-    dangers.max().unwrap_or(Danger::None)
+impl Copies<'_> {
+    /// The danger to the data of a replica, if it connects to its master.
+    pub(super) async fn danger_to(self, node: &Node, replica: &Probe) -> Danger {
+        if replica.is_linked || is_empty(replica) {
+            return Danger::None;
+        }
+        match &self.shard.shard.loss {
+            Some(loss) if loss.is_accepted && loss.kept_by.is_some() => return Danger::None,
+            Some(loss) if loss.kept_by.as_ref() == Some(&node.addr) => return Danger::Evident,
+            _ => {}
+        }
+        match self.shard.master() {
+            Some((master, Ok(now))) => match self.lacks((master, now), (node, replica)).await {
+                Ok(true) => Danger::Evident,
+                Ok(false) => Danger::None,
+                Err(_) => Danger::Possible,
+            },
+            Some((_, Err(NodeError::Stranger(_)))) => Danger::Evident,
+            Some((_, Err(_))) | None => Danger::Possible,
+        }
+    }
+
+    /// The danger to the replicas that are not held, if a master sends the copies that it has withheld.
+    pub(super) async fn danger_from(self, master: &Probe) -> Danger {
+        let has_lost = match &self.shard.shard.loss {
+            Some(loss) if loss.kept_by.is_some() || !loss.is_accepted => !loss.is_accepted,
+            _ => is_empty(master),
+        };
+        let mut worst = Danger::None;
+        for (node, seen) in Vec::from_iter(self.shard.replicas()) {
+            worst = worst.max(match seen {
+                Ok(replica) if !replica.is_held => self.danger_to(node, replica).await,
+                Ok(_) | Err(NodeError::Stranger(_)) => Danger::None,
+                Err(_) if !node.has_synced => Danger::None,
+                Err(_) if has_lost => Danger::Evident,
+                Err(_) => Danger::Possible,
+            });
+        }
+        worst
+    }
+
+    /// Whether a master lacks writes of a replica, or cannot show that it has them.
+    async fn lacks(
+        self,
+        (master, now): (&Node, &Probe),
+        (node, replica): (&Node, &Probe),
+    ) -> Result<bool, NodeError> {
+        let (nodes, cluster) = (self.nodes, self.shard.cluster);
+        let (engine, access) = nodes.reach(cluster, master)?;
+        let known = self.readings.of(&master.id);
+        match now.lineage.as_ref().zip(replica.lineage.as_ref()) {
+            // The leader stores the process of a master only after it has checked its data.
+            Some(_) if known.as_ref().is_some_and(|it| it.process == now.process) => Ok(false),
+            Some((ours, theirs)) if ours.id == theirs.id => Ok(replica.sequence > now.sequence),
+            Some((now, _)) => {
+                let since_start = nodes.in_time(cluster, engine.since_start(&access)).await.ok();
+                let restarted =
+                    Restarted { now, known: known.as_ref(), since_start, has_migrated: false };
+                Ok(restarted.lacks(replica).is_some())
+            }
+            None if replica.sequence > now.sequence => Ok(true),
+            None => {
+                let (_, follower) = nodes.reach(cluster, node)?;
+                let compared =
+                    nodes.in_time(cluster, engine.compare(&access, &follower, replica.sequence));
+                Ok(matches!(compared.await?, Some(LogComparison::Diverged { .. })))
+            }
+        }
+    }
 }
 
 /// Kvrocks may write one entry when it starts.
 fn is_empty(probe: &Probe) -> bool {
     probe.lineage.as_ref().map_or(probe.sequence <= 1, |it| it.keys == 0)
-}
-
-fn has_more(replica: &Probe, master: &Probe) -> bool {
-    let Some((ours, theirs)) = replica.lineage.as_ref().zip(master.lineage.as_ref()) else {
-        return replica.sequence > master.sequence;
-    };
-    match theirs.continues_up_to(ours) {
-        _ if ours.id == theirs.id => false,
-        // An append-only file does not name its history, so only the keys can be compared.
-        0 if theirs.is_logged => theirs.keys == 0 || ours.lasting_keys() > theirs.lasting_keys(),
-        retained => retained < replica.written().max(1),
-    }
 }

@@ -4,8 +4,9 @@ use futures_util::future::join_all;
 use portolan_engine::{ClusterState, EngineKind, NodeError, Probe, Role, Topology};
 use portolan_types::{Message, message};
 
-use super::last_copy::{self, Danger};
+use super::last_copy::{Copies, Danger};
 use super::{DesiredTopology, Nodes};
+use crate::control::Readings;
 use crate::model::{Cluster, Node};
 use crate::probed::{ProbeResult, ProbedShard};
 
@@ -18,7 +19,7 @@ struct Remaining {
 
 impl Nodes {
     /// Lifts the restraints that were imposed just in case. Without a member, nobody would lift them when their cause ends.
-    pub(crate) async fn lift_precautions(&self, desired: &DesiredTopology) {
+    pub(crate) async fn lift_precautions(&self, desired: &DesiredTopology, readings: &Readings) {
         let seen = self.probe_all(&desired.cluster).await;
         // A member that is cut off takes itself for the last one, while the others go on without it.
         let is_newer = |it: &Probe| matches!(it.cluster_state, ClusterState::At(at) if at > desired.cluster.version);
@@ -27,11 +28,21 @@ impl Nodes {
         }
         let mut lifted = Vec::new();
         for shard in desired.cluster.probed(&seen) {
+            // Nodes that gossip have no version, so only their roles show a later failover.
+            let leads = |(_, seen): (&Node, &ProbeResult)| {
+                seen.as_ref().is_ok_and(|it| {
+                    it.cluster_state == ClusterState::Gossip && it.role == Role::Master
+                })
+            };
+            if shard.replicas().any(leads) && !shard.master().is_some_and(leads) {
+                continue;
+            }
+            let copies = Copies { nodes: self, shard, readings };
             for (node, seen) in shard.nodes() {
                 let Ok(probe) = seen else { continue };
                 lifted.push(async move {
                     let (addr, command) = (&node.addr, release_command(shard, node));
-                    match self.lift_below(Danger::Evident, desired, shard, node, probe).await {
+                    match self.lift_below(Danger::Evident, desired, copies, node, probe).await {
                         Ok(Remaining { is_held: false, is_withholding: false }) => {}
                         Ok(_) => tracing::warn!(%addr, lifted_by = command, "a restraint stays to protect data"),
                         Err(error) => tracing::warn!(%addr, %error, lifted_by = command, "a restraint may stay"),
@@ -43,13 +54,14 @@ impl Nodes {
     }
 
     /// Undoes what Portolan has set at the nodes of a deleted cluster, and returns what remains. Roles and data stay.
-    pub(crate) async fn release_all(&self, cluster: &Cluster) -> Vec<Message> {
+    pub(crate) async fn release_all(&self, cluster: &Cluster, readings: &Readings) -> Vec<Message> {
         let desired = DesiredTopology::new(cluster.clone(), vec![]);
         let seen = self.probe_all(cluster).await;
         let mut released = Vec::new();
         for shard in cluster.probed(&seen) {
+            let copies = Copies { nodes: self, shard, readings };
             for (node, seen) in shard.nodes() {
-                released.push(self.release(&desired, shard, node, seen));
+                released.push(self.release(&desired, copies, node, seen));
             }
         }
         let mut remains = join_all(released).await.concat();
@@ -70,12 +82,13 @@ impl Nodes {
     async fn release(
         &self,
         desired: &DesiredTopology,
-        shard: ProbedShard<'_>,
+        copies: Copies<'_>,
         node: &Node,
         seen: &ProbeResult,
     ) -> Vec<Message> {
+        let shard = copies.shard;
         let released = match seen {
-            Ok(probe) => self.release_answering(desired, shard, node, probe).await,
+            Ok(probe) => self.release_answering(desired, copies, node, probe).await,
             // The pause after a restart would outlast the loading.
             Err(NodeError::Loading)
                 if node.role == Role::Master && !shard.cluster.mode.is_sharded() =>
@@ -102,12 +115,12 @@ impl Nodes {
     async fn release_answering(
         &self,
         desired: &DesiredTopology,
-        shard: ProbedShard<'_>,
+        copies: Copies<'_>,
         node: &Node,
         probe: &Probe,
     ) -> Result<Vec<Message>, NodeError> {
         let (cluster, door) = (&desired.cluster, self.door(&desired.cluster));
-        let (addr, command) = (&node.addr, release_command(shard, node));
+        let (addr, command) = (&node.addr, release_command(copies.shard, node));
         self.lift_stored_restraints(cluster, node).await?;
         let is_deposed = node.role == Role::Slave && probe.role == Role::Master;
         if is_deposed && (probe.is_fenced || cluster.uses_gossip()) {
@@ -117,7 +130,7 @@ impl Nodes {
             );
             return Ok(self.with_originals(node, text));
         }
-        let remaining = self.lift_below(Danger::Possible, desired, shard, node, probe).await?;
+        let remaining = self.lift_below(Danger::Possible, desired, copies, node, probe).await?;
         if remaining.is_held {
             // Each further change would write the hold to the node's configuration file.
             let text = message!(
@@ -153,7 +166,7 @@ impl Nodes {
         &self,
         least: Danger,
         desired: &DesiredTopology,
-        shard: ProbedShard<'_>,
+        copies: Copies<'_>,
         node: &Node,
         probe: &Probe,
     ) -> Result<Remaining, NodeError> {
@@ -164,14 +177,14 @@ impl Nodes {
         // The hold of a replaced master has no effect yet, and its release would also lift its fence.
         if (is_held || probe.is_held) && (probe.role == Role::Slave || node.role == Role::Master) {
             remaining.is_held =
-                node.role == Role::Slave && last_copy::to_replica(shard, node, probe) >= least;
+                node.role == Role::Slave && copies.danger_to(node, probe).await >= least;
             if !remaining.is_held {
                 door.release(node, &desired.topology).await?;
             }
         }
         if is_withholding {
             remaining.is_withholding =
-                node.role == Role::Master && last_copy::from_master(shard, probe) >= least;
+                node.role == Role::Master && copies.danger_from(probe).await >= least;
             if !remaining.is_withholding {
                 door.withhold(node, false).await?;
             }

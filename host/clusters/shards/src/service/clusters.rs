@@ -12,6 +12,7 @@ use zeroize::Zeroizing;
 
 use super::inspection::Admission;
 use super::{Inspector, Namespaces, PushReport, parse_cluster};
+use crate::control::Readings;
 use crate::error::ShardsError;
 use crate::keys;
 use crate::model::{Cluster, NewNode, Node, Outage, Shard};
@@ -206,11 +207,12 @@ impl Provisioner {
             for key in keys::owned_keys(&stored.document).into_keys() {
                 txn = txn.delete(Space::Shards, key);
             }
+            let readings = Readings::load(&self.store, &cluster_ref).await;
             self.store.commit(txn).await?;
-            Ok::<_, ShardsError>(stored.document)
+            Ok::<_, ShardsError>((stored.document, readings))
         });
-        let cluster = deleted.await?;
-        let warnings = self.nodes.release_all(&cluster).await;
+        let (cluster, readings) = deleted.await?;
+        let warnings = self.nodes.release_all(&cluster, &readings).await;
         Ok((!warnings.is_empty()).then(|| PushReport {
             version: cluster.version,
             warnings,

@@ -17,6 +17,7 @@ use self::ahead::{
     ReplicaAhead, has_its_writes, lost_since, lost_since_takeover, replica_ahead, restarted,
 };
 use self::lineage::Amount;
+pub(crate) use self::lineage::Restarted;
 pub(crate) use self::replace::taken_since_start;
 use super::{RoundInputs, RoundPlan, latecomer};
 use crate::control::health::DataReading;

@@ -14,13 +14,13 @@ const IN_DOUBT: Amount = (0, "writes");
 
 /// A master that was restarted.
 #[derive(Clone, Copy)]
-pub(super) struct Restarted<'a> {
-    pub(super) now: &'a Lineage,
+pub(crate) struct Restarted<'a> {
+    pub(crate) now: &'a Lineage,
     /// The last reading of the process before.
-    pub(super) known: Option<&'a DataReading>,
-    pub(super) since_start: Option<SinceStart>,
+    pub(crate) known: Option<&'a DataReading>,
+    pub(crate) since_start: Option<SinceStart>,
     /// Whether a migration may have taken keys from it since that reading.
-    pub(super) has_migrated: bool,
+    pub(crate) has_migrated: bool,
 }
 
 impl Restarted<'_> {
@@ -47,7 +47,7 @@ impl Restarted<'_> {
     }
 
     /// How much a replica has that the master lacks, or cannot show that it has.
-    pub(super) fn lacks(self, replica: &Probe) -> Option<Amount> {
+    pub(crate) fn lacks(self, replica: &Probe) -> Option<Amount> {
         let (theirs, sequence) = (replica.lineage.as_ref()?, replica.sequence);
         let keys = Some((self.fewer_keys(theirs), "keys")).filter(|(more, _)| *more > 0);
         if theirs.id == self.now.id {
