@@ -300,6 +300,8 @@ async fn a_replaced_kvrocks_master_that_returns_during_a_stall_of_its_successor_
     scene.nodes[1].pause();
     scene.nodes[0].restart().await;
     scene.awaits_adoption(0).await;
+    // A comparison that is under way would still reach the successor.
+    scene.probed().await;
     scene.nodes[1].resume();
     scene.is_copy(0, 1).await;
 }
