@@ -146,8 +146,9 @@ pub(crate) trait Clusterx: Engine {
         })
     }
 
-    /// Whether a node is about to turn to a master that has lost data since it took over; none if that master has ended,
-    /// and may return without data. In both cases the node is held until the rounds have checked that master.
+    /// Whether a node is about to turn to a master that has lost data since it took over; none if that master has ended
+    /// and may return without data, or is silent while a former master waits to be compared with it. In these cases
+    /// the node is held until the rounds have checked that master.
     async fn would_lose_by_following(
         &self,
         node: &NodeAccess,
@@ -164,6 +165,7 @@ pub(crate) trait Clusterx: Engine {
             return Some(false);
         };
         match timeout(COMPARE, self.probe(&node.to(&master.addr))).await {
+            Err(_) | Ok(Err(_)) if probe.role == Role::Master => None,
             Ok(Err(_)) if self.has_ended(&master.addr).await => None,
             theirs => Some(theirs.is_ok_and(|it| it.is_ok_and(|it| it.sequence < had))),
         }

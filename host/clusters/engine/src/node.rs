@@ -1,6 +1,8 @@
 //! A node: how to reach it, and what it reports.
 
-use portolan_types::{Message, ToMessage};
+use std::time::Duration;
+
+use portolan_types::{Message, ToMessage, message};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
@@ -83,6 +85,12 @@ pub enum NodeError {
 }
 
 impl NodeError {
+    /// The error of a node that has not answered within this time.
+    pub fn timed_out(patience: Duration) -> Self {
+        let ms = patience.as_millis();
+        Self::Unreachable(message!("dial-no-answer-within-ms", "no answer within {ms} ms"))
+    }
+
     /// Whether this error means that the expected node is absent. Any other answer shows that it is alive.
     pub fn is_absence(&self) -> bool {
         matches!(self, Self::Unreachable(_) | Self::Stranger(_))

@@ -112,10 +112,9 @@ impl Hello {
 /// What the Sentinels announce at a node within a few seconds. The subscription is by pattern, so that nobody counts it as
 /// a Sentinel's.
 pub async fn listen_to_sentinels(node: &NodeAccess) -> Result<Vec<Hello>, NodeError> {
-    let subscribed = timeout(LISTEN, subscribe(node, HELLO_CHANNEL)).await.map_err(|_| {
-        let ms = LISTEN.as_millis();
-        NodeError::Unreachable(message!("dial-no-answer-within-ms", "no answer within {ms} ms"))
-    })?;
+    let subscribed = timeout(LISTEN, subscribe(node, HELLO_CHANNEL))
+        .await
+        .map_err(|_| NodeError::timed_out(LISTEN))?;
     let messages = subscribed?.into_on_message().take(MOST_HELLOS).take_until(sleep(LISTEN));
     let hellos = messages.filter_map(async |it| Hello::parse(&it.get_payload::<String>().ok()?));
     Ok(hellos.collect().await)

@@ -125,6 +125,12 @@ impl Loss {
         Self { count, unit: unit.to_owned(), reason, kept_by: None, is_accepted: false }
     }
 
+    /// Whether an operator has given up the data that a replica keeps. A loss without a keeper is that of an earlier
+    /// process of the master, and its acceptance says nothing about the present one.
+    pub(crate) fn is_keeper_given_up(&self) -> bool {
+        self.is_accepted && self.kept_by.is_some()
+    }
+
     /// Such as "at least 12 writes".
     pub fn amount(&self) -> Message {
         match self.count {

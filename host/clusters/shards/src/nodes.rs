@@ -24,7 +24,6 @@ mod suitability;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use futures_util::future::join_all;
 use portolan_engine::{
@@ -62,11 +61,6 @@ use crate::surveys::LastAnswers;
 
 /// How many nodes a warning names.
 const NAMED: usize = 3;
-
-pub(crate) fn timed_out(patience: Duration) -> NodeError {
-    let ms = patience.as_millis();
-    NodeError::Unreachable(message!("dial-no-answer-within-ms", "no answer within {ms} ms"))
-}
 
 /// Whether a probe has waited for as long as it may.
 pub(crate) fn has_timed_out(seen: &ProbeResult) -> bool {
@@ -182,7 +176,7 @@ impl Nodes {
         answer: impl Future<Output = Result<T, NodeError>>,
     ) -> Result<T, NodeError> {
         let patience = self.options.with(&cluster.settings).probe_timeout();
-        timeout(patience, answer).await.unwrap_or_else(|_| Err(timed_out(patience)))
+        timeout(patience, answer).await.unwrap_or_else(|_| Err(NodeError::timed_out(patience)))
     }
 
     /// Probes all nodes at once. The results are in the order of [`Cluster::nodes`].

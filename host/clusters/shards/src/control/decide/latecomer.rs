@@ -7,6 +7,7 @@ use portolan_engine::{LogComparison, Role};
 use portolan_types::{Message, message};
 
 use super::{RoundInputs, RoundPlan, restart};
+use crate::events::writes_lost;
 use crate::model::{Loss, Node};
 use crate::probed::ProbedShard;
 
@@ -51,6 +52,21 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         plan.cluster.change_node(&node.id, |node| node.compare_from = None);
         if let Some(Some(LogComparison::Diverged { missing, .. })) = compared.filter(|_| !is_moot) {
             plan.cluster.change_node(&node.id, Node::require_resync);
+            if !node.has_synced && node.strayed_at > 0 {
+                // The first count of this former master's writes has rested on sequence numbers alone.
+                let amount = message!(
+                    "cluster-at-least-writes",
+                    "at least {writes} writes",
+                    writes = missing
+                );
+                let cause = message!(
+                    "cluster-went-master-after-replaced",
+                    "{addr} went on as a master after it was replaced",
+                    addr = node.addr
+                );
+                plan.events.push(writes_lost(shard.index, &amount, &cause));
+                continue;
+            }
             let reason = message!(
                 "cluster-master-came-back-less-data",
                 "its master {addr} came back with less data; {node_addr} still has them, but did not answer in time",

@@ -23,8 +23,6 @@ use super::{RoundInputs, RoundPlan, latecomer};
 use crate::control::health::DataReading;
 use crate::events::{EventKind, writes_lost};
 use crate::model::{Loss, Node};
-use crate::nodes::has_timed_out;
-use crate::patience::Patience;
 use crate::probed::ProbedShard;
 
 /// A replica that waits for a full copy has logged at least this much padding, which no client has written.
@@ -162,14 +160,10 @@ impl<'a> Restart<'a> {
 
     fn verdict(&self) -> Verdict<'a> {
         let Self { inputs, shard, .. } = *self;
-        // A loss without a keeper is that of an earlier process, and its acceptance says nothing about this one.
-        if shard.shard.loss.as_ref().is_some_and(|loss| loss.is_accepted && loss.kept_by.is_some())
-        {
+        if shard.shard.loss.as_ref().is_some_and(Loss::is_keeper_given_up) {
             Verdict::Accepted
         } else if self.known.is_some()
-            && (inputs.is_holding(shard)
-                || awaits_replica(inputs, shard, self.probe)
-                || self.awaits_stalled_keeper())
+            && (inputs.is_holding(shard) || awaits_replica(inputs, shard, self.probe))
         {
             Verdict::Wait
         } else if !self.successors.is_empty() {
@@ -182,47 +176,36 @@ impl<'a> Restart<'a> {
         }
     }
 
-    /// Whether a Kvrocks master has lost data, and a held replica that has it may only be stalled. Its release would destroy that copy.
-    fn awaits_stalled_keeper(&self) -> bool {
-        let RoundInputs { health, observation, .. } = self.inputs;
-        self.lost.is_some()
-            && self.probe.lineage.is_none()
-            && self.successors.is_empty()
-            && self.shard.replicas().any(|(node, seen)| {
-                node.has_synced
-                    && !node.needs_resync
-                    && has_timed_out(seen)
-                    && observation.holds.held.contains(&node.id)
-                    && health.silence(&node.id) < Patience::USUAL.hung
-            })
-    }
-
     /// The most that any evidence says the master has lost.
     fn missing(&self) -> Option<Amount> {
         let seen_now = self.witnesses.iter().map(|it| it.missing).chain(self.lost).max();
-        self.earlier_loss().or(seen_now)
+        match self.probe.lineage {
+            // Clients may have deleted keys since, so the first count is the better one.
+            Some(_) => self.earlier_loss().or(seen_now),
+            None => self.earlier_loss().max(seen_now),
+        }
     }
 
-    /// The loss of a Redis or Valkey master that was recorded while a replica was down. New writes can mask it.
+    /// The loss that was recorded while a replica could still undo it. New writes can mask it.
     fn earlier_loss(&self) -> Option<Amount> {
-        let loss = self
-            .shard
-            .shard
-            .loss
-            .as_ref()
-            .filter(|it| it.kept_by.is_some() && self.probe.lineage.is_some())?;
-        Some((loss.count, if loss.unit == "keys" { "keys" } else { "bytes" }))
+        let loss = self.shard.shard.loss.as_ref().filter(|it| it.kept_by.is_some())?;
+        let unit = ["keys", "writes"].into_iter().find(|unit| *unit == loss.unit);
+        Some((loss.count, unit.unwrap_or("bytes")))
     }
 
-    /// A replica that is down and had the data. Only a master of Redis or Valkey can be kept from overwriting it.
+    /// A replica that is down, had the data, and will not be overwritten when it returns. A master of Redis or Valkey can
+    /// withhold its copy. A Kvrocks replica must have been held in time.
     fn keeper(&self) -> Option<&'a Node> {
-        let mut replicas = self
-            .shard
-            .replicas()
-            .filter(|_| self.probe.lineage.is_some() && self.inputs.is_upgraded);
-        let found = replicas
-            .find(|(it, seen)| it.has_synced && matches!(seen, Err(NodeError::Unreachable(_))));
-        found.map(|(node, _)| node)
+        let kept_by = self.shard.shard.loss.as_ref().and_then(|it| it.kept_by.as_ref());
+        let is_held = |node: &Node| {
+            self.inputs.observation.holds.held.contains(&node.id) || kept_by == Some(&node.addr)
+        };
+        let found = self.shard.replicas().find(|(node, seen)| {
+            node.has_synced
+                && matches!(seen, Err(NodeError::Unreachable(_)))
+                && (self.probe.lineage.is_some() || is_held(node) && !node.needs_resync)
+        });
+        found.filter(|_| self.inputs.is_upgraded).map(|(node, _)| node)
     }
 
     /// Makes the master's data the shard's.

@@ -108,6 +108,12 @@ impl NodeState {
                 Self::of_master(shard, (node, probe), master, plan)
             }
             (Ok(probe), None) if is_keeper && !probe.is_linked => Self::Keeper,
+            // The writes that only this replica has stay until an operator has accepted their loss.
+            (Ok(probe), None)
+                if probe.is_held && node.needs_resync && shard.shard.loss.is_some() =>
+            {
+                Self::Keeper
+            }
             (Ok(probe), None) => Self::of_replica(node, probe, master),
         }
     }

@@ -70,8 +70,19 @@ fn a_new_replica_takes_over_only_if_it_has_got_its_lead_from_the_master() {
 fn a_held_replica_that_stalls_still_replaces_a_master_with_less_data() {
     let mut leader = Leader::of(1);
     leader.holds.held.insert(leader.cluster.shards[0].nodes[1].id.clone());
-    let stalled = Err(crate::nodes::timed_out(Duration::from_secs(1)));
-    leader.rounds(5, &[master("second", 40), stalled]);
+    let stalled = Err(NodeError::timed_out(Duration::from_secs(1)));
+    leader.rounds(60, &[master("second", 40), stalled]);
     leader.round(&[master("second", 40), held(100)]);
     assert_eq!(leader.master(), 2);
+}
+
+#[test]
+fn a_held_replica_keeps_the_writes_whose_loss_new_writes_have_masked() {
+    let mut leader = Leader::of(1);
+    leader.cluster.shards[0].nodes[1].require_resync();
+    leader.cluster.shards[0].loss = Some(crate::model::Loss::new(60, "writes", "masked".into()));
+    let seen = [master("first", 120), held(100)];
+    assert_eq!(leader.round(&seen).repairs, []);
+    leader.cluster.shards[0].loss.as_mut().unwrap().is_accepted = true;
+    assert_eq!(leader.round(&seen).repairs[0].1, Repair::Release);
 }
