@@ -47,7 +47,7 @@ pub(crate) use self::decide::{
 pub use self::forecast::SiteLoss;
 pub(crate) use self::health::DataReading;
 use self::migrate::Migrator;
-
+pub(crate) use self::observe::COMPARE;
 pub(crate) use self::readings::{Readings, stored_readings, unchecked};
 use self::round::Rounds;
 use crate::keys;

@@ -30,7 +30,7 @@ const LAST_LOOK: Duration = Duration::from_millis(200);
 /// How often, and how many times, replicas are looked at in the last second for which they vouch for their master.
 const LOOK_AGAIN: (Duration, u32) = (Duration::from_millis(100), 10);
 /// How long the logs of a replica and its restarted master may take to be compared.
-const COMPARE: Duration = Duration::from_secs(3);
+pub(crate) const COMPARE: Duration = Duration::from_secs(3);
 /// How many writes before the end of the shorter log the comparison begins, if the master has lost some.
 const OVERLAP: u64 = 1_000;
 

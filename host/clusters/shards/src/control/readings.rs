@@ -144,8 +144,9 @@ pub(super) struct StoredReadings {
     at: Option<Instant>,
     /// The histories of each shard, whether or not they are stored yet.
     histories: BTreeMap<u64, Vec<String>>,
-    /// When the log of each shard may be asked for its next mark, and the reading of its master at the last one.
-    marked: BTreeMap<u64, (Instant, DataReading)>,
+    /// When the log of each shard may be asked for its next mark, the process that was asked last, and the sequence
+    /// number of the mark if it has answered.
+    marked: BTreeMap<u64, (Instant, Option<String>, Option<u64>)>,
     sampler: Sampler,
 }
 
@@ -177,9 +178,8 @@ impl StoredReadings {
             };
             let sequence = reading.sequence;
             // The log of a new master may begin after the last mark, as it does after a full copy.
-            let is_due = |(at, then): &(Instant, DataReading)| {
-                then.process != reading.process
-                    || then.sequence != sequence && Instant::now() >= *at
+            let is_due = |(at, process, marked): &(Instant, Option<String>, Option<u64>)| {
+                *process != reading.process || *marked != Some(sequence) && Instant::now() >= *at
             };
             if let Some(lineage) = &reading.lineage {
                 found.extend(lineage.ids().map(|id| (shard.id, id.clone())));
@@ -194,13 +194,10 @@ impl StoredReadings {
         }
         for (shard, reading, digest) in join_all(asked).await.into_iter().flatten() {
             let (pause, sequence) = match digest {
-                Ok(_) => (MARK_EVERY, reading.sequence),
-                Err(_) => (EVERY, 0),
+                Ok(_) => (MARK_EVERY, Some(reading.sequence)),
+                Err(_) => (EVERY, None),
             };
-            self.marked.insert(
-                shard,
-                (Instant::now() + pause, DataReading { sequence, ..reading.clone() }),
-            );
+            self.marked.insert(shard, (Instant::now() + pause, reading.process.clone(), sequence));
             found.extend(digest.ok().flatten().map(|it| (shard, log_mark(reading.sequence, &it))));
         }
         for (shard, history) in found {

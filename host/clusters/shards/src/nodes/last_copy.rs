@@ -1,9 +1,10 @@
 //! Tells the restraints that protect data from those that were imposed just in case, by the evidence that a new leader would have.
 
 use portolan_engine::{LogComparison, NodeError, Probe};
+use tokio::time::timeout;
 
 use super::Nodes;
-use crate::control::{Readings, Restarted};
+use crate::control::{COMPARE, Readings, Restarted};
 use crate::model::Node;
 use crate::probed::ProbedShard;
 
@@ -13,6 +14,7 @@ pub(super) enum Danger {
     None,
     /// That depends on a node that does not answer.
     Possible,
+    /// Both nodes answer, and the master cannot show that it has the replica's data.
     Evident,
 }
 
@@ -31,15 +33,19 @@ impl Copies<'_> {
             return Danger::None;
         }
         match &self.shard.shard.loss {
-            Some(loss) if loss.is_accepted && loss.kept_by.is_some() => return Danger::None,
-            Some(loss) if loss.kept_by.as_ref() == Some(&node.addr) => return Danger::Evident,
+            Some(loss) if loss.is_keeper_given_up() => return Danger::None,
+            Some(loss)
+                if loss.kept_by.as_ref() == Some(&node.addr)
+                    || node.needs_resync && !loss.is_accepted =>
+            {
+                return Danger::Evident;
+            }
             _ => {}
         }
         match self.shard.master() {
             Some((master, Ok(now))) => match self.lacks((master, now), (node, replica)).await {
-                Ok(true) => Danger::Evident,
+                Ok(true) | Err(_) => Danger::Evident,
                 Ok(false) => Danger::None,
-                Err(_) => Danger::Possible,
             },
             Some((_, Err(NodeError::Stranger(_)))) => Danger::Evident,
             Some((_, Err(_))) | None => Danger::Possible,
@@ -49,7 +55,8 @@ impl Copies<'_> {
     /// The danger to the replicas that are not held, if a master sends the copies that it has withheld.
     pub(super) async fn danger_from(self, master: &Probe) -> Danger {
         let has_lost = match &self.shard.shard.loss {
-            Some(loss) if loss.kept_by.is_some() || !loss.is_accepted => !loss.is_accepted,
+            Some(loss) if loss.is_keeper_given_up() => false,
+            Some(loss) if !loss.is_accepted => true,
             _ => is_empty(master),
         };
         let mut worst = Danger::None;
@@ -78,6 +85,10 @@ impl Copies<'_> {
             // The leader stores the process of a master only after it has checked its data.
             Some(_) if known.as_ref().is_some_and(|it| it.process == now.process) => Ok(false),
             Some((ours, theirs)) if ours.id == theirs.id => Ok(replica.sequence > now.sequence),
+            // Without a reading, only a history that continues the replica's is a proof.
+            Some((ours, theirs)) if known.is_none() => {
+                Ok(ours.continues_up_to(theirs) < replica.written().max(1))
+            }
             Some((now, _)) => {
                 let since_start = nodes.in_time(cluster, engine.since_start(&access)).await.ok();
                 let restarted =
@@ -88,8 +99,9 @@ impl Copies<'_> {
             None => {
                 let (_, follower) = nodes.reach(cluster, node)?;
                 let compared =
-                    nodes.in_time(cluster, engine.compare(&access, &follower, replica.sequence));
-                Ok(matches!(compared.await?, Some(LogComparison::Diverged { .. })))
+                    timeout(COMPARE, engine.compare(&access, &follower, replica.sequence));
+                let compared = compared.await.map_err(|_| NodeError::timed_out(COMPARE))?;
+                Ok(matches!(compared?, Some(LogComparison::Diverged { .. })))
             }
         }
     }

@@ -23,9 +23,7 @@ impl Nodes {
         let seen = self.probe_all(&desired.cluster).await;
         // A member that is cut off takes itself for the last one, while the others go on without it.
         let is_newer = |it: &Probe| matches!(it.cluster_state, ClusterState::At(at) if at > desired.cluster.version);
-        if seen.iter().flatten().any(is_newer) {
-            return;
-        }
+        let is_outdated = seen.iter().flatten().any(is_newer);
         let mut lifted = Vec::new();
         for shard in desired.cluster.probed(&seen) {
             // Nodes that gossip have no version, so only their roles show a later failover.
@@ -34,7 +32,11 @@ impl Nodes {
                     it.cluster_state == ClusterState::Gossip && it.role == Role::Master
                 })
             };
-            if shard.replicas().any(leads) && !shard.master().is_some_and(leads) {
+            if is_outdated || shard.replicas().any(leads) && !shard.master().is_some_and(leads) {
+                for (node, _) in shard.answering().filter(|(_, probe)| probe.is_held) {
+                    let (addr, command) = (&node.addr, release_command(shard, node));
+                    tracing::warn!(%addr, lifted_by = command, "a hold stays, because the nodes know a later topology");
+                }
                 continue;
             }
             let copies = Copies { nodes: self, shard, readings };

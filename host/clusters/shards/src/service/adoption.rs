@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use portolan_engine::{ClusterState, NodeId, Role, Topology};
 use portolan_types::message;
-use tokio::time::{Instant, sleep};
+use tokio::time::{sleep, timeout};
 
 use super::clusters::shards_of;
 use super::host_names::keep_names;
@@ -37,7 +37,6 @@ impl Provisioner {
         }
         let cluster = stored.document;
         cluster.check_sharded()?;
-
         self.nothing_open(&cluster).await?;
         let topology = self.newest_topology(&cluster).await?;
         let (username, password) = match cluster.nodes().next() {
@@ -105,24 +104,27 @@ impl Provisioner {
 
     /// Waits until all nodes that answer report the same members, masters and slots. Just after a change, each knows only a part.
     pub(super) async fn await_agreement(&self, cluster: &Cluster) {
-        let deadline = Instant::now() + AGREE_WITHIN;
-        while cluster.uses_gossip() && Instant::now() < deadline {
-            let mut asked = vec![];
-            for (_, node) in cluster.nodes() {
-                asked.push(async move {
-                    let (engine, access) = self.nodes.reach(cluster, node).ok()?;
-                    let topology =
-                        self.nodes.in_time(cluster, engine.topology(&access)).await.ok()??;
-                    Some(BTreeMap::from_iter(
-                        topology.members.into_iter().map(|it| (it.id, (it.master, it.slots))),
-                    ))
-                });
+        let agreed = async {
+            while cluster.uses_gossip() && !self.do_nodes_agree(cluster).await {
+                sleep(LOOK_AGAIN).await;
             }
-            let views = Vec::from_iter(join_all(asked).await.into_iter().flatten());
-            if views.iter().all(|view| *view == views[0]) {
-                return;
-            }
-            sleep(LOOK_AGAIN).await;
+        };
+        let _ = timeout(AGREE_WITHIN, agreed).await;
+    }
+
+    async fn do_nodes_agree(&self, cluster: &Cluster) -> bool {
+        let mut asked = vec![];
+        for (_, node) in cluster.nodes() {
+            asked.push(async move {
+                let (engine, access) = self.nodes.reach(cluster, node).ok()?;
+                let topology =
+                    self.nodes.in_time(cluster, engine.topology(&access)).await.ok()??;
+                Some(BTreeMap::from_iter(
+                    topology.members.into_iter().map(|it| (it.id, (it.master, it.slots))),
+                ))
+            });
         }
+        let views = Vec::from_iter(join_all(asked).await.into_iter().flatten());
+        views.iter().all(|view| *view == views[0])
     }
 }
