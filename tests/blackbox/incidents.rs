@@ -30,3 +30,4 @@ mod strangers;
 mod stuck;
 mod two_masters;
 mod warnings;
+mod watching;

@@ -95,6 +95,7 @@ impl Shard {
 fn access(server: &RedisServer) -> NodeAccess {
     NodeAccess {
         process: None,
+        is_read_only: false,
         addr: server.addr().parse().unwrap(),
         username: None,
         password: None,

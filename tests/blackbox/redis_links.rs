@@ -12,6 +12,7 @@ use tokio::time::timeout;
 fn access(addr: &str) -> NodeAccess {
     NodeAccess {
         process: None,
+        is_read_only: false,
         addr: addr.parse().unwrap(),
         username: None,
         password: None,

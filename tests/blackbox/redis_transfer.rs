@@ -32,6 +32,7 @@ impl Pair {
     async fn transfer(&self, key: &str, attempts: u32) -> Transfer {
         let access = |server: &RedisServer| NodeAccess {
             process: None,
+            is_read_only: false,
             addr: server.addr().parse().unwrap(),
             username: None,
             password: None,

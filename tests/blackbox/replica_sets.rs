@@ -14,7 +14,7 @@ use portolan_tests::{PATIENCE, RedisOptions, RedisServer, RespClient};
 use tokio::time::timeout;
 
 /// A master and its replicas, as an operator has set them up.
-async fn by_hand(options: &RedisOptions, count: usize) -> Vec<RedisServer> {
+pub(crate) async fn by_hand(options: &RedisOptions, count: usize) -> Vec<RedisServer> {
     let nodes = RedisServer::start_many(count, options).await;
     for replica in &nodes[1..] {
         replica.replicate(&nodes[0]).await;

@@ -1,6 +1,7 @@
 //! What a user has set at the vendor survives, judged by the records of the vendor's stand-in.
 
 mod refused;
+mod watching;
 mod whole_name;
 
 use portolan_tests::{Cluster, Setup, compiled_plugins, eventually};

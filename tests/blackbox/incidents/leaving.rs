@@ -161,3 +161,17 @@ async fn a_precaution_ends_with_the_last_member_and_not_before() {
     scene.nodes[0].restart().await;
     replicates(&scene).await;
 }
+
+#[tokio::test]
+async fn a_replica_stays_held_if_its_master_has_returned_with_an_older_snapshot() {
+    let mut scene = pair(1, &redis()).await;
+    scene.nodes[0].call(&["SAVE"]).await;
+    scene.write(KEYS).await;
+    scene.all_follow(0).await;
+    kill_master(&mut scene).await;
+    scene.set(json!({"automatic_failover": false, "probe_interval_ms": 600_000})).await;
+    scene.nodes[0].restart().await;
+    let said = portolan(&scene.group, "cluster delete ns/c").await;
+    assert!(said.contains("may have the last copy"), "{said}");
+    assert!(is_held(&scene.nodes[1]).await);
+}

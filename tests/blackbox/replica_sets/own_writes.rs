@@ -16,6 +16,7 @@ async fn counted(late: u64) -> u64 {
     let engine = engines.commands(EngineKind::Redis, ClusterMode::ReplicaSet);
     let nodes = [0, 1].map(|it| NodeAccess {
         process: None,
+        is_read_only: false,
         addr: servers[it].addr().parse().unwrap(),
         username: None,
         password: None,

@@ -9,7 +9,7 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use parking_lot::Mutex;
 use portolan_tests::Site::{East, West};
-use portolan_tests::{Site, TwoSites, built_plugins};
+use portolan_tests::{Site, TwoSites, built_plugins, eventually};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
@@ -291,4 +291,27 @@ async fn the_plugin_http_passes_the_conformance_suite_and_one_that_lies_does_not
     );
     let refused = ran(&line, &shell).await.complaint();
     assert!(refused.contains("an instance that does not exist"), "{refused}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_watched_resource_gets_no_order_until_it_is_taken_over() {
+    let ((sites, dns), orders) = (on_loopback(1).await, Orders::default());
+    let app = Pair::start(&sites, "app", &orders).await;
+    app.manage(&sites, dns, &app.resource(true, "automatic")).await;
+    portolan(&sites, "site resource set app --mode watch").await.done();
+    sites.put("site-resources/app", &app.resource(true, "automatic")).await;
+    for line in ["site resource move app --to west --force", "site check east"] {
+        let ran = portolan(&sites, line).await;
+        let said = ran.stdout + &ran.stderr;
+        assert!(ran.code != Some(0) && said.contains("only watches"), "{line}: {said}");
+    }
+    app.shared.lock().is_dead[0] = true;
+    eventually("the timeline says what would have happened", async || {
+        let shown = portolan(&sites, "timeline --json").await.done();
+        shown.contains("would have become active").then_some(()).ok_or(shown)
+    })
+    .await;
+    assert_eq!(*orders.lock(), []);
+    portolan(&sites, "site resource set app --mode manage").await.done();
+    app.is_at(&sites, dns, West).await;
 }

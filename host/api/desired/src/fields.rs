@@ -72,3 +72,9 @@ pub(crate) fn relative(name: &DomainName, zone: &ZoneName) -> String {
         _ => format!("{name}."),
     }
 }
+
+/// Gives `wanted` the stored value of a field that it leaves out. The value `none` is written as no field.
+pub(crate) fn keep_stored(wanted: &mut Fields, stored: &Fields, field: &str, none: &Value) {
+    let value = wanted.remove(field).or_else(|| stored.get(field).cloned());
+    wanted.extend(value.filter(|it| it != none).map(|it| (field.to_owned(), it)));
+}

@@ -148,6 +148,12 @@ impl Planner<'_> {
             let Some(mut after) = entry else { continue };
             if let Some(before) = &before {
                 section.inherit(&mut after.fields, &before.fields);
+                // An entry that exists without being written keeps each setting that a file leaves out.
+                for (field, value) in before.fields.iter().filter(|_| info.is_implied) {
+                    if after.written.get(field).is_none_or(serde_json::Value::is_null) {
+                        after.fields.insert(field.clone(), value.clone());
+                    }
+                }
             }
             if !info.secrets.is_empty() {
                 digest(&mut self.revisions, &before.as_ref().map(|it| it.revision));

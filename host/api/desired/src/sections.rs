@@ -24,6 +24,7 @@ use portolan_api_types::webhooks::WebhookResource;
 pub(crate) use self::clusters::TLS_KEY;
 pub(crate) use self::services::domain_of;
 pub use self::site_documents::visit_site_documents;
+pub(crate) use self::zones::is_watching;
 use crate::section::Section;
 
 pub(crate) const LINE_SOURCES: &str = "line_sources";

@@ -9,7 +9,7 @@ use portolan_dns::{Desired, DomainName, ZoneName};
 
 use crate::plan::{Plan, SetDiff, ZoneChanges};
 use crate::section::EntryChange;
-use crate::sections::{SECTIONS, SERVICES, domain_of};
+use crate::sections::{SECTIONS, SERVICES, domain_of, is_watching};
 
 /// About how much one step of record sets writes, with their history.
 const STEP_BYTES: usize = 256 << 10;
@@ -62,10 +62,12 @@ impl ActionGroup<'_> {
 }
 
 pub(crate) fn steps(plan: &Plan) -> Vec<ActionGroup<'_>> {
-    let (mut steps, mut deletions) = (Vec::new(), Vec::new());
+    let (watching, others): (Vec<_>, Vec<_>) = plan.entries.iter().partition(|it| is_watching(it));
+    let first = watching.into_iter().map(|it| ActionGroup(vec![Action::SectionEntry(it)]));
+    let (mut steps, mut deletions) = (Vec::from_iter(first), Vec::new());
     for &section in SECTIONS.iter() {
         let key = section.info().key;
-        let changes = plan.entries.iter().filter(|it| it.section.info().key == key);
+        let changes = others.iter().copied().filter(|it| it.section.info().key == key);
         if key == SERVICES {
             steps.extend(steps_of_names(changes.collect(), &plan.zones));
             continue;

@@ -23,6 +23,7 @@ use portolan_api_types::dns::{
 };
 use portolan_nameserver::{PLUGIN, delete_zone, served_zones};
 use portolan_types::message;
+use portolan_types::mode::ModeChange;
 use serde_json::Value;
 
 use crate::identity::Client;
@@ -118,6 +119,16 @@ pub(crate) async fn zones(
     let mut zones = state.steering.reconciler.zones().await?;
     zones.retain(|it| zone_rights::may_read(&client, &it.zone));
     Ok(Json(zones.into()))
+}
+
+/// `PUT /api/v1/dns/zones/{zone}/mode`
+pub(crate) async fn put_mode(
+    State(state): Shared,
+    Names(zone): Names,
+    Json(body): Json<ModeChange>,
+) -> Result<NoContent, ApiError> {
+    state.steering.reconciler.set_mode(&zone, body.mode).await?;
+    Ok(NoContent)
 }
 
 /// `DELETE /api/v1/dns/zones/{zone}`: the embedded DNS server stops answering for it. Refused while a

@@ -29,7 +29,7 @@ pub(crate) use plans::{
     apply, automatic, delete_automatic, explain, plan, plans, put_automatic, rebalance,
 };
 pub(crate) use settings::{
-    change_shard, delete_tls, put_password, put_settings, put_tls, settings,
+    change_shard, delete_tls, preview, put_mode, put_password, put_settings, put_tls, settings,
 };
 
 use self::envelope::Shared;

@@ -9,6 +9,7 @@ pub use portolan_steering::{
     ServiceSpec, ServiceView, SiteSpec, SiteView, SteeringEvent, SurvivorView, ValueSpec,
     Verification, ZoneChange, ZoneState, ZoneStatus, ZoneView,
 };
+use portolan_types::mode::{Mode, ModeChange};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -238,6 +239,11 @@ pub fn report_figures(service: &str, report: &FigureReport) -> Call<Figures> {
 /// Lists the zones with desired records.
 pub fn zones() -> Call<ZoneList> {
     Call::new(Method::GET, format!("{ROOT}/zones"))
+}
+
+/// Takes a zone over, or goes back to watching it.
+pub fn put_mode(zone: &ZoneName, mode: Mode) -> Call<()> {
+    Call::new(Method::PUT, zone_path(zone) + "/mode").with(&ModeChange { mode })
 }
 
 /// Stops the embedded DNS server from answering for a zone.

@@ -16,6 +16,7 @@ adopt-give-either-names-all = 请填写 `names` 或 `all` 之一
 adopt-has-it-as-and-would = { $provider } 处现为 { $before }，将变为 { $after }
 adopt-is-not-between-and = { $limit } 不在 1 到 { $max_limit } 之间
 adopt-is-served-by-and-not = { $zone } 由 { $first } 解析，而不是 { $named }
+adopt-mode-of-other-names = 这会改变 { $zone } 中所有记录的模式；如确需如此，请运行 `portolan dns zone set { $zone } --mode { $mode }`
 adopt-more-than-characters = 超过 { $max_search } 个字符
 adopt-more-than-names = 名称超过 { $max_names } 个
 adopt-name-cannot-fail-over = 该域名将无法故障切换，因此未做任何变更：{ $reason }
@@ -438,6 +439,11 @@ dns-uses-other-sites-where-can = 在支持线路的服务商处，线路 { $line
 dns-voters-decide-line-default-name = 默认线路由投票成员判定；请填写本成员所在网络的线路（如 CT），或留空
 dns-weights-needs-min-implicit-max = `weights` 须满足 `min` <= `implicit` <= `max`
 dns-went-while-group-no-quorum = 控制集群失去多数派期间，线路 { $line } 从 { $from } 切换到了 { $site }（幸存者模式）
+dns-what-if-change = Portolan 本会将 { $key } 从 { $theirs } 改为 { $ours }。
+dns-what-if-more = { $zone } 中另有 { $more } 条此类事件已省略；请查看 `portolan dns preview`
+dns-what-if-nothing = 空
+dns-what-if-others = 其他方已将 { $key } 设为 { $theirs }。Portolan 本会最多提前 { $after } 秒将其设为 { $ours }。
+dns-what-if-unneeded = { $key } 已无需更改。Portolan 本会将其设为 { $ours }，持续 { $after } 秒。
 dns-what-left-provider-quota-kept = 服务商的剩余配额留给故障切换使用，请稍后重试
 dns-with-its-escapes = { $why }（含转义字符）
 dns-without-no-provider-all-records = 去掉 { $leaving } 后，没有服务商拥有 { $zone } 的全部记录：{ $reasons }；请查看 `portolan dns preview { $zone }`，或加上 `--force`（`?force=true`）重试
@@ -445,6 +451,7 @@ dns-work-line-data-ended-abnormally = 处理线路数据时异常结束
 dns-written-times-not-stay-provider = 已写入 { $writes } 次，但都未能保持：服务商保存的是其他内容，或有人在不断修改它
 dns-zone = 任何域名
 dns-zone-cannot-kept-sync = 域名 { $zone } 无法同步{ $at }：{ $error }
+dns-zone-is-only-watched = Portolan 仅观察区域 { $zone }；可用 `portolan dns zone set { $zone } --mode manage` 接管
 dns-zone-keeps-changing-while-being = 处理期间域名的记录不断变化
 dns-zone-own-name-cannot-cname = 主域名不能设置 CNAME：{ $zone } 已有 SOA 和 NS 记录
 dns-zone-provider-desired-record-sets = 服务商 { $name } 的域名 { $zone } 有 { $desired } 条期望的解析记录，其中 Portolan 托管 { $ours } 条；请先删除这些记录，或加上 `--force`（`?force=true`）重试，将它们原样保留
@@ -897,6 +904,7 @@ record-was-changed-meanwhile = 在此期间已被修改
 record-weights-provider-not-desired-stay = 在服务商处带有期望状态中没有的权重（{ $data }）；这些权重会保留到记录值变化为止，请为其记录值或站点设置这些权重
 record-wildcard-cannot-target = `{ $text }` 是泛域名，不能作为记录值
 record-wildcard-not-zone = `{ $text }` 是泛域名，不能作为域名
+status-watched-zones = Portolan 仅观察以下区域，不会切换其中的域名：{ $named }
 survivor-cannot-name-site = `{ $text }` 不能作为站点标识：只能用 a-z、0-9 和 `-`，最多 63 个字符
 survivor-flight-time = 请求耗时
 survivor-mode-in = { $zone } 的幸存者模式：站点 { $site }：{ $message }

@@ -15,6 +15,7 @@ mod error_kind;
 mod ids;
 mod invalid;
 pub mod messages;
+pub mod mode;
 mod objects;
 pub mod secret_file;
 pub mod text;

@@ -30,6 +30,8 @@ pub struct NodeAccess {
     pub tls: Option<NodeTls>,
     /// If set, commands go only to the server with this [`Probe::process`]. With any other, they fail as unreachable.
     pub process: Option<String>,
+    /// Whether to leave out the harmless writes by which a probe tests a server.
+    pub is_read_only: bool,
 }
 
 impl NodeAccess {

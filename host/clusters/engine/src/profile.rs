@@ -117,7 +117,11 @@ impl Asked<'_> {
             },
             is_paused: match field(&info, "paused_actions") {
                 Some(actions) => actions != "none",
-                None => field(&info, "role") == Some("slave") && self.postpones_writes().await,
+                None => {
+                    field(&info, "role") == Some("slave")
+                        && !self.node.is_read_only
+                        && self.postpones_writes().await
+                }
             },
             acknowledgements: info.lines().filter_map(acknowledgement).collect(),
         })

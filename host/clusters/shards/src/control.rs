@@ -8,6 +8,7 @@
 //! * `exit_watchers` notice between rounds that a master has ended, and carry its early fence. `holds` remembers the
 //!   restraints that nodes do not show. `sentinel_watch` finds out whether Sentinels decide instead.
 //! * `migrate`, `rebalance` and `removed` run beside the rounds.
+//! * In a cluster that is only watched, `tracking` follows the topology, and `what_if` says what Portolan would have done.
 //! * `rehearsals` run on every voter, whether it leads or not. `last_member` lifts precautions when the whole group stops.
 
 mod confirmations;
@@ -28,7 +29,9 @@ mod repairs;
 mod round;
 mod sampler;
 mod sentinel_watch;
+mod tracking;
 mod votes;
+mod what_if;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -151,7 +154,7 @@ impl Controller {
         store.metrics.forget(&cluster_ref);
     }
 
-    /// Runs the migrations and the balancing of a cluster, until `ended`.
+    /// Runs the migrations, the balancing and the tracking of a sharded cluster, until `ended`.
     async fn move_slots(
         &self,
         cluster_ref: &ClusterRef,
@@ -169,7 +172,8 @@ impl Controller {
         let migrations = Box::pin(migrator.run(ended, worker.part("migrations")));
         let balance =
             Box::pin(rebalance::run(&self.shards, cluster_ref, ended, worker.part("balance")));
-        tokio::join!(migrations, balance);
+        let tracking = Box::pin(tracking::run(&self.shards, cluster_ref, worker.part("tracking")));
+        tokio::join!(migrations, balance, ended.run_until_cancelled(tracking));
     }
 }
 

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use portolan_consensus::JournalEvent;
+use portolan_engine::NodeAddr;
 use portolan_types::{Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -52,8 +53,10 @@ pub enum EventKind {
     NodeDrained,
     /// A node is in service again.
     NodeResumed,
-    /// Sentinels have begun or ceased to decide for a replica set.
+    /// Sentinels have begun or ceased to decide for a replica set, or Portolan to manage a cluster.
     Authority,
+    /// What Portolan would have done in a cluster that it only watches.
+    WhatIf,
     /// A kind that only a later release knows.
     #[serde(untagged)]
     #[schemars(skip)]
@@ -114,6 +117,16 @@ pub(crate) fn unknown_amount() -> Message {
 pub(crate) fn writes_lost(index: usize, amount: &Message, cause: &Message) -> NewEvent {
     let text = message!("cluster-shard-has-lost", "shard {index} has lost {amount}: {cause}");
     (EventKind::WritesLost, text)
+}
+
+/// The event for writes of a former master that its sequence number has hidden: it had lost others, and took these in their place.
+pub(crate) fn further_strays(index: usize, addr: &NodeAddr, writes: u64) -> Option<NewEvent> {
+    let amount = message!("cluster-up-to-writes", "up to {writes} writes");
+    let cause = message!(
+        "cluster-log-shows-more",
+        "the log of {addr} shows them in addition to those that were counted"
+    );
+    (writes > 0).then(|| writes_lost(index, &amount, &cause))
 }
 
 /// One event of a cluster.

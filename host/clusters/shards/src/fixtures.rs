@@ -62,6 +62,7 @@ fn the_documents_of_level_4_are_read_whole_and_their_fields_are_written_only_if_
     let written = String::from_utf8(written).unwrap();
     for field in [
         "is_left_to_sentinels",
+        "is_watched",
         "sentinel_login",
         "adopted",
         "originals",

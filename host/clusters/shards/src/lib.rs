@@ -83,7 +83,7 @@ pub use service::{
 pub use service::{ClusterAtSites, HandoverReport, InstanceReport, NODES_AT_ONCE, NodeDetails};
 pub use service::{
     ClusterStatus, FailoverRequest, ImportRequest, JobAction, MigrationRequest, NewCluster,
-    NewNodes, SentinelSource,
+    NewNodes, SentinelSource, TakeoverPreview,
 };
 pub use shards::Shards;
 pub use sightings::{ClusterSighting, NodeFailure, ShardSighting, Sightings};

@@ -226,6 +226,9 @@ pub struct Cluster {
     /// The login at the Sentinel from which it was imported, if that needs a password. From feature level 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sentinel_login: Option<SentinelLogin>,
+    /// Whether Portolan only watches it. The store then follows the nodes. From feature level 4.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_watched: bool,
 }
 
 impl Document for Cluster {}

@@ -127,6 +127,7 @@ impl NodeSecrets {
 
     pub(crate) fn access(&self, cluster: &Cluster, node: &Node) -> Result<NodeAccess, ShardsError> {
         Ok(NodeAccess {
+            is_read_only: cluster.is_watched,
             process: None,
             addr: node.addr.clone(),
             username: node.username.clone(),

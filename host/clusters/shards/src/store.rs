@@ -108,6 +108,16 @@ impl ClusterStore {
         Ok((cluster_ref, stored))
     }
 
+    /// The same for a request that is going to change the nodes.
+    pub(crate) async fn find_managed(
+        &self,
+        namespace: &str,
+        name: &str,
+    ) -> Result<(ClusterRef, Stored<Cluster>), ShardsError> {
+        let found = self.find(namespace, name).await?;
+        found.1.document.check_managed().map(|()| found)
+    }
+
     pub(crate) async fn namespace(&self, name: &Name) -> Result<Stored<Namespace>, ShardsError> {
         self.find_namespace(name)
             .await?
@@ -131,9 +141,9 @@ impl ClusterStore {
         Ok(self.load(&key, Consistency::Stale).await?)
     }
 
-    /// Whether this member knows that a cluster no longer exists.
-    pub(crate) async fn is_deleted(&self, cluster_ref: &ClusterRef) -> bool {
-        self.revision(cluster_ref).await == Ok(None)
+    /// Whether this member knows that a cluster no longer exists, or is only watched.
+    pub(crate) async fn is_let_go(&self, cluster_ref: &ClusterRef) -> bool {
+        self.here(cluster_ref).await.is_ok_and(|it| it.is_none_or(|it| it.document.is_watched))
     }
 
     /// The revision of a cluster on this member, which costs much less than the cluster.

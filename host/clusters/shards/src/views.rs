@@ -32,6 +32,9 @@ pub struct ClusterView {
     /// Whether its nodes run in cluster mode.
     #[serde(default, skip_serializing_if = "ClusterMode::is_sharded")]
     pub mode: ClusterMode,
+    /// Whether Portolan only watches it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub watched: bool,
     /// How its nodes are reached over TLS; left out for connections in clear.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsView>,
@@ -273,6 +276,7 @@ impl ClusterView {
             version: cluster.version,
             engine: cluster.engine,
             mode: cluster.mode,
+            watched: cluster.is_watched,
             tls: tls.map(|tls| tls.as_ref().map(TlsView::of).unwrap_or_default()),
             home_site: cluster.settings.home_site.clone(),
             shards: shards.map(|shard| ShardView::of(shard, reveal)).collect::<Result<_, _>>()?,

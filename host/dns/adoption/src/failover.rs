@@ -12,12 +12,13 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use portolan_consensus::documents::until_settled;
 use portolan_consensus::{Revision, Txn};
-use portolan_dns::{BindingName, Family, LineCode};
+use portolan_dns::{BindingName, Family, LineCode, ZoneName};
 use portolan_health::ProbeFailure;
 use portolan_lines::{Owners, Service, targets};
 use portolan_steering::changes::Recorder;
 use portolan_steering::{EditOptions, Services, Verification, ZoneDraft};
 use portolan_steering_store::{Scope, SetEdit, SteeringError, SteeringSnapshot};
+use portolan_types::mode::Mode;
 use portolan_types::{message, now_ms};
 use portolan_verify::Verdict;
 use serde_json::{Value, json};
@@ -118,6 +119,8 @@ impl Adoption {
                 json!({"name": name, "zone": home.zone, "record": spec.name, "lines": ["default"]})
             }
         };
+        let zone = present.map_or(&home.zone, |it| &it.document.zone);
+        self.check_mode(spec, zone, &before).await?;
         let candidate = self.best_candidate(spec, fields, &sites, &after).await?;
         let (provider, Takeover { ttl, is_proxied, mut notes }) = match present {
             None => self.create(spec, &home, &candidate, sites, &after).await?,
@@ -125,6 +128,8 @@ impl Adoption {
                 self.update(spec, (&candidate, stored.modified), &sites, &after).await?
             }
         };
+        self.set_mode_if(spec, zone, Mode::Manage).await?;
+        let watched = spec.mode.map_or(before.is_watched(zone), |it| it == Mode::Watch);
         if candidate.healthy().next().is_none() {
             notes.push(message!(
                 "adopt-no-server-passes",
@@ -134,7 +139,8 @@ impl Adoption {
         }
         let Candidate { service, servers } = candidate;
         Ok(NameFailover {
-            answers: self.answers(&service).await?,
+            answers: self.answers(&service, watched).await?,
+            watched,
             name: spec.name.clone(),
             check: service.check.as_ref().map(ToString::to_string),
             zone: service.zone,
@@ -145,6 +151,45 @@ impl Adoption {
             servers,
             notes,
         })
+    }
+
+    /// The mode is that of the whole zone, so a request about one name may change it only if Portolan has nothing else there.
+    async fn check_mode(
+        &self,
+        spec: &NameFailoverSpec,
+        zone: &ZoneName,
+        snapshot: &SteeringSnapshot,
+    ) -> Result<(), SteeringError> {
+        let Some(mode) = spec.mode.filter(|it| *it != Mode::of(snapshot.is_watched(zone))) else {
+            return Ok(());
+        };
+        let is_other =
+            |it: &Service| it.zone == *zone && it.domain().is_ok_and(|it| it != spec.name);
+        if snapshot.services.values().any(|it| is_other(&it.document))
+            || self.store().count_sets(zone).await? > 0
+        {
+            return Err(SteeringError::invalid(
+                "mode",
+                message!(
+                    "adopt-mode-of-other-names",
+                    "this would change the mode of all records in {zone}; if you want that, run `portolan dns zone set {zone} --mode {mode}`"
+                ),
+            ));
+        }
+        Ok(())
+    }
+
+    /// Stores this mode if the request has it. `watch` is stored before the service, and `manage` after it.
+    async fn set_mode_if(
+        &self,
+        spec: &NameFailoverSpec,
+        zone: &ZoneName,
+        mode: Mode,
+    ) -> Result<(), SteeringError> {
+        match spec.mode == Some(mode) {
+            true => self.store().set_mode(zone, mode).await,
+            false => Ok(()),
+        }
     }
 
     /// Completes the `fields` of the service, and tries its check. A default check is the one that most servers pass.
@@ -242,6 +287,7 @@ impl Adoption {
                 self.check_unused(zone).await?;
                 bindings.add_zone(&provider, zone).await?;
             }
+            self.set_mode_if(spec, zone, Mode::Watch).await?;
             let current = with_sites(&self.snapshot().await?, &sites);
             self.store_service(&drafts, &current, (&proposal, &fixed), &recorder).await?;
             tracing::info!(name = %spec.name, service = %proposal.service.name, "name fails over");
@@ -296,6 +342,7 @@ impl Adoption {
             }
             let name = service.name.as_str();
             drafted.catalogue.services.put(name, json!(service), Some(read)).await?;
+            self.set_mode_if(spec, &service.zone, Mode::Watch).await?;
             self.store().commit(draft.transaction()).await.map_err(SteeringError::from)?;
             tracing::info!(name = %spec.name, service = %service.name, "name fails over");
             Ok((provider, takeover))
@@ -304,7 +351,11 @@ impl Adoption {
     }
 
     /// What the name servers answer once they have the records, or after some seconds.
-    async fn answers(&self, service: &Service) -> Result<Vec<Verification>, SteeringError> {
+    async fn answers(
+        &self,
+        service: &Service,
+        is_watched: bool,
+    ) -> Result<Vec<Verification>, SteeringError> {
         let is_settled = |zone: &Verification| {
             // The provider is read before the servers are asked, so they can be ahead of it.
             let mut lines = zone.names.iter().flat_map(|name| &name.lines);
@@ -319,7 +370,7 @@ impl Adoption {
         for pause in PAUSES {
             tokio::time::sleep(Duration::from_millis(pause)).await;
             answers = self.steering.verifier.verify_names(&names, None).await?;
-            if answers.iter().all(is_settled) {
+            if is_watched || answers.iter().all(is_settled) {
                 break;
             }
         }

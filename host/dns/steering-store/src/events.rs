@@ -29,6 +29,8 @@ pub enum EventKind {
     Line,
     /// A part of a push over `/v1` could not be applied.
     Push,
+    /// What Portolan would have done in a zone that it only watches.
+    WhatIf,
     /// A kind that only a later release knows.
     #[serde(untagged)]
     #[schemars(skip)]

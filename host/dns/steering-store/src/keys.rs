@@ -5,6 +5,7 @@
 //! | `provider/<name>` | `Binding` | operators |
 //! | `serves/<zone>` | `Serves`: the bindings that serve the zone | with the binding |
 //! | `zone/<zone>` | `ZoneRecords`: that the zone has desired records, and how many | operators |
+//! | `watched/<zone>` | `WatchedZone`: that Portolan only watches the zone; from feature level 4 | operators |
 //! | `wanted/<zone>/<name>` | `DesiredSets`: the desired record sets at a name | operators |
 //! | `ours/<copy>/<name>` | `OwnedSets`: the owned record sets at a name | the leader |
 //! | `attributes/<copy>/<name>` | `AttributesAt`: the attributes that records have or had; from feature level 4 | the leader |
@@ -77,6 +78,7 @@ prefixes! {
     LINE_VERDICTS = "line-verdicts/", line_verdicts(str);
     SURVIVORS = "survivor/", survivor(ZoneName);
     APPLY = "apply/", apply(ZoneName);
+    WATCHED = "watched/", watched(ZoneName);
 }
 
 /// The prefix of sites.

@@ -23,6 +23,7 @@ mod served;
 mod snapshot;
 mod status;
 mod upgrade;
+mod watched;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -56,6 +57,7 @@ pub use self::served::{AttributesAt, ClientTtls};
 pub use self::snapshot::{SnapshotFeed, SnapshotHealth, SteeringSnapshot};
 pub use self::status::{ProviderStatus, RecordTrouble, RecordTroubleKind, ZoneState, ZoneStatus};
 pub use self::upgrade::split_old_documents;
+pub use self::watched::{WatchedZone, why_unchangeable};
 pub use portolan_consensus::documents::revision_of;
 
 /// Steering's documents in the store of a member. Cheap to clone.

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use imbl::OrdMap;
 use portolan_consensus::documents::{Stored, decode};
 use portolan_consensus::{Consistency, Member, Record, Space};
-use portolan_dns::{Family, LineCode, SiteCode};
+use portolan_dns::{Family, LineCode, SiteCode, ZoneName};
 use portolan_health::Silence;
 use portolan_health::Verdict;
 use portolan_lines::targets::{self, Target, TargetId};
@@ -25,7 +25,7 @@ pub use self::feed::SnapshotFeed;
 pub use self::health::SnapshotHealth;
 use super::{DetectedAddresses, MergedActions, keys};
 use crate::error::SteeringError;
-use crate::{ClientTtls, NameDocument as _};
+use crate::{ClientTtls, NameDocument as _, WatchedZone};
 
 /// Documents of one kind, by the part of their keys after the prefix.
 type DocumentMap<D> = OrdMap<String, Stored<D>>;
@@ -59,6 +59,8 @@ pub struct SteeringSnapshot {
     pub masters: DocumentMap<MasterSites>,
     /// By zone and name.
     pub client_ttls: DocumentMap<ClientTtls>,
+    /// By zone.
+    pub watched: DocumentMap<WatchedZone>,
     /// Documents that cannot be read, and why. Missing information must not move a line.
     pub unreadable: OrdMap<String, Message>,
     /// By key: when this member got the present version of a site, its detected addresses or a service. The
@@ -73,7 +75,7 @@ pub struct SteeringSnapshot {
 
 impl SteeringSnapshot {
     /// Where its documents are in the store.
-    pub const PREFIXES: [&str; 12] = [
+    pub const PREFIXES: [&str; 13] = [
         keys::SITES,
         keys::SERVICES,
         keys::OWNERS,
@@ -86,6 +88,7 @@ impl SteeringSnapshot {
         keys::EVACUATION,
         keys::MASTERS,
         ClientTtls::PREFIX,
+        keys::WATCHED,
     ];
 
     /// Reads the documents below these prefixes, as this member has them now.
@@ -133,6 +136,7 @@ impl SteeringSnapshot {
             self.evacuation.len(),
             self.masters.len(),
             self.client_ttls.len(),
+            self.watched.len(),
         ];
         each.into_iter().sum()
     }
@@ -165,6 +169,11 @@ impl SteeringSnapshot {
                 ),
             })
         })
+    }
+
+    /// Whether Portolan only watches a zone.
+    pub fn is_watched(&self, zone: &ZoneName) -> bool {
+        self.watched.contains_key(zone.as_str())
     }
 
     /// The site that is evacuated now.
@@ -233,6 +242,8 @@ impl SteeringSnapshot {
             update(&mut self.detected, rest, key, record)
         } else if let Some(rest) = key.strip_prefix(keys::SURVIVORS) {
             update(&mut self.merged, rest, key, record)
+        } else if let Some(rest) = key.strip_prefix(keys::WATCHED) {
+            update(&mut self.watched, rest, key, record)
         } else if key == keys::EVACUATION {
             update(&mut self.evacuation, "", key, record)
         } else if let Some(rest) = key.strip_prefix(keys::MASTERS) {

@@ -94,6 +94,9 @@ pub struct ZoneStatus {
     pub provider: Option<BindingName>,
     /// Its state in one word.
     pub state: ZoneState,
+    /// Whether Portolan only watches it, so that its changes stay pending.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub watched: bool,
     /// The error that concerns the zone as a whole.
     pub error: Option<Message>,
     /// How many changes still have to be made.
@@ -131,6 +134,7 @@ impl ZoneStatus {
             zone,
             provider: None,
             state: ZoneState::Unknown,
+            watched: false,
             error: None,
             pending: 0,
             refused: 0,
@@ -168,6 +172,7 @@ impl ZoneStatus {
             zone: first.zone.clone(),
             provider: first.provider.clone(),
             state: worst.unwrap_or(ZoneState::InSync),
+            watched: first.watched,
             error: errors.reduce(|all, next| message!("{all}; {next}")),
             pending: each().map(|it| it.pending).sum(),
             refused: each().map(|it| it.refused).sum(),

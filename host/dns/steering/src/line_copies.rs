@@ -42,8 +42,8 @@ pub(crate) struct LineCopies<'a> {
 impl LineCopies<'_> {
     /// Keeps all copies equal to the data.
     pub(crate) async fn run(mut self, worker: Worker) {
-        let mut bindings =
-            self.store.member.watch(Space::Steering, keys::BINDINGS, Revision::LATEST);
+        let [mut bindings, mut modes] = [keys::BINDINGS, keys::WATCHED]
+            .map(|prefix| self.store.member.watch(Space::Steering, prefix, Revision::LATEST));
         loop {
             let table = Arc::clone(&self.table.borrow_and_update());
             let result = self.copy_all(&table).await;
@@ -52,6 +52,7 @@ impl LineCopies<'_> {
             tokio::select! {
                 () = tokio::time::sleep(if result.is_ok() { INTERVAL } else { RETRY }) => {}
                 () = bindings.changed() => {}
+                () = modes.changed() => {}
                 Ok(()) = self.table.changed() => {}
             }
         }
@@ -70,6 +71,9 @@ impl LineCopies<'_> {
             let parts = tokio::task::spawn_blocking(move || parts(&table, &lines)).await;
             let parts = parts.map_err(Message::verbatim)?;
             for zone in &binding.document.zones {
+                if self.store.is_watched(zone) {
+                    continue;
+                }
                 let copied = match (&parts, self.connections.connect(name, binding)) {
                     (Ok(parts), Ok(calls)) => self.copy(&calls, zone, parts).await,
                     (Err(reason), _) => Err(reason.clone()),

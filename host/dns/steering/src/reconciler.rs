@@ -13,6 +13,7 @@ mod round;
 mod scheduler;
 mod statuses;
 mod unmanaged;
+mod what_if;
 mod zone_memory;
 
 use std::collections::BTreeSet;
@@ -30,6 +31,7 @@ use portolan_steering_store::{
 pub use portolan_steering_store::{
     ProviderStatus, RecordTrouble, RecordTroubleKind, ZoneState, ZoneStatus,
 };
+use portolan_types::mode::Mode;
 use portolan_types::now_ms;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -51,6 +53,9 @@ pub struct ZoneView {
     pub provider: Option<BindingName>,
     /// Its state; with several providers, the worst.
     pub state: ZoneState,
+    /// Whether Portolan only watches it, so that its changes stay pending.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub watched: bool,
     /// The number of desired record sets that operators have set.
     pub records: usize,
     /// The services that have records there.
@@ -117,6 +122,7 @@ impl Reconciler {
             views.push(ZoneView {
                 provider: provider.map(|(name, _)| name),
                 state: status.state,
+                watched: status.watched,
                 providers: status.providers,
                 records: store.count_sets(&zone).await?,
                 services: services.into_iter().collect(),
@@ -126,6 +132,17 @@ impl Reconciler {
         Ok(views)
     }
 
+    /// Takes a zone over, or goes back to watching it. Its records stay as they are until the next round.
+    pub async fn set_mode(&self, zone: &str, mode: Mode) -> Result<(), SteeringError> {
+        let zone = zone_name(zone)?;
+        // A mistyped name must not pass for a zone that is safe now.
+        if self.store.serving(&zone, Linearizable).await?.is_none() && !self.store.is_watched(&zone)
+        {
+            return Err(SteeringError::not_served(&zone));
+        }
+        self.store.set_mode(&zone, mode).await
+    }
+
     /// Makes the leader apply the desired state of one zone or of all, at one provider or at all, now, even if it was
     /// waiting to retry. Returns the plans.
     pub async fn apply(
@@ -133,9 +150,14 @@ impl Reconciler {
         zone: Option<&str>,
         provider: Option<&str>,
     ) -> Result<Vec<PlanView>, SteeringError> {
-        let plans = self.plans(zone, provider).await?.collect().await;
+        let mut plans: Vec<PlanView> = self.plans(zone, provider).await?.collect().await;
+        plans.retain(|plan| !self.store.is_watched(&plan.zone));
         let key = match zone {
-            Some(zone) => keys::apply(&zone_name(zone)?),
+            Some(zone) => {
+                let zone = zone_name(zone)?;
+                self.store.check_managed(&zone)?;
+                keys::apply(&zone)
+            }
             None => keys::APPLY.to_owned(),
         };
         let is_stored = self.store.member.has_feature(Feature::Mirrors);

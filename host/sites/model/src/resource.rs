@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use portolan_sandbox::{Access, BindingLimits, Grants, HostGrant, Proxy};
 use portolan_types::message;
+use portolan_types::mode::Mode;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -43,6 +44,9 @@ pub struct SiteResource {
     /// What happens after the unplanned loss of its active instance.
     #[serde(default)]
     pub on_loss: LossRule,
+    /// Whether Portolan may move it, or only watches it. If a request leaves this out, it stays as it is. From feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mode: Option<Mode>,
     /// The resources that a plan moves before this one.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub after: BTreeSet<String>,
@@ -134,6 +138,18 @@ impl MoveRequest {
 }
 
 impl SiteResource {
+    /// An error if Portolan only watches the resource.
+    pub fn check_managed(&self) -> Result<(), SitesError> {
+        match self.mode.unwrap_or_default() {
+            Mode::Manage => Ok(()),
+            Mode::Watch => Err(SitesError::Conflict(message!(
+                "site-resource-is-only-watched",
+                "Portolan only watches the resource {name}; take it over with `portolan site resource set {name} --mode manage`",
+                name = self.name
+            ))),
+        }
+    }
+
     /// Checks what does not depend on the plugin's manifest.
     pub fn check(&self) -> Result<(), SitesError> {
         check_name("name", &self.name)?;

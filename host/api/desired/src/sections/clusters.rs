@@ -8,6 +8,7 @@ mod tls;
 use portolan_access::Scope;
 use portolan_dns::InvalidField;
 use portolan_shards::{Automatic, ClusterRef, ClusterSettings, ShardsError};
+use portolan_types::mode::Mode;
 use portolan_types::{Message, ToMessage as _, message};
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::Deserialize;
@@ -17,7 +18,7 @@ use self::import::Seeds;
 use self::placement::Placements;
 pub(crate) use self::tls::TLS_KEY;
 use crate::error::DesiredError;
-use crate::fields::{Fields, defaults_of, parse_with, without};
+use crate::fields::{Fields, defaults_of, keep_stored, parse_with, without};
 use crate::schema::{entry_schema, secret};
 use crate::section::{
     Entries, EntryChange, Rights, Section, SectionEntry, SectionFuture, SectionInfo,
@@ -41,6 +42,8 @@ struct ClusterEntry {
     /// Where it runs. A group that lacks it imports it from there.
     #[schemars(with = "Option<Value>")]
     import: Option<Seeds>,
+    /// Whether Portolan manages it, or only watches it. Without the field, that stays as it is.
+    mode: Option<Mode>,
     /// Where it differs from the options of the members.
     settings: ClusterSettings,
     /// How it balances itself. Without the field, it does not.
@@ -58,8 +61,8 @@ fn normal(cluster: &ClusterEntry) -> Fields {
     });
     let placement = cluster.placement.as_ref().map(placement::normal);
     without(
-        &json!({"import": cluster.import, "settings": settings, "balancing": balancing, "placement": placement, "tls": cluster.tls}),
-        &json!({"import": null, "settings": {}, "balancing": null, "placement": null, "tls": null}),
+        &json!({"import": cluster.import, "mode": cluster.mode, "settings": settings, "balancing": balancing, "placement": placement, "tls": cluster.tls}),
+        &json!({"import": null, "mode": null, "settings": {}, "balancing": null, "placement": null, "tls": null}),
     )
 }
 
@@ -102,10 +105,10 @@ impl Section for Clusters {
     /// have passwords sent in clear.
     fn inherit(&self, wanted: &mut Fields, stored: &Fields) {
         import::inherit(wanted, stored);
-        for (field, none) in [("placement", json!({})), ("tls", json!(false))] {
-            let value = wanted.remove(field).or_else(|| stored.get(field).cloned());
-            let value = value.filter(|it| *it != none);
-            wanted.extend(value.map(|it| (field.to_owned(), it)));
+        for (field, none) in
+            [("placement", json!({})), ("tls", json!(false)), ("mode", json!(Mode::Manage))]
+        {
+            keep_stored(wanted, stored, field, &none);
         }
     }
 
@@ -121,6 +124,7 @@ impl Section for Clusters {
                     let cluster = ClusterEntry {
                         import: Some(shards.provisioner.seeds(&namespace, &name).await?.into()),
                         settings,
+                        mode: view.watched.then_some(Mode::Watch),
                         balancing,
                         placement: Some(placement::of(&view)).filter(|it| !it.is_empty()),
                         tls: tls.map(|it| tls::normal(&json!(it))).transpose()?,
@@ -156,12 +160,19 @@ impl Section for Clusters {
             let before = change.before.as_ref().unwrap_or(&nothing);
             let differs = |field: &str| before.fields.get(field) != after.fields.get(field);
             let has_new = |secret: &str| change.secrets.iter().any(|it| it == secret);
+            let mode = cluster.mode.unwrap_or_default();
+            shards.provisioner.check_mode(mode)?;
+            // Portolan steps back while it still has its old login, and takes over with the new one.
+            let switches = change.before.is_some() && differs("mode") && !context.is_rehearsal;
+            if switches && mode == Mode::Watch {
+                shards.provisioner.set_mode(namespace, name, mode).await?;
+            }
             if change.before.is_none() {
                 if !import::may_ask(context, change) {
                     return Ok(());
                 }
                 let tls = tls::wanted(before, after, false)?;
-                import::run(context, (namespace, name), (seeds, after), tls).await?;
+                import::run(context, (namespace, name), (seeds, after), tls, mode).await?;
             } else if differs("import") || has_new(import::PASSWORD) {
                 import::set_login(context, (namespace, name), &seeds, [before, after]).await?;
             }
@@ -185,6 +196,9 @@ impl Section for Clusters {
             if differs("balancing") {
                 let set = shards.balancer.set_automatic(namespace, name, cluster.balancing).await;
                 set.map_err(|error| within("balancing.", error))?;
+            }
+            if switches && mode == Mode::Manage {
+                shards.provisioner.set_mode(namespace, name, mode).await?;
             }
             Ok(())
         })

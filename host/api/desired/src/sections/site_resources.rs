@@ -5,6 +5,7 @@ use portolan_api_types::resource::NoOptions;
 use portolan_api_types::sites::{ResourceView, SiteResource, SiteResources};
 use portolan_dns::InvalidField;
 use portolan_site_model::SitesError;
+use portolan_types::mode::Mode;
 use portolan_types::{Revision, message};
 use schemars::SchemaGenerator;
 use serde_json::{Value, json};
@@ -13,7 +14,7 @@ use super::providers::body;
 use super::site_documents::parse;
 use super::webhooks::{new_grant, normalize_hosts};
 use crate::error::{DesiredError, refused_field};
-use crate::fields::{Fields, parse_with, refuse_name, without};
+use crate::fields::{Fields, keep_stored, parse_with, refuse_name, without};
 use crate::managed::{Found, Managed};
 use crate::schema::{entry_schema, secret};
 use crate::section::{Entries, EntryChange, Section, SectionEntry, SectionFuture, SectionInfo};
@@ -115,6 +116,10 @@ impl Section for SiteResources {
         let resource: SiteResource = parse_with(given, &json!({"name": name}))?;
         resource.check().map_err(refused_field)?;
         Ok(normal(&resource))
+    }
+
+    fn inherit(&self, wanted: &mut Fields, stored: &Fields) {
+        keep_stored(wanted, stored, "mode", &json!(Mode::Manage));
     }
 
     fn also_needs(&self, change: &EntryChange) -> Option<(Scope, &'static str)> {

@@ -1,13 +1,16 @@
-//! Whether zones are signed. Their record sets are in `records`.
+//! Whether zones are signed, and whether they are only watched. Their record sets are in `records`.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use portolan_consensus::Consistency::Linearizable;
 use portolan_dns::{InvalidField, ZoneName};
 use portolan_dnssec::{DnssecError, SigningPhase};
 use portolan_nameserver::PLUGIN;
-use portolan_steering::{EditOptions, RecordSpec};
+use portolan_steering::{EditOptions, RecordSpec, SteeringError};
+use portolan_steering_store::{keys, zone_name};
 use portolan_types::Message;
+use portolan_types::mode::Mode;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -25,6 +28,8 @@ use crate::state::Context;
 const FIRST_ROUND: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(50);
 
+const MODE: &str = "mode";
+
 pub(super) struct Zones;
 
 static INFO: SectionInfo = SectionInfo {
@@ -41,6 +46,8 @@ static INFO: SectionInfo = SectionInfo {
 struct ZoneEntry {
     /// Whether the embedded DNS server signs it. Without the field, that stays as it is.
     dnssec: Option<Signing>,
+    /// Whether Portolan manages it, or only watches it. Without the field, that stays as it is.
+    mode: Option<Mode>,
     /// Its record sets. Without the field, they stay as they are.
     records: Option<Vec<Value>>,
     /// The TTL of the record sets that give none, in seconds.
@@ -68,6 +75,16 @@ fn parent_servers(fields: &Fields) -> Result<Option<Vec<String>>, InvalidField> 
         Some(Signing::Switch(true)) => Some(Vec::new()),
         Some(Signing::On { parent_servers }) => Some(parent_servers),
     })
+}
+
+fn mode_in(fields: &Fields) -> Mode {
+    Mode::of(fields.get(MODE) == Some(&json!(Mode::Watch)))
+}
+
+/// Whether a change leaves a zone watched. That has to be stored before the zone's provider and records are.
+pub(crate) fn is_watching(change: &EntryChange) -> bool {
+    change.section.info().key == ZONES
+        && change.after.as_ref().is_some_and(|it| mode_in(&it.fields) == Mode::Watch)
 }
 
 fn normal(parent_servers: Option<Vec<String>>) -> Fields {
@@ -101,7 +118,11 @@ impl Section for Zones {
     }
 
     fn normalize(&self, _name: &str, given: &mut Fields) -> Result<Fields, InvalidField> {
-        parent_servers(given).map(normal)
+        let mut fields = normal(parent_servers(given)?);
+        if mode_in(given) == Mode::Watch {
+            fields.insert(MODE.into(), json!(Mode::Watch));
+        }
+        Ok(fields)
     }
 
     fn load<'a>(&'a self, context: &'a Context<'a>) -> SectionFuture<'a, Entries> {
@@ -110,9 +131,17 @@ impl Section for Zones {
             zones.retain(|it| {
                 !matches!(it.phase, SigningPhase::AwaitingDsRemoval | SigningPhase::Unsigning)
             });
-            let entry = |servers| SectionEntry::stored(&INFO, normal(Some(servers)), None);
-            let entries = zones.into_iter().map(|it| (it.zone.into(), entry(it.parent_servers)));
-            Ok(entries.collect())
+            let signed =
+                zones.into_iter().map(|it| (it.zone.into(), normal(Some(it.parent_servers))));
+            let mut all = BTreeMap::<String, Fields>::from_iter(signed);
+            let watched = context.state.steering.store.names(keys::WATCHED, Linearizable).await;
+            for zone in watched.map_err(SteeringError::from)?.0 {
+                all.entry(zone).or_default().insert(MODE.into(), json!(Mode::Watch));
+            }
+            Ok(all
+                .into_iter()
+                .map(|(zone, it)| (zone, SectionEntry::stored(&INFO, it, None)))
+                .collect())
         })
     }
 
@@ -123,6 +152,15 @@ impl Section for Zones {
     ) -> SectionFuture<'a, ()> {
         Box::pin(async move {
             let (catalogue, signing) = (&context.state.steering.catalogue, &context.state.signing);
+            let store = &context.state.steering.store;
+            if let Some(after) = &change.after {
+                store.set_mode(&zone_name(&change.name)?, mode_in(&after.fields)).await?;
+            }
+            let [before, after] =
+                [&change.before, &change.after].map(|it| it.as_ref()?.fields.get("dnssec"));
+            if before == after {
+                return Ok(());
+            }
             let (zone, local) = catalogue.bindings.serving(&change.name, PLUGIN).await?;
             let wanted = change.after.as_ref().map(|it| parent_servers(&it.written));
             let Some(servers) = wanted.transpose()?.flatten() else {
@@ -130,7 +168,6 @@ impl Section for Zones {
                 return Ok(());
             };
             catalogue.bindings.check_signable(&zone).await?;
-            let store = &context.state.steering.store;
             if !store.desired_zones(Linearizable).await?.contains(&zone) {
                 // A zone gets rounds once it has a list of records, even an empty one.
                 let options = EditOptions::default();

@@ -46,6 +46,10 @@ fn clusters() -> Vec<Route> {
             .get(shards::settings, "Get the settings of a cluster")
             .put(shards::put_settings, "Put the settings of a cluster")
             .example(json!({"failover_after": 5})),
+        in_cluster("/mode")
+            .get(shards::preview, "Get the mode of a cluster")
+            .put(shards::put_mode, "Put the mode of a cluster")
+            .example(json!({"mode": "manage"})),
         in_cluster("/password")
             .put(shards::put_password, "Put the password of a cluster")
             .example(json!({"password": "the-new-password"})),

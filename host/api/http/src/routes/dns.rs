@@ -39,7 +39,8 @@ fn zones() -> Vec<Route> {
             .delete(dns::stop_provider_test, "Stop the test of a provider"),
         at("/zones").get(dns::zones, "List zones").with_handler_deciding(&[Verb::Read]),
         at("/zones/{zone}").delete(dns::remove_zone, "Stop serving a zone"),
-        at("/zones/{zone}/records")
+        at("/zones/{zone}/mode").put(dns::put_mode, "Put the mode of a zone").example(json!({"mode": "manage"})).also(|it| it.fails(&[409])),
+at("/zones/{zone}/records")
             .get(dns::records, "Get desired records")
             .that_downloads(Download::Export)
             .put(dns::put_records, "Put desired records")

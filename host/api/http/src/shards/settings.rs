@@ -2,7 +2,8 @@
 
 use axum::extract::State;
 use portolan_api_types::clusters::{ChangedShard, PasswordBody, SettingsView, TraitsBody};
-use portolan_shards::{ClusterSettings, TlsSettings};
+use portolan_shards::{ClusterSettings, TakeoverPreview, TlsSettings};
+use portolan_types::mode::ModeChange;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -95,4 +96,21 @@ pub(crate) async fn change_shard(
         })
         .await?;
     Ok(data(ChangedShard { shard: traits }))
+}
+
+/// `GET /api/v1/namespaces/{namespace}/clusters/{cluster}/mode`
+pub(crate) async fn preview(
+    State(state): Shared,
+    Names((namespace, cluster)): Names<(String, String)>,
+) -> Result<Data<TakeoverPreview>, ApiError> {
+    Ok(data(state.shards.provisioner.preview(&namespace, &cluster).await?))
+}
+
+/// `PUT /api/v1/namespaces/{namespace}/clusters/{cluster}/mode`
+pub(crate) async fn put_mode(
+    State(state): Shared,
+    Names((namespace, cluster)): Names<(String, String)>,
+    Body(body): Body<ModeChange>,
+) -> Result<Data, ApiError> {
+    Ok(done(state.shards.provisioner.set_mode(&namespace, &cluster, body.mode).await?))
 }

@@ -4,7 +4,8 @@ use std::fmt::Display;
 
 use http::Method;
 use portolan_engine::NodeId;
-use portolan_shards::{Automatic, ClusterRef, Name, TlsSettings};
+use portolan_shards::{Automatic, ClusterRef, Name, TakeoverPreview, TlsSettings};
+use portolan_types::mode::{Mode, ModeChange};
 use serde_json::{Map, Value};
 
 use super::answers::*;
@@ -73,6 +74,16 @@ pub fn delete_cluster(cluster: &ClusterRef) -> Call<Envelope> {
 pub fn sync(cluster: &ClusterRef, force: bool, adopt: bool) -> Call<Envelope> {
     let path = format!("/sync?force={force}&adopt={adopt}");
     call(Method::POST, cluster, path)
+}
+
+/// Reads the mode of a cluster, and what a takeover would change.
+pub fn preview(cluster: &ClusterRef) -> Call<Envelope<TakeoverPreview>> {
+    call(Method::GET, cluster, "/mode")
+}
+
+/// Takes a cluster over, or goes back to watching it.
+pub fn put_mode(cluster: &ClusterRef, mode: Mode) -> Call<Envelope> {
+    call(Method::PUT, cluster, "/mode").with(&ModeChange { mode })
 }
 
 /// Stores a password that was changed on the nodes.

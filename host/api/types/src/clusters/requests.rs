@@ -7,6 +7,7 @@ use std::ops::Not;
 
 use portolan_engine::{ClusterMode, EngineKind, Role};
 use portolan_shards::{ImportRequest, NewNodes, Placement, SentinelSource, TlsSettings, Trigger};
+use portolan_types::mode::Mode;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
@@ -82,6 +83,10 @@ pub struct ImportBody {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(!skip_serializing_if)]
     pub sentinel: Option<SentinelSource>,
+    /// If left out, Portolan manages the cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(!skip_serializing_if)]
+    pub mode: Option<Mode>,
 }
 
 impl From<ImportBody> for ImportRequest {
@@ -95,6 +100,7 @@ impl From<ImportBody> for ImportRequest {
             },
             tls: body.tls,
             sentinel: body.sentinel,
+            mode: body.mode.unwrap_or_default(),
         }
     }
 }

@@ -12,7 +12,7 @@ use super::import::ImportCluster;
 use super::listing::ClusterFilter;
 use super::node_tls::SetTls;
 use super::output::{done, show};
-use super::overview::overview;
+use super::overview::{overview, preview};
 use super::password::PasswordSource;
 use super::settings::{self, Changes};
 use crate::maintenance::Roll;
@@ -46,6 +46,12 @@ pub enum ClusterCommand {
     Create(CreateCluster),
     /// Take over a running cluster or replica set, with the topology that its nodes report
     Import(ImportCluster),
+    /// Show what Portolan changes at the servers once it manages a cluster; changes nothing
+    Preview {
+        /// The cluster
+        #[arg(value_name = "NS/NAME")]
+        cluster: ClusterRef,
+    },
     /// Forget a cluster; its nodes keep their roles and data, and get their settings back
     Delete {
         /// The cluster
@@ -124,6 +130,9 @@ impl Run for ClusterCommand {
             }
             Self::Create(create) => create.run(session).await,
             Self::Import(import) => import.run(session).await,
+            Self::Preview { cluster } => {
+                show(session, api::preview(&cluster), |it| preview(&cluster, &it)).await
+            }
             Self::Delete { cluster } => {
                 let call = api::delete_cluster(&cluster);
                 done(session, call, format!("cluster {cluster} is deleted")).await

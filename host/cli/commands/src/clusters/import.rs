@@ -6,6 +6,7 @@ use clap::Args;
 use portolan_api_types::clusters::{self as api, ImportBody};
 use portolan_engine::NodeAddr;
 use portolan_shards::{ClusterRef, SentinelSource};
+use portolan_types::mode::Mode;
 use secrecy::ExposeSecret as _;
 
 use super::node_tls::NodeTlsFlags;
@@ -39,6 +40,9 @@ pub struct ImportCluster {
     /// The file with the Sentinel's password [default: the variable PORTOLAN_SENTINEL_PASSWORD, or none]
     #[arg(long, value_name = "FILE", requires = "sentinel")]
     sentinel_password_file: Option<PathBuf>,
+    /// Only watch the cluster and change nothing, or manage it [default: manage]
+    #[arg(long, value_name = "watch|manage")]
+    mode: Option<Mode>,
     #[command(flatten)]
     placement: PlacementFlags,
     #[command(flatten)]
@@ -72,10 +76,14 @@ impl Run for ImportCluster {
             username: nodes.username,
             password: nodes.password,
             sentinel: self.sentinel()?,
+            mode: self.mode,
             tls: self.tls.read()?,
             placement: self.placement.by_address()?,
         };
-        let sentence = format!("cluster {} is imported", self.cluster);
+        let sentence = match self.mode {
+            Some(Mode::Watch) => format!("cluster {} is watched", self.cluster),
+            _ => format!("cluster {} is imported", self.cluster),
+        };
         let import = done(session, api::import_cluster(&self.cluster, &body), sentence);
         super::namespace::within(session, &self.cluster.namespace, import).await
     }

@@ -1,6 +1,6 @@
-//! The text of `portolan cluster show`.
+//! The texts of `portolan cluster show` and `portolan cluster preview`.
 
-use portolan_shards::{ClusterRef, ClusterView, NodeStatus, ShardView, TlsView};
+use portolan_shards::{ClusterRef, ClusterView, NodeStatus, ShardView, TakeoverPreview, TlsView};
 
 use super::shard::slots;
 use super::slot_map::slot_map;
@@ -25,7 +25,8 @@ const NODE_COLUMNS: [&str; 12] = [
 pub(super) fn overview(name: &ClusterRef, cluster: &ClusterView, width: Option<u16>) -> String {
     let shards = cluster.shards.iter().enumerate();
     let nodes = table(NODE_COLUMNS, shards.clone().flat_map(node_rows), width);
-    let mut parts = vec![headline(name, cluster), nodes];
+    let watched = if cluster.watched { ", only watched" } else { "" };
+    let mut parts = vec![headline(name, cluster) + watched, nodes];
     if cluster.mode.is_sharded() {
         let rows = shards.map(|(index, it)| [index.to_string(), slots(it.slots()), moves(it)]);
         parts.push(table(["SHARD", "SLOTS", "MOVES"], rows, width));
@@ -33,6 +34,14 @@ pub(super) fn overview(name: &ClusterRef, cluster: &ClusterView, width: Option<u
     }
     parts.extend(cluster.tls.as_ref().map(|tls| tls_text(tls, width)));
     parts.join("\n\n")
+}
+
+pub(super) fn preview(name: &ClusterRef, preview: &TakeoverPreview) -> String {
+    let mut lines =
+        vec![format!("{name} has the mode {}. While Portolan manages it:", preview.mode)];
+    lines.extend(preview.changes.iter().map(|it| format!("- {it}")));
+    lines.extend(preview.obstacles.iter().map(|it| format!("It cannot be taken over now: {it}")));
+    lines.join("\n")
 }
 
 fn headline(name: &ClusterRef, cluster: &ClusterView) -> String {

@@ -32,6 +32,7 @@ impl Run for ReleaseNode {
             username: self.password.username,
             tls: tls.map_err(|it| ClientError::Usage(format!("{}: {}", it.field, it.reason)))?,
             process: None,
+            is_read_only: false,
         };
         let released = release_abandoned(&node, self.master.as_ref()).await;
         released.map_err(|error| ClientError::Failed(format!("{} {error}", node.addr)))?;

@@ -7,10 +7,11 @@ use portolan_api_types::Call;
 use portolan_api_types::clusters::{self as api, AnySettings, Envelope, SettingsByName};
 use portolan_engine::{InvalidSlots, SlotSet, parse_ranges};
 use portolan_shards::{ClusterRef, MaxLag};
+use portolan_types::mode::Mode;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::output::show;
+use super::output::{done, show};
 use crate::table::{json_text, table};
 use crate::{ClientError, Session};
 
@@ -36,6 +37,10 @@ const NAMES: [&str; 14] = [
 #[derive(Debug, Args, Serialize)]
 #[group(required = true, multiple = true)]
 pub struct Changes {
+    /// Only watch the cluster and give its nodes their settings back, or take it over
+    #[arg(long, value_name = "watch|manage")]
+    #[serde(skip)]
+    mode: Option<Mode>,
     /// How often every node is probed, in milliseconds
     #[arg(long, value_name = "N")]
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -150,8 +155,15 @@ pub(super) async fn change(
     changes: &Changes,
 ) -> Result<(), ClientError> {
     let current = session.api.call(api::settings(cluster)).await?.read()?;
-    let desired = changes.applied_to(current.data.settings)?;
-    print(session, api::put_settings(cluster, &desired)).await
+    let desired = changes.applied_to(current.data.settings.clone())?;
+    let Some(mode) = changes.mode else {
+        return print(session, api::put_settings(cluster, &desired)).await;
+    };
+    if desired != current.data.settings {
+        session.fetch(api::put_settings(cluster, &desired)).await?;
+    }
+    done(session, api::put_mode(cluster, mode), format!("cluster {cluster} has the mode {mode}"))
+        .await
 }
 
 /// All settings by name, each with the cluster's own value and the effective one.

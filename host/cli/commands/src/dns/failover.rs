@@ -3,6 +3,7 @@
 use clap::Args;
 use portolan_api_types::adoption::{self, FailoverServer, NameFailover};
 use portolan_dns::{BindingName, DomainName, SiteCode, ZoneName};
+use portolan_types::mode::Mode;
 use serde_json::{Value, json};
 
 use super::attributes::AttributeFlags;
@@ -40,6 +41,9 @@ pub struct Failover {
     /// Replace all else that leads to a server: other or paused addresses, another family or line, a CNAME or an ALIAS
     #[arg(long)]
     replace: bool,
+    /// Only watch the zone and change nothing, or manage it [default: as it is; a new zone is managed]
+    #[arg(long, value_name = "watch|manage")]
+    mode: Option<Mode>,
 }
 
 fn server(text: &str) -> Result<FailoverServer, String> {
@@ -62,6 +66,7 @@ impl Run for Failover {
             ("ttl", self.ttl.map(Value::from)),
             self.attributes.field(),
             ("replace", Some(self.replace.into())),
+            ("mode", self.mode.map(|it| json!(it))),
         ]);
         self.check.add_to(&mut spec);
         let is_unchecked = spec.get("check").is_some_and(Value::is_null);
@@ -95,9 +100,10 @@ fn text(done: &NameFailover, width: Option<u16>) -> String {
         ),
         None => String::new(),
     };
+    let points = if done.watched { "is only watched. It would point" } else { "points" };
     let mut parts = vec![
         format!(
-            "{name} points to the first of these servers that is healthy.\n\
+            "{name} {points} to the first of these servers that is healthy.\n\
              Zone: {zone} at the provider {provider}. Service: {service}. Check: {check}.{ttl}"
         ),
         labelled_table(servers, width),

@@ -1,5 +1,6 @@
 //! `portolan dns preview` and `portolan dns sync`.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use clap::Args;
@@ -77,6 +78,8 @@ async fn wait(
     let mut lost = None;
     // A rejection from before the request may have been remedied since.
     let rejected_before = last_rejection(&plans);
+    // The request has left out the zones that are only watched.
+    let requested = BTreeSet::from_iter(plans.iter().map(|it| it.zone.clone()));
     while !plans.iter().all(is_done) {
         let is_rejected = last_rejection(&plans) > rejected_before;
         let is_all_tried = plans.iter().all(|plan| changes_left(plan) == failed(plan).count());
@@ -94,7 +97,10 @@ async fn wait(
         sleep(pause).await;
         pause = (pause * 2).min(LONGEST_PAUSE);
         match session.api.call(dns::plan(&zone.query())).await {
-            Ok(reply) => (plans, lost) = (reply.read()?.zones, None),
+            Ok(reply) => {
+                (plans, lost) = (reply.read()?.zones, None);
+                plans.retain(|it| requested.contains(&it.zone));
+            }
             Err(error) if error.is_transient() => {
                 if lost.get_or_insert_with(Instant::now).elapsed() > FAILING_LIMIT {
                     return Err(error.into());

@@ -3,6 +3,7 @@
 use clap::Subcommand;
 use portolan_api_types::dns::{self, ZoneView};
 use portolan_dns::{BindingName, ZoneName};
+use portolan_types::mode::Mode;
 
 use super::joined;
 use super::providers::{bind, unbind};
@@ -19,6 +20,15 @@ pub enum ZoneCommand {
         /// The zone
         #[arg(value_name = "ZONE", value_parser = ZoneName::parse)]
         zone: ZoneName,
+    },
+    /// Take a zone over, or only watch it; `portolan dns preview` shows what a takeover changes
+    Set {
+        /// The zone
+        #[arg(value_name = "ZONE", value_parser = ZoneName::parse)]
+        zone: ZoneName,
+        /// Only watch the zone and leave its records as they are, or manage it
+        #[arg(long, value_name = "watch|manage")]
+        mode: Mode,
     },
     #[command(flatten)]
     File(super::zone_file::ZoneFileCommand),
@@ -72,6 +82,11 @@ impl Run for ZoneCommand {
                 let zone = zone.to_string();
                 resource::show_listed(session, &all.json()["zones"], "zone", "zone", &zone)
             }
+            Self::Set { zone, mode } => {
+                session
+                    .change(dns::put_mode(&zone, mode), &format!("zone {zone} has the mode {mode}"))
+                    .await
+            }
             Self::File(command) => command.run(session).await,
             Self::Discover(discover) => discover.run(session).await,
             Self::Scan(scan) => scan.run(session).await,
@@ -98,7 +113,7 @@ fn zones_table(zones: &[ZoneView], width: Option<u16>) -> String {
             [
                 zone.zone.to_string(),
                 or_empty(provider),
-                word(&state),
+                word(&state) + if zone.watched { ", only watched" } else { "" },
                 zone.records.to_string(),
                 joined(&zone.services),
             ]

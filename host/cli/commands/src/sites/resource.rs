@@ -8,6 +8,8 @@ use clap::{Args, Subcommand};
 use portolan_api_types::resource::{NoOptions, Resource as _};
 use portolan_api_types::sites::{self, MoveRequest, ResourceList, ResourceView, SiteResources};
 use portolan_site_model::{Instance, LossRule};
+use portolan_types::Message;
+use portolan_types::mode::Mode;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -93,6 +95,9 @@ pub struct ResourceChanges {
     /// After the loss of the active instance: follow its own manager, ask a person, or move it [default: follow]
     #[arg(long, value_name = "follow|ask|automatic", value_parser = word::<LossRule>)]
     on_loss: Option<LossRule>,
+    /// Only watch the resource and never move it, or manage it [default: manage]
+    #[arg(long, value_name = "watch|manage")]
+    mode: Option<Mode>,
     /// The resources that a plan moves before this one
     #[arg(long, value_name = "NAME,...|none", value_delimiter = ',')]
     after: Vec<String>,
@@ -134,6 +139,7 @@ impl ResourceChanges {
             ("plugin", self.plugin.map(Value::from)),
             ("hosts", (!self.hosts.is_empty()).then(|| self.hosts.into())),
             ("on_loss", self.on_loss.map(|it| json!(it))),
+            ("mode", self.mode.map(|it| json!(it))),
             ("after", after),
             ("placement", Some(placement.into())),
         ]));
@@ -227,7 +233,10 @@ fn row(view: &ResourceView) -> [(&'static str, String); 6] {
         ("PLUGIN", resource.plugin.clone()),
         ("ACTIVE", if state.error.is_some() { "UNKNOWN".to_owned() } else { active(view) }),
         ("HEALTHY", format!("{healthy} of {}", state.instances.len())),
-        ("ON LOSS", resource.on_loss.to_string()),
+        (
+            "ON LOSS",
+            resource.mode.unwrap_or_default().mark(Message::verbatim(resource.on_loss)).to_string(),
+        ),
         ("AFTER", joined(&resource.after)),
     ]
 }

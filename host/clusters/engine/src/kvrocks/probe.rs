@@ -78,6 +78,7 @@ impl Kvrocks {
         let before = self.writes.lock().get(&node.addr).copied().unwrap_or_default();
         // A server in no cluster may be somebody else's, so nothing is written there.
         let is_doubtful = probe.cluster_state != ClusterState::Outside
+            && !node.is_read_only
             && (writes.are_doubtful(before) || no_room(info).is_some());
         let reason = match probe.role {
             Role::Master if is_doubtful => self.try_write(node, &probe, info).await?,

@@ -16,6 +16,8 @@
 //!
 //! Last, each node gets one `state`. The tables in `treatment` say what a node in that state gets, and `repair` picks the next
 //! command for it.
+//!
+//! `watch` takes the place of all this in a cluster that is only watched.
 
 mod appointment;
 mod authority;
@@ -35,6 +37,7 @@ mod state;
 #[cfg(test)]
 mod tests;
 mod treatment;
+pub(super) mod watch;
 
 use portolan_engine::NodeId;
 use portolan_types::{Message, message};
@@ -94,6 +97,9 @@ impl RoundInputs<'_> {
     }
 }
 
+/// One part of the decision for a shard.
+type Step = fn(&RoundInputs<'_>, ProbedShard<'_>, &mut RoundPlan);
+
 /// What to do.
 #[derive(Debug)]
 pub(super) struct RoundPlan {
@@ -123,6 +129,33 @@ pub(super) struct RoundPlan {
 }
 
 impl RoundPlan {
+    /// The plan that leaves a cluster as it is.
+    fn new(cluster: Cluster) -> Self {
+        Self {
+            cluster,
+            events: vec![],
+            notices: vec![],
+            refusals: vec![],
+            trusted: vec![],
+            suspects: vec![],
+            unchecked: vec![],
+            undecided: vec![],
+            failed_successors: vec![],
+            spoilt_copies: vec![],
+            repairs: vec![],
+            is_urgent: false,
+        }
+    }
+
+    /// Takes steps for a shard, until one gives it a new master.
+    fn take(&mut self, steps: &[Step], inputs: &RoundInputs<'_>, shard: ProbedShard<'_>) {
+        for step in steps {
+            if !self.has_new_master(shard) {
+                step(inputs, shard, self);
+            }
+        }
+    }
+
     /// Notes for the next rounds whose data counts, and whose may be lost.
     pub(super) fn record_in(&self, health: &mut ProbeHistory) {
         for (master, reading) in &self.trusted {
@@ -182,20 +215,7 @@ impl RoundPlan {
 
 pub(super) fn decide(inputs: &RoundInputs<'_>) -> RoundPlan {
     let (cluster, seen) = (inputs.cluster, &inputs.observation.seen);
-    let mut plan = RoundPlan {
-        cluster: cluster.clone(),
-        events: vec![],
-        notices: vec![],
-        refusals: vec![],
-        trusted: vec![],
-        suspects: vec![],
-        unchecked: vec![],
-        undecided: vec![],
-        failed_successors: vec![],
-        spoilt_copies: vec![],
-        repairs: vec![],
-        is_urgent: false,
-    };
+    let mut plan = RoundPlan::new(cluster.clone());
     note_versions(&mut plan.cluster, seen);
     authority::decide(inputs, &mut plan);
     let current = cluster.probed(seen).filter(|it| !inputs.evidence(*it).is_outdated);
@@ -213,11 +233,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>) -> RoundPlan {
             failover::decide,
             outage::decide,
         ];
-        for step in steps {
-            if !plan.has_new_master(shard) {
-                step(inputs, shard, &mut plan);
-            }
-        }
+        plan.take(&steps, inputs, shard);
     }
     repair::decide(inputs, &mut plan);
     plan

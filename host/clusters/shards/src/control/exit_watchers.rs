@@ -69,6 +69,10 @@ impl ExitWatchers {
         Self { context, watchers: BTreeMap::new() }
     }
 
+    pub(super) fn clear(&mut self) {
+        self.watchers.clear();
+    }
+
     /// Starts the watchers of masters that are new to this leader, before a round that may wait seconds for other nodes.
     pub(super) fn watch_new_masters(
         &mut self,
@@ -285,7 +289,7 @@ async fn react_to_exit(
         {
             let _turn = nodes.pace.lock().await;
             sleep(RETURN.0).await;
-            if nodes.store.is_deleted(&cluster_ref).await {
+            if nodes.store.is_let_go(&cluster_ref).await {
                 break;
             }
         }

@@ -66,6 +66,12 @@ impl ReplicaHolds {
         join_all(Vec::from_iter(asked)).await;
     }
 
+    /// Has all nodes asked again, because their restraints were lifted outside the rounds.
+    pub(super) fn forget_all(&self) {
+        *self.holds.lock() = HoldState::default();
+        self.recalled.lock().clear();
+    }
+
     /// A command whose answer is lost may have been carried out.
     fn doubt(&self, node: &Node) {
         self.recalled.lock().remove(&node.id);

@@ -35,7 +35,9 @@ pub(super) async fn lift_precautions(member: &Member, shards: &Shards) {
     let lifted = stream::iter(cluster_refs).for_each_concurrent(
         CLUSTERS_AT_ONCE,
         |cluster_ref| async move {
-            if let Ok(Some(stored)) = shards.store.here(&cluster_ref).await {
+            if let Ok(Some(stored)) = shards.store.here(&cluster_ref).await
+                && !stored.document.is_watched
+            {
                 let readings = Readings::load(&shards.store, &cluster_ref).await;
                 shards
                     .nodes

@@ -145,7 +145,8 @@ impl Observer<'_> {
         evidence.silence = self.health.silence_until(&master.id, Instant::now());
         let silent = async { is_down && self.is_silent(master, seen, evidence.silence).await };
         let is_new = restarted.is_some() && self.health.reading(&master.id).is_some();
-        let blockers = self.blockers(shard, is_down || refuses || is_new);
+        let blockers =
+            self.blockers(shard, (is_down || refuses || is_new) && !self.cluster.is_watched);
         let found = tokio::join!(ended, votes, silent, blockers);
         (evidence.has_ended, evidence.votes, evidence.is_silent, evidence.blockers) = found;
         evidence.has_accepted = is_down && !evidence.is_silent;

@@ -220,7 +220,10 @@ impl StoredReadings {
         let (store, cluster) = (&nodes.store, &stored.document);
         if store.is_at_level_4() {
             self.note_histories(nodes, cluster, health).await;
-            self.sampler.renew(nodes, cluster, health).await;
+            // The user of a watched cluster needs no right to read keys.
+            if !cluster.is_watched {
+                self.sampler.renew(nodes, cluster, health).await;
+            }
         }
         let mut readings = Readings {
             histories: self.histories.clone(),

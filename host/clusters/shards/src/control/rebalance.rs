@@ -46,7 +46,7 @@ async fn balance_once(shards: &Shards, cluster_ref: &ClusterRef) -> Result<(), S
     let Some(stored) = shards.store.here(cluster_ref).await? else {
         return Ok(());
     };
-    let Some(automatic) = stored.document.automatic else {
+    let Some(automatic) = stored.document.automatic.filter(|_| !stored.document.is_watched) else {
         return Ok(());
     };
     let now = shards.store.group.now_ms();

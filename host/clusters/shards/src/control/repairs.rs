@@ -132,9 +132,9 @@ impl RepairTasks {
         probed_at: Instant,
     ) {
         repairs.retain(|(node, _)| !self.busy.contains(&node.id));
-        // A round can take seconds, and nobody would undo a repair in a cluster that was deleted meanwhile.
+        // A round can take seconds, and nobody would undo a repair in a cluster that Portolan has let go meanwhile.
         if repairs.is_empty()
-            || self.repairer.nodes.store.is_deleted(&self.repairer.cluster_ref).await
+            || self.repairer.nodes.store.is_let_go(&self.repairer.cluster_ref).await
         {
             return;
         }

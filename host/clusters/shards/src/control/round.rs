@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::confirmations::Confirmations;
-use super::decide::{Repair, RoundInputs, decide};
+use super::decide::{Repair, RoundInputs, decide, watch};
 use super::exit_watchers::ExitWatchers;
 use super::health::{ProbeHistory, RECHECK};
 use super::holds::ReplicaHolds;
@@ -22,8 +22,9 @@ use super::readings::StoredReadings;
 use super::repairs::RepairTasks;
 use super::sentinel_watch::SentinelWatch;
 use super::votes::VoteRequests;
+use super::what_if::WhatIf;
 use crate::error::ShardsError;
-use crate::events::NewEvent;
+use crate::events::{EventKind, NewEvent};
 use crate::model::{Cluster, Shard};
 use crate::names::ClusterRef;
 use crate::nodes::Nodes;
@@ -53,11 +54,14 @@ pub(super) struct Rounds<'a> {
     holder: ReplicaHolds,
     exit_watchers: ExitWatchers,
     sentinels: SentinelWatch,
+    what_if: WhatIf,
     repairs: RepairTasks,
     /// Starts the next round at once.
     wake_up: Arc<Notify>,
     hurry_until: Instant,
     count: u64,
+    /// Whether the last round has only watched the cluster.
+    was_watched: bool,
     /// The cluster as it was last read or written.
     known: Option<Stored<Cluster>>,
     /// The masters that the last round has probed.
@@ -92,7 +96,9 @@ impl<'a> Rounds<'a> {
             hurry_until: Instant::now(),
             lookout: Lookout::default(),
             sentinels: SentinelWatch::default(),
+            what_if: WhatIf::default(),
             count: 0,
+            was_watched: false,
             known: None,
             masters: vec![],
             settings_read_at: Revision::ZERO,
@@ -194,6 +200,13 @@ impl<'a> Rounds<'a> {
     ) -> Result<(), ShardsError> {
         self.count += 1;
         let began_ms = now_ms();
+        if self.was_watched != probed.document.is_watched {
+            self.was_watched = probed.document.is_watched;
+            // A watcher that has begun in the other mode has no connection for an early fence, or must no longer use it.
+            self.exit_watchers.clear();
+            self.holder.forget_all();
+            self.masters.clear();
+        }
         if !masters(&probed.document).eq(&self.masters) {
             self.exit_watchers.watch_new_masters(&probed.document, &self.masters, &self.health);
             self.masters = masters(&probed.document).cloned().collect();
@@ -214,7 +227,11 @@ impl<'a> Rounds<'a> {
                 || (self.count + stored.created.0).is_multiple_of(COMPARE_EVERY),
             differing: &differing,
         };
-        let (mut plan, compares) = (decide(&inputs), inputs.compares);
+        let (mut plan, successors) = match stored.document.is_watched {
+            true => watch::decide(&inputs),
+            false => (decide(&inputs), watch::Successors::new()),
+        };
+        let compares = inputs.compares;
         // The sighting comes before the events, so that their reader knows which failure they belong to.
         let (clusters, times) = ((&probed.document, &plan.cluster), (began_ms, now_ms()));
         if observation.is_settled
@@ -233,6 +250,10 @@ impl<'a> Rounds<'a> {
             }
         }
         plan.record_in(&mut self.health);
+        let times = (began, Instant::now());
+        for text in self.what_if.compare(&stored.document, &observation.seen, &successors, times) {
+            self.health.report(EventKind::WhatIf, text);
+        }
         for (kind, text) in plan.notices {
             self.health.report_once(kind, text);
         }
@@ -304,7 +325,7 @@ impl<'a> Rounds<'a> {
     }
 
     /// Probes the nodes, and gathers the evidence. Returns it with the cluster as it is stored afterwards; nothing if
-    /// that has other nodes.
+    /// that has other nodes or another mode.
     async fn observe(
         &mut self,
         probed: &Stored<Cluster>,
@@ -356,7 +377,10 @@ impl<'a> Rounds<'a> {
             old.nodes.iter().map(|it| &it.id).eq(new.nodes.iter().map(|it| &it.id))
         };
         let pairs = || cluster.shards.iter().zip(&stored.document.shards);
-        if cluster.shards.len() != stored.document.shards.len() || !pairs().all(same_nodes) {
+        if cluster.is_watched != stored.document.is_watched
+            || cluster.shards.len() != stored.document.shards.len()
+            || !pairs().all(same_nodes)
+        {
             return Ok(None);
         }
         for (evidence, (old, new)) in evidence.iter_mut().zip(pairs()) {

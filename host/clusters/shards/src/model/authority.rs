@@ -6,6 +6,7 @@ use portolan_types::{Message, message};
 use serde::{Deserialize, Serialize};
 
 use super::Cluster;
+use crate::error::ShardsError;
 
 /// A controller other than Portolan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -14,12 +15,18 @@ pub(crate) enum Rival {
     Sentinels,
     /// Whatever has given most nodes a later version of the topology than the store has.
     Controller,
+    /// Whoever runs a cluster that Portolan only watches.
+    Incumbent,
 }
 
 impl Rival {
     /// Why Portolan does not act by itself, and how an operator changes that.
     pub(crate) fn objection(self) -> Message {
         match self {
+            Self::Incumbent => message!(
+                "cluster-is-only-watched",
+                "Portolan only watches this cluster; take it over with `portolan cluster set --mode manage`"
+            ),
             Self::Sentinels => message!(
                 "cluster-sentinels-decide",
                 "Sentinels with a quorum watch its nodes, so Portolan leaves failovers to them and follows them; stop the \
@@ -45,9 +52,19 @@ pub struct SentinelLogin {
 }
 
 impl Cluster {
+    /// An error if Portolan only watches the cluster. Requests ask this before they store what the door would not pass on.
+    pub(crate) fn check_managed(&self) -> Result<(), ShardsError> {
+        match self.is_watched {
+            true => Err(ShardsError::Conflict(Rival::Incumbent.objection())),
+            false => Ok(()),
+        }
+    }
+
     pub(crate) fn rival(&self) -> Option<Rival> {
         let ahead = self.nodes().filter(|(_, node)| node.version_ahead > Some(self.version));
-        if self.is_left_to_sentinels {
+        if self.is_watched {
+            Some(Rival::Incumbent)
+        } else if self.is_left_to_sentinels {
             Some(Rival::Sentinels)
         } else {
             (ahead.count() * 2 > self.nodes().count()).then_some(Rival::Controller)

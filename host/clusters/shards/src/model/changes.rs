@@ -81,6 +81,7 @@ impl Cluster {
             preferred_sites: vec![],
             is_left_to_sentinels: false,
             sentinel_login: None,
+            is_watched: false,
         }
     }
 
@@ -345,7 +346,7 @@ impl Cluster {
         };
         let allowed = self.settings.min_replicas_to_write.or(self.min_replicas.and(Some(0)));
         let required = allowed.map(|allowed| allowed.min(following));
-        if required != self.min_replicas {
+        if required != self.min_replicas && !self.is_watched {
             self.min_replicas = required;
             self.bump_version();
         }

@@ -3,7 +3,7 @@
 //!
 //! * **Identity.** The server is probed, and must be the node. The command then goes to that process and to no other.
 //! * **Authority.** What Portolan does on its own needs a cluster for which no [`Rival`] decides. An operator's order
-//!   does not, and neither does undoing what Portolan has done.
+//!   does not, and neither does undoing what Portolan has done. A cluster that is only watched gets no command at all.
 //! * **Benefit.** No node is told to copy data that it cannot load. Whether a failover or a restraint helps clients depends on
 //!   the history of the probes, so `control::decide` weighs that.
 
@@ -61,17 +61,16 @@ impl Nodes {
 
 /// The checks.
 impl<'a> Door<'a> {
-    fn commands(self) -> &'a dyn EngineCommands {
-        self.nodes.engines.commands(self.cluster.engine, self.cluster.mode)
+    fn commands(self) -> Result<&'a dyn EngineCommands, NodeError> {
+        match self.cluster.is_watched {
+            true => Err(left_to(Rival::Incumbent)),
+            false => Ok(self.nodes.engines.commands(self.cluster.engine, self.cluster.mode)),
+        }
     }
 
     fn check_authority(self, warrant: Warrant) -> Result<(), NodeError> {
         match self.cluster.rival().filter(|_| warrant == Warrant::Own) {
-            Some(rival) => Err(NodeError::Unsupported(message!(
-                "cluster-node-is-left-alone",
-                "is left alone: {reason}",
-                reason = rival.objection()
-            ))),
+            Some(rival) => Err(left_to(rival)),
             None => Ok(()),
         }
     }
@@ -139,7 +138,7 @@ impl<'a> Door<'a> {
             return Ok(());
         };
         if probe.role == Role::Master && !probe.is_fenced && node.synced_at > 0 {
-            self.commands().fence(access).await?;
+            self.commands()?.fence(access).await?;
         }
         Err(NodeError::Unsupported(reason))
     }
@@ -164,7 +163,7 @@ impl Door<'_> {
             }
             self.check_benefit_of_following(node, &access, &probe).await?;
         }
-        self.commands().push(&access, &node.id, topology, force).await
+        self.commands()?.push(&access, &node.id, topology, force).await
     }
 
     pub(crate) async fn take_over(
@@ -172,15 +171,16 @@ impl Door<'_> {
         replica: &Node,
         topology: &Topology,
     ) -> Result<(), NodeError> {
-        self.commands().take_over(&self.admit(replica, Warrant::Ordered).await?, topology).await
+        self.commands()?.take_over(&self.admit(replica, Warrant::Ordered).await?, topology).await
     }
 
     pub(crate) async fn switch_roles(self, replica: &Node, master: &Node) -> RoleSwitch {
         match tokio::try_join!(
+            async { self.commands() },
             self.admit(replica, Warrant::Ordered),
             self.admit(master, Warrant::Ordered)
         ) {
-            Ok((replica, master)) => self.commands().switch_roles(&replica, &master).await,
+            Ok((commands, replica, master)) => commands.switch_roles(&replica, &master).await,
             Err(error) => RoleSwitch { stall: None, error: Some(error) },
         }
     }
@@ -194,28 +194,28 @@ impl Door<'_> {
             tokio::try_join!(self.identify(node), self.identify(master))?;
         match unreadable_format(&ours, &theirs) {
             Some(reason) => Err(NodeError::Unsupported(reason)),
-            None => self.commands().resync(&replica, &master, topology).await,
+            None => self.commands()?.resync(&replica, &master, topology).await,
         }
     }
 
     /// Takes a removed node out of the cluster whose other nodes are `rest`.
     pub(crate) async fn detach(self, node: &Node, rest: &Topology) -> Result<(), NodeError> {
-        self.commands().detach(&self.admit(node, Warrant::Ordered).await?, &node.id, rest).await
+        self.commands()?.detach(&self.admit(node, Warrant::Ordered).await?, &node.id, rest).await
     }
 
     pub(crate) async fn reset(self, node: &Node) -> Result<(), NodeError> {
-        self.commands().reset(&self.admit(node, Warrant::Undo).await?).await
+        self.commands()?.reset(&self.admit(node, Warrant::Undo).await?).await
     }
 }
 
 /// Restraints and settings.
 impl Door<'_> {
     pub(crate) async fn hold(self, node: &Node) -> Result<(), NodeError> {
-        self.commands().hold(&self.admit_loading(node, Warrant::Own).await?).await
+        self.commands()?.hold(&self.admit_loading(node, Warrant::Own).await?).await
     }
 
     pub(crate) async fn release(self, node: &Node, topology: &Topology) -> Result<(), NodeError> {
-        self.commands().release(&self.admit(node, Warrant::Undo).await?, topology).await
+        self.commands()?.release(&self.admit(node, Warrant::Undo).await?, topology).await
     }
 
     /// Returns the process that has got the command.
@@ -225,11 +225,11 @@ impl Door<'_> {
         withholds: bool,
     ) -> Result<Option<String>, NodeError> {
         let access = self.admit(node, Warrant::to_impose(withholds)).await?;
-        self.commands().withhold(&access, withholds).await.map(|()| access.process)
+        self.commands()?.withhold(&access, withholds).await.map(|()| access.process)
     }
 
     pub(crate) async fn fence(self, node: &Node) -> Result<(), NodeError> {
-        self.commands().fence(&self.admit(node, Warrant::Own).await?).await
+        self.commands()?.fence(&self.admit(node, Warrant::Own).await?).await
     }
 
     /// Fences a master that has returned as another process than `former`. That races its clients, so the engine checks
@@ -241,10 +241,10 @@ impl Door<'_> {
     ) -> Result<(), NodeError> {
         self.check_authority(Warrant::Own)?;
         let (_, unproven) = self.nodes.reach(self.cluster, node)?;
-        match self.commands().fence_restarted(&unproven, &node.id, former).await {
+        match self.commands()?.fence_restarted(&unproven, &node.id, former).await {
             Err(NodeError::Stranger(_)) => {
                 let access = self.admit(node, Warrant::Own).await?;
-                self.commands().fence_restarted(&access, &node.id, former).await
+                self.commands()?.fence_restarted(&access, &node.id, former).await
             }
             fenced => fenced,
         }
@@ -257,7 +257,7 @@ impl Door<'_> {
         process: Option<&str>,
     ) -> Result<Option<StandingConnection>, NodeError> {
         let (_, access) = self.nodes.reach(self.cluster, node)?;
-        self.commands()
+        self.commands()?
             .stand_by(&NodeAccess { process: process.map(str::to_owned), ..access })
             .await
     }
@@ -275,15 +275,15 @@ impl Door<'_> {
     }
 
     pub(crate) async fn pause(self, node: &Node, time: Duration) -> Result<(), NodeError> {
-        self.commands().pause(&self.admit(node, Warrant::Ordered).await?, time).await
+        self.commands()?.pause(&self.admit(node, Warrant::Ordered).await?, time).await
     }
 
     pub(crate) async fn resume(self, node: &Node) -> Result<(), NodeError> {
-        self.commands().resume(&self.admit_loading(node, Warrant::Undo).await?).await
+        self.commands()?.resume(&self.admit_loading(node, Warrant::Undo).await?).await
     }
 
     pub(crate) async fn bar(self, node: &Node, is_barred: bool) -> Result<(), NodeError> {
-        self.commands()
+        self.commands()?
             .bar(&self.admit(node, Warrant::to_impose(is_barred)).await?, is_barred)
             .await
     }
@@ -294,7 +294,7 @@ impl Door<'_> {
         persists: bool,
     ) -> Result<(), NodeError> {
         let access = self.admit(node, Warrant::to_impose(!persists)).await?;
-        self.commands().persist_topology(&access, persists).await
+        self.commands()?.persist_topology(&access, persists).await
     }
 
     pub(crate) async fn restore_settings(
@@ -302,21 +302,21 @@ impl Door<'_> {
         node: &Node,
         values: &BTreeMap<String, String>,
     ) -> Result<(), NodeError> {
-        self.commands().restore_settings(&self.admit(node, Warrant::Undo).await?, values).await
+        self.commands()?.restore_settings(&self.admit(node, Warrant::Undo).await?, values).await
     }
 }
 
 /// Migrations.
 impl Door<'_> {
     pub(crate) async fn load_functions(self, node: &Node, code: &str) -> Result<(), NodeError> {
-        self.commands().load_functions(&self.admit(node, Warrant::Own).await?, code).await
+        self.commands()?.load_functions(&self.admit(node, Warrant::Own).await?, code).await
     }
 
     /// The target is checked too: Kvrocks deletes the keys that it has of the slots.
     pub(crate) async fn migrate(self, transfer: &Transfer) -> Result<Started, NodeError> {
         let transfer = self.admit_source(transfer, Warrant::Own).await?;
         let target = self.admit(self.node_of(&transfer.target)?, Warrant::Own).await?;
-        self.commands().migrate(&Transfer { target, ..transfer }).await
+        self.commands()?.migrate(&Transfer { target, ..transfer }).await
     }
 
     /// Redis and Valkey move the next keys when they are asked.
@@ -324,29 +324,39 @@ impl Door<'_> {
         self,
         transfer: &Transfer,
     ) -> Result<Option<Migration>, NodeError> {
-        self.commands().poll_migration(&self.admit_source(transfer, Warrant::Undo).await?).await
+        self.commands()?.poll_migration(&self.admit_source(transfer, Warrant::Undo).await?).await
     }
 
     /// Only Redis and Valkey have half-moved slots.
     pub(crate) async fn reopen(self, transfer: &Transfer) -> Result<u64, NodeError> {
         match self.cluster.uses_gossip() {
-            true => self.commands().reopen(&self.admit_source(transfer, Warrant::Own).await?).await,
+            true => {
+                self.commands()?.reopen(&self.admit_source(transfer, Warrant::Own).await?).await
+            }
             false => Ok(0),
         }
     }
 
     pub(crate) async fn stop(self, transfer: &Transfer) -> Result<Stopped, NodeError> {
-        self.commands().stop(&self.admit_source(transfer, Warrant::Undo).await?).await
+        self.commands()?.stop(&self.admit_source(transfer, Warrant::Undo).await?).await
     }
 
     pub(crate) async fn close_untouched(self, transfer: &Transfer) -> Result<(), NodeError> {
-        self.commands().close_untouched(&self.admit_source(transfer, Warrant::Undo).await?).await
+        self.commands()?.close_untouched(&self.admit_source(transfer, Warrant::Undo).await?).await
     }
 
     pub(crate) async fn abort_import(self, transfer: &Transfer) -> Result<(), NodeError> {
         let target = self.admit(self.node_of(&transfer.target)?, Warrant::Undo).await?;
-        self.commands().abort_import(&Transfer { target, ..transfer.clone() }).await
+        self.commands()?.abort_import(&Transfer { target, ..transfer.clone() }).await
     }
+}
+
+fn left_to(rival: Rival) -> NodeError {
+    NodeError::Unsupported(message!(
+        "cluster-node-is-left-alone",
+        "is left alone: {reason}",
+        reason = rival.objection()
+    ))
 }
 
 fn pinned(access: NodeAccess, probe: &Probe) -> NodeAccess {

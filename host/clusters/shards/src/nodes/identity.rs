@@ -1,7 +1,7 @@
 //! Checks that the expected node answers. The identity of a node is its id, not its address: a server that
 //! was emptied and restarted answers like the one before, and its replicas copy its empty data.
 
-use portolan_engine::{ClusterState, NodeAddr, NodeError, Role, check_identity};
+use portolan_engine::{ClusterState, NodeAddr, NodeError, Probe, Role, check_identity};
 use portolan_types::{Message, message};
 
 use super::Nodes;
@@ -41,17 +41,16 @@ impl Nodes {
         node: &Node,
         seen: ProbeResult,
     ) -> ProbeResult {
+        if cluster.is_watched && !cluster.mode.is_sharded() {
+            return as_if_tagged(cluster, node, seen?).await;
+        }
         let mut probe = check_id(cluster, node, seen)?;
         if probe.cluster_state == ClusterState::Outside && self.store.is_at_level_4() {
             Box::pin(self.check_provenance(cluster, node, &probe)).await?;
         }
         self.known_processes.remember(&node.id, &probe);
-        if cluster.is_left_to_sentinels
-            && let Some(followed) = &probe.follows
-            && let Some(followed) = node_at(cluster.nodes().map(|(_, it)| it), followed).await
-        {
-            // Sentinels point replicas to an address, also where the store has a name.
-            probe.follows = Some(followed.addr.clone());
+        if cluster.is_left_to_sentinels {
+            name_master(cluster, &mut probe).await;
         }
         Ok(probe)
     }
@@ -112,6 +111,30 @@ impl Nodes {
     }
 }
 
+/// The answer that a node of a watched replica set would give with its tag. The server gets no command, so its directory is proof
+/// enough. It may have the tag of another group.
+async fn as_if_tagged(cluster: &Cluster, node: &Node, mut probe: Probe) -> ProbeResult {
+    if check_identity(&node.id, &probe).is_err() {
+        probe.cluster_state = ClusterState::Outside;
+        check_identity(&node.id, &probe)?;
+    }
+    name_master(cluster, &mut probe).await;
+    Ok(Probe {
+        id: Some(node.id.clone()),
+        cluster_state: ClusterState::At(cluster.version),
+        ..probe
+    })
+}
+
+/// Gives the master of a replica its stored address. Others point replicas to an address, also where the store has a name.
+async fn name_master(cluster: &Cluster, probe: &mut Probe) {
+    if let Some(followed) = &probe.follows
+        && let Some(followed) = node_at(cluster.nodes().map(|(_, it)| it), followed).await
+    {
+        probe.follows = Some(followed.addr.clone());
+    }
+}
+
 /// Why the master of a replica set is gone, if the server at its address admits neither Portolan nor a replica. A
 /// new password alone leaves the links of replicas as they are.
 fn locked_out(shard: ProbedShard<'_>) -> Option<Message> {
@@ -163,7 +186,7 @@ pub(super) async fn node_at<'a>(
 
 #[cfg(test)]
 mod tests {
-    use portolan_engine::{NodeId, Probe};
+    use portolan_engine::NodeId;
 
     use super::*;
     use crate::model::samples::cluster;

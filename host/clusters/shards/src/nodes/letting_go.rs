@@ -1,4 +1,4 @@
-//! Leaves the servers of a cluster to themselves: for good when it is deleted, and for a while when the last member stops.
+//! Leaves the servers of a cluster to themselves: when it is deleted or only watched from now on, and when the last member stops.
 
 use futures_util::future::join_all;
 use portolan_engine::{ClusterState, EngineKind, NodeError, Probe, Role, Topology};
@@ -55,8 +55,11 @@ impl Nodes {
         join_all(lifted).await;
     }
 
-    /// Undoes what Portolan has set at the nodes of a deleted cluster, and returns what remains. Roles and data stay.
+    /// Undoes what Portolan has set at the nodes of a cluster that it has let go, and returns what remains. Roles and data stay.
     pub(crate) async fn release_all(&self, cluster: &Cluster, readings: &Readings) -> Vec<Message> {
+        if cluster.is_watched {
+            return vec![];
+        }
         let desired = DesiredTopology::new(cluster.clone(), vec![]);
         let seen = self.probe_all(cluster).await;
         let mut released = Vec::new();
@@ -68,7 +71,7 @@ impl Nodes {
         }
         let mut remains = join_all(released).await.concat();
         for text in &remains {
-            tracing::warn!(%text, "a node of a deleted cluster is not as it was");
+            tracing::warn!(%text, "a node that is no longer managed is not as it was");
         }
         if cluster.engine == EngineKind::Redis && !cluster.mode.is_sharded() {
             remains.push(message!(

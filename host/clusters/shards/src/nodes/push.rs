@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{DesiredTopology, Nodes};
 use crate::error::ShardsError;
-use crate::events::{EventKind, writes_lost};
+use crate::events::{EventKind, further_strays, writes_lost};
 use crate::model::{Cluster, Node, Shard};
 use crate::names::ClusterRef;
 
@@ -92,7 +92,7 @@ impl Nodes {
     ) -> PushReport {
         let desired = &self.desired(cluster_ref, cluster).await;
         let nodes = cluster.nodes().map(|(_, node)| node);
-        let nodes = nodes.filter(|node| is_selected(node));
+        let nodes = nodes.filter(|node| is_selected(node) && !cluster.is_watched);
         let (appointed, others): (Vec<&Node>, Vec<&Node>) = nodes.partition(|it| it.is_appointed());
         let mut results = self.push_each(cluster_ref, desired, appointed, force).await;
         results.extend(self.push_each(cluster_ref, desired, others, force).await);
@@ -264,11 +264,26 @@ impl Nodes {
         let histories = &mut topology.to_mut().histories;
         let history = histories.iter_mut().find(|history| history.id == node.id);
         history.into_iter().for_each(|history| history.is_recorded = true);
-        if let Pushed::Strayed(mut last) = push(&topology).await?
-            && last.sequence > strayed.sequence
+        let Pushed::Strayed(last) = push(&topology).await? else {
+            return Ok(Pushed::Changed);
+        };
+        let taken = last.sequence.saturating_sub(strayed.sequence);
+        if taken > 0 {
+            self.note_strayed(
+                cluster_ref,
+                node,
+                StrayWrites { writes: taken, ..last },
+                drops_them,
+                kind,
+            )
+            .await?;
+        }
+        // The logs may be compared only now, if the successor has not answered before.
+        let index = desired.cluster.find_node(node.id.as_str())?.0;
+        if let Some(event) =
+            further_strays(index, &node.addr, last.writes.saturating_sub(strayed.writes + taken))
         {
-            last.writes = last.sequence - strayed.sequence;
-            self.note_strayed(cluster_ref, node, last, drops_them, kind).await?;
+            self.store.record(cluster_ref, &[event]).await?;
         }
         Ok(Pushed::Changed)
     }

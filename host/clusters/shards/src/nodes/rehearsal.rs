@@ -135,7 +135,9 @@ impl Nodes {
         compares: bool,
     ) -> Arc<Rehearsal> {
         let began = Instant::now();
-        let shards = cluster.shards.iter().filter(|shard| shard.nodes.len() > 1);
+        // The user of a watched cluster needs no right to these commands, and attempts would show in the servers' logs.
+        let shards =
+            cluster.shards.iter().filter(|shard| shard.nodes.len() > 1 && !cluster.is_watched);
         let shards = join_all(shards.map(|shard| self.rehearse_shard(cluster, &shard.nodes)));
         let comparisons = OptionFuture::from(compares.then(|| self.compare(cluster)));
         let (shards, comparisons) = tokio::join!(shards, comparisons);

@@ -89,6 +89,7 @@ impl Nodes {
             password: None,
             tls: tls.clone(),
             process: None,
+            is_read_only: false,
         };
         let imported = cluster.sentinel_login.iter().filter_map(|login| {
             let password =

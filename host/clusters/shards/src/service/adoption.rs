@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use portolan_engine::{ClusterState, NodeId, Role, Topology};
+use portolan_engine::{ClusterState, NodeAddr, NodeId, Role, SlotSet, Topology};
 use portolan_types::message;
 use tokio::time::{sleep, timeout};
 
@@ -12,7 +12,9 @@ use super::clusters::shards_of;
 use super::host_names::keep_names;
 use super::{Provisioner, PushReport};
 use crate::error::ShardsError;
-use crate::model::{Cluster, Node};
+use crate::events::{EventKind, NewEvent};
+use crate::model::{Cluster, Node, Shard};
+use crate::names::ClusterRef;
 
 /// How long nodes that gossip get to agree on their topology. After that, the view of one master counts.
 const AGREE_WITHIN: Duration = Duration::from_secs(5);
@@ -37,8 +39,71 @@ impl Provisioner {
         }
         let cluster = stored.document;
         cluster.check_sharded()?;
+        if cluster.is_watched {
+            return self.track(&cluster_ref, &cluster).await.map(|()| PushReport::default());
+        }
         self.nothing_open(&cluster).await?;
         let topology = self.newest_topology(&cluster).await?;
+        let shards = self.shards_with_logins(&cluster, &topology)?;
+        let adopt = |cluster: &mut Cluster| {
+            cluster.adopt(topology.version, shards.clone());
+            cluster.note_removed(topology.removed.iter().cloned());
+            cluster.check().map_err(|reason| {
+                ShardsError::Conflict(message!("cluster-topology-nodes-report-incomplete", "the topology that the nodes report is incomplete: {reason}; repair it there before \
+                     you adopt it"))
+            })
+        };
+        // A node that the others no longer know may belong to another cluster by now, so it is not detached.
+        let (cluster_ref, _, after) = self.commit_change(namespace, name, adopt).await?;
+        Ok(self.nodes.push_to_all(&cluster_ref, &after, false).await)
+    }
+
+    /// Adopts the topology of a watched cluster if it has changed. One that is incomplete or disputed is left for later.
+    pub(crate) async fn track(
+        &self,
+        cluster_ref: &ClusterRef,
+        cluster: &Cluster,
+    ) -> Result<(), ShardsError> {
+        let Ok(topology) = self.newest_topology(cluster).await else {
+            return Ok(());
+        };
+        let shards = self.shards_with_logins(cluster, &topology)?;
+        let differs = layout(&shards) != layout(&cluster.shards);
+        let is_news = match cluster.uses_gossip() {
+            true => differs && self.agreed_roles(cluster).await == Some(roles(topology.clone())),
+            false => {
+                topology.version > cluster.version || topology.version == cluster.version && differs
+            }
+        };
+        if !is_news
+            || Cluster::of(cluster.engine, topology.version, shards.clone()).check().is_err()
+        {
+            return Ok(());
+        }
+        let adopt = |now: &mut Cluster| {
+            if now.is_watched && now.version == cluster.version {
+                now.adopt(topology.version, shards.clone());
+                if !now.uses_gossip() {
+                    now.version = topology.version;
+                }
+            }
+            Ok(())
+        };
+        let (_, before, after) = self
+            .commit_change(cluster_ref.namespace.as_str(), cluster_ref.cluster.as_str(), adopt)
+            .await?;
+        match &failovers(&before, &after)[..] {
+            [] => Ok(()),
+            events => self.store.record(cluster_ref, events).await,
+        }
+    }
+
+    /// The shards of a topology. A node that the cluster does not have yet gets the login of its first node.
+    fn shards_with_logins(
+        &self,
+        cluster: &Cluster,
+        topology: &Topology,
+    ) -> Result<Vec<Shard>, ShardsError> {
         let (username, password) = match cluster.nodes().next() {
             Some((_, node)) => {
                 (node.username.clone(), self.nodes.secrets.open(node)?.unwrap_or_default())
@@ -51,18 +116,7 @@ impl Provisioner {
             Some(node) => Ok((node.username.clone(), node.sealed_password.clone())),
             None => Ok((username.clone(), self.nodes.secrets.seal(id, &password)?)),
         };
-        let shards = shards_of(&topology, login)?;
-        let adopt = |cluster: &mut Cluster| {
-            cluster.adopt(topology.version, shards.clone());
-            cluster.note_removed(topology.removed.iter().cloned());
-            cluster.check().map_err(|reason| {
-                ShardsError::Conflict(message!("cluster-topology-nodes-report-incomplete", "the topology that the nodes report is incomplete: {reason}; repair it there before \
-                     you adopt it"))
-            })
-        };
-        // A node that the others no longer know may belong to another cluster by now, so it is not detached.
-        let (cluster_ref, _, after) = self.commit_change(namespace, name, adopt).await?;
-        Ok(self.nodes.push_to_all(&cluster_ref, &after, false).await)
+        shards_of(topology, login)
     }
 
     /// The topology with the highest version among the nodes; that of a master if the nodes have no versions.
@@ -105,26 +159,57 @@ impl Provisioner {
     /// Waits until all nodes that answer report the same members, masters and slots. Just after a change, each knows only a part.
     pub(super) async fn await_agreement(&self, cluster: &Cluster) {
         let agreed = async {
-            while cluster.uses_gossip() && !self.do_nodes_agree(cluster).await {
+            while cluster.uses_gossip() && self.agreed_roles(cluster).await.is_none() {
                 sleep(LOOK_AGAIN).await;
             }
         };
         let _ = timeout(AGREE_WITHIN, agreed).await;
     }
 
-    async fn do_nodes_agree(&self, cluster: &Cluster) -> bool {
+    /// What all nodes that answer report; none if they disagree.
+    async fn agreed_roles(&self, cluster: &Cluster) -> Option<Roles> {
         let mut asked = vec![];
         for (_, node) in cluster.nodes() {
             asked.push(async move {
                 let (engine, access) = self.nodes.reach(cluster, node).ok()?;
                 let topology =
                     self.nodes.in_time(cluster, engine.topology(&access)).await.ok()??;
-                Some(BTreeMap::from_iter(
-                    topology.members.into_iter().map(|it| (it.id, (it.master, it.slots))),
-                ))
+                Some(roles(topology))
             });
         }
-        let views = Vec::from_iter(join_all(asked).await.into_iter().flatten());
-        views.iter().all(|view| *view == views[0])
+        let mut views = join_all(asked).await.into_iter().flatten();
+        let first = views.next().unwrap_or_default();
+        views.all(|view| view == first).then_some(first)
     }
+}
+
+/// The master and the slots of each node.
+type Roles = BTreeMap<NodeId, (Option<NodeId>, SlotSet)>;
+
+fn roles(topology: Topology) -> Roles {
+    topology.members.into_iter().map(|it| (it.id, (it.master, it.slots))).collect()
+}
+
+/// The address of each node, with the master and the slots of its shard.
+fn layout(shards: &[Shard]) -> BTreeMap<&NodeId, (&NodeAddr, Option<&NodeId>, &SlotSet)> {
+    let nodes = shards.iter().flat_map(|shard| {
+        let master = shard.master().map(|it| &it.id);
+        shard.nodes.iter().map(move |node| (&node.id, (&node.addr, master, &shard.slots)))
+    });
+    nodes.collect()
+}
+
+/// The events for the shards that somebody else has given another master.
+fn failovers(before: &Cluster, after: &Cluster) -> Vec<NewEvent> {
+    let events = after.shards.iter().enumerate().filter_map(|(index, shard)| {
+        let (old, new) = (before.shards[before.index_of(shard.id)?].master()?, shard.master()?);
+        let text = message!(
+            "cluster-taken-over-by-others",
+            "{addr} has taken over shard {index} from {old}, as somebody else decided",
+            addr = new.addr,
+            old = old.addr
+        );
+        (old.id != new.id).then_some((EventKind::Failover, text))
+    });
+    events.collect()
 }

@@ -64,6 +64,7 @@ impl NewNodes {
     pub(super) fn access(&self, addr: &NodeAddr, tls: Option<&NodeTls>) -> NodeAccess {
         NodeAccess {
             process: None,
+            is_read_only: true,
             tls: tls.cloned(),
             addr: addr.clone(),
             username: self.username(),
@@ -227,7 +228,7 @@ impl Provisioner {
         name: &str,
         force: bool,
     ) -> Result<PushReport, ShardsError> {
-        let (cluster_ref, stored) = self.store.find(namespace, name).await?;
+        let (cluster_ref, stored) = self.store.find_managed(namespace, name).await?;
         let cluster = &stored.document;
         Ok(self.nodes.push_to_all(&cluster_ref, cluster, force).await)
     }

@@ -52,6 +52,6 @@ impl Inventory {
 
     /// Whether this member, as the leader, would replace a master of a cluster by itself.
     pub fn fails_over(&self, cluster: &Cluster) -> bool {
-        self.nodes.options.with(&cluster.settings).automatic_failover
+        !cluster.is_watched && self.nodes.options.with(&cluster.settings).automatic_failover
     }
 }

@@ -106,7 +106,7 @@ impl Failovers {
         request: &FailoverRequest,
     ) -> Result<(NodeId, PushReport), ShardsError> {
         request.check()?;
-        let (cluster_ref, stored) = self.store.find(namespace, name).await?;
+        let (cluster_ref, stored) = self.store.find_managed(namespace, name).await?;
         let mut cluster = stored.document;
         cluster.shard(index)?;
         if cluster.is_left_to_sentinels {

@@ -54,6 +54,7 @@ pub(super) async fn hand_over_all(
         let (stored, (_, queue)) =
             tokio::try_join!(store.cluster(cluster_ref), store.queue(cluster_ref))?;
         let (cluster, mut planned) = (&stored.document, vec![]);
+        cluster.check_managed()?;
         for (index, replica) in cluster.nodes() {
             if successors.contains(&replica.id)
                 && replica.role == Role::Slave

@@ -5,6 +5,7 @@ use portolan_engine::{
     ClusterMode, EngineKind, NodeAccess, NodeAddr, NodeError, NodeId, NodeTls, Role, TlsSettings,
     Topology,
 };
+use portolan_types::mode::Mode;
 use portolan_types::{Joined as _, Message, message};
 
 use super::clusters::shards_of;
@@ -29,6 +30,8 @@ pub struct ImportRequest {
     pub tls: Option<TlsSettings>,
     /// A Sentinel that knows the nodes of a replica set.
     pub sentinel: Option<SentinelSource>,
+    /// Whether Portolan only watches it.
+    pub mode: Mode,
 }
 
 impl Provisioner {
@@ -47,6 +50,7 @@ impl Provisioner {
         self.store_new(&cluster_ref, &cluster).await?;
         let (mut push, sentinels) = match cluster.mode {
             ClusterMode::Sharded => (found, None),
+            ClusterMode::ReplicaSet if cluster.is_watched => (found, None),
             ClusterMode::ReplicaSet => {
                 // The nodes get their tags.
                 let push = self.nodes.push_to_all(&cluster_ref, &cluster, false).await;
@@ -86,6 +90,7 @@ impl Provisioner {
         name: &str,
         request: &ImportRequest,
     ) -> Result<(Cluster, PushReport), ShardsError> {
+        self.check_mode(request.mode)?;
         let sealed_tls = self.nodes.secrets.seal_tls(request.tls.as_ref())?;
         let (from, tls) = (&request.nodes, self.nodes.secrets.tls(sealed_tls.as_ref())?);
         let mut seeds = from.nodes.clone();
@@ -106,13 +111,14 @@ impl Provisioner {
             cluster = self.known_by_any(&seeds, from, tls.as_ref()).await?.0;
         }
         (cluster.sealed_tls, cluster.settings) = (sealed_tls, settings);
+        cluster.is_watched = request.mode == Mode::Watch;
         if let Some(sentinel) = &request.sentinel {
             cluster.sentinel_login = sentinel.login(&self.nodes)?;
         }
         let nodes = cluster.shards.iter_mut().flat_map(|shard| &mut shard.nodes);
         from.place(nodes.map(|node| (&node.addr, &mut node.placement)))?;
         let mut report = PushReport::default();
-        if cluster.mode.is_sharded() {
+        if cluster.mode.is_sharded() || cluster.is_watched {
             report = reached(&cluster, &self.nodes.probe_all(&cluster).await)?;
             self.nothing_open(&cluster).await?;
         }

@@ -84,7 +84,7 @@ impl Inventory {
         for (node, _) in nodes.zip(&seen).filter(|(_, seen)| seen.is_ok()) {
             node.failover_blockers.extend(self.nodes.blockers.of(cluster_ref, &node.id));
         }
-        if cluster.uses_gossip() {
+        if cluster.uses_gossip() && !cluster.is_watched {
             self.add_open_slots(cluster_ref, view, cluster, &seen).await;
         }
         let answering = cluster.nodes().zip(&seen).filter(|(_, seen)| seen.is_ok());
@@ -93,7 +93,10 @@ impl Inventory {
             tls.certificates.extend(self.node_certificates(cluster, &answering).await);
         }
         view.warnings = self.nodes.warnings(cluster, answering).await;
-        view.warnings.extend(sentinels_warning(cluster.is_left_to_sentinels, &seen));
+        view.warnings.extend(match cluster.is_watched {
+            true => Some(Rival::Incumbent.objection()),
+            false => sentinels_warning(cluster.is_left_to_sentinels, &seen),
+        });
         view.warnings.extend(unknown_replicas_warning(cluster_ref, cluster, &seen).await);
     }
 

@@ -31,7 +31,7 @@ impl Failovers {
         node: &str,
         force: bool,
     ) -> Result<(), ShardsError> {
-        let (cluster_ref, stored) = self.store.find(namespace, name).await?;
+        let (cluster_ref, stored) = self.store.find_managed(namespace, name).await?;
         self.store.check_upgraded()?;
         let (index, node) = stored.document.find_node(node)?;
         if node.role == Role::Master {
@@ -89,7 +89,7 @@ impl Failovers {
                 ),
             ));
         }
-        let (cluster_ref, stored) = self.store.find(namespace, name).await?;
+        let (cluster_ref, stored) = self.store.find_managed(namespace, name).await?;
         let (_, node) = stored.document.find_node(node)?;
         if !node.is_drained {
             return Ok(());

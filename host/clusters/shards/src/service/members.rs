@@ -105,6 +105,9 @@ impl Provisioner {
         cluster: &Cluster,
         mut nodes: NewNodes,
     ) -> Result<Vec<NewNode>, ShardsError> {
+        if cluster.mode.is_sharded() {
+            cluster.check_managed()?;
+        }
         let admission = Admission {
             kind: Some(cluster.engine),
             mode: cluster.mode,
@@ -187,6 +190,11 @@ impl Provisioner {
     ) -> Result<PushReport, ShardsError> {
         let change = &change;
         let removing = move |cluster: &mut Cluster| {
+            // An operator names the nodes of a watched replica set. Those of a sharded cluster follow from its topology.
+            if cluster.is_watched && !cluster.mode.is_sharded() {
+                return change(cluster);
+            }
+            cluster.check_managed()?;
             let before = cluster.clone();
             change(cluster)?;
             let gone: Vec<Node> = gone(&before, cluster).into_iter().cloned().collect();
@@ -196,6 +204,9 @@ impl Provisioner {
         let (cluster_ref, before, after) = self.commit_change(namespace, name, removing).await?;
         let mut push = self.nodes.push_to_all(&cluster_ref, &after, false).await;
         push.warnings = self.nodes.warnings(&after, gone(&after, &before)).await;
+        if after.is_watched {
+            return Ok(push);
+        }
         let gone = gone(&before, &after);
         let unreached = self.nodes.detach_all(&cluster_ref, &after, gone.clone()).await;
         let detached = gone.iter().filter(|node| {

@@ -64,7 +64,7 @@ impl Migrator {
             ));
         }
         until_settled(|| async {
-            let (cluster_ref, cluster) = self.store.find(namespace, name).await?;
+            let (cluster_ref, cluster) = self.store.find_managed(namespace, name).await?;
 match slot_only { true => cluster.document.check_sharded()?, false => cluster.document.check_migrates()? }
             let target_id = cluster.document.shard(target)?.id;
             if slot_only && cluster.document.engine == EngineKind::Redis {
@@ -168,7 +168,7 @@ match slot_only { true => cluster.document.check_sharded()?, false => cluster.do
         action: JobAction,
     ) -> Result<JobView, ShardsError> {
         until_settled(|| async {
-            let (cluster_ref, cluster) = self.store.find(namespace, name).await?;
+            let (cluster_ref, cluster) = self.store.find_managed(namespace, name).await?;
             let (revision, mut queue) = self.store.queue(&cluster_ref).await?;
             let job = queue.get_mut(id).ok_or_else(|| {
                 ShardsError::NotFound(message!("cluster-migration", "migration {id}"))

@@ -80,6 +80,7 @@ impl Balancer {
         apply: bool,
     ) -> Result<PlanView, ShardsError> {
         let (cluster_ref, stored) = self.store.find(namespace, name).await?;
+        stored.document.check_managed()?;
         stored.document.check_migrates()?;
         let binding = cluster_ref.to_string();
         let valid = self.policies.validate(&request.policy, &binding, &request.settings);
@@ -167,7 +168,8 @@ impl Balancer {
             let (revision, mut plans) = self.stored_plans(&cluster_ref).await?;
             let plan = plans.get_mut(id).ok_or_else(|| no_plan(id))?;
             let cluster = &inputs.stored.document;
-            match plan.state(cluster, &inputs.queue) {
+            cluster.check_managed()?;
+match plan.state(cluster, &inputs.queue) {
                 PlanState::Proposed => {}
                 PlanState::NothingToDo => {
                     return Err(ShardsError::Conflict(message!("cluster-plan-no-moves", "plan {id} has no moves")));

@@ -258,7 +258,7 @@ impl Inspector {
         joining: Vec<&Node>,
     ) -> Result<(), ShardsError> {
         let engine = self.nodes.engine(cluster);
-        let tagged = joining.into_iter().map(|node| async move {
+        let tagged = joining.into_iter().filter(|_| !cluster.is_watched).map(|node| async move {
             let access = self.nodes.secrets.access(cluster, node)?;
             let probe = engine.probe(&access).await.map_err(ShardsError::node(&node.addr))?;
             let is_stale = self.has_stale_tag(&node.addr, &probe).await?;

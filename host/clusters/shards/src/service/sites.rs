@@ -17,9 +17,9 @@ use crate::control::{SiteLoss, stored_readings};
 use crate::error::ShardsError;
 use crate::evacuation::{Relocation, RelocationStep};
 use crate::group::DownVotes;
-use crate::model::{Cluster, Node, Shard};
+use crate::model::{Cluster, Node, Rival, Shard};
 use crate::names::ClusterRef;
-use crate::outlook::ShardOutlook;
+use crate::outlook::{Obstacle, ObstacleKind, ShardOutlook};
 use crate::shards::Shards;
 use crate::survey::Survey;
 use crate::surveys::NodeAnswers;
@@ -57,6 +57,9 @@ impl<'a> ClusterAtSites<'a> {
         cluster: &Cluster,
         relocation: Relocation<'_>,
     ) -> Vec<ShardOutlook> {
+        if cluster.is_watched {
+            return staying(cluster, relocation);
+        }
         if let Some(answers) = self.last_answers(cluster) {
             let outlooks = self.after_relocation(cluster, &answers, relocation).await;
             // A plan is not refused for something that was mended since the last round.
@@ -78,6 +81,13 @@ impl<'a> ClusterAtSites<'a> {
         report: &mut HandoverReport,
     ) -> Result<(), ShardsError> {
         self.check_upgraded()?;
+        let cluster = self.failovers.store.cluster(self.cluster_ref).await?.document;
+        if cluster.is_watched {
+            return match force || staying(&cluster, relocation).is_empty() {
+                true => Ok(()),
+                false => cluster.check_managed(),
+            };
+        }
         let mut step = until_settled(|| self.take_step(relocation, force)).await?;
         if !step.successors.is_empty() {
             hand_over_all(self.failovers, self.cluster_ref, &step.successors, stop, report).await?;
@@ -112,6 +122,7 @@ impl<'a> ClusterAtSites<'a> {
     ) -> Result<(), ShardsError> {
         let Failovers { store, nodes } = self.failovers;
         if let Some(cluster) = store.here(self.cluster_ref).await?.map(|it| it.document)
+            && !cluster.is_watched
             && nodes.options.with(&cluster.settings).automatic_failover
             && cluster
                 .shards
@@ -186,6 +197,9 @@ impl<'a> ClusterAtSites<'a> {
             // A write that changes nothing may not reach the disk.
             if let Some(refusal) = probe.write_refusal {
                 return Err(NodeError::Refused(refusal.reason));
+            }
+            if cluster.is_watched {
+                return Ok(());
             }
             let (engine, access) = nodes.reach(cluster, master)?;
             engine.test_write(&access, *slots).await
@@ -371,4 +385,16 @@ impl<'a> ClusterAtSites<'a> {
         self.failovers.nodes.door(cluster).bar(node, node.is_barred()).await.ok()?;
         (!node.is_barred()).then(|| node.id.clone())
     }
+}
+
+/// The shards of a watched cluster whose masters an evacuation would have to move.
+fn staying(cluster: &Cluster, relocation: Relocation<'_>) -> Vec<ShardOutlook> {
+    let Relocation::Evacuate { site, .. } = relocation else {
+        return vec![];
+    };
+    let obstacle = Some(Obstacle::new(ObstacleKind::NoFailover, Rival::Incumbent.objection()));
+    let masters = cluster.nodes().filter(|(_, it)| it.role == Role::Master && it.is_at(site));
+    masters
+        .map(|(index, _)| ShardOutlook { index, successor: None, obstacle: obstacle.clone() })
+        .collect()
 }

@@ -6,6 +6,7 @@ use portolan_dns::{Attributes, BindingName, DomainName, ServiceName, SiteCode, T
 use portolan_health::Check;
 use portolan_steering::Verification;
 use portolan_types::Message;
+use portolan_types::mode::Mode;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -39,6 +40,9 @@ pub struct NameFailoverSpec {
     /// a CNAME, an ALIAS, or an HTTPS record with addresses.
     #[serde(default)]
     pub replace: bool,
+    /// Whether Portolan manages the zone, or only watches it. If left out, that stays as it is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mode: Option<Mode>,
 }
 
 /// One of those servers.
@@ -72,6 +76,9 @@ pub struct NameFailover {
     /// Whether clients connect to a proxy of the provider, and so follow a failover without waiting for the TTL.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub proxied: bool,
+    /// Whether Portolan only watches the zone, so that the name does not move.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub watched: bool,
     /// The servers, the preferred one first.
     pub servers: Vec<CheckedServer>,
     /// What still needs attention.

@@ -10,7 +10,7 @@ use portolan_dns::{
     PerItem, ProviderError, RecordPage, RecordSet, ZoneName, ZonePage, observe, observe_names,
 };
 use portolan_quota::{Priority, QuotaAccount};
-use portolan_steering_store::{Scope, SteeringError};
+use portolan_steering_store::{Scope, SteeringError, why_unchangeable};
 use portolan_types::{Message, message};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -169,7 +169,20 @@ impl ProviderCalls {
         changes: &[Change],
     ) -> Result<PerItem<Outcome>, ProviderError> {
         let provider = self.charged(self.queue.pacer.quotas.account(Priority::Failover, 0));
-        self.measured("apply", provider.apply(zone, changes)).await
+        self.measured("apply", self.write(&*provider, zone, changes)).await
+    }
+
+    /// The one way in which a change reaches a provider. None does for a zone that is only watched.
+    async fn write(
+        &self,
+        provider: &dyn DnsProvider,
+        zone: &ZoneName,
+        changes: &[Change],
+    ) -> Result<PerItem<Outcome>, ProviderError> {
+        match why_unchangeable(&self.watch.member, zone) {
+            Some(reason) => Err(ProviderError::Conflict(reason)),
+            None => provider.apply(zone, changes).await,
+        }
     }
 
     async fn measured<T>(
@@ -244,7 +257,7 @@ impl DnsProvider for ProviderCalls {
         let provider = self.charged(account.unwrap_or_else(|| quotas.account(ticket.priority, 0)));
         // A provider of single records first reads the zone, page by page.
         let bounded = async {
-            let applying = timeout(self.deadline, provider.apply(zone, changes));
+            let applying = timeout(self.deadline, self.write(&*provider, zone, changes));
             let reason = match self.watch.unless_changed(applying).await {
                 Some(Ok(results)) => return results,
                 Some(Err(_)) => self.overdue(),

@@ -154,6 +154,7 @@ impl Connections {
         stored: &Stored<Binding>,
         zone: ZoneName,
     ) -> Result<Arc<Run>, SteeringError> {
+        self.store.check_managed(&zone)?;
         // Sets the pace of the binding's queue.
         self.connect(name, stored)?;
         let unsealed = self.store.unseal(name, &stored.document)?;

@@ -8,6 +8,7 @@ use portolan_dns::SiteCode;
 use portolan_lines::targets::{Target, TargetId};
 use portolan_lines::{FailBack, Owners, Service, line_news, moves};
 use portolan_steering_store::{EventKind, SnapshotHealth, SteeringSnapshot, keys};
+use portolan_types::mode::Mode;
 use portolan_types::{Message, Revision, message};
 
 use super::patience::postpone;
@@ -81,7 +82,8 @@ pub(crate) fn changed_owners(
             (decided, decision) = (Some((service, before)), Decision::new(before, &after));
         }
         if decision.text.is_some() {
-            news.extend(decision.news.iter().map(|it| (service, it.clone())));
+            let mode = Mode::of(snapshot.is_watched(&service.zone));
+            news.extend(decision.news.iter().map(|it| (service, mode.mark(it.clone()))));
             writes.moved_to.extend_from_slice(&decision.moved_to);
             let revision = stored.map_or(Revision::ZERO, |stored| stored.modified);
             let key = keys::owners(&service.name);

@@ -74,7 +74,8 @@ impl Round<'_> {
         let least = Duration::from_millis(options.interval_ms);
         let ended = self.try_round(scope.clone(), memory).await;
         let interval = memory.until_next(&scope, least);
-        let is_unfinished = ended.is_err() || memory.is_pending_at(&ticket.names);
+        let is_unfinished = ended.is_err()
+            || memory.is_pending_at(&ticket.names) && !self.reconciler.store.is_watched(zone);
         let mut priority = ticket.priority.min(Priority::Change);
         let due = match ended {
             Err(EarlyEnd::GaveWay) => {

@@ -64,7 +64,8 @@ impl ZoneStatuses {
             provider: active.binding.clone(),
             ..ZoneStatus::new(active.copy.zone.clone())
         };
-        Ok(known.filter(|it| it.is_of(active)).unwrap_or_else(unknown))
+        let status = known.filter(|it| it.is_of(active)).unwrap_or_else(unknown);
+        Ok(ZoneStatus { watched: self.store.is_watched(&status.zone), ..status })
     }
 
     /// The status of each copy, as this member knows it while it leads.

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use super::contested::ContestedSets;
 use super::unmanaged::UnmanagedChanges;
+use super::what_if::WhatIf;
 use crate::connections::backoff;
 
 /// A change that was tried and is still due.
@@ -49,6 +50,7 @@ pub(crate) struct ZoneMemory {
     /// Changes in the zone that nobody here asked for.
     pub(crate) unmanaged: UnmanagedChanges,
     pub(crate) contested: ContestedSets,
+    pub(crate) what_if: WhatIf,
     /// The last read of the whole zone.
     whole: Option<FullRead>,
     /// Changes that still have to be made.
@@ -58,6 +60,7 @@ pub(crate) struct ZoneMemory {
 }
 
 /// The changes of a plan, sorted by whether they are made now.
+#[derive(Default)]
 pub(crate) struct SortedChanges {
     pub(crate) due: Vec<Action>,
     /// Changes that wait, and why.
@@ -180,6 +183,7 @@ impl ZoneMemory {
             one_by_one: false,
             unmanaged: UnmanagedChanges::default(),
             contested: ContestedSets::default(),
+            what_if: WhatIf::default(),
             whole: None,
             pending: BTreeMap::new(),
             tried: BTreeMap::new(),

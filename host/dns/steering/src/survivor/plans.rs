@@ -46,7 +46,7 @@ pub(crate) fn plans(snapshot: &SteeringSnapshot) -> BTreeMap<ZoneName, SurvivorP
 fn in_survivor_mode(
     snapshot: &SteeringSnapshot,
 ) -> impl Iterator<Item = (&Stored<Service>, &SurvivorMode)> {
-    let services = snapshot.services.values();
+    let services = snapshot.services.values().filter(|it| !snapshot.is_watched(&it.document.zone));
     let of_sites = services.filter(|stored| matches!(stored.document.target, Target::Sites(_)));
     of_sites.filter_map(|stored| Some((stored, stored.document.survivor.as_ref()?)))
 }

@@ -110,6 +110,16 @@ impl Steering {
         moved: &Moved<'_>,
     ) -> Result<bool, SteeringError> {
         let status = self.reconciler.statuses.of(active).await?;
+        if status.watched {
+            // Other changes may be pending for good.
+            let scope = Scope::Names(moved.sample.clone());
+            let survey = self.reconciler.planner.survey(&active.copy, scope, Stale).await?;
+            return Ok(survey.plan.changes().all(|it| {
+                let [before, after] =
+                    [&it.before, &it.after].map(|set| set.as_ref().map(|set| &set.data.values));
+                before == after
+            }));
+        }
         let changed = self.member().modified(Space::Steering, &keys::history(&active.copy.zone));
         let is_later = changed > moved.revision || status.last_good_ms > Some(moved.noticed_ms);
         Ok(is_later && status.state == ZoneState::InSync)

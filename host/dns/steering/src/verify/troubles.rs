@@ -4,6 +4,7 @@ use portolan_consensus::Consistency;
 use portolan_steering_store::{
     ActiveCopy, CopyIndex, SteeringError, SteeringStore, ZoneCopy, keys,
 };
+use portolan_types::mode::Mode;
 use portolan_types::{Trouble, TroubleKind, message};
 use portolan_verify::{Findings, Verdict};
 
@@ -19,7 +20,9 @@ pub(crate) async fn verification_troubles(
         };
         // The findings on a provider that has left are about to be deleted.
         if let Some(active) = copies.of(&copy.zone).iter().find(|it| it.copy == copy) {
-            open.extend(of_copy(active, &stored?.document));
+            let mode = Mode::of(store.is_watched(&copy.zone));
+            let troubles = of_copy(active, &stored?.document).into_iter();
+            open.extend(troubles.map(|it| Trouble { message: mode.mark(it.message), ..it }));
         }
     }
     Ok(open)

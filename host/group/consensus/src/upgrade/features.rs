@@ -119,6 +119,8 @@ pub enum Feature {
     /// The attributes of records, the plugins that have them, the TTL that clients get, the silence in a verdict,
     /// and the possible loss of a forced move.
     RecordAttributes,
+    /// Clusters, zones and site resources that are only watched.
+    Watching,
 }
 
 impl Feature {
@@ -151,7 +153,7 @@ impl Feature {
             | Self::Timeline
             | Self::SiteResources
             | Self::GroupSettings => 3,
-            Self::NodeIdentity | Self::RecordAttributes => 4,
+            Self::NodeIdentity | Self::RecordAttributes | Self::Watching => 4,
         }
     }
 }

@@ -6,13 +6,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::documents::{PutDocument as _, Stored};
-use portolan_consensus::{Revision, Space, Txn};
+use portolan_consensus::{Feature, Revision, Space, Txn};
 use portolan_keyring::{Sealed, Secrets};
 use portolan_sandbox::Plugin;
 use portolan_site_model::{
     MoveOrder, MoveRequest, ResourceView, SET, SiteEvent, SiteResource, SitesError, check_name,
     in_order,
 };
+use portolan_types::mode::{Mode, needs_upgrade};
 use portolan_types::{Document, Message, ToMessage as _, message, now_ms};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -139,6 +140,9 @@ impl Resources<'_> {
         let (store, fleet) = (&self.0.store, &self.0.forecaster.fleet);
         given.check()?;
         store.check_resources_known("plugin")?;
+        if given.mode == Some(Mode::Watch) && !store.member.has_feature(Feature::Watching) {
+            return Err(SitesError::Conflict(needs_upgrade()));
+        }
         for (instance, place) in &given.placement {
             check_site(self.0, &format!("placement.{instance}.site"), place.site.as_deref())
                 .await?;
@@ -150,7 +154,12 @@ impl Resources<'_> {
         };
         let make = |before: Option<&SealedResource>| {
             let known = before.and_then(|it| it.open(store).ok());
-            let resource = with_kept_secrets(given.clone(), known.clone())?;
+            let mode = given
+                .mode
+                .or(before.and_then(|it| it.resource.mode))
+                .filter(|it| *it == Mode::Watch);
+            let resource =
+                SiteResource { mode, ..with_kept_secrets(given.clone(), known.clone())? };
             bind(&plugin, &resource)?;
             match before.filter(|_| known.as_ref() == Some(&resource)) {
                 Some(same) => Ok(same.clone()),
@@ -214,7 +223,8 @@ impl Resources<'_> {
         request: &MoveRequest,
     ) -> Result<Stored<ResourceView>, SitesError> {
         request.check()?;
-        let (ResourceView { state, .. }, to) = (self.show(name).await?.document, &request.to);
+        let (ResourceView { resource, state }, to) = (self.show(name).await?.document, &request.to);
+        resource.check_managed()?;
         if state.instances.iter().all(|it| it.name != *to && !it.is_at(to)) {
             let message = message!(
                 "site-resource-no-such-instance",

@@ -227,6 +227,9 @@ impl Outlook {
         if stays {
             return Ok(());
         }
+        if !is_loss || assessment.recovery_ms.is_none() {
+            view.resource.check_managed()?;
+        }
         self.check_place(name, target, (book, site), scenario.change != SiteChange::Return);
         self.evidence.needs.push(Need {
             kind: DependencyKind::Resource,

@@ -131,6 +131,7 @@ impl Handle {
 
     /// Returns whether the plugin says that the move may lose data.
     pub(super) async fn send(&self, order: wit::Order) -> Result<bool, SitesError> {
+        self.resource.check_managed()?;
         self.assessed.lock().clear();
         Ok(self.plugin.move_to(order).await.map_err(failed)?.may_lose_data)
     }

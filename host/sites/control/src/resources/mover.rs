@@ -60,6 +60,13 @@ impl Move<'_> {
         let now = handle.refreshed(&states::load(&store.member, name).await?.1, &book).await?;
         if let Some(candidates) = successors(&now) {
             let target = self.admit(&handle, &now, &candidates).await?;
+            handle.resource.check_managed().map_err(|refusal| {
+                SitesError::Conflict(message!(
+                    "site-resource-what-if",
+                    "{target} would have become active, but {refusal}",
+                    target = target.label()
+                ))
+            })?;
             let home = self
                 .leaves
                 .zip(now.active.clone())

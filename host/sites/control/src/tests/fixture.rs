@@ -75,3 +75,10 @@ fn the_resources_of_level_3_are_read_whole() {
     read::<Step>("step");
     read::<ResourceMove>("move");
 }
+
+#[test]
+fn a_watched_resource_of_level_4_is_read_whole() {
+    let stored = json!({"resource": {"name": "db", "plugin": "http", "on_loss": "ask", "mode": "watch"}, "sealed_secrets": ""});
+    let read: crate::catalogue::SealedResource = serde_json::from_value(stored.clone()).unwrap();
+    assert_eq!(json!(read), stored);
+}

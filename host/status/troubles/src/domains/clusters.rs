@@ -11,6 +11,7 @@ use portolan_shards::{
     ClusterStatus, ClusterView, JobState, JobView, LinkState, NodeStatus, NodeView, Outage,
     ShardView, Shards, ShardsError,
 };
+use portolan_types::mode::Mode;
 use portolan_types::{MemberId, Message, Trouble, TroubleKind, message, now_ms};
 
 use crate::conditions::{ConditionSource, Conditions};
@@ -59,7 +60,10 @@ fn troubles(cluster: &ClusterStatus, now_s: u64) -> Vec<Trouble> {
             blocked(node),
         ];
         let faults = faults.into_iter().filter(|_| !is_out_of_service(node));
-        let others = [ahead(node, view.version), node.drained.then(|| drained(name, node))];
+        let others = [
+            ahead(node, view.version).filter(|_| !view.watched),
+            node.drained.then(|| drained(name, node)),
+        ];
         let found = faults.chain(others).flatten();
         found.map(|found| (Message::verbatim(&node.addr), found))
     });
@@ -72,7 +76,7 @@ fn troubles(cluster: &ClusterStatus, now_s: u64) -> Vec<Trouble> {
         certificates.map(|(part, text)| (part, (TroubleKind::ClusterCertificate, text)));
     let found = shards.chain(nodes).chain(jobs).chain(certificates);
     let troubles = found.map(|(part, (kind, text))| {
-        let subject = format!("{name} {part}");
+        let (subject, text) = (format!("{name} {part}"), Mode::of(view.watched).mark(text));
         Trouble::new(kind, subject, message!("status-cluster", "cluster {name}: {text}"))
     });
     troubles.collect()

@@ -8,7 +8,7 @@ use portolan_dns::ZoneName;
 use portolan_lines::{SiteState, names_no_host};
 use portolan_nameserver::{LinesView, served_zones, signed_zones};
 use portolan_steering::{Overview, SiteView, Steering, SteeringError};
-use portolan_types::{MemberId, Message, Trouble, TroubleKind, message};
+use portolan_types::{Joined as _, MemberId, Message, Trouble, TroubleKind, message};
 
 use crate::conditions::{ConditionSource, Conditions};
 
@@ -35,7 +35,10 @@ impl ConditionSource for Dns<'_> {
         ];
         let conditions = Conditions {
             troubles: troubles.into_iter().flatten().collect(),
-            warnings: Vec::from_iter(nameless_checks(steering)),
+            warnings: nameless_checks(steering)
+                .into_iter()
+                .chain(watched_zones(steering))
+                .collect(),
         };
         Ok((overview, conditions))
     }
@@ -69,6 +72,17 @@ impl ConditionSource for Option<LinesView> {
         };
         Ok(((), conditions))
     }
+}
+
+fn watched_zones(steering: &Steering) -> Option<Message> {
+    let zones = Vec::from_iter(steering.store.snapshot().watched.keys().map(Message::verbatim));
+    let named = zones.first_few(3, ", ");
+    (!zones.is_empty()).then(|| {
+        message!(
+            "status-watched-zones",
+            "Portolan only watches these zones, and moves no name there: {named}"
+        )
+    })
 }
 
 /// Checks that releases up to 0.2.0 have stored without a name.

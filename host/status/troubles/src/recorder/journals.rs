@@ -172,14 +172,14 @@ fn unread(ledger: &mut Ledger, state: &State, source: Source, key: &str) -> Opti
     Some(entries.into_iter().map(|it| it.1).collect())
 }
 
-/// Adds a failover or a loss to its incident. Returns the incident that an event belongs to.
+/// Adds a failover, a loss, or what Portolan would have done to its incident. Returns the incident that an event belongs to.
 fn tell_incident(ledger: &mut Ledger, name: &str, event: &Event) -> Option<u64> {
     if event.at_ms + RECENT_MS < ledger.now_ms() {
         return None;
     }
     let index = event.text.number("index");
     let known = ledger.incident_of(name, index);
-    if !is_mishap(event) {
+    if !is_mishap(event) && (event.kind != ClusterEvent::WhatIf || known.is_none()) {
         return known;
     }
     let text = message!("status-cluster", "cluster {name}: {text}", text = event.text);

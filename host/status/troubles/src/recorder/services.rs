@@ -159,7 +159,9 @@ impl Services {
             if let Some((earlier, owners)) =
                 earlier.zip(owners).filter(|(it, now)| it.modified != now.modified)
             {
-                moves.add(service, &earlier.document, &owners.document);
+                if !snapshot.is_watched(&service.zone) {
+                    moves.add(service, &earlier.document, &owners.document);
+                }
                 let until_ms = now_ms + ttl_ms(service) + 1_000;
                 self.former.insert(name.clone(), (earlier.document.clone(), until_ms));
             }

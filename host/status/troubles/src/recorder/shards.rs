@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use portolan_consensus::documents::decode;
 use portolan_consensus::{Revision, Space};
-use portolan_shards::{CLUSTER_PREFIX, ClusterSighting, NodeFailure, ShardSighting};
+use portolan_shards::{CLUSTER_PREFIX, Cluster, ClusterSighting, NodeFailure, ShardSighting};
 use portolan_timeline::{Condition, Fault, Ledger, Subject, SubjectKind};
 use portolan_types::TroubleKind::{self, NodeDown, ShardUnwritable, WritesLost};
+use portolan_types::mode::Mode;
 use portolan_types::{Message, Trouble, message};
 
 use crate::monitor::Domains;
@@ -33,6 +35,12 @@ const FIRST_PROBES_MS: u64 = 10_000;
 
 fn exists(ledger: &Ledger, cluster: &str) -> bool {
     ledger.state().modified(Space::Shards, &format!("{CLUSTER_PREFIX}{cluster}")) != Revision::ZERO
+}
+
+fn mode_of(ledger: &Ledger, cluster: &str) -> Option<Mode> {
+    let key = format!("{CLUSTER_PREFIX}{cluster}");
+    let stored: Cluster = decode(&key, &ledger.state().get(Space::Shards, &key)?.value).ok()?;
+    Some(Mode::of(stored.is_watched))
 }
 
 impl Shards {
@@ -97,7 +105,9 @@ impl Shards {
             shards.iter().enumerate().flat_map(|(index, it)| self.faults(sighting, index, it));
         let mut faults = Vec::from_iter(faults);
         faults.sort_by_key(|(fault, _)| fault.trouble.kind != NodeDown);
-        for (fault, is_confirmed) in faults {
+        let mode = if faults.is_empty() { None } else { mode_of(ledger, cluster) };
+        for (mut fault, is_confirmed) in faults {
+            fault.trouble.message = mode.unwrap_or_default().mark(fault.trouble.message);
             present.insert((fault.trouble.kind, fault.trouble.subject.clone()));
             if is_confirmed {
                 ledger.begin(fault);

@@ -3,6 +3,7 @@
 use portolan_access::{Scope, Target, Verb};
 use portolan_dns::InvalidField;
 use portolan_shards::{ImportRequest, NewNodes, ShardsError, TlsSettings};
+use portolan_types::mode::Mode;
 use portolan_types::{ErrorKind, ToMessage as _, message};
 use schemars::JsonSchema;
 use secrecy::ExposeSecret as _;
@@ -69,6 +70,7 @@ pub(super) async fn run(
     (namespace, name): (&str, &str),
     (seeds, entry): (Seeds, &SectionEntry),
     tls: Option<TlsSettings>,
+    mode: Mode,
 ) -> Result<(), DesiredError> {
     if seeds.nodes.len() > MOST_SEEDS {
         let reason = message!(
@@ -88,7 +90,7 @@ pub(super) async fn run(
         password: password(entry).unwrap_or_default().to_owned().into(),
         ..NewNodes::default()
     };
-    let request = ImportRequest { nodes, tls, sentinel: None };
+    let request = ImportRequest { nodes, tls, sentinel: None, mode };
     let imported = match context.is_rehearsal {
         true => Box::pin(shards.provisioner.rehearse_import(namespace, name, request)).await,
         false => {

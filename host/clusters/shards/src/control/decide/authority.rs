@@ -20,5 +20,5 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, plan: &mut RoundPlan) {
             "no Sentinels with a quorum watch its nodes any more, so Portolan decides on failovers"
         ),
     };
-    plan.events.push((EventKind::Authority, text));
+    plan.events.extend((!plan.cluster.is_watched).then_some((EventKind::Authority, text)));
 }

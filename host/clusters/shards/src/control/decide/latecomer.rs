@@ -7,7 +7,7 @@ use portolan_engine::{LogComparison, Role};
 use portolan_types::{Message, message};
 
 use super::{RoundInputs, RoundPlan, restart};
-use crate::events::writes_lost;
+use crate::events::further_strays;
 use crate::model::{Loss, Node};
 use crate::probed::ProbedShard;
 
@@ -39,7 +39,9 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         return;
     }
     for (node, seen) in shard.nodes().filter(|(it, _)| it.compare_from.is_some()) {
-        let is_moot = node.role == Role::Master || node.needs_resync;
+        // The own writes of a former master were counted by sequence numbers alone.
+        let was_counted = !node.has_synced && node.strayed_at > 0;
+        let is_moot = node.role == Role::Master || node.needs_resync && !was_counted;
         let compared = inputs.evidence(shard).comparisons.get(&node.id);
         if !is_moot && compared.is_none() {
             // If the replica answers and the comparison keeps failing, only a full copy is certain.
@@ -52,19 +54,14 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         plan.cluster.change_node(&node.id, |node| node.compare_from = None);
         if let Some(Some(LogComparison::Diverged { missing, .. })) = compared.filter(|_| !is_moot) {
             plan.cluster.change_node(&node.id, Node::require_resync);
-            if !node.has_synced && node.strayed_at > 0 {
-                // The first count of this former master's writes has rested on sequence numbers alone.
-                let amount = message!(
-                    "cluster-at-least-writes",
-                    "at least {writes} writes",
-                    writes = missing
-                );
-                let cause = message!(
-                    "cluster-went-master-after-replaced",
-                    "{addr} went on as a master after it was replaced",
-                    addr = node.addr
-                );
-                plan.events.push(writes_lost(shard.index, &amount, &cause));
+            if was_counted {
+                let fork = shard.shard.forks.shared_since(node.synced_at).unwrap_or(0);
+                let counted = node.strayed_at.saturating_sub(fork);
+                plan.events.extend(further_strays(
+                    shard.index,
+                    &node.addr,
+                    missing.saturating_sub(counted),
+                ));
                 continue;
             }
             let reason = message!(

@@ -17,8 +17,10 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
     if old.is_appointed() {
         return;
     }
-    let found =
-        chosen_by_sentinels(inputs, shard, plan).or_else(|| promoted_replica(inputs, shard, plan));
+    let found = chosen_by_sentinels(inputs, shard, plan).or_else(|| match cluster.is_watched {
+        true => master_in_fact(inputs, shard),
+        false => promoted_replica(inputs, shard, plan),
+    });
     let Some((new, probe)) = found else {
         return;
     };
@@ -70,9 +72,9 @@ fn promoted_replica<'a>(
     let mut answers = copies.filter_map(|(node, seen)| Some((node, seen.as_ref().ok()?)));
     let (new, probe) = answers.find(|(_, probe)| is_promoted(probe))?;
     let (old, seen) = shard.master()?;
-    let is_watched = subscribed_sentinels(&inputs.observation.seen) > Some(0);
+    let has_sentinels = subscribed_sentinels(&inputs.observation.seen) > Some(0);
     let has_clients = match seen {
-        _ if is_watched || inputs.health.is_down(&old.id) => true,
+        _ if has_sentinels || inputs.health.is_down(&old.id) => true,
         Ok(theirs) => theirs.follows.is_some(),
         Err(_) => {
             plan.undecided.push(new.id.clone());
@@ -80,4 +82,27 @@ fn promoted_replica<'a>(
         }
     };
     has_clients.then_some((new, probe))
+}
+
+/// The node that has taken the master's place in a watched replica set, where nobody demotes a second master.
+fn master_in_fact<'a>(
+    inputs: &RoundInputs<'_>,
+    shard: ProbedShard<'a>,
+) -> Option<(&'a Node, &'a Probe)> {
+    let answers = || shard.nodes().filter_map(|(node, seen)| Some((node, seen.as_ref().ok()?)));
+    let followers =
+        |node: &Node| answers().filter(|(_, it)| it.follows.as_ref() == Some(&node.addr)).count();
+    let (old, seen) = shard.master()?;
+    let is_gone = seen.as_ref().map_or(inputs.health.is_down(&old.id), |it| it.role == Role::Slave);
+    let is_deserted =
+        followers(old) == 0 && inputs.observation.sentinels.master.as_ref() != Some(&old.id);
+    let masters = answers().filter(|(node, probe)| {
+        let has_data = node.has_synced && probe.sequence > 1;
+        let has_clients = match followers(node) {
+            0 => is_gone && has_data,
+            _ => is_gone || is_deserted && has_data,
+        };
+        node.id != old.id && probe.role == Role::Master && has_clients
+    });
+    masters.max_by_key(|(node, probe)| (followers(node), probe.sequence))
 }

@@ -83,8 +83,10 @@ async fn import(stage: &RedisStage, random: &mut StdRng) -> Vec<ServerId> {
     let source = SentinelSource { addr: world.addr(sentinels[0]), ..SentinelSource::default() };
     let sentinel = Some(source).filter(|_| random.random());
     stage.trace.note(format!("{setup:?}; imported from a Sentinel: {}", sentinel.is_some()));
-    let (shards, request) =
-        (stage.shards(), ImportRequest { nodes: stage.new_nodes(), tls: None, sentinel });
+    let (shards, request) = (
+        stage.shards(),
+        ImportRequest { nodes: stage.new_nodes(), sentinel, ..ImportRequest::default() },
+    );
     shards.namespaces.create_namespace(NAMESPACE).await.unwrap();
     shards.provisioner.import_cluster(NAMESPACE, CLUSTER, request).await.unwrap();
     stage.elect(Duration::ZERO);

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_consensus::Consistency;
+use portolan_consensus::{Consistency, Txn};
 use portolan_dns::{Action, ActionKind, DnsProvider as _, DomainName, RecordKey, RecordSet};
 use portolan_lines::targets::Target;
-use portolan_steering_store::{RecordTrouble, Scope, SteeringError, ZoneState};
+use portolan_steering_store::{EventKind, RecordTrouble, Scope, SteeringError, ZoneState};
 use portolan_types::{Message, now_ms};
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
@@ -19,7 +19,8 @@ use super::send::SentChanges;
 use super::{Round, troubles};
 use crate::connections::backoff;
 use crate::planner::{OwnershipIndex, Survey, ended_abnormally};
-use crate::reconciler::zone_memory::ZoneMemory;
+use crate::reconciler::what_if::{WhatIf, release_given_up};
+use crate::reconciler::zone_memory::{SortedChanges, ZoneMemory};
 
 /// What was read of a part of a zone, and when.
 pub(super) struct SurveyedPart {
@@ -109,7 +110,15 @@ impl Round<'_> {
             tracing::warn!(%zone, %binding, %key, reason = reason.as_str(), "record set refused");
         }
         let now = Instant::now();
-        let mut sorted = memory.sort(scope, &survey.plan, now, self.ends_outage());
+        let mut sorted = if self.reconciler.store.is_watched(zone) {
+            release_given_up(&mut survey);
+            self.record_what_if(memory.what_if.compare(scope, &survey.plan, &survey.observed, now))
+                .await?;
+            SortedChanges::default()
+        } else {
+            memory.what_if = WhatIf::default();
+            memory.sort(scope, &survey.plan, now, self.ends_outage())
+        };
         let planned = survey.plan.changes().map(|action| action.key.clone());
         let planned = memory.left(scope, planned);
         self.gauges.planned(self.copy, planned, memory.refused());
@@ -137,6 +146,14 @@ impl Round<'_> {
             unmanaged,
             is_partial,
         }))
+    }
+
+    async fn record_what_if(&self, texts: Vec<Message>) -> Result<(), SteeringError> {
+        let events = Vec::from_iter(texts.into_iter().map(|text| (EventKind::WhatIf, text)));
+        if !events.is_empty() {
+            self.reconciler.store.events().commit(Txn::new(), &events).await?;
+        }
+        Ok(())
     }
 
     /// Tells whether a change ends an outage: it takes a record set away from a server that is down.

@@ -12,7 +12,7 @@ use portolan_site_model::{
 use portolan_steering::connections::ProviderCalls;
 use portolan_steering::{RecordTroubleKind, Steering, SteeringError, ZoneState, holds_addresses};
 use portolan_steering_store::{
-    ActiveCopy, OwnedSets, ProviderDelay, Scope, SteeringSnapshot, keys,
+    ActiveCopy, OwnedSets, ProviderDelay, Scope, SteeringSnapshot, keys, why_unchangeable,
 };
 use portolan_types::{MemberId, Message, ToMessage as _, message};
 
@@ -252,6 +252,7 @@ impl<'a> Providers<'a> {
         for CopyChanges { active, moves } in changes {
             let mut status = self.steering.reconciler.status_of_copy(active).await?;
             failure = failure.or(status.error.filter(|_| status.state == ZoneState::Failing));
+            failure = failure.or_else(|| why_unchangeable(self.steering.member(), &status.zone));
             status.troubles.retain(|it| {
                 matches!(it.kind, RecordTroubleKind::Refused | RecordTroubleKind::Failing)
                     && !it.only_texts

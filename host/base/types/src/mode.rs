@@ -1,0 +1,70 @@
+//! Whether Portolan manages something, or only watches it.
+
+use std::fmt;
+use std::str::FromStr;
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::de::IntoDeserializer as _;
+use serde::{Deserialize, Serialize};
+
+use crate::{Message, message};
+
+/// Whether Portolan may change a cluster, a zone or a site resource.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+#[schemars(rename = "ControlMode")]
+pub enum Mode {
+    /// Portolan carries out what it decides.
+    #[default]
+    Manage,
+    /// Portolan records what it would have done, and changes nothing.
+    Watch,
+}
+
+impl Mode {
+    /// The mode of something that is watched, or is not.
+    pub fn of(is_watched: bool) -> Self {
+        if is_watched { Self::Watch } else { Self::Manage }
+    }
+
+    /// The text of an event or a trouble, with a mark if Portolan does not act on it.
+    pub fn mark(self, text: Message) -> Message {
+        match self {
+            Self::Manage => text,
+            Self::Watch => message!("mode-only-watched", "{text} (Portolan only watches)"),
+        }
+    }
+}
+
+impl FromStr for Mode {
+    type Err = serde::de::value::Error;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        Self::deserialize(text.into_deserializer())
+    }
+}
+
+impl fmt::Display for Mode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
+
+/// The request that changes a mode.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ModeChange {
+    /// The new mode.
+    pub mode: Mode,
+}
+
+/// Why nothing can be watched while a member of an earlier release may become the leader.
+pub fn needs_upgrade() -> Message {
+    message!("mode-needs-upgrade", "the mode `watch` needs all members to be upgraded")
+}
+
+/// A time in the comparison of what happened with what Portolan would have done, such as `1.4`.
+pub fn seconds(time: Duration) -> String {
+    format!("{:.1}", time.as_secs_f64())
+}

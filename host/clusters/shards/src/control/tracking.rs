@@ -1,0 +1,32 @@
+//! Keeps the stored topology of a watched cluster like that of its nodes, while somebody else changes its members and slots.
+
+use std::time::Duration;
+
+use portolan_consensus::Worker;
+use tokio::time::Instant;
+
+use super::until_needed;
+use crate::names::ClusterRef;
+use crate::shards::Shards;
+
+/// How often the store is asked whether the rounds have seen a later version at a node.
+const LOOK: Duration = Duration::from_millis(500);
+/// How often the topologies are compared in any case. Nodes that gossip have no version.
+const COMPARE_EVERY: Duration = Duration::from_secs(5);
+
+/// Never returns.
+pub(super) async fn run(shards: &Shards, cluster_ref: &ClusterRef, worker: Worker) {
+    let mut due = Instant::now();
+    loop {
+        until_needed(&shards.store, cluster_ref, LOOK, &worker, |it| it.is_watched).await;
+        let Ok(Some(stored)) = shards.store.here(cluster_ref).await else {
+            continue;
+        };
+        if Instant::now() >= due
+            || stored.document.nodes().any(|(_, it)| it.version_ahead.is_some())
+        {
+            worker.report(&Box::pin(shards.provisioner.track(cluster_ref, &stored.document)).await);
+            due = Instant::now() + COMPARE_EVERY;
+        }
+    }
+}

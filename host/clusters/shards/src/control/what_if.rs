@@ -1,0 +1,106 @@
+//! Compares what happens to the masters of a watched cluster with what Portolan would have done. Pure: times are arguments.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use portolan_engine::{NodeAddr, NodeId, Role};
+use portolan_types::mode::seconds;
+use portolan_types::{Message, message};
+use tokio::time::Instant;
+
+use super::decide::watch::Successors;
+use crate::model::{Cluster, Node};
+use crate::probed::{ProbeResult, ProbedShard};
+
+/// The failures of masters that have not ended yet, by the id of their shard.
+#[derive(Default)]
+pub(super) struct WhatIf(BTreeMap<u64, Failure>);
+
+struct Failure {
+    master: NodeId,
+    /// When the first probe began that the master has failed.
+    since: Instant,
+    /// The replica that Portolan would have promoted, and how long after that probe.
+    successor: Option<(NodeAddr, Duration)>,
+}
+
+impl WhatIf {
+    /// Takes in a round that has lasted from `began` until `now`, and returns the texts of its events.
+    pub(super) fn compare(
+        &mut self,
+        cluster: &Cluster,
+        seen: &[ProbeResult],
+        successors: &Successors,
+        (began, now): (Instant, Instant),
+    ) -> Vec<Message> {
+        let (mut earlier, mut texts) = (std::mem::take(&mut self.0), vec![]);
+        for shard in cluster.probed(seen).filter(|_| cluster.is_watched) {
+            let (Some((master, seen)), id) = (shard.master(), shard.shard.id) else {
+                continue;
+            };
+            let serves =
+                seen.as_ref().is_ok_and(|it| it.role == Role::Master && it.write_refusal.is_none());
+            let is_well = serves && !successors.contains_key(&id);
+            let mut failure = match earlier.remove(&id) {
+                Some(failure) if is_well || failure.master != master.id => {
+                    texts.extend(failure.outcome(shard, master, now));
+                    continue;
+                }
+                Some(failure) => failure,
+                // A master that has just become a replica has handed over.
+                None if is_well || seen.as_ref().is_ok_and(|it| it.role == Role::Slave) => continue,
+                None => Failure { master: master.id.clone(), since: began, successor: None },
+            };
+            if let Some(addr) = successors.get(&id).filter(|_| failure.successor.is_none()) {
+                failure.successor = Some((addr.clone(), now - failure.since));
+                texts.push(message!(
+                    "cluster-what-if-fails",
+                    "{addr}, the master of shard {index}, has failed. {ours}",
+                    addr = master.addr,
+                    index = shard.index,
+                    ours = failure.decision(master)
+                ));
+            }
+            self.0.insert(id, failure);
+        }
+        texts
+    }
+}
+
+impl Failure {
+    /// How the failure has ended with this `master`; none if nobody has acted, and Portolan would not have either.
+    fn outcome(&self, shard: ProbedShard<'_>, master: &Node, now: Instant) -> Option<Message> {
+        let (addr, index) = (&master.addr, shard.index);
+        let (after, ours) = (seconds(now - self.since), self.decision(master));
+        Some(match (master.id == self.master, shard.cluster.is_left_to_sentinels) {
+            (true, _) if self.successor.is_none() => return None,
+            (true, _) => message!(
+                "cluster-what-if-returned",
+                "{addr} served shard {index} again after {after} s, without a failover. {ours}"
+            ),
+            (false, true) => message!(
+                "cluster-what-if-sentinel",
+                "Sentinel promoted {addr} in shard {index} after {after} s. {ours}"
+            ),
+            (false, false) => message!(
+                "cluster-what-if-promoted",
+                "{addr} was promoted in shard {index} after {after} s. {ours}"
+            ),
+        })
+    }
+
+    /// What Portolan would have done, as a sentence that follows one about `named`.
+    fn decision(&self, named: &Node) -> Message {
+        match self.successor.as_ref().map(|(addr, time)| (addr, seconds(*time))) {
+            None => message!("cluster-what-if-waited", "Portolan would not have acted by then."),
+            Some((addr, after)) if *addr == named.addr => message!(
+                "cluster-what-if-same",
+                "Portolan would have promoted the same node after {after} s."
+            ),
+            Some((addr, after)) => message!(
+                "cluster-what-if-other",
+                "Portolan would have promoted {addr} after {after} s."
+            ),
+        }
+    }
+}

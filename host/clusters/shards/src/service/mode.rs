@@ -1,0 +1,274 @@
+//! Takes a watched cluster over, and goes back to watching it.
+
+use futures_util::future::join_all;
+use portolan_consensus::Feature;
+use portolan_consensus::documents::until_settled;
+use portolan_engine::{ClusterState, EngineKind, Role, check_identity, replaced_settings};
+use portolan_types::mode::{Mode, needs_upgrade};
+use portolan_types::{Joined as _, Message, message};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{Provisioner, PushReport};
+use crate::control::Readings;
+use crate::error::ShardsError;
+use crate::events::{EventKind, NewEvent};
+use crate::migration::JobState;
+use crate::model::{Cluster, Node, Rival};
+use crate::names::ClusterRef;
+use crate::probed::ProbeResult;
+
+/// What managing a cluster means for its servers.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct TakeoverPreview {
+    /// Its mode now.
+    pub mode: Mode,
+    /// What Portolan changes at the servers while it manages them.
+    pub changes: Vec<Message>,
+    /// Why it cannot be taken over now.
+    pub obstacles: Vec<Message>,
+}
+
+impl Provisioner {
+    /// What a takeover would change. The nodes are only probed.
+    pub async fn preview(
+        &self,
+        namespace: &str,
+        name: &str,
+    ) -> Result<TakeoverPreview, ShardsError> {
+        let cluster = self.store.find(namespace, name).await?.1.document;
+        let obstacles = match cluster.is_watched {
+            true => obstacles(&cluster, &self.nodes.probe_all(&cluster).await),
+            false => vec![],
+        };
+        Ok(TakeoverPreview {
+            mode: Mode::of(cluster.is_watched),
+            changes: changes(&cluster),
+            obstacles,
+        })
+    }
+
+    /// Changes the mode of a cluster. Roles, slots and data stay as they are. None if the cluster has that mode already.
+    pub async fn set_mode(
+        &self,
+        namespace: &str,
+        name: &str,
+        mode: Mode,
+    ) -> Result<Option<PushReport>, ShardsError> {
+        let (cluster_ref, stored) = self.store.find(namespace, name).await?;
+        self.check_mode(mode)?;
+        match mode {
+            _ if mode == Mode::of(stored.document.is_watched) => Ok(None),
+            Mode::Manage => Box::pin(self.take_over(&cluster_ref, stored.document)).await.map(Some),
+            Mode::Watch => Box::pin(self.step_back(&cluster_ref)).await.map(Some),
+        }
+    }
+
+    /// An error unless every member would keep to this mode.
+    pub fn check_mode(&self, mode: Mode) -> Result<(), ShardsError> {
+        match mode == Mode::Manage || self.store.group.supports(Feature::Watching) {
+            true => Ok(()),
+            false => Err(ShardsError::Conflict(needs_upgrade())),
+        }
+    }
+
+    /// Like an import, a takeover is the operator's word that the servers which answer now are the nodes.
+    async fn take_over(
+        &self,
+        cluster_ref: &ClusterRef,
+        mut cluster: Cluster,
+    ) -> Result<PushReport, ShardsError> {
+        if cluster.mode.is_sharded() {
+            self.await_agreement(&cluster).await;
+            self.track(cluster_ref, &cluster).await?;
+            cluster = self.store.cluster(cluster_ref).await?.document;
+            self.nothing_open(&cluster).await?;
+        }
+        let seen = self.nodes.probe_all(&cluster).await;
+        let answers = Vec::from_iter(
+            cluster
+                .nodes()
+                .zip(&seen)
+                .filter_map(|((_, node), seen)| Some((node, seen.as_ref().ok()?))),
+        );
+        let nodes = Vec::from_iter(answers.iter().map(|(node, _)| *node));
+        let mut refusals = obstacles(&cluster, &seen);
+        let blockers = Vec::from_iter(nodes.iter().map(|node| self.nodes.blocker(&cluster, node)));
+        refusals.extend(join_all(blockers).await.into_iter().flatten());
+        if !refusals.is_empty() {
+            return Err(ShardsError::Conflict(refusals.first_few(3, "; ")));
+        }
+        if !cluster.mode.is_sharded() {
+            self.remove_other_tags(&Cluster { is_watched: false, ..cluster.clone() }, &nodes)
+                .await?;
+        }
+        let managed = self.store.update(cluster_ref, |now| {
+            if now.version != cluster.version {
+                return Err(ShardsError::Conflict(still_changing()));
+            }
+            now.is_watched = false;
+            for (node, probe) in &answers {
+                now.change_node(&node.id, |node| node.adopted.clone_from(&probe.process));
+            }
+            Ok(vec![event(Mode::Manage)])
+        });
+        let managed = managed.await?;
+        let mut push = self.nodes.push_to_all(cluster_ref, &managed, false).await;
+        push.warnings.extend(managed.rival().map(Rival::objection));
+        push.warnings.extend(self.rehearse_new(cluster_ref, &managed).await);
+        Ok(push)
+    }
+
+    /// Removes the tags that another group has left at the nodes of a replica set.
+    async fn remove_other_tags(
+        &self,
+        cluster: &Cluster,
+        nodes: &[&Node],
+    ) -> Result<(), ShardsError> {
+        let mut tagged = vec![];
+        for node in nodes {
+            let probe =
+                self.nodes.ask(cluster, node).await.map_err(ShardsError::node(&node.addr))?;
+            tagged.extend(check_identity(&node.id, &probe).is_err().then_some(*node));
+        }
+        self.inspector.remove_stale_tags(cluster, tagged).await
+    }
+
+    async fn step_back(&self, cluster_ref: &ClusterRef) -> Result<PushReport, ShardsError> {
+        let readings = Readings::load(&self.store, cluster_ref).await;
+        let managed = until_settled(|| async {
+            let (stored, (_, queue)) =
+                tokio::try_join!(self.store.cluster(cluster_ref), self.store.queue(cluster_ref))?;
+            let is_migrating =
+                queue.jobs.iter().any(|it| it.state.is_under_way() || it.state == JobState::Queued);
+            if is_migrating || is_failing_over(&stored.document) {
+                return Err(ShardsError::Conflict(still_changing()));
+            }
+            self.store
+                .amend(cluster_ref, &stored, watched(&stored.document), &[event(Mode::Watch)])
+                .await?;
+            Ok(stored.document)
+        });
+        let managed = managed.await?;
+        let mut warnings = self.nodes.release_all(&managed, &readings).await;
+        warnings.extend(managed.leaving.iter().map(|node| {
+            message!(
+                "cluster-left-undetached",
+                "{addr} was removed while it was down, and still takes itself for a node",
+                addr = node.addr
+            )
+        }));
+        Ok(PushReport { version: managed.version, warnings, ..PushReport::default() })
+    }
+}
+
+fn event(mode: Mode) -> NewEvent {
+    let text = match mode {
+        Mode::Manage => message!("cluster-now-managed", "Portolan manages the cluster from now on"),
+        Mode::Watch => {
+            message!("cluster-now-watched", "Portolan only watches the cluster from now on")
+        }
+    };
+    (EventKind::Authority, text)
+}
+
+fn still_changing() -> Message {
+    message!(
+        "cluster-mode-while-changing",
+        "a failover or a migration has not ended yet; try again afterwards"
+    )
+}
+
+fn is_failing_over(cluster: &Cluster) -> bool {
+    cluster.nodes().any(|(_, node)| node.is_appointed())
+        || cluster
+            .shards
+            .iter()
+            .any(|it| it.is_handing_over() || cluster.uses_gossip() && it.is_switching)
+}
+
+/// A cluster without the notes on what Portolan has set at its nodes, or was still going to do there.
+fn watched(managed: &Cluster) -> Cluster {
+    let mut cluster =
+        Cluster { is_watched: true, min_replicas: None, leaving: vec![], ..managed.clone() };
+    for node in cluster.shards.iter_mut().flat_map(|shard| &mut shard.nodes) {
+        (node.is_kept_from_elections, node.is_volatile) = (false, false);
+        node.originals.clear();
+    }
+    cluster
+}
+
+/// The nodes whose role a takeover would change.
+fn obstacles(cluster: &Cluster, seen: &[ProbeResult]) -> Vec<Message> {
+    let found = cluster.nodes().zip(seen).filter_map(|((index, node), seen)| {
+        let (addr, shard) = (&node.addr, &cluster.shards[index]);
+        match seen {
+            Err(error) => (node.role == Role::Master).then(|| message!("{addr} {error}")),
+            Ok(probe) if matches!(probe.cluster_state, ClusterState::At(at) if at > cluster.version) => Some(still_changing()),
+            Ok(probe) => (!shard.is_settled_for(node, probe)).then(|| {
+                message!(
+                    "cluster-takeover-would-change-role",
+                    "{addr} does not have its role in shard {index}, and a takeover could overwrite its data; give it that role, or stop it"
+                )
+            }),
+        }
+    });
+    found.collect()
+}
+
+fn changes(cluster: &Cluster) -> Vec<Message> {
+    let is_set = !cluster.mode.is_sharded();
+    let mut names = replaced_settings(
+        cluster.engine,
+        cluster.mode,
+        cluster.settings.min_replicas_to_write.is_some(),
+    );
+    names.extend((is_set && cluster.engine == EngineKind::Redis).then_some("proc-title-template"));
+    let is_barring = cluster.uses_gossip() && cluster.nodes().any(|(_, it)| it.is_barred());
+    names.extend(is_barring.then_some("cluster-replica-no-failover"));
+    let names = Vec::from_iter(names.iter().map(|name| format!("`{name}`"))).join(", ");
+    let settings = (!names.is_empty()).then(|| {
+        message!(
+            "cluster-preview-settings",
+            "The nodes get other values for {names}, and their own back when Portolan leaves."
+        )
+    });
+    let file = is_set.then(|| {
+        message!("cluster-preview-rewrite", "Each node rewrites its configuration file. Redis and Valkey then add a line `user default`, which stays.")
+    });
+    let roles = message!(
+        "cluster-preview-roles",
+        "A master that fails is replaced and fenced, and a node that leaves its role gets it back."
+    );
+    let restraints = match cluster.engine {
+        EngineKind::Redis => message!(
+            "cluster-preview-redis-holds",
+            "While a master may have lost data, `masterauth` and `repl-diskless-sync-delay` keep its replicas from copying it."
+        ),
+        EngineKind::Kvrocks => message!(
+            "cluster-preview-kvrocks-holds",
+            "While a master may have lost data, its replicas follow no master."
+        ),
+    };
+    let copies = cluster.nodes().filter(|(_, it)| it.needs_resync).map(|(_, node)| {
+        message!(
+            "cluster-preview-copy",
+            "{addr} gets a full copy in place of its data.",
+            addr = node.addr
+        )
+    });
+    let balancing = cluster.automatic.as_ref().map(|it| {
+        message!(
+            "cluster-preview-balancing",
+            "The policy {policy} moves slots between the shards.",
+            policy = it.policy
+        )
+    });
+    settings
+        .into_iter()
+        .chain(file)
+        .chain([roles, restraints])
+        .chain(copies)
+        .chain(balancing)
+        .collect()
+}

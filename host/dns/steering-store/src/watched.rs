@@ -1,0 +1,69 @@
+//! The zones that Portolan only watches.
+
+use portolan_consensus::documents::encode;
+use portolan_consensus::{Consistency, Feature, Member, Space, Txn};
+use portolan_dns::ZoneName;
+use portolan_types::mode::{Mode, needs_upgrade};
+use portolan_types::{Document, Message, Revision, message, now_ms};
+use serde::{Deserialize, Serialize};
+
+use crate::{ApplyRequest, SteeringError, SteeringStore, keys};
+
+/// Exists while no provider may get a change for a zone.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WatchedZone {}
+
+impl Document for WatchedZone {}
+
+/// Why a zone may not be changed, as far as this member knows; none if Portolan manages it.
+pub fn why_unchangeable(member: &Member, zone: &ZoneName) -> Option<Message> {
+    (member.modified(Space::Steering, &keys::watched(zone)) != Revision::ZERO).then(|| {
+        message!(
+            "dns-zone-is-only-watched",
+            "Portolan only watches the zone {zone}; take it over with `portolan dns zone set {zone} --mode manage`"
+        )
+    })
+}
+
+impl SteeringStore {
+    /// Whether Portolan only watches a zone, as far as this member knows.
+    pub fn is_watched(&self, zone: &ZoneName) -> bool {
+        why_unchangeable(&self.member, zone).is_some()
+    }
+
+    /// An error if Portolan only watches a zone.
+    pub fn check_managed(&self, zone: &ZoneName) -> Result<(), SteeringError> {
+        why_unchangeable(&self.member, zone).map_or(Ok(()), |why| Err(SteeringError::Conflict(why)))
+    }
+
+    /// Changes the mode of a zone, and asks for a round. The zone needs no provider yet.
+    pub async fn set_mode(&self, zone: &ZoneName, mode: Mode) -> Result<(), SteeringError> {
+        let key = keys::watched(zone);
+        let stored = self.load::<WatchedZone>(&key, Consistency::Linearizable).await?;
+        let txn = match mode {
+            _ if mode == Mode::of(stored.is_some()) => return Ok(()),
+            Mode::Manage => Txn::new().delete(Space::Steering, key),
+            Mode::Watch if self.member.has_feature(Feature::Watching) => {
+                Txn::new().put(Space::Steering, key, encode(&WatchedZone {}))
+            }
+            Mode::Watch => return Err(SteeringError::Conflict(needs_upgrade())),
+        };
+        let round = ApplyRequest { at_ms: now_ms(), provider: None };
+        self.commit(txn.put(Space::Steering, keys::apply(zone), encode(&round))).await?;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_consensus::documents::decode;
+
+    use super::*;
+
+    #[test]
+    fn the_document_of_feature_level_4_is_found_and_read() {
+        let key = keys::watched(&ZoneName::parse("example.com").unwrap());
+        assert_eq!(key, "watched/example.com");
+        decode::<WatchedZone>(&key, br#"{"version": 1, "document": {}}"#).unwrap();
+    }
+}

@@ -1,0 +1,104 @@
+//! Compares what happens in a watched zone with what Portolan would have done. Pure: times are arguments.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use portolan_dns::{ActionKind, Observation, Plan, RecordData, RecordKey};
+use portolan_steering_store::Scope;
+use portolan_types::mode::seconds;
+use portolan_types::{Message, message};
+use tokio::time::Instant;
+
+use crate::planner::Survey;
+
+/// How many record sets the events of one round name.
+const NAMED: usize = 10;
+
+/// The changes that Portolan would have made, and that are still due.
+#[derive(Default)]
+pub(crate) struct WhatIf(BTreeMap<RecordKey, Unmade>);
+
+struct Unmade {
+    /// What the provider had at the last round.
+    found: Option<RecordData>,
+    wanted: Option<RecordData>,
+    since: Instant,
+}
+
+impl WhatIf {
+    /// Takes in the plan for a part of the zone, and returns the texts of its events.
+    pub(crate) fn compare(
+        &mut self,
+        scope: &Scope,
+        plan: &Plan,
+        observed: &Observation,
+        now: Instant,
+    ) -> Vec<Message> {
+        let found = |key: &RecordKey| observed.sets.get(key).map(|set| &set.data);
+        let mut due = BTreeMap::from_iter(
+            plan.changes().map(|it| (&it.key, it.after.as_ref().map(|set| &set.data))),
+        );
+        let mut texts = Vec::new();
+        self.0.retain(|key, unmade| {
+            if !scope.has(&key.name) {
+                return true;
+            }
+            let (ours, after) = (|| shown(unmade.wanted.as_ref()), || seconds(now - unmade.since));
+            if found(key) != unmade.found.as_ref() {
+                texts.push(message!(
+                    "dns-what-if-others",
+                    "somebody else has set {key} to {theirs}. Portolan would have set it to {ours} up to {after} s earlier.",
+                    theirs = shown(found(key)),
+                    ours = ours(),
+                    after = after()
+                ));
+                unmade.found = found(key).cloned();
+            } else if !due.contains_key(key) {
+                texts.push(message!(
+                    "dns-what-if-unneeded",
+                    "{key} needs no change any more. Portolan would have set it to {ours} for {after} s.",
+                    ours = ours(),
+                    after = after()
+                ));
+            }
+            due.get(key) == Some(&unmade.wanted.as_ref())
+        });
+        due.retain(|key, _| !self.0.contains_key(key));
+        for (key, wanted) in due {
+            texts.push(message!(
+                "dns-what-if-change",
+                "Portolan would have changed {key} from {theirs} to {ours}.",
+                theirs = shown(found(key)),
+                ours = shown(wanted)
+            ));
+            self.0.insert(
+                key.clone(),
+                Unmade { found: found(key).cloned(), wanted: wanted.cloned(), since: now },
+            );
+        }
+        if texts.len() > NAMED {
+            let (more, zone) = (texts.split_off(NAMED).len(), &plan.zone);
+            texts.push(message!(
+                "dns-what-if-more",
+                "{more} more such events in {zone} are left out; see `portolan dns preview`"
+            ));
+        }
+        texts
+    }
+}
+
+/// Releases the record sets that are no longer desired, unless others take their place. Their deletion would otherwise wait for
+/// a takeover, long after the trial of a name has ended.
+pub(crate) fn release_given_up(survey: &mut Survey) {
+    let Plan { actions, forgotten, .. } = &mut survey.plan;
+    let created = actions.iter().filter(|it| it.kind == ActionKind::Create).map(|it| &it.key.name);
+    let in_use =
+        BTreeSet::from_iter(created.chain(survey.services.iter().map(|(name, _)| name)).cloned());
+    let given_up = actions
+        .extract_if(.., |it| it.kind == ActionKind::Delete && !in_use.contains(&it.key.name));
+    forgotten.extend(given_up.map(|it| it.key));
+    survey.plan.confirmed.retain(|key, _| !survey.plan.forgotten.contains(key));
+}
+
+fn shown(data: Option<&RecordData>) -> Message {
+    data.map_or_else(|| message!("dns-what-if-nothing", "nothing"), Message::verbatim)
+}

@@ -1,0 +1,264 @@
+//! A cluster that Portolan only watches, judged by what its servers count and keep.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use portolan_tests::{Flavour, RedisOptions, RedisSentinel, RedisServer, needs_kvrocks};
+use serde_json::json;
+
+use crate::replica_sets::by_hand;
+use crate::scene::{Scene, as_sentinels, assert_refused, brisk, portolan, throughout};
+use crate::stage::{CLUSTER, kvrocks};
+
+/// What the manual asks for a user who can change nothing.
+const READER: &str =
+    "on >secret allchannels +ping +info +config|get +client|setname +pubsub|numsub +psubscribe";
+
+fn redis() -> RedisOptions {
+    RedisOptions::standalone(Flavour::Redis7).with_config_file()
+}
+
+async fn watched(options: &RedisOptions, count: usize) -> Scene {
+    let nodes = by_hand(options, count).await;
+    for node in &nodes {
+        node.call(&["CONFIG", "RESETSTAT"]).await;
+    }
+    let mut scene = Scene::unmanaged(as_sentinels(1), nodes).await;
+    portolan(
+        &scene.group,
+        &format!("cluster import ns/c --nodes {} --mode watch", scene.nodes[0].addr()),
+    )
+    .await;
+    scene.write(20).await;
+    scene.all_follow(0).await;
+    scene.all_up().await;
+    scene
+}
+
+/// Fails if a server has got, or refused, a command other than the story's `SET`, those of replication, and those that read.
+async fn has_only_been_read(node: &RedisServer) {
+    const HARMLESS: &str = "set get mget keys scan select dbsize \
+        ping info psync replconf hello auth config|resetstat config|get client|setname client|setinfo \
+        acl|list acl|cat module|list function|list command|list command|count command|info \
+        cluster|info cluster|myid cluster|nodes cluster|slots readonly";
+    let statistics = node.call(&["INFO", "commandstats"]).await.text().to_owned();
+    let names = statistics.lines().filter_map(|it| it.strip_prefix("cmdstat_")?.split(':').next());
+    let others =
+        BTreeSet::from_iter(names.filter(|name| !HARMLESS.split(' ').any(|it| it == *name)));
+    assert!(statistics.contains("cmdstat_info") && others.is_empty(), "{others:?}");
+}
+
+async fn says_what_if(scene: &Scene, words: &str) -> String {
+    scene
+        .until(&format!("an event says {words:?}"), async || {
+            let text = scene.told("what-if").await;
+            text.contains(words).then(|| text.clone()).ok_or(text)
+        })
+        .await
+}
+
+async fn settings(node: &RedisServer) -> Vec<String> {
+    let names: &[&str] = match node.flavour() {
+        Flavour::Kvrocks => &["migrate-pipeline-size", "migrate-sequence-gap"],
+        _ => {
+            &["proc-title-template", "masterauth", "min-replicas-to-write", "min-replicas-max-lag"]
+        }
+    };
+    futures_util::future::join_all(names.iter().map(|name| node.config(name))).await
+}
+
+#[tokio::test]
+async fn no_fault_and_no_request_sends_a_command() {
+    let mut scene = watched(&redis(), 2).await;
+    scene.set(json!({"min_replicas_to_write": 1})).await;
+    assert_refused(&scene.fail_over(0, json!({"force": true})).await, "only watches");
+    assert_refused(
+        &scene.client().post(&format!("{CLUSTER}/sync?force=true"), &json!({})).await,
+        "only watches",
+    );
+    let preview = portolan(&scene.group, "cluster preview ns/c").await;
+    assert!(
+        preview.contains("proc-title-template") && preview.contains("min-replicas-to-write"),
+        "{preview}"
+    );
+    has_only_been_read(&scene.nodes[0]).await;
+
+    scene.nodes[0].kill();
+    says_what_if(&scene, &format!("would have promoted {}", scene.nodes[1].addr())).await;
+    let trouble = scene.trouble("node-down").await;
+    assert!(trouble.contains("only watches"), "{trouble}");
+    scene.nodes[0].wipe();
+    scene.nodes[0].restart().await;
+    says_what_if(&scene, "without a failover").await;
+    scene.event("writes-lost").await;
+    scene.all_follow(0).await;
+    scene.group.members[0].stop().await;
+    scene.group.members[0].start_ready().await;
+    portolan(&scene.group, "cluster delete ns/c").await;
+    for node in &scene.nodes {
+        has_only_been_read(node).await;
+    }
+}
+
+#[tokio::test]
+async fn a_user_who_can_change_nothing_sees_the_failover_of_sentinels_compared() {
+    let nodes = by_hand(&redis(), 2).await;
+    for node in &nodes {
+        let line = format!("ACL SETUSER reader {READER}");
+        assert_eq!(node.call(&Vec::from_iter(line.split(' '))).await.text(), "OK");
+    }
+    let _sentinels = RedisSentinel::watching(&nodes, "c", 3, Duration::from_secs(8)).await;
+    let mut scene = Scene::unmanaged(as_sentinels(1), nodes).await;
+    let request = json!({"nodes": [scene.nodes[0].addr()], "username": "reader", "password": "secret", "mode": "watch"});
+    scene.answers(201, "POST", "/import", request).await;
+    scene.write(20).await;
+    scene.all_follow(0).await;
+    scene.is_calm().await;
+    let refusal = scene.answers(409, "PUT", "/mode", json!({"mode": "manage"})).await;
+    assert!(refusal.body.contains("ACL SETUSER reader"), "{}", refusal.body);
+
+    scene.nodes[0].kill();
+    scene.is_master(0, 1).await;
+    let compared =
+        says_what_if(&scene, &format!("Sentinel promoted {}", scene.nodes[1].addr())).await;
+    assert!(compared.contains("would have promoted the same node"), "{compared}");
+    scene
+        .until("the incident has the comparison", async || {
+            let list = portolan(&scene.group, "incident list --json").await;
+            let number = &serde_json::from_str::<serde_json::Value>(&list).unwrap()["incidents"][0]
+                ["number"];
+            let shown = portolan(
+                &scene.group,
+                &format!("incident show {} --json", number.as_u64().ok_or(list)?),
+            )
+            .await;
+            shown.contains(&compared).then_some(()).ok_or(shown)
+        })
+        .await;
+    scene.nodes[0].restart().await;
+    scene.all_follow(1).await;
+    scene.is_calm().await;
+}
+
+async fn a_set_is_taken_over_and_given_back(options: RedisOptions) {
+    let mut scene = watched(&options, 2).await;
+    let own = settings(&scene.nodes[0]).await;
+    scene.nodes[1].call(&["SLAVEOF", "NO", "ONE"]).await;
+    let refusal = scene.answers(409, "PUT", "/mode", json!({"mode": "manage"})).await;
+    assert!(refusal.body.contains("could overwrite its data"), "{}", refusal.body);
+    scene.nodes[0].replicate(&scene.nodes[1]).await;
+    scene.all_follow(1).await;
+
+    let load = scene.load(Duration::from_millis(5)).await;
+    portolan(&scene.group, "cluster set ns/c --mode manage").await;
+    assert_ne!(settings(&scene.nodes[0]).await, own);
+    scene.hand_over(0, 0).await;
+    scene.has_served(load).await;
+    scene.all_follow(0).await;
+
+    portolan(&scene.group, "cluster set ns/c --mode watch").await;
+    scene.probed().await;
+    assert_eq!(settings(&scene.nodes[0]).await, own);
+    scene.nodes[0].kill();
+    says_what_if(&scene, "would have promoted").await;
+    assert_eq!(scene.nodes[1].info("master_port").await, Some(scene.nodes[0].port().to_string()));
+    assert_eq!(settings(&scene.nodes[1]).await, own);
+}
+
+#[tokio::test]
+async fn a_redis_set_is_taken_over_and_given_back() {
+    a_set_is_taken_over_and_given_back(redis()).await;
+}
+
+#[tokio::test]
+async fn a_kvrocks_set_is_taken_over_and_given_back() {
+    needs_kvrocks!();
+    a_set_is_taken_over_and_given_back(RedisOptions::standalone(Flavour::Kvrocks)).await;
+}
+
+#[tokio::test]
+async fn the_last_copy_outlasts_a_time_of_watching() {
+    let mut scene = Scene::replica_set(&redis(), 2).await;
+    scene.set(json!({"automatic_failover": false})).await;
+    scene.write(20).await;
+    scene.all_follow(0).await;
+    scene.nodes[0].kill();
+    scene.nodes[0].wipe();
+    scene.refusal("switched off").await;
+    let said = portolan(&scene.group, "cluster set ns/c --mode watch").await;
+    assert!(said.contains("may have the last copy"), "{said}");
+    scene.nodes[0].restart().await;
+    scene.refusal("came back").await;
+    portolan(&scene.group, "cluster set ns/c --mode manage --automatic-failover true").await;
+    scene.all_follow(1).await;
+    assert_eq!(scene.missing().await, 0);
+}
+
+/// One group manages the cluster, as another controller would, and a second one watches it.
+async fn another_controller_is_followed(options: RedisOptions) {
+    let mut owner = Scene::new(&options, 2, 2).await;
+    owner.set(json!({"automatic_failover": false})).await;
+    owner.write(20).await;
+    let watcher = Scene::unmanaged(brisk(), vec![]).await;
+    watcher.answers(201, "POST", "/import", json!({"nodes": owner.seeds(), "mode": "watch"})).await;
+    let slot = json!({"slot": 5, "target": 1});
+    watcher.answers(409, "POST", "/migrate", slot.clone()).await;
+    owner.job_is(owner.migrate(slot).await[0], "done").await;
+    watcher
+        .until("the slot has its new owner", async || {
+            let (ours, theirs) = (watcher.shards().await, owner.shards().await);
+            (ours[1]["slot_ranges"] == theirs[1]["slot_ranges"])
+                .then_some(())
+                .ok_or(ours[1].to_string())
+        })
+        .await;
+    watcher.all_up().await;
+    owner.nodes[0].kill();
+    says_what_if(&watcher, "would have promoted").await;
+    throughout(Duration::from_secs(1), async || {
+        assert_eq!(owner.nodes[1].info("role").await.as_deref(), Some("slave"));
+    })
+    .await;
+    owner.set(json!({})).await;
+    says_what_if(&watcher, "would have promoted the same node").await;
+    owner.nodes[0].restart().await;
+    owner.is_copy(0, 1).await;
+    owner.is_calm().await;
+    watcher.is_calm().await;
+
+    owner.group.kill9_all();
+    portolan(&watcher.group, "cluster set ns/c --mode manage").await;
+    owner.nodes[1].kill();
+    watcher.master_becomes(0, &owner.nodes[0]).await;
+    assert_eq!(owner.missing().await, 0);
+}
+
+#[tokio::test]
+async fn another_controller_of_kvrocks_is_followed() {
+    needs_kvrocks!();
+    another_controller_is_followed(kvrocks()).await;
+}
+
+#[tokio::test]
+async fn another_controller_of_redis_is_followed() {
+    another_controller_is_followed(RedisOptions::new(Flavour::Redis7)).await;
+}
+
+#[tokio::test]
+async fn a_file_imports_for_watching_and_keeps_a_mode_that_it_leaves_out() {
+    let scene = Scene::unmanaged(as_sentinels(1), by_hand(&redis(), 2).await).await;
+    let file = tempfile::NamedTempFile::with_suffix(".json").unwrap();
+    for (mode, is_managed) in [
+        (Some("watch"), false),
+        (None, false),
+        (Some("manage"), true),
+        (None, true),
+        (Some("watch"), false),
+    ] {
+        let state =
+            json!({"clusters": {"ns/c": {"import": {"nodes": scene.seeds()}, "mode": mode}}});
+        std::fs::write(&file, state.to_string()).unwrap();
+        portolan(&scene.group, &format!("apply {}", file.path().display())).await;
+        assert_eq!(settings(&scene.nodes[1]).await[0].contains("portolan"), is_managed, "{mode:?}");
+    }
+}
