@@ -119,14 +119,20 @@ pub(crate) fn writes_lost(index: usize, amount: &Message, cause: &Message) -> Ne
     (EventKind::WritesLost, text)
 }
 
-/// The event for writes of a former master that its sequence number has hidden: it had lost others, and took these in their place.
-pub(crate) fn further_strays(index: usize, addr: &NodeAddr, writes: u64) -> Option<NewEvent> {
-    let amount = message!("cluster-up-to-writes", "up to {writes} writes");
+/// The event for a former master whose log shows more `writes` of its own than its sequence number has suggested. It had lost
+/// other writes, and took these in their place.
+pub(crate) fn recounted_strays(
+    index: usize,
+    addr: &NodeAddr,
+    writes: u64,
+    suggested: u64,
+) -> Option<NewEvent> {
+    let amount = message!("cluster-at-least-writes", "at least {writes} writes");
     let cause = message!(
         "cluster-log-shows-more",
-        "the log of {addr} shows them in addition to those that were counted"
+        "the log of {addr} shows that, including those that were counted before"
     );
-    (writes > 0).then(|| writes_lost(index, &amount, &cause))
+    (writes > suggested).then(|| writes_lost(index, &amount, &cause))
 }
 
 /// One event of a cluster.

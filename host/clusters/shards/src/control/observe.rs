@@ -20,6 +20,7 @@ use super::votes::VoteRequests;
 use crate::group::DownVotes;
 use crate::migration::Job;
 use crate::model::{Cluster, Node};
+use crate::names::ClusterRef;
 use crate::nodes::{Nodes, has_timed_out};
 use crate::options::ShardsOptions;
 use crate::patience::Patience;
@@ -67,6 +68,8 @@ pub(super) struct Evidence {
     pub(super) is_site_lost: bool,
     /// Whether a master that is down may still be busy with a batch of a migration.
     pub(super) is_moving_keys: bool,
+    /// Whether a Kvrocks master that refuses writes has sent slots that do not have their new owner yet.
+    pub(super) has_sent_slots: bool,
     /// Whether a silent master does not answer the pings of other nodes either.
     pub(super) is_silent_for_peers: bool,
     /// Why replicas of a replica set could not take over, if its master is in doubt.
@@ -93,6 +96,7 @@ impl Evidence {
 #[derive(Clone, Copy)]
 pub(super) struct Observer<'a> {
     pub(super) nodes: &'a Nodes,
+    pub(super) cluster_ref: &'a ClusterRef,
     pub(super) cluster: &'a Cluster,
     pub(super) health: &'a ProbeHistory,
     pub(super) options: &'a ShardsOptions,
@@ -151,6 +155,7 @@ impl Observer<'_> {
         (evidence.has_ended, evidence.votes, evidence.is_silent, evidence.blockers) = found;
         evidence.has_accepted = is_down && !evidence.is_silent;
         evidence.is_moving_keys = is_down && engine.is_moving_keys(&master.addr);
+        evidence.has_sent_slots = refuses && Box::pin(self.has_sent_slots(master)).await;
         evidence.is_site_lost =
             evidence.is_silent && !evidence.has_ended && self.is_site_lost(master).await;
         if evidence.is_silent && !evidence.has_ended && self.cluster.uses_gossip() {
@@ -202,6 +207,22 @@ impl Observer<'_> {
         }
         evidence.resynced = self.resynced(shard).await;
         (evidence, latest)
+    }
+
+    async fn has_sent_slots(self, master: &Node) -> bool {
+        let Self { nodes, cluster, .. } = self;
+        for job in nodes.store.under_way(self.cluster_ref).await {
+            if job.source.as_ref() == Some(&master.id)
+                && let Some(target) =
+                    job.ends(cluster).and_then(|(_, to)| cluster.shards[to].master())
+                && let Ok(transfer) = nodes.transfer(cluster, &job, job.slots, master, target)
+                && nodes.in_time(cluster, nodes.engine(cluster).was_sent(&transfer)).await
+                    == Ok(true)
+            {
+                return true;
+            }
+        }
+        false
     }
 
     /// Whether the checks of the master's site call it down, or all nodes there are silent and have several machines.

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{DesiredTopology, Nodes};
 use crate::error::ShardsError;
-use crate::events::{EventKind, further_strays, writes_lost};
+use crate::events::{EventKind, recounted_strays, writes_lost};
 use crate::model::{Cluster, Node, Shard};
 use crate::names::ClusterRef;
 
@@ -281,7 +281,7 @@ impl Nodes {
         // The logs may be compared only now, if the successor has not answered before.
         let index = desired.cluster.find_node(node.id.as_str())?.0;
         if let Some(event) =
-            further_strays(index, &node.addr, last.writes.saturating_sub(strayed.writes + taken))
+            recounted_strays(index, &node.addr, last.writes, strayed.writes + taken)
         {
             self.store.record(cluster_ref, &[event]).await?;
         }

@@ -68,6 +68,7 @@ fn rare_orders_of_faults_lose_nothing_in_silence() {
         (6_493, "a target is emptied after its source has forgotten the migration"),
         (6_622, "two replicas have the writes of two processes of their master"),
         (7_371, "a former master returns with a shorter log while its successor is cut off"),
+        (3_206, "the disk of a source is full when its migration ends, and the target is emptied"),
     ] {
         assert_eq!(run(seed, None).failure, None, "{seed}: {what}");
     }

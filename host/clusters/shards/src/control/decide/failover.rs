@@ -215,6 +215,12 @@ fn replace_refusing(
             reason = error.reason
         ));
     }
+    if inputs.evidence(shard).has_sent_slots {
+        return Err(message!(
+            "cluster-fence-would-delete-sent-keys",
+            "its fence would delete the keys of the slots that it has just sent, so it stays until those have their new owner"
+        ));
+    }
     let uses_gossip = inputs.cluster.uses_gossip();
     let views = &inputs.evidence(shard).views;
     let fit = shard.copies().filter(|(node, theirs)| {

@@ -7,7 +7,7 @@ use portolan_engine::{LogComparison, Role};
 use portolan_types::{Message, message};
 
 use super::{RoundInputs, RoundPlan, restart};
-use crate::events::further_strays;
+use crate::events::recounted_strays;
 use crate::model::{Loss, Node};
 use crate::probed::ProbedShard;
 
@@ -39,7 +39,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         return;
     }
     for (node, seen) in shard.nodes().filter(|(it, _)| it.compare_from.is_some()) {
-        // The own writes of a former master were counted by sequence numbers alone.
+        // The own writes of a former master may have been counted by sequence numbers alone.
         let was_counted = !node.has_synced && node.strayed_at > 0;
         let is_moot = node.role == Role::Master || node.needs_resync && !was_counted;
         let compared = inputs.evidence(shard).comparisons.get(&node.id);
@@ -57,11 +57,7 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             if was_counted {
                 let fork = shard.shard.forks.shared_since(node.synced_at).unwrap_or(0);
                 let counted = node.strayed_at.saturating_sub(fork);
-                plan.events.extend(further_strays(
-                    shard.index,
-                    &node.addr,
-                    missing.saturating_sub(counted),
-                ));
+                plan.events.extend(recounted_strays(shard.index, &node.addr, *missing, counted));
                 continue;
             }
             let reason = message!(

@@ -173,7 +173,8 @@ fn a_replica_that_was_silent_is_released_only_after_a_comparison() {
         assert_eq!(leader.cluster.shards[0].nodes[1].compare_from, Some(100));
         leader.comparison = Some(compared);
         let back = leader.round(&[master("second", 103), held(101)]);
-        assert_eq!(repairs(&back), [(2, Repair::Release)]);
+        // A replica with the last copy of a write stays held.
+        assert_eq!(repairs(&back), Vec::from_iter(lost.is_none().then_some((2, Repair::Release))));
         let shard = &leader.cluster.shards[0];
         assert_eq!(shard.loss.as_ref().map(|it| it.count), lost);
         assert_eq!(shard.nodes[1].needs_resync, lost.is_some());
