@@ -164,7 +164,7 @@ async fn a_precaution_ends_with_the_last_member_and_not_before() {
 
 #[tokio::test]
 async fn a_replica_stays_held_if_its_master_has_returned_with_an_older_snapshot() {
-    let mut scene = pair(1, &redis()).await;
+    let mut scene = pair(1, &redis().with("appendonly", "no")).await;
     scene.nodes[0].call(&["SAVE"]).await;
     scene.write(KEYS).await;
     scene.all_follow(0).await;

@@ -106,6 +106,7 @@ async fn a_user_who_can_change_nothing_sees_the_failover_of_sentinels_compared()
     for node in &nodes {
         let line = format!("ACL SETUSER reader {READER}");
         assert_eq!(node.call(&Vec::from_iter(line.split(' '))).await.text(), "OK");
+        node.call(&["CONFIG", "REWRITE"]).await;
     }
     let _sentinels = RedisSentinel::watching(&nodes, "c", 3, Duration::from_secs(8)).await;
     let mut scene = Scene::unmanaged(as_sentinels(1), nodes).await;
@@ -146,6 +147,13 @@ async fn a_set_is_taken_over_and_given_back(options: RedisOptions) {
     scene.nodes[1].call(&["SLAVEOF", "NO", "ONE"]).await;
     let refusal = scene.answers(409, "PUT", "/mode", json!({"mode": "manage"})).await;
     assert!(refusal.body.contains("could overwrite its data"), "{}", refusal.body);
+    // Kvrocks follows no server that it still takes for its replica.
+    scene
+        .until("the old master has lost its replica", async || {
+            let count = scene.nodes[0].info("connected_slaves").await.unwrap();
+            (count == "0").then_some(()).ok_or(count)
+        })
+        .await;
     scene.nodes[0].replicate(&scene.nodes[1]).await;
     scene.all_follow(1).await;
 
@@ -221,6 +229,8 @@ async fn another_controller_is_followed(options: RedisOptions) {
     .await;
     owner.set(json!({})).await;
     says_what_if(&watcher, "would have promoted the same node").await;
+    watcher.answers(200, "POST", "/sync?adopt=true", json!({})).await;
+    assert_eq!(watcher.shards().await.len(), 2, "the dead master has stayed in its shard");
     owner.nodes[0].restart().await;
     owner.is_copy(0, 1).await;
     owner.is_calm().await;

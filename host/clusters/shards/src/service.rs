@@ -25,6 +25,7 @@ mod settings;
 mod sites;
 mod status;
 mod tls;
+mod tracking;
 mod trial;
 
 use crate::error::ShardsError;

@@ -23,7 +23,8 @@ async fn a_watched_name_is_compared_with_what_others_do_and_moves_only_after_the
             .await;
     let said = account.run(&format!("dns failover {WWW} {SERVERS} --mode watch")).await.done();
     assert!(said.contains("only watched"), "{said}");
-    for line in ["site check home", "dns provider test vendor", "dns sync example.com", "status"] {
+    for line in ["site evacuate home", "dns provider test vendor", "dns sync example.com", "status"]
+    {
         let Ran { stdout, stderr, .. } = account.run(line).await;
         assert!(format!("{stdout}{stderr}").contains("only watches"), "{line}: {stdout}{stderr}");
     }

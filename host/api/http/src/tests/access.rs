@@ -102,6 +102,7 @@ GET    /api/v1/dns/providers/{name}/test                      reader operator ad
 POST   /api/v1/dns/providers/{name}/test                      operator admin
 DELETE /api/v1/dns/providers/{name}/test                      operator admin
 DELETE /api/v1/dns/zones/{zone}                               operator admin
+PUT    /api/v1/dns/zones/{zone}/mode                          operator admin
 GET    /api/v1/dns/zones/{zone}/records                       reader operator admin
 PUT    /api/v1/dns/zones/{zone}/records                       operator admin
 PATCH  /api/v1/dns/zones/{zone}/records                       operator admin
@@ -222,6 +223,8 @@ POST   …/import                                               operator admin
 POST   …/sync                                                 operator admin
 GET    …/settings                                             reader operator admin
 PUT    …/settings                                             operator admin
+GET    …/mode                                                 reader operator admin
+PUT    …/mode                                                 operator admin
 PUT    …/password                                             operator admin
 PUT    …/tls                                                  operator admin
 DELETE …/tls                                                  operator admin

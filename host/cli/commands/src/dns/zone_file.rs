@@ -13,6 +13,7 @@ use clap::Subcommand;
 use portolan_api_types::client::CallError;
 use portolan_api_types::dns::{self, RecordSpec, RecordsOptions, RecordsView};
 use portolan_dns::ZoneName;
+use portolan_types::mode::Mode;
 use portolan_zone_files::{ZoneSets, from_specs};
 use serde::Serialize;
 
@@ -40,14 +41,17 @@ pub enum ZoneFileCommand {
         #[command(flatten)]
         flags: ExportFlags,
     },
-    /// Replace all desired records of a zone with those of a JSON file
+    /// Replace all desired records of a zone with those of a JSON file, or change whether it is only watched
     Set {
         /// The zone
         #[arg(value_name = "ZONE", value_parser = ZoneName::parse)]
         zone: ZoneName,
         /// The file, or - for stdin: the output of `dns zone export --json`, or only its list
-        #[arg(long, value_name = "FILE|-")]
-        file: PathBuf,
+        #[arg(long, value_name = "FILE|-", required_unless_present = "mode")]
+        file: Option<PathBuf>,
+        /// Only watch the zone and leave its records as they are, or take it over; `dns preview` shows what that changes
+        #[arg(long, value_name = "watch|manage", conflicts_with_all = ["file", "SetFlags"])]
+        mode: Option<Mode>,
         #[command(flatten)]
         flags: SetFlags,
     },
@@ -58,7 +62,14 @@ impl Run for ZoneFileCommand {
         match self {
             Self::Import { zone, flags } => flags.import(session, &zone).await,
             Self::Export { zone, flags } => flags.export(session, &zone).await,
-            Self::Set { zone, file, flags } => set(session, &zone, &file, flags).await,
+            Self::Set { zone, mode: Some(mode), .. } => {
+                session
+                    .change(dns::put_mode(&zone, mode), &format!("zone {zone} has the mode {mode}"))
+                    .await
+            }
+            Self::Set { zone, file, flags, .. } => {
+                set(session, &zone, &file.unwrap_or_default(), flags).await
+            }
         }
     }
 }

@@ -3,7 +3,6 @@
 use clap::Subcommand;
 use portolan_api_types::dns::{self, ZoneView};
 use portolan_dns::{BindingName, ZoneName};
-use portolan_types::mode::Mode;
 
 use super::joined;
 use super::providers::{bind, unbind};
@@ -20,15 +19,6 @@ pub enum ZoneCommand {
         /// The zone
         #[arg(value_name = "ZONE", value_parser = ZoneName::parse)]
         zone: ZoneName,
-    },
-    /// Take a zone over, or only watch it; `portolan dns preview` shows what a takeover changes
-    Set {
-        /// The zone
-        #[arg(value_name = "ZONE", value_parser = ZoneName::parse)]
-        zone: ZoneName,
-        /// Only watch the zone and leave its records as they are, or manage it
-        #[arg(long, value_name = "watch|manage")]
-        mode: Mode,
     },
     #[command(flatten)]
     File(super::zone_file::ZoneFileCommand),
@@ -81,11 +71,6 @@ impl Run for ZoneCommand {
                 let all = session.api.call(dns::zones()).await?;
                 let zone = zone.to_string();
                 resource::show_listed(session, &all.json()["zones"], "zone", "zone", &zone)
-            }
-            Self::Set { zone, mode } => {
-                session
-                    .change(dns::put_mode(&zone, mode), &format!("zone {zone} has the mode {mode}"))
-                    .await
             }
             Self::File(command) => command.run(session).await,
             Self::Discover(discover) => discover.run(session).await,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use portolan_engine::{ClusterState, NodeAddr, NodeId, Role, SlotSet, Topology};
+use portolan_engine::{ClusterState, NodeId, Role, SlotSet, Topology};
 use portolan_types::message;
 use tokio::time::{sleep, timeout};
 
@@ -12,9 +12,7 @@ use super::clusters::shards_of;
 use super::host_names::keep_names;
 use super::{Provisioner, PushReport};
 use crate::error::ShardsError;
-use crate::events::{EventKind, NewEvent};
 use crate::model::{Cluster, Node, Shard};
-use crate::names::ClusterRef;
 
 /// How long nodes that gossip get to agree on their topology. After that, the view of one master counts.
 const AGREE_WITHIN: Duration = Duration::from_secs(5);
@@ -58,48 +56,8 @@ impl Provisioner {
         Ok(self.nodes.push_to_all(&cluster_ref, &after, false).await)
     }
 
-    /// Adopts the topology of a watched cluster if it has changed. One that is incomplete or disputed is left for later.
-    pub(crate) async fn track(
-        &self,
-        cluster_ref: &ClusterRef,
-        cluster: &Cluster,
-    ) -> Result<(), ShardsError> {
-        let Ok(topology) = self.newest_topology(cluster).await else {
-            return Ok(());
-        };
-        let shards = self.shards_with_logins(cluster, &topology)?;
-        let differs = layout(&shards) != layout(&cluster.shards);
-        let is_news = match cluster.uses_gossip() {
-            true => differs && self.agreed_roles(cluster).await == Some(roles(topology.clone())),
-            false => {
-                topology.version > cluster.version || topology.version == cluster.version && differs
-            }
-        };
-        if !is_news
-            || Cluster::of(cluster.engine, topology.version, shards.clone()).check().is_err()
-        {
-            return Ok(());
-        }
-        let adopt = |now: &mut Cluster| {
-            if now.is_watched && now.version == cluster.version {
-                now.adopt(topology.version, shards.clone());
-                if !now.uses_gossip() {
-                    now.version = topology.version;
-                }
-            }
-            Ok(())
-        };
-        let (_, before, after) = self
-            .commit_change(cluster_ref.namespace.as_str(), cluster_ref.cluster.as_str(), adopt)
-            .await?;
-        match &failovers(&before, &after)[..] {
-            [] => Ok(()),
-            events => self.store.record(cluster_ref, events).await,
-        }
-    }
-
     /// The shards of a topology. A node that the cluster does not have yet gets the login of its first node.
-    fn shards_with_logins(
+    pub(super) fn shards_with_logins(
         &self,
         cluster: &Cluster,
         topology: &Topology,
@@ -120,7 +78,7 @@ impl Provisioner {
     }
 
     /// The topology with the highest version among the nodes; that of a master if the nodes have no versions.
-    async fn newest_topology(&self, cluster: &Cluster) -> Result<Topology, ShardsError> {
+    pub(super) async fn newest_topology(&self, cluster: &Cluster) -> Result<Topology, ShardsError> {
         let seen = self.nodes.probe_all(cluster).await;
         let candidates = cluster.nodes().zip(&seen).filter_map(|((_, node), seen)| {
             // The topology of a held replica does not name its master.
@@ -167,7 +125,7 @@ impl Provisioner {
     }
 
     /// What all nodes that answer report; none if they disagree.
-    async fn agreed_roles(&self, cluster: &Cluster) -> Option<Roles> {
+    pub(super) async fn agreed_roles(&self, cluster: &Cluster) -> Option<Roles> {
         let mut asked = vec![];
         for (_, node) in cluster.nodes() {
             asked.push(async move {
@@ -186,30 +144,6 @@ impl Provisioner {
 /// The master and the slots of each node.
 type Roles = BTreeMap<NodeId, (Option<NodeId>, SlotSet)>;
 
-fn roles(topology: Topology) -> Roles {
+pub(super) fn roles(topology: Topology) -> Roles {
     topology.members.into_iter().map(|it| (it.id, (it.master, it.slots))).collect()
-}
-
-/// The address of each node, with the master and the slots of its shard.
-fn layout(shards: &[Shard]) -> BTreeMap<&NodeId, (&NodeAddr, Option<&NodeId>, &SlotSet)> {
-    let nodes = shards.iter().flat_map(|shard| {
-        let master = shard.master().map(|it| &it.id);
-        shard.nodes.iter().map(move |node| (&node.id, (&node.addr, master, &shard.slots)))
-    });
-    nodes.collect()
-}
-
-/// The events for the shards that somebody else has given another master.
-fn failovers(before: &Cluster, after: &Cluster) -> Vec<NewEvent> {
-    let events = after.shards.iter().enumerate().filter_map(|(index, shard)| {
-        let (old, new) = (before.shards[before.index_of(shard.id)?].master()?, shard.master()?);
-        let text = message!(
-            "cluster-taken-over-by-others",
-            "{addr} has taken over shard {index} from {old}, as somebody else decided",
-            addr = new.addr,
-            old = old.addr
-        );
-        (old.id != new.id).then_some((EventKind::Failover, text))
-    });
-    events.collect()
 }

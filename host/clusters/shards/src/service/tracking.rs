@@ -1,0 +1,98 @@
+//! Stores what others have changed in the members and slots of a watched cluster.
+
+use std::collections::BTreeMap;
+
+use portolan_engine::{NodeAddr, NodeId, Role, SlotSet, Topology};
+use portolan_types::message;
+
+use super::Provisioner;
+use super::adoption::roles;
+use crate::error::ShardsError;
+use crate::events::{EventKind, NewEvent};
+use crate::model::{Cluster, Shard};
+use crate::names::ClusterRef;
+
+impl Provisioner {
+    /// Adopts the topology of a watched cluster if it has changed. One that is incomplete or disputed is left for later.
+    pub(crate) async fn track(
+        &self,
+        cluster_ref: &ClusterRef,
+        cluster: &Cluster,
+    ) -> Result<(), ShardsError> {
+        let Ok(topology) = self.newest_topology(cluster).await else {
+            return Ok(());
+        };
+        let shards = self.shards_with_logins(cluster, &with_deposed(cluster, &topology))?;
+        let differs = layout(&shards) != layout(&cluster.shards);
+        let is_news = match cluster.uses_gossip() {
+            true => differs && self.agreed_roles(cluster).await == Some(roles(topology.clone())),
+            false => {
+                topology.version > cluster.version || topology.version == cluster.version && differs
+            }
+        };
+        if !is_news
+            || Cluster::of(cluster.engine, topology.version, shards.clone()).check().is_err()
+        {
+            return Ok(());
+        }
+        let adopt = |now: &mut Cluster| {
+            if now.is_watched && now.version == cluster.version {
+                now.adopt(topology.version, shards.clone());
+                if !now.uses_gossip() {
+                    now.version = topology.version;
+                }
+            }
+            Ok(())
+        };
+        let (_, before, after) = self
+            .commit_change(cluster_ref.namespace.as_str(), cluster_ref.cluster.as_str(), adopt)
+            .await?;
+        match &failovers(&before, &after)[..] {
+            [] => Ok(()),
+            events => self.store.record(cluster_ref, events).await,
+        }
+    }
+}
+
+/// The topology in which each deposed master is a replica of its successor. Until it returns, the nodes of Redis and Valkey list it
+/// as a master without slots, which would make it a shard.
+fn with_deposed(cluster: &Cluster, topology: &Topology) -> Topology {
+    let (mut mended, all) = (topology.clone(), || topology.members.iter());
+    for member in
+        mended.members.iter_mut().filter(|it| it.role == Role::Master && it.slots.is_empty())
+    {
+        let is_alone = all().all(|it| it.master.as_ref() != Some(&member.id));
+        let former = cluster.shard_of(&member.id).filter(|_| is_alone && cluster.uses_gossip());
+        let mut peers = former.into_iter().flat_map(|shard| &shard.nodes);
+        if let Some(successor) =
+            peers.find(|node| all().any(|it| it.id == node.id && !it.slots.is_empty()))
+        {
+            (member.role, member.master) = (Role::Slave, Some(successor.id.clone()));
+        }
+    }
+    mended
+}
+
+/// The address of each node, with the master and the slots of its shard.
+fn layout(shards: &[Shard]) -> BTreeMap<&NodeId, (&NodeAddr, Option<&NodeId>, &SlotSet)> {
+    let nodes = shards.iter().flat_map(|shard| {
+        let master = shard.master().map(|it| &it.id);
+        shard.nodes.iter().map(move |node| (&node.id, (&node.addr, master, &shard.slots)))
+    });
+    nodes.collect()
+}
+
+/// The events for the shards that somebody else has given another master.
+fn failovers(before: &Cluster, after: &Cluster) -> Vec<NewEvent> {
+    let events = after.shards.iter().enumerate().filter_map(|(index, shard)| {
+        let (old, new) = (before.shards[before.index_of(shard.id)?].master()?, shard.master()?);
+        let text = message!(
+            "cluster-taken-over-by-others",
+            "{addr} has taken over shard {index} from {old}, as somebody else decided",
+            addr = new.addr,
+            old = old.addr
+        );
+        (old.id != new.id).then_some((EventKind::Failover, text))
+    });
+    events.collect()
+}
