@@ -5,7 +5,7 @@ use portolan_engine::{ClusterState, NodeAddr, NodeError, Probe, Role, check_iden
 use portolan_types::{Message, message};
 
 use super::Nodes;
-use crate::model::{Cluster, Node};
+use crate::model::{Cluster, Node, Shard};
 use crate::probed::{ProbeResult, ProbedShard};
 
 /// The answer, unless the server has the id or the tag of another node.
@@ -43,6 +43,10 @@ impl Nodes {
     ) -> ProbeResult {
         if cluster.is_watched && !cluster.mode.is_sharded() {
             return as_if_tagged(cluster, node, seen?).await;
+        }
+        let mut announced = cluster.shards.iter().filter_map(Shard::announced_master);
+        if !cluster.mode.is_sharded() && announced.any(|it| it.id == node.id) {
+            self.known_processes.note_announced(&node.id);
         }
         let mut probe = check_id(cluster, node, seen)?;
         if probe.cluster_state == ClusterState::Outside && self.store.is_at_level_4() {

@@ -21,6 +21,8 @@ struct KnownProcess {
     first_history: Option<String>,
     /// A process whose data was compared, and is not the shard's.
     refuted: Option<String>,
+    /// When the node was last probed while clients were told that it is the master.
+    announced_at: Option<Instant>,
     used_at: Instant,
 }
 
@@ -50,6 +52,14 @@ impl KnownProcesses {
         self.with(id, |known| known.reading.clone())
     }
 
+    pub(super) fn note_announced(&self, id: &NodeId) {
+        self.with(id, |known| known.announced_at = Some(Instant::now()));
+    }
+
+    pub(super) fn was_announced_within(&self, id: &NodeId, time: Duration) -> bool {
+        self.with(id, |known| known.announced_at.is_some_and(|at| at.elapsed() < time))
+    }
+
     pub(super) fn refute(&self, id: &NodeId, probe: &Probe) {
         self.with(id, |known| known.refuted = probe.process.clone());
     }
@@ -65,6 +75,7 @@ impl KnownProcesses {
             reading: None,
             first_history: None,
             refuted: None,
+            announced_at: None,
             used_at,
         });
         known.used_at = used_at;

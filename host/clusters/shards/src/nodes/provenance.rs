@@ -11,6 +11,8 @@
 //! 6. No other node can tell, and it has most keys of the stored sample (Redis and Valkey).
 //! 7. Nothing else can tell, and its data has nearly the size that the node last had.
 
+use std::time::Duration;
+
 use futures_util::future::join_all;
 use portolan_consensus::Consistency;
 use portolan_engine::{ClusterState, KeySample, Lineage, NodeError, Probe, Role, SampleMatch};
@@ -31,6 +33,8 @@ const TOLERANCE_PERCENT: u64 = 10;
 const FEW_KEYS: u64 = 100;
 /// A server has just started while its uptime is at most so many seconds.
 const JUST_STARTED_S: u64 = 2;
+/// For so long after a failover, a server that has just started may have got writes from the clients of the former master.
+const CLIENTS_LINGER: Duration = Duration::from_secs(4);
 
 /// How a write in the log of Kvrocks is noted among the histories of its shard.
 pub(crate) fn log_mark(sequence: u64, digest: &str) -> String {
@@ -183,8 +187,8 @@ impl<'a> Candidate<'a> {
 
     /// The clients of a master write to it before any probe can find it empty. It then has no more keys than it has taken writes.
     async fn has_just_started_empty(self) -> Result<bool, NodeError> {
-        let Self { nodes, cluster, shard, node, probe } = self;
-        if cluster.mode.is_sharded() || shard.announced_master().is_none_or(|it| it.id != node.id) {
+        let Self { nodes, cluster, node, probe, .. } = self;
+        if !nodes.known_processes.was_announced_within(&node.id, CLIENTS_LINGER) {
             return Ok(false);
         }
         let (engine, access) = nodes.reach(cluster, node)?;

@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use portolan_engine::simulated::{Persistence, Release, Reply, ServerId, Setup};
+use portolan_engine::simulated::{ConfigFile, Persistence, Release, Reply, ServerId, Setup};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tokio::time::sleep;
@@ -91,4 +91,33 @@ fn a_running_stranger_that_gets_the_name_of_a_dead_master_is_left_alone() {
         assert_eq!(stranger.check(&stage), Ok(()));
         assert_eq!(stage.master(0), Some(stage.servers()[1]));
     });
+}
+
+#[test]
+fn a_server_that_starts_empty_and_gets_a_write_is_the_former_master_only_just_after_the_failover() {
+    for (delay_s, key) in [(0, "ours"), (10, "late")] {
+        simulate(async {
+            let setup = Setup {
+                persistence: Persistence::Nothing,
+                file: ConfigFile::Absent,
+                ..Setup::new(Release::Redis7)
+            };
+            let layout = Layout { shards: 1, per_shard: 2, is_named: false, most_lag_ms: 0, setup };
+            let stage = RedisStage::new(0, layout, None);
+            stage.create(&mut StdRng::seed_from_u64(0)).await;
+            let (world, master) = (&stage.world, stage.servers()[0]);
+            assert_eq!(world.run(master, &["SET", "ours", "1"]), Reply::Status("OK"));
+            sleep(WARM_UP).await;
+
+            world.kill(master);
+            sleep(Duration::from_secs(2 + delay_s)).await;
+            assert_eq!(stage.master(0), Some(stage.servers()[1]));
+            world.restart(master);
+            while world.run(master, &["SET", "late", "1"]) != Reply::Status("OK") {
+                sleep(Duration::from_micros(100)).await;
+            }
+            sleep(Duration::from_secs(30)).await;
+            assert_eq!(Vec::from_iter(world.contents(master).into_keys()), [Arc::<str>::from(key)]);
+        });
+    }
 }
