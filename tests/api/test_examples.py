@@ -61,7 +61,7 @@ def dns(api):
     api.all("test_provider stop_test_of_provider")
     eventually("the end of the test", lambda: api.send("get_test_of_provider")["passed"] is not None)
     api.all("put_record_set patch_record_set pause_record_set resume_record_set get_record_set list_record_sets")
-    api.all("delete_record_set edit_desired_records")
+    api.all("delete_record_set edit_desired_records put_mode_of_zone")
     api.send("fail_back_service")
     api.send("report_figures")
     api.send("force_site_up_or_down", query={"to": "up"})
@@ -121,7 +121,7 @@ def clusters(api):
 
     api.all("check_that_namespace_exists")
     api.all("get_leader list_namespaces list_clusters list_shards get_shard patch_shard push_topology")
-    api.all("put_settings_of_cluster get_settings_of_cluster")
+    api.all("put_settings_of_cluster get_settings_of_cluster put_mode_of_cluster get_mode_of_cluster")
     api.send("get_cluster", query={"status": "true"})
     assert api.send("get_node", id="127.0.0.1:7001")["data"]["node"]["figures"]["clients"]
     api.send("set_address_of_node", id=nodes()["127.0.0.1:7003"]["id"])

@@ -99,8 +99,8 @@ async fn what_a_replaced_kvrocks_takes_after_an_empty_restart_is_counted_without
     for number in 0..5 {
         put(&scene.nodes[0], &format!("stray:{number}"), "lost").await;
     }
-    // A master that has started empty within 1.5 s of a failed connection would need no consent.
-    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+    // Within 4 s of its failover, a master that has just started empty would need no consent.
+    tokio::time::sleep(std::time::Duration::from_secs(4)).await;
     scene.daemon().resume();
     // Nothing shows whose keys these are.
     let consent = scene.awaits_adoption(0).await;
