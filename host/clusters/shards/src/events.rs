@@ -119,20 +119,21 @@ pub(crate) fn writes_lost(index: usize, amount: &Message, cause: &Message) -> Ne
     (EventKind::WritesLost, text)
 }
 
-/// The event for a former master whose log shows more `writes` of its own than its sequence number has suggested. It had lost
+/// The event for a former master whose log shows more writes of its own than its sequence number has suggested. It had lost
 /// other writes, and took these in their place.
 pub(crate) fn recounted_strays(
     index: usize,
     addr: &NodeAddr,
-    writes: u64,
+    logged: u64,
     suggested: u64,
 ) -> Option<NewEvent> {
+    let writes = logged.saturating_sub(suggested);
     let amount = message!("cluster-at-least-writes", "at least {writes} writes");
     let cause = message!(
         "cluster-log-shows-more",
-        "the log of {addr} shows that, including those that were counted before"
+        "the log of {addr} shows them, beside those that were counted before"
     );
-    (writes > suggested).then(|| writes_lost(index, &amount, &cause))
+    (writes > 0).then(|| writes_lost(index, &amount, &cause))
 }
 
 /// One event of a cluster.

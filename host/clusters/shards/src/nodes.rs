@@ -21,6 +21,7 @@ mod rehearsal;
 mod reserved;
 mod sentinels;
 mod suitability;
+mod transfers;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, OnceLock};
@@ -47,6 +48,7 @@ pub use self::rehearsal::Rehearsal;
 use self::rehearsal::{Blockers, Rehearsals};
 use self::reserved::ReservedNodes;
 pub(crate) use self::sentinels::{SentinelSurvey, subscribed_sentinels};
+pub(crate) use self::transfers::UnsettledSlots;
 use crate::error::ShardsError;
 use crate::migration::Job;
 use crate::model::{Cluster, Node};

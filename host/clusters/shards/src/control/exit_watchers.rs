@@ -284,12 +284,18 @@ async fn react_to_exit(
     };
     // Without this fence, a master that has taken writes is replaced, and they are counted.
     let fenced = async {
+        let mut checked_at = None;
         while let Err(NodeError::Unreachable(_) | NodeError::Loading) =
             nodes.door(&cluster).fence_restarted(&master, process.as_deref()).await
         {
-            let _turn = nodes.pace.lock().await;
+            let turn = nodes.pace.lock().await;
             sleep(RETURN.0).await;
-            if nodes.store.is_let_go(&cluster_ref).await {
+            drop(turn);
+            // The cluster is decoded only when it has changed.
+            let revision = nodes.store.revision(&cluster_ref).await.ok();
+            if std::mem::replace(&mut checked_at, revision) != revision
+                && nodes.store.is_let_go(&cluster_ref).await
+            {
                 break;
             }
         }

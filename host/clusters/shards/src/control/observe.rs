@@ -68,8 +68,8 @@ pub(super) struct Evidence {
     pub(super) is_site_lost: bool,
     /// Whether a master that is down may still be busy with a batch of a migration.
     pub(super) is_moving_keys: bool,
-    /// Whether a Kvrocks master that refuses writes has sent slots that do not have their new owner yet.
-    pub(super) has_sent_slots: bool,
+    /// Whether a Kvrocks master that refuses writes may have sent or got slots that do not have their new owner yet.
+    pub(super) awaits_new_owners: bool,
     /// Whether a silent master does not answer the pings of other nodes either.
     pub(super) is_silent_for_peers: bool,
     /// Why replicas of a replica set could not take over, if its master is in doubt.
@@ -155,7 +155,7 @@ impl Observer<'_> {
         (evidence.has_ended, evidence.votes, evidence.is_silent, evidence.blockers) = found;
         evidence.has_accepted = is_down && !evidence.is_silent;
         evidence.is_moving_keys = is_down && engine.is_moving_keys(&master.addr);
-        evidence.has_sent_slots = refuses && Box::pin(self.has_sent_slots(master)).await;
+        evidence.awaits_new_owners = refuses && Box::pin(self.awaits_new_owners(master)).await;
         evidence.is_site_lost =
             evidence.is_silent && !evidence.has_ended && self.is_site_lost(master).await;
         if evidence.is_silent && !evidence.has_ended && self.cluster.uses_gossip() {
@@ -209,20 +209,9 @@ impl Observer<'_> {
         (evidence, latest)
     }
 
-    async fn has_sent_slots(self, master: &Node) -> bool {
-        let Self { nodes, cluster, .. } = self;
-        for job in nodes.store.under_way(self.cluster_ref).await {
-            if job.source.as_ref() == Some(&master.id)
-                && let Some(target) =
-                    job.ends(cluster).and_then(|(_, to)| cluster.shards[to].master())
-                && let Ok(transfer) = nodes.transfer(cluster, &job, job.slots, master, target)
-                && nodes.in_time(cluster, nodes.engine(cluster).was_sent(&transfer)).await
-                    == Ok(true)
-            {
-                return true;
-            }
-        }
-        false
+    async fn awaits_new_owners(self, master: &Node) -> bool {
+        let asked = self.nodes.unsettled_slots(self.cluster_ref, self.cluster, master);
+        !matches!(timeout(self.options.probe_timeout(), asked).await, Ok(Ok(None)))
     }
 
     /// Whether the checks of the master's site call it down, or all nodes there are silent and have several machines.

@@ -1,7 +1,7 @@
 //! Manual failover from a master that answers, in Kvrocks and in replica sets: see
 //! [`Handover`](crate::model::Handover).
 
-use portolan_engine::{Arrival, ClusterMode, ClusterState, NodeError, Probe, Role, Transfer};
+use portolan_engine::{Arrival, ClusterMode, ClusterState, NodeError, Probe, Role};
 use portolan_types::message;
 use tokio::time::{Instant, sleep};
 
@@ -10,8 +10,8 @@ use super::failover::{Failover, LOOK_AGAIN};
 use crate::control::complete_handover;
 use crate::error::ShardsError;
 use crate::events::{EventKind, NewEvent};
-use crate::migration::Job;
 use crate::model::{Cluster, Node};
+use crate::nodes::UnsettledSlots;
 
 impl Failover<'_> {
     /// `before` is the master's probe. A master that can pause is paused as well, so that its clients wait instead
@@ -194,50 +194,32 @@ impl Failover<'_> {
         Ok((ours, theirs))
     }
 
-    /// The migrations under way that have the master at one of their ends.
-    async fn migrations(self, cluster: &Cluster) -> Result<Vec<(Job, Transfer)>, ShardsError> {
-        let jobs = self.failovers.store.under_way(self.cluster_ref).await;
-        let ours = jobs.into_iter().filter_map(|job| {
-            let (from, to) =
-                job.ends(cluster).filter(|(from, to)| [from, to].contains(&&self.index))?;
-            let (source, target) = (cluster.shards[from].master()?, cluster.shards[to].master()?);
-            let transfer = self.failovers.nodes.transfer(cluster, &job, job.slots, source, target);
-            Some(transfer.map(|it| (job, it)))
-        });
-        ours.collect()
-    }
-
     /// An error while slots have moved and do not have their new owner yet, which takes a moment.
     async fn await_new_owners(self) -> Result<(), ShardsError> {
-        let (engine, addr) = (self.failovers.nodes.engine(self.cluster), &self.master.addr);
-        for (job, transfer) in self.migrations(self.cluster).await? {
-            let slots = job.slots;
-            if transfer.source_id == self.master.id {
-                // A source that has sent slots deletes their keys when it is fenced, and so do its replicas.
-                if engine.was_sent(&transfer).await == Ok(true) {
-                    return Err(ShardsError::Conflict(message!(
-                        "cluster-just-sent-slots-nothing-changed",
-                        "{addr} has just sent the slots {slots}; nothing was changed: try again when they have their new owner"
-                    )));
-                }
-            } else if job.source.as_ref() != Some(&transfer.source_id)
-                && engine.arrival(&transfer).await.is_ok_and(|it| job.is_proven_by(it))
-            {
-                // The source was replaced, so only the target's process knows that the slots have arrived.
-                return Err(ShardsError::Conflict(message!(
-                    "cluster-just-got-slots",
-                    "{addr} has just got the slots {slots}; nothing was changed: try again when they have their new owner"
-                )));
-            }
-        }
-        Ok(())
+        let (nodes, addr) = (&self.failovers.nodes, &self.master.addr);
+        let refusal = match nodes
+            .unsettled_slots(self.cluster_ref, self.cluster, self.master)
+            .await?
+        {
+            None => return Ok(()),
+            Some(UnsettledSlots::Sent(slots)) => message!(
+                "cluster-just-sent-slots-nothing-changed",
+                "{addr} has just sent the slots {slots}; nothing was changed: try again when they have their new owner"
+            ),
+            Some(UnsettledSlots::Arrived(slots)) => message!(
+                "cluster-just-got-slots",
+                "{addr} has just got the slots {slots}; nothing was changed: try again when they have their new owner"
+            ),
+        };
+        Err(ShardsError::Conflict(refusal))
     }
 
     /// A fenced master would still complete an import, and take writes to its slots.
     async fn end_import(self, cluster: &Cluster) -> Result<(), ShardsError> {
         let nodes = &self.failovers.nodes;
         let engine = nodes.engine(cluster);
-        let migrations = self.migrations(cluster).await?.into_iter();
+        let migrations =
+            nodes.transfers_at(self.cluster_ref, cluster, self.master).await?.into_iter();
         for (_, transfer) in migrations.filter(|(_, it)| it.source_id != self.master.id) {
             let failed = || ShardsError::node(&self.master.addr);
             // It deletes what has arrived, which its replica must get, too.

@@ -215,10 +215,10 @@ fn replace_refusing(
             reason = error.reason
         ));
     }
-    if inputs.evidence(shard).has_sent_slots {
+    if inputs.evidence(shard).awaits_new_owners {
         return Err(message!(
             "cluster-fence-would-delete-sent-keys",
-            "its fence would delete the keys of the slots that it has just sent, so it stays until those have their new owner"
+            "its fence could delete the keys of slots that have just moved, so it stays until those have their new owner"
         ));
     }
     let uses_gossip = inputs.cluster.uses_gossip();

@@ -16,7 +16,7 @@ pub(super) enum NodeState {
     /// Somebody else decides the node's role, or has just changed it.
     Contested,
     /// Sentinels decide the node's role, and the store agrees with them.
-    Watched,
+    Delegated,
 
     /// A master with the shard's data.
     Serving,
@@ -100,7 +100,7 @@ impl NodeState {
             (Err(NodeError::Loading), None) if is_keeper => Self::Keeper,
             (Err(_), _) => Self::Absent,
             (Ok(probe), Some(Rival::Sentinels)) if shard.shard.is_settled_for(node, probe) => {
-                Self::Watched
+                Self::Delegated
             }
             (Ok(_), Some(_)) => Self::Contested,
             (Ok(_), None) if plan.undecided.contains(&node.id) => Self::Contested,

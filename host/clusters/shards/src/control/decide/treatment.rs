@@ -60,7 +60,7 @@ fn of_kvrocks(state: NodeState) -> Treatment {
         Keeper                        => (&[Hold],            Care::Topology),
         TakingOver | Waiting          => (&[],                Care::Topology),
         Serving | Following | Deposed => (&[],                Care::Release),
-        Watched                       => (&[],                Care::Release),
+        Delegated                     => (&[],                Care::Release),
         NeedsCopy                     => (&[],                Care::Copy),
     }
 }
@@ -77,7 +77,7 @@ fn of_redis_set(state: NodeState) -> Treatment {
         Keeper                        => (&[Hold],            Care::Topology),
         TakingOver | Waiting          => (&[],                Care::Topology),
         Serving | Following | Deposed => (&[],                Care::Release),
-        Watched                       => (&[],                Care::Release),
+        Delegated                     => (&[],                Care::Release),
         NeedsCopy                     => (&[],                Care::Copy),
     }
 }
@@ -95,7 +95,7 @@ fn of_redis_cluster(state: NodeState) -> Treatment {
         Keeper                        => (&[Hold],            Care::Topology),
         TakingOver | Waiting          => (&[],                Care::Topology),
         Serving | Following | Deposed => (&[],                Care::Release),
-        Watched                       => (&[],                Care::Release),
+        Delegated                     => (&[],                Care::Release),
         NeedsCopy                     => (&[],                Care::Copy),
     }
 }
