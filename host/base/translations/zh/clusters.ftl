@@ -108,6 +108,7 @@ cluster-least-given-up-sequence = ；至少丢失 { $lost } { $unit }（序列�
 cluster-least-one-node-needed = 至少需要一个节点
 cluster-left-fenced = { $addr } 的主节点角色已被接替，它仍被隔离；请先将它设为从节点，再运行 `{ $command }`
 cluster-left-held = { $addr } 可能保存着数据的最后一份副本，因此仍不与主节点同步，以免被覆盖；请先提升它或检查主节点的数据，再运行 `{ $command }`
+cluster-left-open-slots = 槽位 { $slots } 在 { $addr } 上只迁移了一半；请用 `redis-cli --cluster fix { $addr }` 完成迁移
 cluster-left-out-because = 已跳过 { $addr }，因为它{ $error }
 cluster-left-settings = 之后，请恢复 { $addr } 原有的设置：{ $settings }
 cluster-left-undetached = { $addr } 在宕机期间被移除，仍认为自己是集群的节点

@@ -9,12 +9,15 @@ use crate::slots::SlotRange;
 /// The name of these connections in `CLIENT LIST`.
 const CLIENT_NAME: &str = "portolan-write-test";
 
-/// Writes to a key of `slots` that does not exist, in a way that does not create it.
+/// Writes to a key of `slots` that does not exist, in a way that does not create it. A node that is only read gets no write.
 pub(crate) async fn run(
     kind: EngineKind,
     node: &NodeAccess,
     slots: SlotRange,
 ) -> Result<(), NodeError> {
+    if node.is_read_only {
+        return Ok(());
+    }
     let key = key_among(slots.first()..=slots.last());
     let write = match kind {
         EngineKind::Kvrocks => command(&["DEL", &key]),

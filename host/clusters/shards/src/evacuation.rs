@@ -48,6 +48,17 @@ impl Relocation<'_> {
     }
 }
 
+impl Cluster {
+    /// Ends the drains that the evacuation of `site` has made, and leaves the masters where they are.
+    pub(crate) fn forget_evacuation(&mut self, site: &str) {
+        let nodes = self.shards.iter_mut().flat_map(|shard| &mut shard.nodes);
+        for node in nodes.filter(|node| node.mark_of(site).is_some()) {
+            node.is_drained &= !node.awaits_resume(site);
+            node.evacuation = None;
+        }
+    }
+}
+
 impl Node {
     /// What the evacuation of `site` has taken from it.
     pub fn mark_of(&self, site: &str) -> Option<&EvacuationMark> {

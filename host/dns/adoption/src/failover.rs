@@ -285,9 +285,11 @@ impl Adoption {
                 candidate.propose(spec, &mut drafts, &sites, snapshot).await?;
             if !is_served {
                 self.check_unused(zone).await?;
-                bindings.add_zone(&provider, zone).await?;
             }
             self.set_mode_if(spec, zone, Mode::Watch).await?;
+            if !is_served {
+                bindings.add_zone(&provider, zone).await?;
+            }
             let current = with_sites(&self.snapshot().await?, &sites);
             self.store_service(&drafts, &current, (&proposal, &fixed), &recorder).await?;
             tracing::info!(name = %spec.name, service = %proposal.service.name, "name fails over");
@@ -342,7 +344,9 @@ impl Adoption {
             }
             let name = service.name.as_str();
             drafted.catalogue.services.put(name, json!(service), Some(read)).await?;
-            self.set_mode_if(spec, &service.zone, Mode::Watch).await?;
+            if spec.mode == Some(Mode::Watch) {
+                drafted.store.set_mode(&service.zone, Mode::Watch).await?;
+            }
             self.store().commit(draft.transaction()).await.map_err(SteeringError::from)?;
             tracing::info!(name = %spec.name, service = %service.name, "name fails over");
             Ok((provider, takeover))

@@ -160,7 +160,11 @@ impl Planner {
         let Composition { names, services, composed, unheld, provider, caps, snapshot, basis } =
             self.compose(zone, scope, held).await?;
         let (provider, origin) = (provider.with_ticket(ticket), held.identity());
-        let index = OwnershipIndex::load(&self.store, copy, scope, &origin).await?;
+        let mut index = OwnershipIndex::load(&self.store, copy, scope, &origin).await?;
+        let is_watched = self.store.is_watched(zone);
+        if is_watched {
+            index.inherit_all();
+        }
 
         let failed = |error| provider.failed("read", error);
         let permit = self.survivor.permit_to_move(zone).await;
@@ -187,7 +191,7 @@ impl Planner {
         let Compared { mut plan, attributes, mut desired, kept, nested_lines } =
             comparer.compare(composed, &mut observed, &index.owned).await?;
         // A mirror that returns has to lose what the other providers have lost.
-        if !held.is_mirrored {
+        if is_watched || !held.is_mirrored {
             index.spare_inherited(&mut plan, &declared);
         }
         let unheld = unheld.iter().map(|set| mirror_limits::warning(set, &caps.features));

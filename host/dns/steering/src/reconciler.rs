@@ -150,8 +150,6 @@ impl Reconciler {
         zone: Option<&str>,
         provider: Option<&str>,
     ) -> Result<Vec<PlanView>, SteeringError> {
-        let mut plans: Vec<PlanView> = self.plans(zone, provider).await?.collect().await;
-        plans.retain(|plan| !self.store.is_watched(&plan.zone));
         let key = match zone {
             Some(zone) => {
                 let zone = zone_name(zone)?;
@@ -160,6 +158,8 @@ impl Reconciler {
             }
             None => keys::APPLY.to_owned(),
         };
+        let mut plans: Vec<PlanView> = self.plans(zone, provider).await?.collect().await;
+        plans.retain(|plan| !self.store.is_watched(&plan.zone));
         let is_stored = self.store.member.has_feature(Feature::Mirrors);
         let asked = ApplyRequest {
             at_ms: now_ms(),

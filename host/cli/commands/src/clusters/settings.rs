@@ -159,11 +159,28 @@ pub(super) async fn change(
     let Some(mode) = changes.mode else {
         return print(session, api::put_settings(cluster, &desired)).await;
     };
-    if desired != current.data.settings {
-        session.fetch(api::put_settings(cluster, &desired)).await?;
+    let store_settings = async {
+        match desired == current.data.settings {
+            true => Ok(()),
+            false => session.fetch(api::put_settings(cluster, &desired)).await.map(drop),
+        }
+    };
+    let switch = done(
+        session,
+        api::put_mode(cluster, mode),
+        format!("cluster {cluster} has the mode {mode}"),
+    );
+    // The settings change while the cluster is watched, so Portolan never acts on those that were meant for the other mode.
+    match mode {
+        Mode::Watch => {
+            switch.await?;
+            store_settings.await
+        }
+        Mode::Manage => {
+            store_settings.await?;
+            switch.await
+        }
     }
-    done(session, api::put_mode(cluster, mode), format!("cluster {cluster} has the mode {mode}"))
-        .await
 }
 
 /// All settings by name, each with the cluster's own value and the effective one.

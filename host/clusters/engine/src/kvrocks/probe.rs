@@ -82,6 +82,14 @@ impl Kvrocks {
             && (writes.are_doubtful(before) || no_room(info).is_some());
         let reason = match probe.role {
             Role::Master if is_doubtful => self.try_write(node, &probe, info).await?,
+            // Without a trial write, it takes both a cause and writes that go nowhere.
+            Role::Master
+                if node.is_read_only
+                    && writes.are_doubtful(before)
+                    && probe.sequence == before.sequence =>
+            {
+                no_room(info)
+            }
             Role::Master => None,
             Role::Slave => no_room(info).map(Message::verbatim),
         };

@@ -1,5 +1,5 @@
 //! Lifts the precautions at all servers when the last member stops in order. A held replica would otherwise never follow its
-//! master again. That member has no quorum and may not be the leader, so it goes by its own copy of the store.
+//! master again. That member may have no quorum, so it goes by its own copy of the store.
 
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::Readings;
 use super::votes::WAY;
+use crate::names::ClusterRef;
 use crate::nodes::DesiredTopology;
 use crate::shards::Shards;
 
@@ -32,24 +33,30 @@ pub(super) async fn lift_precautions(member: &Member, shards: &Shards) {
     if cluster_refs.is_empty() || !shards.store.is_at_level_4() || !is_last(member).await {
         return;
     }
-    let lifted = stream::iter(cluster_refs).for_each_concurrent(
-        CLUSTERS_AT_ONCE,
-        |cluster_ref| async move {
-            if let Ok(Some(stored)) = shards.store.here(&cluster_ref).await
-                && !stored.document.is_watched
-            {
-                let readings = Readings::load(&shards.store, &cluster_ref).await;
-                shards
-                    .nodes
-                    .lift_precautions(&DesiredTopology::new(stored.document, vec![]), &readings)
-                    .await;
-            }
-        },
-    );
+    let lifted = stream::iter(cluster_refs)
+        .for_each_concurrent(CLUSTERS_AT_ONCE, |cluster_ref| leave(shards, cluster_ref));
     if timeout(PATIENCE, lifted).await.is_err() {
         tracing::warn!(
             "not all nodes were checked for restraints; `portolan node release` lifts them"
         );
+    }
+}
+
+async fn leave(shards: &Shards, cluster_ref: ClusterRef) {
+    let Shards { store, nodes, .. } = shards;
+    if let Ok(Some(known)) = store.here(&cluster_ref).await
+        && !matches!(
+            timeout(PATIENCE / 2, nodes.conclude_failovers(&cluster_ref, &known.document)).await,
+            Ok(Ok(()))
+        )
+    {
+        tracing::warn!(cluster = %cluster_ref, "a failover is unfinished, and its old master stays fenced until the group runs again");
+    }
+    if let Ok(Some(stored)) = store.here(&cluster_ref).await
+        && !stored.document.is_watched
+    {
+        let readings = Readings::load(store, &cluster_ref).await;
+        nodes.lift_precautions(&DesiredTopology::new(stored.document, vec![]), &readings).await;
     }
 }
 

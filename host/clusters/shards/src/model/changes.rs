@@ -352,6 +352,17 @@ impl Cluster {
         }
     }
 
+    /// Whether a change of a shard's master is stored and not carried out yet.
+    pub(crate) fn is_changing_master(&self, shard: &Shard) -> bool {
+        shard.is_handing_over()
+            || self.uses_gossip() && shard.is_switching
+            || shard.nodes.iter().any(Node::is_appointed)
+    }
+
+    pub(crate) fn is_failing_over(&self) -> bool {
+        self.shards.iter().any(|shard| self.is_changing_master(shard))
+    }
+
     /// Gives a fenced master its slots back.
     pub fn abort_handover(&mut self, index: usize) {
         self.shards[index].handover = None;

@@ -7,7 +7,9 @@ use portolan_types::{Message, message};
 use super::last_copy::{Copies, Danger};
 use super::{DesiredTopology, Nodes};
 use crate::control::Readings;
-use crate::model::{Cluster, Node};
+use crate::error::ShardsError;
+use crate::model::{Cluster, Node, Shard};
+use crate::names::ClusterRef;
 use crate::probed::{ProbeResult, ProbedShard};
 
 /// The restraints that a node keeps.
@@ -18,6 +20,31 @@ struct Remaining {
 }
 
 impl Nodes {
+    /// Leaves no shard between two masters: an unfinished handover is given up, and a chosen successor takes over. That needs a
+    /// quorum, because another member may have completed the handover.
+    pub(crate) async fn conclude_failovers(
+        &self,
+        cluster_ref: &ClusterRef,
+        known: &Cluster,
+    ) -> Result<(), ShardsError> {
+        if !known.is_failing_over() {
+            return Ok(());
+        }
+        let aborted = self.store.update(cluster_ref, |cluster| {
+            while let Some(index) = cluster.shards.iter().position(Shard::is_handing_over) {
+                cluster.abort_handover(index);
+            }
+            Ok(vec![])
+        });
+        let cluster = aborted.await?;
+        let is_due = |node: &Node| {
+            node.role == Role::Master
+                && known.shard_of(&node.id).is_some_and(|it| known.is_changing_master(it))
+        };
+        self.push_to(cluster_ref, &cluster, false, is_due).await;
+        Ok(())
+    }
+
     /// Lifts the restraints that were imposed just in case. Without a member, nobody would lift them when their cause ends.
     pub(crate) async fn lift_precautions(&self, desired: &DesiredTopology, readings: &Readings) {
         let seen = self.probe_all(&desired.cluster).await;
@@ -163,7 +190,21 @@ impl Nodes {
             "{addr} still sends no full copy, because a replica may have data that it has lost; compare them, and then run \
              `{command}`"
         );
-        Ok(Vec::from_iter(remaining.is_withholding.then_some(withholds)))
+        let half_moved = self.half_moved(cluster, node).await;
+        Ok(remaining.is_withholding.then_some(withholds).into_iter().chain(half_moved).collect())
+    }
+
+    /// Names the slots that a migration has left open at a master.
+    async fn half_moved(&self, cluster: &Cluster, node: &Node) -> Option<Message> {
+        if !cluster.uses_gossip() || node.role != Role::Master {
+            return None;
+        }
+        let (addr, slots) = (&node.addr, self.open_slots(cluster, node).await);
+        let text = message!(
+            "cluster-left-open-slots",
+            "the slots {slots} stay half moved at {addr}; finish that with `redis-cli --cluster fix {addr}`"
+        );
+        (!slots.is_empty()).then_some(text)
     }
 
     /// Lifts a node's hold and its withholding of copies, unless they avert at least this danger.

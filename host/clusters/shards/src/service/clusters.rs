@@ -190,7 +190,8 @@ impl Provisioner {
         name: &str,
     ) -> Result<Option<PushReport>, ShardsError> {
         // Without a quorum, requests fail here side by side instead of in turn.
-        self.store.find(namespace, name).await?;
+        let (cluster_ref, known) = self.store.find(namespace, name).await?;
+        self.nodes.conclude_failovers(&cluster_ref, &known.document).await?;
         let deleted = self.namespaces.change_namespace(|| async {
             let (cluster_ref, stored) = self.store.find(namespace, name).await?;
             let mut holder = self.store.namespace(&cluster_ref.namespace).await?;

@@ -89,7 +89,7 @@ impl Failovers {
                 ),
             ));
         }
-        let (cluster_ref, stored) = self.store.find_managed(namespace, name).await?;
+        let (cluster_ref, stored) = self.store.find(namespace, name).await?;
         let (_, node) = stored.document.find_node(node)?;
         if !node.is_drained {
             return Ok(());

@@ -168,7 +168,10 @@ match slot_only { true => cluster.document.check_sharded()?, false => cluster.do
         action: JobAction,
     ) -> Result<JobView, ShardsError> {
         until_settled(|| async {
-            let (cluster_ref, cluster) = self.store.find_managed(namespace, name).await?;
+            let (cluster_ref, cluster) = self.store.find(namespace, name).await?;
+            if matches!(action, JobAction::Resume) {
+                cluster.document.check_managed()?;
+            }
             let (revision, mut queue) = self.store.queue(&cluster_ref).await?;
             let job = queue.get_mut(id).ok_or_else(|| {
                 ShardsError::NotFound(message!("cluster-migration", "migration {id}"))

@@ -141,7 +141,7 @@ impl Provisioner {
                 tokio::try_join!(self.store.cluster(cluster_ref), self.store.queue(cluster_ref))?;
             let is_migrating =
                 queue.jobs.iter().any(|it| it.state.is_under_way() || it.state == JobState::Queued);
-            if is_migrating || is_failing_over(&stored.document) {
+            if is_migrating || stored.document.is_failing_over() {
                 return Err(ShardsError::Conflict(still_changing()));
             }
             self.store
@@ -177,14 +177,6 @@ fn still_changing() -> Message {
         "cluster-mode-while-changing",
         "a failover or a migration has not ended yet; try again afterwards"
     )
-}
-
-fn is_failing_over(cluster: &Cluster) -> bool {
-    cluster.nodes().any(|(_, node)| node.is_appointed())
-        || cluster
-            .shards
-            .iter()
-            .any(|it| it.is_handing_over() || cluster.uses_gossip() && it.is_switching)
 }
 
 /// A cluster without the notes on what Portolan has set at its nodes, or was still going to do there.

@@ -79,8 +79,7 @@ impl Balancer {
         request: PlanRequest,
         apply: bool,
     ) -> Result<PlanView, ShardsError> {
-        let (cluster_ref, stored) = self.store.find(namespace, name).await?;
-        stored.document.check_managed()?;
+        let (cluster_ref, stored) = self.store.find_managed(namespace, name).await?;
         stored.document.check_migrates()?;
         let binding = cluster_ref.to_string();
         let valid = self.policies.validate(&request.policy, &binding, &request.settings);
@@ -169,7 +168,7 @@ impl Balancer {
             let plan = plans.get_mut(id).ok_or_else(|| no_plan(id))?;
             let cluster = &inputs.stored.document;
             cluster.check_managed()?;
-match plan.state(cluster, &inputs.queue) {
+            match plan.state(cluster, &inputs.queue) {
                 PlanState::Proposed => {}
                 PlanState::NothingToDo => {
                     return Err(ShardsError::Conflict(message!("cluster-plan-no-moves", "plan {id} has no moves")));

@@ -83,6 +83,13 @@ impl<'a> ClusterAtSites<'a> {
         self.check_upgraded()?;
         let cluster = self.failovers.store.cluster(self.cluster_ref).await?.document;
         if cluster.is_watched {
+            if let Relocation::Return(site) = relocation {
+                let returned = self.failovers.store.update(self.cluster_ref, |cluster| {
+                    cluster.forget_evacuation(site);
+                    Ok(vec![])
+                });
+                return returned.await.map(drop);
+            }
             return match force || staying(&cluster, relocation).is_empty() {
                 true => Ok(()),
                 false => cluster.check_managed(),
@@ -197,9 +204,6 @@ impl<'a> ClusterAtSites<'a> {
             // A write that changes nothing may not reach the disk.
             if let Some(refusal) = probe.write_refusal {
                 return Err(NodeError::Refused(refusal.reason));
-            }
-            if cluster.is_watched {
-                return Ok(());
             }
             let (engine, access) = nodes.reach(cluster, master)?;
             engine.test_write(&access, *slots).await

@@ -162,10 +162,11 @@ impl Services {
             let txn = delete_if(key, stored.modified).delete(Space::Steering, keys::owners(&name));
             let txn = txn.delete(Space::Steering, keys::figures(&name));
             let txn = self.index(txn, &stored.document, false).await?;
-            // Without a provider, the deletion would wait in the store until somebody adds one.
-            let is_served =
-                self.store.serving(&stored.document.zone, Linearizable).await?.is_some();
-            let (txn, fate) = match keep_records || !is_served {
+            // The deletion must not wait in the store until somebody adds a provider, or takes the zone over.
+            let zone = &stored.document.zone;
+            let can_delete = self.store.serving(zone, Linearizable).await?.is_some()
+                && !self.store.is_watched(zone);
+            let (txn, fate) = match keep_records || !can_delete {
                 true => (
                     self.disown(txn, &stored.document).await?,
                     message!("dns-stay-unmanaged", "stay, unmanaged"),

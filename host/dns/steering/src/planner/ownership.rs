@@ -38,6 +38,11 @@ impl OwnershipIndex {
         Ok(Self { owned, written, inherited })
     }
 
+    /// Treats all names as another writer's. In a watched zone, a deletion would otherwise wait for the takeover.
+    pub(super) fn inherit_all(&mut self) {
+        self.inherited.extend(self.owned.keys().map(|key| key.name.clone()));
+    }
+
     /// The inherited sets that a service or a record still declares. A pause or a dead server may ask for their deletion.
     pub(super) fn still_declared(
         &self,
@@ -68,6 +73,7 @@ impl OwnershipIndex {
                 && !at_name(&staying, &key.name).any(replaces)
         };
         for action in plan.actions.extract_if(.., is_spared) {
+            plan.confirmed.remove(&action.key);
             plan.forgotten.insert(action.key);
             plan.unmanaged += 1;
         }

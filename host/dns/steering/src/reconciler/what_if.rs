@@ -1,22 +1,21 @@
 //! Compares what happens in a watched zone with what Portolan would have done. Pure: times are arguments.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use portolan_dns::{ActionKind, Observation, Plan, RecordData, RecordKey};
+use portolan_dns::{Observation, Plan, RecordData, RecordKey};
 use portolan_steering_store::Scope;
 use portolan_types::mode::seconds;
 use portolan_types::{Message, message};
 use tokio::time::Instant;
 
-use crate::planner::Survey;
-
 /// How many record sets the events of one round name.
 const NAMED: usize = 10;
 
 /// The changes that Portolan would have made, and that are still due.
-#[derive(Default)]
+#[derive(Default, Clone)]
 pub(crate) struct WhatIf(BTreeMap<RecordKey, Unmade>);
 
+#[derive(Clone)]
 struct Unmade {
     /// What the provider had at the last round.
     found: Option<RecordData>,
@@ -84,19 +83,6 @@ impl WhatIf {
         }
         texts
     }
-}
-
-/// Releases the record sets that are no longer desired, unless others take their place. Their deletion would otherwise wait for
-/// a takeover, long after the trial of a name has ended.
-pub(crate) fn release_given_up(survey: &mut Survey) {
-    let Plan { actions, forgotten, .. } = &mut survey.plan;
-    let created = actions.iter().filter(|it| it.kind == ActionKind::Create).map(|it| &it.key.name);
-    let in_use =
-        BTreeSet::from_iter(created.chain(survey.services.iter().map(|(name, _)| name)).cloned());
-    let given_up = actions
-        .extract_if(.., |it| it.kind == ActionKind::Delete && !in_use.contains(&it.key.name));
-    forgotten.extend(given_up.map(|it| it.key));
-    survey.plan.confirmed.retain(|key, _| !survey.plan.forgotten.contains(key));
 }
 
 fn shown(data: Option<&RecordData>) -> Message {

@@ -19,7 +19,7 @@ use super::send::SentChanges;
 use super::{Round, troubles};
 use crate::connections::backoff;
 use crate::planner::{OwnershipIndex, Survey, ended_abnormally};
-use crate::reconciler::what_if::{WhatIf, release_given_up};
+use crate::reconciler::what_if::WhatIf;
 use crate::reconciler::zone_memory::{SortedChanges, ZoneMemory};
 
 /// What was read of a part of a zone, and when.
@@ -111,9 +111,11 @@ impl Round<'_> {
         }
         let now = Instant::now();
         let mut sorted = if self.reconciler.store.is_watched(zone) {
-            release_given_up(&mut survey);
-            self.record_what_if(memory.what_if.compare(scope, &survey.plan, &survey.observed, now))
+            // If the events cannot be stored, the next round finds them again.
+            let mut what_if = memory.what_if.clone();
+            self.record_what_if(what_if.compare(scope, &survey.plan, &survey.observed, now))
                 .await?;
+            memory.what_if = what_if;
             SortedChanges::default()
         } else {
             memory.what_if = WhatIf::default();
