@@ -12,6 +12,7 @@ use portolan_commands::session::terminal::Inert;
 use portolan_consensus::{ClusterKey, Restoration};
 use portolan_keyring::Secrets;
 use portolan_types::Message;
+use portolan_types::mode::Mode;
 use serde_json::json;
 
 use crate::keys::read_key;
@@ -35,6 +36,9 @@ pub struct Restore {
     /// The old group's key, from `portolan key export`; without it, the secrets in the backup stay sealed
     #[arg(long, value_name = "FILE")]
     key: Option<PathBuf>,
+    /// With watch, the new group changes no cluster, zone or resource and calls no hook, as a staging copy needs
+    #[arg(long, value_name = "watch|manage", default_value_t)]
+    mode: Mode,
     #[command(flatten)]
     passphrase: PassphraseSource,
 }
@@ -53,9 +57,13 @@ impl Restore {
         let has_old_key = old_key.is_some();
         let key = old_key.unwrap_or_else(ClusterKey::random);
 
-        let (restoration, summary, secrets) = read(&self.file, &key)
+        let (mut restoration, summary, secrets) = read(&self.file, &key)
             .with_context(|| format!("cannot restore {}", self.file.display()))?;
         let rows = restoration.rows();
+        restoration.raise_level(&self.file)?;
+        portolan_shards::restore_clusters(&mut restoration, self.mode);
+        portolan_steering_store::restore_zones(&mut restoration, self.mode);
+        portolan_sites::restore_resources_and_hooks(&mut restoration, self.mode);
         let revision = summary.header.revision;
         let group = restoration.found(&self.data, self.id, &self.advertise, revision, &key)?;
 
@@ -65,6 +73,7 @@ impl Restore {
                 "id": self.id,
                 "group": group.to_string(),
                 "ca": authority.to_string(),
+                "mode": self.mode,
                 "rows": rows,
                 "revision": revision,
                 "locked_secrets": secrets,
@@ -82,6 +91,15 @@ impl Restore {
             "Start it at {address}, without --join; other members join it with empty data directories.\n\
              Its certificate authority is new. Give it to clients: PORTOLAN_CA={authority}"
         )?;
+        let mode = match self.mode {
+            Mode::Watch => {
+                "It only watches. Take each cluster, zone, resource and hook over with --mode manage."
+            }
+            Mode::Manage => {
+                "It manages what the old group managed. If that group still runs, restore with --mode watch instead."
+            }
+        };
+        writeln!(out, "{mode}")?;
         if !secrets.is_empty() {
             let remedy = match has_old_key {
                 true => "They were sealed with another key than the given one",

@@ -455,6 +455,7 @@ dns-zone-is-only-watched = Portolan 仅观察区域 { $zone }；可用 `portolan
 dns-zone-keeps-changing-while-being = 处理期间域名的记录不断变化
 dns-zone-own-name-cannot-cname = 主域名不能设置 CNAME：{ $zone } 已有 SOA 和 NS 记录
 dns-zone-provider-desired-record-sets = 服务商 { $name } 的域名 { $zone } 有 { $desired } 条期望的解析记录，其中 Portolan 托管 { $ours } 条；请先删除这些记录，或加上 `--force`（`?force=true`）重试，将它们原样保留
+dns-zone-yielded = 本控制集群由备份恢复，且有其他写入方在反复修改 { $zone }，因此 Portolan 仅观察该区域；请用 `portolan dns zone set { $zone } --mode manage` 或 `--mode watch` 做出决定
 dnssec-another-change-keys-under-way = { $zone } 的另一次密钥变更尚在进行：{ $next }
 dnssec-ds-expire-caches = 等待缓存中的 DS 过期，之后停止签名
 dnssec-embedded-dns-server-not-answer = 内置 DNS 服务器不解析 { $zone }；请把该域名绑定到使用插件 `local` 的服务商，并添加记录

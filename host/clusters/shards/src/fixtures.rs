@@ -63,6 +63,7 @@ fn the_documents_of_level_4_are_read_whole_and_their_fields_are_written_only_if_
     for field in [
         "is_left_to_sentinels",
         "is_watched",
+        "is_restored",
         "sentinel_login",
         "adopted",
         "originals",

@@ -47,6 +47,7 @@ mod placement;
 mod plans;
 mod policy;
 mod probed;
+mod restored;
 mod sealed;
 mod secrets;
 mod service;
@@ -76,6 +77,7 @@ pub use plans::{Explanation, Plan, PlanRequest, PlanState, PlanView, PlannedMove
 pub use policy::{NoPolicies, Policies, PolicyFailure};
 pub use portolan_engine::{Severity, TlsSettings};
 pub use portolan_sandbox::migration::{Budget, Trigger};
+pub use restored::restore_clusters;
 pub use sealed::SEALED;
 pub use service::{
     Balancer, Configurator, Failovers, Inventory, Migrator, Namespaces, Provisioner,

@@ -229,6 +229,9 @@ pub struct Cluster {
     /// Whether Portolan only watches it. The store then follows the nodes. From feature level 4.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_watched: bool,
+    /// Whether it comes from a backup, and no operator has set its mode since. From feature level 4.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_restored: bool,
 }
 
 impl Document for Cluster {}

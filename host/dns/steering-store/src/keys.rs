@@ -6,6 +6,7 @@
 //! | `serves/<zone>` | `Serves`: the bindings that serve the zone | with the binding |
 //! | `zone/<zone>` | `ZoneRecords`: that the zone has desired records, and how many | operators |
 //! | `watched/<zone>` | `WatchedZone`: that Portolan only watches the zone; from feature level 4 | operators |
+//! | `restored/<zone>` | `RestoredZone`: that Portolan yields the zone to another writer; from feature level 4 | `portolan restore` |
 //! | `wanted/<zone>/<name>` | `DesiredSets`: the desired record sets at a name | operators |
 //! | `ours/<copy>/<name>` | `OwnedSets`: the owned record sets at a name | the leader |
 //! | `attributes/<copy>/<name>` | `AttributesAt`: the attributes that records have or had; from feature level 4 | the leader |
@@ -79,6 +80,7 @@ prefixes! {
     SURVIVORS = "survivor/", survivor(ZoneName);
     APPLY = "apply/", apply(ZoneName);
     WATCHED = "watched/", watched(ZoneName);
+    RESTORED = "restored/", restored(ZoneName);
 }
 
 /// The prefix of sites.

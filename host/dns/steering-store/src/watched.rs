@@ -41,13 +41,16 @@ impl SteeringStore {
         let key = keys::watched(zone);
         let stored = self.load::<WatchedZone>(&key, Consistency::Linearizable).await?;
         let txn = match mode {
-            _ if mode == Mode::of(stored.is_some()) => return Ok(()),
+            _ if mode == Mode::of(stored.is_some()) && self.restored_at(zone).is_none() => {
+                return Ok(());
+            }
             Mode::Manage => Txn::new().delete(Space::Steering, key),
             Mode::Watch if self.member.has_feature(Feature::Watching) => {
                 Txn::new().put(Space::Steering, key, encode(&WatchedZone {}))
             }
             Mode::Watch => return Err(SteeringError::Conflict(needs_upgrade())),
         };
+        let txn = txn.delete(Space::Steering, keys::restored(zone));
         let round = ApplyRequest { at_ms: now_ms(), provider: None };
         self.commit(txn.put(Space::Steering, keys::apply(zone), encode(&round))).await?;
         Ok(())

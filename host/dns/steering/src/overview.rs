@@ -58,6 +58,7 @@ impl Steering {
         let managed =
             zones.iter().filter(|it| self.reconciler.statuses.is_managed(&it.zone, &copies));
         open.extend(managed.flat_map(|it| zone_troubles(it, &copies)));
+        open.extend(self.store.yielded_zones().await?);
         open.extend(verification_troubles(&self.store, &copies).await?);
         Ok(open)
     }

@@ -7,9 +7,10 @@ mod windows;
 
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::documents::{PutDocument as _, Stored, guarded_put};
-use portolan_consensus::{Revision, Txn};
+use portolan_consensus::{Restoration, Revision, Txn};
 use portolan_keyring::SealedDocuments;
-use portolan_site_model::{SitesError, check_name};
+use portolan_site_model::{Hook, SitesError, check_name};
+use portolan_types::mode::Mode;
 use portolan_types::{Document, Message, ToMessage as _, message};
 
 pub use self::credentials::Credentials;
@@ -40,6 +41,21 @@ pub(crate) trait NamedDocument: Document + PartialEq + Send + Sync {
     fn key(name: &str) -> String {
         format!("{}{name}", Self::KEYS)
     }
+}
+
+/// Gives the resources and hooks of a backup their mode in the new group.
+pub fn restore_resources_and_hooks(restoration: &mut Restoration, mode: Mode) {
+    if mode == Mode::Watch {
+        restoration.update(SPACE, SealedResource::KEYS, |it: &mut SealedResource| {
+            it.resource.mode = Some(mode)
+        });
+        restoration.update(SPACE, Hook::KEYS, |hook: &mut Hook| hook.mode = Some(mode));
+    }
+}
+
+/// The mode after a request. `manage` is stored as none, which earlier releases can read.
+fn stored_mode(requested: Option<Mode>, before: Option<Mode>) -> Option<Mode> {
+    requested.or(before).filter(|mode| *mode == Mode::Watch)
 }
 
 fn missing<D: NamedDocument>(name: &str) -> SitesError {

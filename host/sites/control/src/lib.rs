@@ -35,7 +35,7 @@ pub mod traffic;
 mod witness;
 
 pub use caller::HookCaller;
-pub use catalogue::{Credentials, Hooks, Resources, SEALED, Windows};
+pub use catalogue::{Credentials, Hooks, Resources, SEALED, Windows, restore_resources_and_hooks};
 pub use plans::Plans;
 pub use sites::{Ports, Sites};
 pub use store::{EVENTS as EVENTS_PREFIX, PLANS as PLANS_PREFIX};

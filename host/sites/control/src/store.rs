@@ -4,6 +4,7 @@ use portolan_consensus::Consistency::{self, Linearizable};
 use portolan_consensus::documents::{Documents, Stored, encode, until_settled};
 use portolan_consensus::{Feature, Member, Revision, Space, Txn, Watch};
 use portolan_site_model::{Forecast, Plan, Readiness, SitesError};
+use portolan_types::mode::{Mode, needs_upgrade};
 use portolan_types::{Document, message};
 use serde::{Deserialize, Serialize};
 
@@ -76,6 +77,14 @@ impl SiteStore {
                 "dns-needs-release-all-members",
                 "`{field}` needs this release on all members; finish the upgrade, and try again"
             ))),
+        }
+    }
+
+    /// An error unless all members would keep to this mode.
+    pub(crate) fn check_mode(&self, mode: Option<Mode>) -> Result<(), SitesError> {
+        match mode != Some(Mode::Watch) || self.member.has_feature(Feature::Watching) {
+            true => Ok(()),
+            false => Err(SitesError::Conflict(needs_upgrade())),
         }
     }
 

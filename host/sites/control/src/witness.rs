@@ -298,6 +298,7 @@ impl Witness {
             });
         }
         let tried = async {
+            hook.check_managed()?;
             Credentials(&self.store).of(call).await?;
             self.caller.connect(call).await
         };

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use portolan_types::mode::Mode;
 use portolan_types::{Document, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -73,6 +74,10 @@ pub struct Hook {
     /// out, a week at most.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout_ms: Option<u64>,
+    /// Whether Portolan may call it. Checks and approvals run in either mode. If a request leaves this out, it stays as it is.
+    /// From feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mode: Option<Mode>,
 }
 
 impl Document for Hook {}
@@ -101,6 +106,18 @@ pub struct HookCall {
 }
 
 impl Hook {
+    /// An error if Portolan may not call the hook.
+    pub fn check_managed(&self) -> Result<(), SitesError> {
+        match self.mode.unwrap_or_default() {
+            Mode::Manage => Ok(()),
+            Mode::Watch => Err(SitesError::Conflict(message!(
+                "site-hook-is-only-watched",
+                "Portolan only watches; allow the call with `portolan site hook set {name} --mode manage`",
+                name = self.name
+            ))),
+        }
+    }
+
     /// Checks the values.
     pub fn check(&self) -> Result<(), SitesError> {
         check_name("name", &self.name)?;

@@ -5,6 +5,7 @@ use portolan_api_types::resource::{NoOptions, Resource};
 use portolan_api_types::sites::{CredentialResource, HookResource, WindowResource};
 use portolan_dns::InvalidField;
 use portolan_site_model::{Hook, Window};
+use portolan_types::mode::Mode;
 use portolan_types::{Revision, ToMessage as _, from_json};
 use schemars::SchemaGenerator;
 use serde::Serialize;
@@ -13,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::known_sites::unknown_sites;
 use crate::error::{DesiredError, refused_field};
-use crate::fields::{Fields, parse_with, refuse_name, without};
+use crate::fields::{Fields, keep_stored, parse_with, refuse_name, without};
 use crate::managed::{self, Found, Managed, Visitor};
 use crate::schema::entry_schema;
 use crate::section::{Entries, EntryChange, Section, SectionEntry, SectionFuture, SectionInfo};
@@ -104,6 +105,10 @@ macro_rules! declare {
                     let spec: $spec = parse_with(given, &json!({"name": name}))?;
                     spec.check().map_err(refused_field)?;
                     Ok(normal(name, &spec))
+                }
+
+                fn inherit(&self, wanted: &mut Fields, stored: &Fields) {
+                    keep_stored(wanted, stored, "mode", &json!(Mode::Manage));
                 }
 
                 fn load<'a>(&'a self, context: &'a Context<'a>) -> SectionFuture<'a, Entries> {

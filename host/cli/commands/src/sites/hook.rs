@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use portolan_api_types::resource::NoOptions;
 use portolan_api_types::sites::{HookList, HookResource};
 use portolan_site_model::{Moment, Occasion, Phase};
+use portolan_types::mode::Mode;
 use serde_json::{Value, json};
 
 use crate::resource::{self, Fields, given};
@@ -64,6 +65,9 @@ pub struct HookChanges {
     /// The deadline of each attempt, or of the approval [default: 30s for a call, 24h for an approval]
     #[arg(long, value_name = "DURATION|default", value_parser = optional("default", milliseconds))]
     timeout: Option<Value>,
+    /// With watch, Portolan does not call the hook [default: manage]
+    #[arg(long, value_name = "watch|manage")]
+    mode: Option<Mode>,
 }
 
 /// The fields of a hook's request.
@@ -139,6 +143,7 @@ impl HookChanges {
             ("site", self.site),
             ("approval", self.approval.map(Value::from)),
             ("timeout_ms", self.timeout),
+            ("mode", self.mode.map(|it| json!(it))),
         ]));
         let has_url = hook.get("call").is_some_and(|it| it["url"].is_string());
         let needed = [
@@ -163,6 +168,7 @@ fn table(list: &HookList, width: Option<u16>) -> String {
             ("ON", hook.on.map_or_else(|| "both".to_owned(), |it| it.to_string())),
             ("WHEN", format!("{} {}", hook.when, hook.phase)),
             ("STEP", task),
+            ("MODE", or_empty(hook.mode)),
             ("CREDENTIAL", or_empty(call.and_then(|it| it.credential.as_ref()))),
         ]
     });

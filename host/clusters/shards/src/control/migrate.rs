@@ -118,6 +118,11 @@ impl<'a> Migrator<'a> {
         let Some(cluster) = self.store.here(cluster_ref).await? else {
             return Ok(false);
         };
+        // A restored cluster may be watched with the open migrations of its old group.
+        if cluster.document.is_watched {
+            *self.restored_at.lock() = revision;
+            return Ok(false);
+        }
         if self.restore_persistence(&cluster, &queue.document).await?
             || self.settle_attempts(&cluster.document, &queue).await?
         {

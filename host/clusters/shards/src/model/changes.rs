@@ -82,6 +82,7 @@ impl Cluster {
             is_left_to_sentinels: false,
             sentinel_login: None,
             is_watched: false,
+            is_restored: false,
         }
     }
 

@@ -58,7 +58,26 @@ impl Provisioner {
         let (cluster_ref, stored) = self.store.find(namespace, name).await?;
         self.check_mode(mode)?;
         match mode {
-            _ if mode == Mode::of(stored.document.is_watched) => Ok(None),
+            _ if mode == Mode::of(stored.document.is_watched) => {
+                let confirmed = self.store.update(&cluster_ref, |cluster| {
+                    cluster.is_restored &= mode != Mode::of(cluster.is_watched);
+                    Ok(vec![])
+                });
+                confirmed.await.map(|_| None)
+            }
+            // The settings at the nodes may be those of a group that still runs.
+            Mode::Watch if stored.document.is_restored => {
+                let watched = self.store.update(&cluster_ref, |cluster| {
+                    *cluster = Cluster { is_restored: false, ..cluster.left_to_others() };
+                    Ok(vec![event(Mode::Watch)])
+                });
+                let warnings = vec![settings_stay()];
+                Ok(Some(PushReport {
+                    version: watched.await?.version,
+                    warnings,
+                    ..PushReport::default()
+                }))
+            }
             Mode::Manage => Box::pin(self.take_over(&cluster_ref, stored.document)).await.map(Some),
             Mode::Watch => Box::pin(self.step_back(&cluster_ref)).await.map(Some),
         }
@@ -106,7 +125,7 @@ impl Provisioner {
             if now.version != cluster.version {
                 return Err(ShardsError::Conflict(still_changing()));
             }
-            now.is_watched = false;
+            (now.is_watched, now.is_restored) = (false, false);
             for (node, probe) in &answers {
                 now.change_node(&node.id, |node| node.adopted.clone_from(&probe.process));
             }
@@ -170,6 +189,14 @@ fn event(mode: Mode) -> NewEvent {
         }
     };
     (EventKind::Authority, text)
+}
+
+fn settings_stay() -> Message {
+    message!(
+        "cluster-restored-settings-stay",
+        "the nodes keep Portolan's settings, because the group that made the backup may still manage them; to remove those, \
+         set `--mode manage` and then `--mode watch`"
+    )
 }
 
 fn still_changing() -> Message {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use portolan_consensus::Consistency;
 use portolan_consensus::documents::Stored;
-use portolan_types::now_ms;
+use portolan_types::{Message, now_ms};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
@@ -15,6 +15,7 @@ use crate::keys;
 use crate::migration::{JobView, Migrations};
 use crate::model::Cluster;
 use crate::names::ClusterRef;
+use crate::restored::yielded;
 use crate::views::ClusterView;
 
 /// How many clusters are asked at a time. The replies of thousands of nodes at once would take much memory.
@@ -31,6 +32,8 @@ pub struct ClusterStatus {
     pub view: ClusterView,
     /// Its migrations, oldest first.
     pub jobs: Vec<JobView>,
+    /// Why Portolan has yielded it to another controller.
+    pub yielded: Option<Message>,
 }
 
 impl Inventory {
@@ -70,6 +73,7 @@ impl Inventory {
         let now_ms = now_ms();
         Ok(Some(ClusterStatus {
             name: cluster_ref.to_string(),
+            yielded: (cluster.is_restored && cluster.is_watched).then(|| yielded(cluster_ref)),
             view,
             jobs: jobs.into_iter().map(|job| JobView::of(job, now_ms)).collect(),
         }))

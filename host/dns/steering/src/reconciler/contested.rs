@@ -54,6 +54,12 @@ impl ContestedSets {
         );
     }
 
+    /// Whether a change is one repair too many to be an accident.
+    pub(crate) fn proves_rival(&self, action: &Action, now: Instant) -> bool {
+        let repairs = self.0.get(&action.key).filter(|it| now < it.last + FORGOTTEN);
+        action.drift && repairs.is_some_and(|it| it.count + 1 >= REPAIRS)
+    }
+
     /// Why a change waits. Only the repetition of a repair does, and only while clients get some answer.
     pub(crate) fn delay(&self, action: &Action, now: Instant) -> Option<Message> {
         action.before.as_ref().filter(|set| set.data.values.iter().any(|it| it.enabled))?;

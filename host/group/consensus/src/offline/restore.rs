@@ -13,8 +13,11 @@ use portolan_store::{
 };
 
 use crate::directory::{DataDir, MemberFile};
+use crate::documents::{Document, decode, encode};
 use crate::error::StartError;
 use crate::offline::refounding::{self, NewGroup};
+use crate::upgrade::features::{self, FeatureLevel};
+use crate::upgrade::versions::Versions;
 
 /// What the store knows of the old group's members, by the beginnings of its keys in the space `system`. The
 /// new group has other members, certificates and keys.
@@ -40,6 +43,48 @@ impl Restoration {
         if Self::keeps(space, &key) {
             self.state.set(space, key, Some(record));
         }
+    }
+
+    /// The rest of each key that begins with `prefix`.
+    pub fn names(&self, space: Space, prefix: &str) -> Vec<String> {
+        self.state.list(space, prefix).map(|it| it.key[prefix.len()..].to_owned()).collect()
+    }
+
+    /// Stores a document. One that replaces another keeps its revisions.
+    pub fn put<D: Document>(&mut self, space: Space, key: &str, document: &D) {
+        let before = self.state.get(space, key).map(|it| (it.created, it.modified));
+        let (created, modified) = before.unwrap_or((Revision(1), Revision(1)));
+        self.state.set(
+            space,
+            key.into(),
+            Some(Record { value: encode(document), created, modified }),
+        );
+    }
+
+    /// Removes a row.
+    pub fn remove(&mut self, space: Space, key: &str) {
+        self.state.set(space, key.into(), None);
+    }
+
+    /// Changes each document below `prefix`. One that cannot be read stays as it is, and the group does not act on it.
+    pub fn update<D: Document>(&mut self, space: Space, prefix: &str, change: impl Fn(&mut D)) {
+        for (key, record) in Vec::from_iter(self.state.range(space, prefix, "")) {
+            if let Ok(mut document) = decode::<D>(&key, &record.value) {
+                change(&mut document);
+                self.put(space, &key, &document);
+            }
+        }
+    }
+
+    /// Gives the group the feature level of this release, so that no earlier one overlooks what was changed here.
+    ///
+    /// # Errors
+    /// [`StartError::TooOld`] if the `backup` has a later level, whose fields a change would drop.
+    pub fn raise_level(&mut self, backup: &Path) -> Result<(), StartError> {
+        let versions = Versions::default();
+        FeatureLevel::of(&self.state).map_or(Ok(()), |level| level.check(&versions, backup))?;
+        self.put(Space::System, features::KEY, &FeatureLevel::new(versions.features, &versions));
+        Ok(())
     }
 
     /// The number of rows so far.

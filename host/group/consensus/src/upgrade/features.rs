@@ -21,7 +21,7 @@ use crate::member::{Member, WeakMember};
 use crate::upgrade::versions::{FEATURES, Versions};
 
 /// The only document of this kind, in the space `system`. Without it, the group has the first level.
-const KEY: &str = "features";
+pub(crate) const KEY: &str = "features";
 
 /// A feature level of a group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -119,7 +119,7 @@ pub enum Feature {
     /// The attributes of records, the plugins that have them, the TTL that clients get, the silence in a verdict,
     /// and the possible loss of a forced move.
     RecordAttributes,
-    /// Clusters, zones and site resources that are only watched.
+    /// Clusters, zones, site resources and hooks that are only watched, and the marks of what comes from a backup.
     Watching,
 }
 

@@ -1,11 +1,12 @@
 //! The operator's own steps.
 
-use portolan_consensus::Consistency::Linearizable;
+use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::Revision;
 use portolan_consensus::documents::Stored;
-use portolan_site_model::{Hook, SitesError};
+use portolan_site_model::{Hook, HookCall, SitesError};
 
-use super::{NamedDocument, check_site, delete, find, put};
+use super::{NamedDocument, check_site, delete, find, put, stored_mode};
+use crate::caller::Attempt;
 use crate::sites::Sites;
 use crate::store::SiteStore;
 
@@ -42,6 +43,7 @@ impl Hooks<'_> {
         if_match: Option<Revision>,
     ) -> Result<Stored<Hook>, SitesError> {
         hook.check()?;
+        self.0.store.check_mode(hook.mode)?;
         if hook.is_outside_plans() {
             self.0.store.check_resources_known("on")?;
         }
@@ -49,7 +51,22 @@ impl Hooks<'_> {
         if let Some(call) = &hook.call {
             self.0.credentials().of(call).await?;
         }
-        put(&self.0.store, &hook.name, if_match, |_| Ok(hook.clone())).await
+        let make = |before: Option<&Hook>| {
+            Ok(Hook { mode: stored_mode(hook.mode, before.and_then(|it| it.mode)), ..hook.clone() })
+        };
+        put(&self.0.store, &hook.name, if_match, make).await
+    }
+
+    /// Sends a hook's request. A plan has its own copy of the hook, so the stored one decides the mode.
+    pub(crate) async fn send(
+        &self,
+        hook: &Hook,
+        call: &HookCall,
+        attempt: Attempt,
+    ) -> Result<(), SitesError> {
+        let stored = self.0.store.documents.load::<Hook>(&Hook::key(&hook.name), Stale).await?;
+        stored.as_ref().map_or(hook, |it| &it.document).check_managed()?;
+        self.0.forecaster.witness.caller.send(call, attempt).await
     }
 
     /// Deletes a hook.

@@ -6,19 +6,18 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use portolan_consensus::Consistency::{Linearizable, Stale};
 use portolan_consensus::documents::{PutDocument as _, Stored};
-use portolan_consensus::{Feature, Revision, Space, Txn};
+use portolan_consensus::{Revision, Space, Txn};
 use portolan_keyring::{Sealed, Secrets};
 use portolan_sandbox::Plugin;
 use portolan_site_model::{
     MoveOrder, MoveRequest, ResourceView, SET, SiteEvent, SiteResource, SitesError, check_name,
     in_order,
 };
-use portolan_types::mode::{Mode, needs_upgrade};
 use portolan_types::{Document, Message, ToMessage as _, message, now_ms};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use super::{Credentials, NamedDocument, check_site, find, missing, put};
+use super::{Credentials, NamedDocument, check_site, find, missing, put, stored_mode};
 use crate::resources::{bind, states};
 use crate::sites::Sites;
 use crate::store::{SPACE, SiteStore};
@@ -140,9 +139,7 @@ impl Resources<'_> {
         let (store, fleet) = (&self.0.store, &self.0.forecaster.fleet);
         given.check()?;
         store.check_resources_known("plugin")?;
-        if given.mode == Some(Mode::Watch) && !store.member.has_feature(Feature::Watching) {
-            return Err(SitesError::Conflict(needs_upgrade()));
-        }
+        store.check_mode(given.mode)?;
         for (instance, place) in &given.placement {
             check_site(self.0, &format!("placement.{instance}.site"), place.site.as_deref())
                 .await?;
@@ -154,10 +151,7 @@ impl Resources<'_> {
         };
         let make = |before: Option<&SealedResource>| {
             let known = before.and_then(|it| it.open(store).ok());
-            let mode = given
-                .mode
-                .or(before.and_then(|it| it.resource.mode))
-                .filter(|it| *it == Mode::Watch);
+            let mode = stored_mode(given.mode, before.and_then(|it| it.resource.mode));
             let resource =
                 SiteResource { mode, ..with_kept_secrets(given.clone(), known.clone())? };
             bind(&plugin, &resource)?;

@@ -85,6 +85,9 @@ async fn turn(sites: &Sites, known: &mut Option<BTreeSet<String>>) -> Result<boo
             let name = &hook.name;
             let text = match call(sites, hook, site, (read, record.since_ms)).await {
                 Ok(()) => message!("site-loss-hook-called", "the hook {name} was called"),
+                Err(_) if hook.check_managed().is_err() => {
+                    message!("site-loss-hook-what-if", "Portolan would have called the hook {name}")
+                }
                 Err(error) => {
                     store.member.confirm_leadership().await?;
                     record.failed.insert(name.clone(), error.to_message());
@@ -134,7 +137,7 @@ async fn call(
                 timeout: hook.timeout(),
                 credential,
             };
-            sites.forecaster.witness.caller.send(call, attempt).await
+            sites.hooks().send(hook, call, attempt).await
         };
         left -= 1;
         match sent.await {

@@ -311,6 +311,6 @@ impl<'a> StepRun<'a> {
         });
         let key = format!("{}-{}-{index}", plan.created_ms, plan.id);
         let attempt = Attempt { key, description, fence, timeout: hook.timeout(), credential };
-        sites.forecaster.witness.caller.send(call, attempt).await
+        sites.hooks().send(hook, call, attempt).await
     }
 }

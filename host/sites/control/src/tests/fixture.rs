@@ -82,3 +82,10 @@ fn a_watched_resource_of_level_4_is_read_whole() {
     let read: crate::catalogue::SealedResource = serde_json::from_value(stored.clone()).unwrap();
     assert_eq!(json!(read), stored);
 }
+
+#[test]
+fn a_watched_hook_of_level_4_is_read_whole() {
+    let stored = json!({"name": "db", "when": "after", "phase": "data", "call": {"url": "https://db.test/"}, "mode": "watch"});
+    let read: portolan_site_model::Hook = serde_json::from_value(stored.clone()).unwrap();
+    assert_eq!(json!(read), stored);
+}

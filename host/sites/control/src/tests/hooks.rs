@@ -150,3 +150,22 @@ async fn a_wrong_hook_or_credential_names_its_field() {
         assert_refused(parsed::<Credential>(credential).check(), &format!("{field}: "));
     }
 }
+
+#[tokio::test]
+async fn a_watched_hook_is_not_called_even_by_a_plan_that_has_begun() {
+    let (stage, (url, requests)) = (Stage::new().await, server(&[409, 200]).await);
+    let hook =
+        |mode: Option<&str>| json!({"call": {"url": url, "allow_private": true}, "mode": mode});
+    set_hook(&stage, hook(None)).await.unwrap();
+    let id = stage.start(Evacuate).await;
+    stage.ends(id, Failed).await;
+    for mode in [Some("watch"), None] {
+        set_hook(&stage, hook(mode)).await.unwrap();
+        stage.act(id, Resume).await.unwrap();
+        assert!(stage.ends(id, Failed).await.reason.unwrap().contains("only watches"));
+    }
+    assert_eq!(requests.lock().len(), 1);
+    set_hook(&stage, hook(Some("manage"))).await.unwrap();
+    stage.act(id, Resume).await.unwrap();
+    stage.ends(id, Done).await;
+}

@@ -43,7 +43,7 @@ impl ConditionSource for Shards {
 
 /// What is wrong with a cluster.
 fn troubles(cluster: &ClusterStatus, now_s: u64) -> Vec<Trouble> {
-    let ClusterStatus { name, view, jobs } = cluster;
+    let ClusterStatus { name, view, jobs, yielded } = cluster;
     let shards = view.shards.iter().enumerate().flat_map(|(index, shard)| {
         let found = [lost(name, index, shard), unwritable(index, shard), open_slots(index, shard)];
         let found = found.into_iter().flatten();
@@ -74,7 +74,10 @@ fn troubles(cluster: &ClusterStatus, now_s: u64) -> Vec<Trouble> {
     let certificates = certificates::ending(view, now_s);
     let certificates =
         certificates.map(|(part, text)| (part, (TroubleKind::ClusterCertificate, text)));
-    let found = shards.chain(nodes).chain(jobs).chain(certificates);
+    let yielded = yielded
+        .clone()
+        .map(|text| (Message::verbatim("(yielded)"), (TroubleKind::VersionConflict, text)));
+    let found = shards.chain(nodes).chain(jobs).chain(certificates).chain(yielded);
     let troubles = found.map(|(part, (kind, text))| {
         let (subject, text) = (format!("{name} {part}"), Mode::of(view.watched).mark(text));
         Trouble::new(kind, subject, message!("status-cluster", "cluster {name}: {text}"))
@@ -337,7 +340,7 @@ mod tests {
     }
 
     fn found(node: NodeView, jobs: Vec<JobView>) -> Vec<TroubleKind> {
-        let cluster = ClusterStatus { name: "ns/c".into(), view: view(node), jobs };
+        let cluster = ClusterStatus { name: "ns/c".into(), view: view(node), jobs, yielded: None };
         let troubles = troubles(&cluster, 0).into_iter();
         troubles
             .inspect(|it| {

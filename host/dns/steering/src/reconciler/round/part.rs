@@ -110,6 +110,9 @@ impl Round<'_> {
             tracing::warn!(%zone, %binding, %key, reason = reason.as_str(), "record set refused");
         }
         let now = Instant::now();
+        if survey.plan.changes().any(|action| memory.contested.proves_rival(action, now)) {
+            self.reconciler.store.yield_if_restored(zone).await?;
+        }
         let mut sorted = if self.reconciler.store.is_watched(zone) {
             // If the events cannot be stored, the next round finds them again.
             let mut what_if = memory.what_if.clone();

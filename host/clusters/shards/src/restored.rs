@@ -1,0 +1,84 @@
+//! The clusters that come from a backup. The old group may still run, so the new one yields them to another controller.
+
+use std::collections::BTreeMap;
+
+use portolan_consensus::{Restoration, Space};
+use portolan_engine::{ClusterState, NodeId};
+use portolan_types::mode::Mode;
+use portolan_types::{Message, message};
+
+use crate::keys;
+use crate::model::Cluster;
+use crate::names::ClusterRef;
+use crate::probed::ProbeResult;
+
+/// Gives the managed clusters of a backup their mode in the new group.
+pub fn restore_clusters(restoration: &mut Restoration, mode: Mode) {
+    restoration.update(Space::Shards, keys::CLUSTERS, |cluster: &mut Cluster| match mode {
+        Mode::Watch => *cluster = Cluster { is_restored: false, ..cluster.left_to_others() },
+        Mode::Manage => cluster.is_restored |= !cluster.is_watched,
+    });
+}
+
+/// Why a restored cluster is watched although no operator has asked for that.
+pub(crate) fn yielded(cluster: &ClusterRef) -> Message {
+    message!(
+        "cluster-yielded",
+        "this group was restored from a backup and another controller changes the nodes; decide with \
+         `portolan cluster set {cluster} --mode manage` or `--mode watch`"
+    )
+}
+
+impl Cluster {
+    /// The cluster as a watched one, without the work that its old group had begun. The nodes keep what that group has set, so
+    /// the notes on their original settings stay for a takeover.
+    pub(crate) fn left_to_others(&self) -> Self {
+        let mut cluster = Self { is_watched: true, leaving: vec![], ..self.clone() };
+        for shard in &mut cluster.shards {
+            (shard.handover, shard.is_switching) = (None, false);
+        }
+        for (_, node) in self.nodes().filter(|(_, node)| node.is_appointed()) {
+            cluster.confirm_master(&node.id);
+        }
+        cluster
+    }
+}
+
+/// The versions at which the nodes of a restored cluster were first seen. A later version than the store's may only mean that the
+/// backup is old. One that appears after the first probe shows a controller at work.
+#[derive(Default)]
+pub(crate) struct FirstVersions(BTreeMap<NodeId, u64>);
+
+impl FirstVersions {
+    /// Takes in the probes of a round, and returns whether somebody else has given a node a new version.
+    pub(crate) fn show_rival(&mut self, cluster: &Cluster, seen: &[ProbeResult]) -> bool {
+        cluster.nodes().zip(seen).any(|((_, node), seen)| {
+            let Ok(ClusterState::At(version)) = seen.as_ref().map(|it| it.cluster_state) else {
+                return false;
+            };
+            version > cluster.version.max(*self.0.entry(node.id.clone()).or_insert(version))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portolan_engine::{Probe, Role};
+
+    use super::*;
+    use crate::model::samples::cluster;
+
+    #[test]
+    fn neither_an_old_backup_nor_a_change_of_this_group_shows_a_rival() {
+        let mut first = FirstVersions::default();
+        for (stored, at_node, is_rival) in
+            [(1, 5, false), (1, 5, false), (6, 6, false), (6, 7, true)]
+        {
+            let seen = [Ok(Probe::new(ClusterState::At(at_node), Role::Master, 0))];
+            assert_eq!(
+                first.show_rival(&Cluster { version: stored, ..cluster(1, 1) }, &seen),
+                is_rival
+            );
+        }
+    }
+}
