@@ -56,6 +56,22 @@ async fn done(group: &Cluster, line: &str) -> String {
     said
 }
 
+/// A second group from a backup of one that goes on running.
+pub(crate) async fn staging_copy(group: &Cluster, setup: Setup, mode: &str) -> Cluster {
+    let (home, mut copy) = (TempDir::new().unwrap(), Cluster::without_members(setup));
+    fs::write(home.path().join("words"), "correct horse").unwrap();
+    let (home, mut member) = (home.path().display(), copy.new_member(1));
+    let (old, new) = (group.members[0].data().display(), member.data().display());
+    let (key, address) = (format!("{home}/key --passphrase-file {home}/words"), member.address());
+    done(group, &format!("backup {home}/all")).await;
+    done(group, &format!("key export --data {old} --output {key}")).await;
+    let restore = format!("restore {home}/all --data {new} --advertise {address} --key {key}");
+    assert!(done(group, &format!("{restore} --mode {mode}")).await.contains("--mode"));
+    member.start_ready().await;
+    copy.members.push(member);
+    copy
+}
+
 /// Runs a command that must be refused; returns the reason.
 async fn refused(group: &Cluster, line: &str) -> String {
     let (said, code) = portolan(group, line).await;

@@ -182,3 +182,16 @@ async fn a_demo_that_ends_during_its_start_leaves_nothing() {
     fs::set_permissions(&broken, fs::Permissions::from_mode(0o755)).unwrap();
     Demo::start(&[], Some(programs.path())).ends_cleanly(1).await;
 }
+
+#[tokio::test]
+async fn a_demo_that_only_watches_says_what_it_would_have_done() {
+    ahead_of_other_tests();
+    let mut demo = Demo::start(&[], None);
+    demo.expect("Console: ").await;
+    demo.enter("watch").await;
+    demo.expect("to see what it would do").await;
+    demo.enter("kill east").await;
+    demo.expect("would have promoted").await;
+    demo.enter("quit").await;
+    demo.ends_cleanly(0).await;
+}

@@ -374,6 +374,15 @@ pub(crate) async fn portolan(group: &Cluster, line: &str) -> String {
     printed
 }
 
+/// Repeats a command until it prints these words, whatever its exit code.
+pub(crate) async fn portolan_says(group: &Cluster, line: &str, words: &str) {
+    eventually(&format!("`{line}` says {words:?}"), async || {
+        let (said, _) = crate::command_line::portolan(group, line).await;
+        said.contains(words).then_some(()).ok_or(said)
+    })
+    .await;
+}
+
 /// Repeats the assertions of `check` for this long: what must not happen has no condition to wait for.
 pub(crate) async fn throughout(time: Duration, mut check: impl AsyncFnMut()) {
     let start = Instant::now();

@@ -6,8 +6,11 @@ use std::time::Duration;
 use portolan_tests::{Flavour, RedisOptions, RedisSentinel, RedisServer, needs_kvrocks};
 use serde_json::json;
 
+use crate::backup::staging_copy;
 use crate::replica_sets::by_hand;
-use crate::scene::{Scene, as_sentinels, assert_refused, brisk, portolan, throughout};
+use crate::scene::{
+    Scene, as_sentinels, assert_refused, brisk, portolan, portolan_says, throughout,
+};
 use crate::stage::{CLUSTER, kvrocks};
 
 /// What the manual asks for a user who can change nothing.
@@ -82,6 +85,14 @@ async fn no_fault_and_no_request_sends_a_command() {
         "{preview}"
     );
     has_only_been_read(&scene.nodes[0]).await;
+    assert!(
+        scene.nodes[0]
+            .call(&["INFO", "commandstats"])
+            .await
+            .text()
+            .contains("cmdstat_set:calls=20,")
+    );
+    portolan_says(&scene.group, "availability", "only watched").await;
 
     scene.nodes[0].kill();
     says_what_if(&scene, &format!("would have promoted {}", scene.nodes[1].addr())).await;
@@ -268,7 +279,42 @@ async fn a_file_imports_for_watching_and_keeps_a_mode_that_it_leaves_out() {
         let state =
             json!({"clusters": {"ns/c": {"import": {"nodes": scene.seeds()}, "mode": mode}}});
         std::fs::write(&file, state.to_string()).unwrap();
-        portolan(&scene.group, &format!("apply {}", file.path().display())).await;
+        let was_managed = settings(&scene.nodes[1]).await[0].contains("portolan");
+        let said = portolan(&scene.group, &format!("apply {}", file.path().display())).await;
+        assert_eq!(said.contains("user default"), was_managed && !is_managed, "{said}");
         assert_eq!(settings(&scene.nodes[1]).await[0].contains("portolan"), is_managed, "{mode:?}");
     }
+}
+
+#[tokio::test]
+async fn a_staging_copy_leaves_a_replica_set_to_production() {
+    for mode in ["watch", "manage"] {
+        let mut production = Scene::replica_set(&redis(), 2).await;
+        production.write(20).await;
+        production.all_follow(0).await;
+        let staging = staging_copy(&production.group, brisk(), mode).await;
+        // The second handover comes after the first round of the copy.
+        production.hand_over(0, 1).await;
+        portolan_says(&staging, "availability", "ns/c").await;
+        production.hand_over(0, 0).await;
+        portolan_says(&staging, "cluster preview ns/c", "has the mode watch").await;
+        if mode == "manage" {
+            portolan_says(&staging, "status --json", "(yielded)").await;
+        }
+        production.all_follow(0).await;
+        production.has_lost_nothing().await;
+        production.group.kill9_all();
+        portolan(&staging, "cluster delete ns/c").await;
+        assert!(settings(&production.nodes[1]).await[0].contains("portolan"), "{mode}");
+    }
+}
+
+#[tokio::test]
+async fn a_drained_node_is_resumed_while_its_cluster_is_watched() {
+    let scene = Scene::replica_set(&redis(), 2).await;
+    let replica = scene.nodes[1].addr();
+    portolan(&scene.group, &format!("node drain ns/c {replica}")).await;
+    portolan(&scene.group, "cluster set ns/c --mode watch").await;
+    portolan(&scene.group, &format!("node resume ns/c {replica}")).await;
+    scene.is_calm().await;
 }

@@ -308,6 +308,7 @@ async fn a_watched_resource_gets_no_order_until_it_is_taken_over() {
     app.shared.lock().is_dead[0] = true;
     eventually("the timeline says what would have happened", async || {
         let shown = portolan(&sites, "timeline --json").await.done();
+        assert!(!shown.contains("the move has failed"), "{shown}");
         shown.contains("would have become active").then_some(()).ok_or(shown)
     })
     .await;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use portolan_access::{Access, Identity, Scope, Target, Verb};
 use portolan_api_types::desired::{
     StateChange, StateDiff, StateExport, StateProblem, StateRequest,
@@ -49,13 +50,20 @@ pub(crate) struct Context<'a> {
     pub(crate) who: &'a Identity,
     pub(crate) providers: Arc<TrialProviders>,
     pub(crate) is_rehearsal: bool,
+    /// What the writes have left for the operator to do.
+    pub(crate) notes: Arc<Mutex<Vec<String>>>,
 }
 
 impl Context<'_> {
     /// The same pass, on a draft of the store.
     pub(crate) fn on(&self, draft: &StoreDraft) -> Self {
         let state = self.state.through(&draft.member());
-        Self { state, providers: Arc::clone(&self.providers), ..*self }
+        Self {
+            state,
+            providers: Arc::clone(&self.providers),
+            notes: Arc::clone(&self.notes),
+            ..*self
+        }
     }
 
     pub(crate) fn may(&self, scope: Scope, verb: Verb, target: Target<'_>) -> bool {
@@ -185,7 +193,9 @@ impl DesiredState {
             return Err(DesiredError::Outdated);
         }
         if applies {
-            Box::pin(commit(&self.context(who, reach, false)?, &steps)).await?;
+            let writer = self.context(who, reach, false)?;
+            Box::pin(commit(&writer, &steps)).await?;
+            plan.diff.notes.append(&mut writer.notes.lock());
             let (changes, fingerprint) = (plan.diff.changes.len(), &plan.diff.fingerprint);
             tracing::info!(by = %who.name(), changes, %fingerprint, "desired state applied");
         }
@@ -206,7 +216,7 @@ impl DesiredState {
             sites: Arc::new(self.sites.for_files()),
             ..self.clone()
         };
-        Ok(Context { state, who, providers, is_rehearsal })
+        Ok(Context { state, who, providers, is_rehearsal, notes: Arc::default() })
     }
 
     /// A note on each zone of the request whose provider does not get all that is desired. No diff shows that.

@@ -1,5 +1,8 @@
 //! The timeline, incidents and availability. Each member answers from its own copy, so also without a leader.
 
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry::{Occupied, Vacant};
+
 use axum::extract::State;
 use axum::response::sse::Event;
 use http::HeaderMap;
@@ -104,7 +107,7 @@ async fn availability(
     // In this order, a gap that is being stored is in at least one of the two.
     let unobserved_ms = state.monitor.unobserved_ms();
     let (limit, timeline) = (checked_limit(query.limit)?, Timeline::of(&state.member).await?);
-    computed(move || {
+    let page = computed(move || {
         let filter = AvailabilityFilter {
             kind: query.kind,
             find: find.as_deref().unwrap_or_default(),
@@ -113,9 +116,24 @@ async fn availability(
             limit,
             may_read: &|subject| may_read_subject(&client.identity, subject),
         };
-        Ok(Json(timeline.availability(&filter, unobserved_ms)))
-    })
-    .await
+        Ok(timeline.availability(&filter, unobserved_ms))
+    });
+    let (mut page, snapshot) = (page.await?, state.steering.store.snapshot());
+    let mut clusters = BTreeMap::new();
+    for subject in &mut page.subjects {
+        subject.watched = match (subject.kind, subject.name.split_once(' ')) {
+            (SubjectKind::Service, _) => snapshot
+                .services
+                .get(&subject.name)
+                .is_some_and(|it| snapshot.is_watched(&it.document.zone)),
+            (SubjectKind::Shard, Some((cluster, _))) => match clusters.entry(cluster.to_owned()) {
+                Occupied(known) => *known.get(),
+                Vacant(new) => *new.insert(state.shards.inventory.is_watched(cluster).await),
+            },
+            _ => false,
+        };
+    }
+    Ok(Json(page))
 }
 
 /// An entry needs the right that its own list needs.

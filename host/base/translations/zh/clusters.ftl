@@ -106,6 +106,7 @@ cluster-leader-not-probed-yet = Leader 尚未探测 { $addr }
 cluster-leader-not-seen-shard-data = Leader 尚未确认它拥有分片的数据
 cluster-least-given-up-sequence = ；至少丢失 { $lost } { $unit }（序列号 { $sequence }）
 cluster-least-one-node-needed = 至少需要一个节点
+cluster-left-deposed = { $addr } 不知道自己的主节点身份已被取代；请在客户端重新访问它之前将其设为从节点
 cluster-left-fenced = { $addr } 的主节点角色已被接替，它仍被隔离；请先将它设为从节点，再运行 `{ $command }`
 cluster-left-held = { $addr } 可能保存着数据的最后一份副本，因此仍不与主节点同步，以免被覆盖；请先提升它或检查主节点的数据，再运行 `{ $command }`
 cluster-left-open-slots = 槽位 { $slots } 在 { $addr } 上只迁移了一半；请用 `redis-cli --cluster fix { $addr }` 完成迁移

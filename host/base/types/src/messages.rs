@@ -137,6 +137,14 @@ impl Message {
         }
     }
 
+    /// An argument that is a name, an address or other data.
+    pub fn datum(&self, name: &str) -> Option<&str> {
+        match self.meaning()?.args.get(name)? {
+            Argument::Text(text) | Argument::Verbatim { text } => Some(text),
+            _ => None,
+        }
+    }
+
     /// Its id, if it has one.
     pub fn id(&self) -> Option<&str> {
         self.meaning().map(|it| &*it.id)

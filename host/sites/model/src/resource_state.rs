@@ -164,6 +164,8 @@ pub enum SiteEvent {
     Order,
     /// A hook was called.
     Hook,
+    /// What Portolan would have done with a resource that it only watches. From feature level 4.
+    WhatIf,
 }
 
 impl std::fmt::Display for SiteEvent {

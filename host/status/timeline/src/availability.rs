@@ -228,6 +228,9 @@ pub struct Availability {
     pub name: String,
     /// Its state now.
     pub state: Condition,
+    /// Whether Portolan only watches the service or the shard now.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub watched: bool,
     /// The last 24 hours.
     pub day: Shares,
     /// The last 7 days.
@@ -273,6 +276,7 @@ impl Availability {
             kind,
             name,
             state: condition_at(spans, now_ms),
+            watched: false,
             day: day_shares,
             week,
             month,

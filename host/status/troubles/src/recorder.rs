@@ -208,7 +208,7 @@ impl Recording {
             resources::look(ledger, &domains.member, &mut self.services.observed_resources).await,
         );
         self.members.look(ledger, domains).await;
-        self.journals.copy(ledger, &domains.member);
+        let what_ifs = self.journals.copy(ledger, &domains.member);
         let is_new =
             |it: &Arc<[Trouble]>| self.lasting.as_ref().is_none_or(|known| !Arc::ptr_eq(it, known));
         if let Some(lasting) = lasting.filter(is_new) {
@@ -217,6 +217,7 @@ impl Recording {
             self.lasting = Some(lasting);
         }
         self.services.look(ledger, &domains.steering, &snapshot, &stalls);
+        self.services.tell_what_if(ledger, what_ifs);
         ledger.settle(
             |incident| self.services.effects(incident),
             |place| {

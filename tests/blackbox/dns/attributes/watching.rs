@@ -1,6 +1,10 @@
 //! A zone that Portolan only watches, judged by the requests that the vendor gets.
 
+use tokio::net::TcpListener;
+
 use super::*;
+use crate::backup::staging_copy;
+use crate::scene::{portolan, portolan_says};
 
 impl Account<CloudflareStub> {
     fn writes(&self) -> usize {
@@ -84,4 +88,67 @@ async fn a_name_whose_trial_has_ended_outlasts_a_later_takeover() {
     account.run(&format!("dns zone set {ZONE} --mode manage")).await.done();
     account.run("dns sync --wait").await.done();
     account.has(&["192.0.2.1 false", "192.0.2.7 false"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pause_in_a_watched_zone_is_carried_out_by_the_takeover_and_a_deletion_is_not() {
+    let account = cloudflare(&[]).await;
+    for line in ["www A 192.0.2.1", "mail A 192.0.2.2"] {
+        account.run(&format!("dns record set {ZONE} {line}")).await.done();
+    }
+    account.has(&["192.0.2.1 false", "192.0.2.2 false"]).await;
+    account.run(&format!("dns zone set {ZONE} --mode watch")).await.done();
+    account.run(&format!("dns record delete {ZONE} mail A")).await.done();
+    account.run(&format!("dns record pause {ZONE} www A")).await.done();
+    account.tells("to nothing").await;
+    account.run(&format!("dns zone set {ZONE} --mode manage")).await.done();
+    account.has(&["192.0.2.2 false"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_watched_name_is_down_until_somebody_else_moves_it_and_its_incident_compares() {
+    let home = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = home.local_addr().unwrap().port();
+    let _spare = TcpListener::bind(("127.0.0.2", port)).await.unwrap();
+    let record = CloudflareRecord { ttl: 60, ..CloudflareRecord::new(WWW, "A", "127.0.0.1") };
+    let account = cloudflare(&[record]).await;
+    let servers = format!("home=127.0.0.1 spare=127.0.0.2 --check-tcp {port}");
+    account.run(&format!("dns failover {WWW} {servers} --mode watch")).await.done();
+    portolan_says(&account.group, "availability --kind service", "up, only watched").await;
+    drop(home);
+    portolan_says(&account.group, "incident show 1 --json", "would have changed").await;
+    portolan_says(&account.group, "availability --kind service", "down, only watched").await;
+    account.vendor.edit(&account.vendor.records()[0].id, |it| it.content = "127.0.0.2".into());
+    portolan_says(&account.group, "incident show 1 --json", "somebody else has set").await;
+    assert_eq!(account.writes(), 0);
+}
+
+/// Production, which has changed a record since its backup, and the group that was restored from that.
+async fn with_staging(mode: &str) -> (Account<CloudflareStub>, Cluster) {
+    let account = cloudflare(&[]).await;
+    account.run(&format!("dns record set {ZONE} www A 192.0.2.1")).await.done();
+    account.run("dns sync --wait").await.done();
+    let setup = Setup { config: CONFIG.into(), ..Setup::default() };
+    let staging = staging_copy(&account.group, setup, mode).await;
+    account.run(&format!("dns record set {ZONE} www A 192.0.2.2")).await.done();
+    portolan_says(&staging, "dns event list --json", "would have changed").await;
+    account.has(&["192.0.2.2 false"]).await;
+    (account, staging)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_that_was_restored_for_watching_writes_nothing() {
+    let (account, staging) = with_staging("watch").await;
+    assert_eq!(account.writes(), 2);
+    assert!(!staging.client(0).get("/api/v1/status").await.body.contains("(yielded)"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restored_group_yields_a_contested_zone_until_an_operator_decides() {
+    let (mut account, staging) = with_staging("manage").await;
+    assert_eq!(account.writes(), 6, "each group has repaired the record twice");
+    portolan_says(&staging, "status --json", "(yielded)").await;
+    account.group.kill9_all();
+    portolan(&staging, &format!("dns zone set {ZONE} --mode manage")).await;
+    account.has(&["192.0.2.1 false"]).await;
 }

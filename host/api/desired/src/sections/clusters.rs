@@ -7,7 +7,7 @@ mod tls;
 
 use portolan_access::Scope;
 use portolan_dns::InvalidField;
-use portolan_shards::{Automatic, ClusterRef, ClusterSettings, ShardsError};
+use portolan_shards::{Automatic, ClusterRef, ClusterSettings, PushReport, ShardsError};
 use portolan_types::mode::Mode;
 use portolan_types::{Message, ToMessage as _, message};
 use schemars::{JsonSchema, SchemaGenerator};
@@ -162,10 +162,14 @@ impl Section for Clusters {
             let has_new = |secret: &str| change.secrets.iter().any(|it| it == secret);
             let mode = cluster.mode.unwrap_or_default();
             shards.provisioner.check_mode(mode)?;
+            let note = |report: Option<PushReport>| {
+                let warnings = report.into_iter().flat_map(|it| it.warnings);
+                context.notes.lock().extend(warnings.map(|it| format!("{}: {it}", change.name)));
+            };
             // Portolan steps back while it still has its old login, and takes over with the new one.
             let switches = change.before.is_some() && differs("mode") && !context.is_rehearsal;
             if switches && mode == Mode::Watch {
-                shards.provisioner.set_mode(namespace, name, mode).await?;
+                note(shards.provisioner.set_mode(namespace, name, mode).await?);
             }
             if change.before.is_none() {
                 if !import::may_ask(context, change) {
@@ -198,7 +202,7 @@ impl Section for Clusters {
                 set.map_err(|error| within("balancing.", error))?;
             }
             if switches && mode == Mode::Manage {
-                shards.provisioner.set_mode(namespace, name, mode).await?;
+                note(shards.provisioner.set_mode(namespace, name, mode).await?);
             }
             Ok(())
         })

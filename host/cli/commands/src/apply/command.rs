@@ -121,6 +121,7 @@ async fn apply(
     }
     comparison.request.expect = Some(diff.fingerprint.clone());
     let applied = session.fetch(desired::apply(&comparison.request)).await?;
+    applied.notes.iter().filter(|it| !diff.notes.contains(it)).for_each(|it| session.note(it));
     let counts = text::counts(&applied, ["created", "changed", "deleted"]);
     report(session, &applied, &format!("applied: {counts}"))
 }

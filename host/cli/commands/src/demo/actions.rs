@@ -1,10 +1,13 @@
 //! The running demo: carries out commands, and says what each has cost the clients.
 
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use anyhow::{bail, ensure};
 use portolan_api_types::sites;
 use portolan_site_model::{Direction, PlanRequest, PlanState};
+use portolan_types::mode::Mode;
 use redis::cmd;
 use tokio::sync::Mutex;
 use tokio::time::sleep;
@@ -12,7 +15,7 @@ use tokio::time::sleep;
 use crate::demo::clients::{Clients, Counts, connect};
 use crate::demo::command::{Command, HELP};
 use crate::demo::group::{Group, POLL, wait_until};
-use crate::demo::layout::{LINES, Location, Port, SITES, WITNESS};
+use crate::demo::layout::{CLUSTER, DOMAIN, LINES, Location, Port, SITES, WITNESS};
 use crate::demo::narrator::Narrator;
 use crate::demo::screen::{Screen, ScreenEvent, Tone};
 use crate::demo::servers::Servers;
@@ -39,6 +42,7 @@ pub(crate) struct Demo<'a> {
     group: &'a Group,
     clients: &'a Clients,
     narrator: Mutex<Narrator>,
+    is_watching: AtomicBool,
 }
 
 impl<'a> Demo<'a> {
@@ -50,7 +54,8 @@ impl<'a> Demo<'a> {
         clients: &'a Clients,
     ) -> anyhow::Result<Self> {
         let narrator = Mutex::new(Narrator::new(servers.database.is_some()));
-        let demo = Self { screen, servers, group, clients, narrator };
+        let demo =
+            Self { screen, servers, group, clients, narrator, is_watching: AtomicBool::new(false) };
         demo.wait_until_restored().await?;
         demo.narrator.lock().await.news(group, clients).await;
         Ok(demo)
@@ -85,6 +90,7 @@ impl<'a> Demo<'a> {
             Command::Check(site) => self.check(site).await?,
             Command::Break(site) => self.limit_memory(site, TOO_LITTLE).await?,
             Command::Mend(site) => self.limit_memory(site, "0").await?,
+            Command::SetMode(mode) => self.set_mode(mode).await?,
             Command::Status => {
                 self.show_routes();
                 self.note("clients", Tone::Plain, format!("so far, {counts_before}"));
@@ -92,6 +98,8 @@ impl<'a> Demo<'a> {
             Command::Help => self.screen.say(Tone::Plain, HELP),
             Command::Quit => {}
         }
+        // Nothing recovers while Portolan watches. The timeline shows what it would have done.
+        let goal = goal.filter(|_| !self.is_watching.load(Relaxed));
         Ok(goal.map(|goal| Change { goal, began, counts_before }))
     }
 
@@ -126,6 +134,21 @@ impl<'a> Demo<'a> {
         // A forecast with risks is an answer, whatever the exit code.
         ensure!(!output.stdout.is_empty(), "{}", String::from_utf8_lossy(&output.stderr).trim());
         self.screen.say(Tone::Plain, String::from_utf8_lossy(&output.stdout).trim_end());
+        Ok(())
+    }
+
+    async fn set_mode(&self, mode: Mode) -> anyhow::Result<()> {
+        if self.servers.database.is_some() {
+            self.group.run(&format!("cluster set {CLUSTER} --mode {mode}")).await?;
+        }
+        let (_, zone) = DOMAIN.split_once('.').unwrap_or_default();
+        self.group.run(&format!("dns zone set {zone} --mode {mode}")).await?;
+        self.is_watching.store(mode == Mode::Watch, Relaxed);
+        let text = match mode {
+            Mode::Watch => "Portolan only watches. Type `kill east` to see what it would do.",
+            Mode::Manage => "Portolan manages both sites.",
+        };
+        self.screen.say(Tone::Strong, text);
         Ok(())
     }
 

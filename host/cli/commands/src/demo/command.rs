@@ -3,6 +3,7 @@
 use std::str::FromStr;
 
 use anyhow::{Context as _, bail};
+use portolan_types::mode::Mode;
 
 use crate::demo::layout::Location;
 
@@ -12,6 +13,7 @@ Type a command, for east or west:
   break west      give its database too little memory; `mend west` undoes that
   evacuate east   move its traffic and data away; `return east` brings them back
   kill east       kill all its servers; `start east` starts them again
+  watch           only say what Portolan would do; `manage` takes over again
   status          what the clients get (or just Enter)
   quit            remove everything (or Ctrl-C)";
 
@@ -37,6 +39,7 @@ pub(crate) enum Command {
     Return(Location),
     Kill(Location),
     Start(Location),
+    SetMode(Mode),
     Status,
     Help,
     Quit,
@@ -61,6 +64,7 @@ impl FromStr for Command {
             ("return", _) => Self::Return(site()?),
             ("kill", _) => Self::Kill(site()?),
             ("start", _) => Self::Start(site()?),
+            ("watch" | "manage", "") => Self::SetMode(verb.parse()?),
             ("status" | "", "") => Self::Status,
             ("help" | "?", _) => Self::Help,
             ("quit" | "exit" | "q", "") => Self::Quit,

@@ -49,7 +49,7 @@ fn text(page: &AvailabilityPage, offset: usize, width: Option<u16>) -> String {
         [
             word(&it.kind),
             it.name.clone(),
-            word(&it.state),
+            word(&it.state) + if it.watched { ", only watched" } else { "" },
             day,
             week,
             month,

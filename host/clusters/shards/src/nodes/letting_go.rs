@@ -139,7 +139,18 @@ impl Nodes {
                     "cluster-left-unreached",
                     "{addr} was not released, because it {error}; run `{command}` later"
                 );
-                self.with_originals(node, text)
+                let is_deposed = shard.shard.replaced.as_ref() == Some(&node.id)
+                    && !node.has_synced
+                    && !shard.cluster.uses_gossip();
+                let deposed = message!(
+                    "cluster-left-deposed",
+                    "{addr} does not know that it was replaced as the master; make it a replica before clients reach it again"
+                );
+                is_deposed
+                    .then_some(deposed)
+                    .into_iter()
+                    .chain(self.with_originals(node, text))
+                    .collect()
             }
         }
     }

@@ -49,6 +49,14 @@ impl Inventory {
         statuses.filter_map(Result::transpose).collect()
     }
 
+    /// Whether Portolan only watches the cluster `namespace/name`.
+    pub async fn is_watched(&self, cluster: &str) -> bool {
+        let Ok(cluster_ref) = cluster.parse() else {
+            return false;
+        };
+        matches!(self.store.here(&cluster_ref).await, Ok(Some(it)) if it.document.is_watched)
+    }
+
     /// None if the cluster was deleted meanwhile.
     async fn cluster_status(
         &self,

@@ -227,7 +227,9 @@ async fn conclude(
     }
     let failure: Option<Message> = result.as_ref().err().map(|it| it.to_message());
     let lag = result.ok().flatten().map(|it| it.last_lag());
+    let is_what_if = failure.as_ref().is_some_and(|it| it.id() == Some("site-resource-what-if"));
     let text = match (&failure, &lag) {
+        (Some(what_if), _) if is_what_if => (state.failure != failure).then(|| what_if.clone()),
         (Some(error), _) => (state.failure != failure)
             .then(|| message!("site-resource-move-failed", "the move has failed: {error}")),
         (None, Some(lag)) => Some(message!(
@@ -239,7 +241,8 @@ async fn conclude(
         )),
         (None, None) => None,
     };
-    let events = Vec::from_iter(text.map(|it| (SiteEvent::Order, it)));
+    let kind = if is_what_if { SiteEvent::WhatIf } else { SiteEvent::Order };
+    let events = Vec::from_iter(text.map(|it| (kind, it)));
     let end = |it: &mut ResourceState| {
         if it.order.take_if(|it| it == order).is_some() {
             it.failure.clone_from(&failure);

@@ -57,7 +57,13 @@ pub(super) struct Journals {
 }
 
 impl Journals {
-    pub(super) fn copy(&mut self, ledger: &mut Ledger, member: &Member) {
+    /// Returns the new events about the records of watched zones.
+    pub(super) fn copy(
+        &mut self,
+        ledger: &mut Ledger,
+        member: &Member,
+    ) -> Vec<JournalEvent<EventKind>> {
+        let mut what_ifs = Vec::new();
         let state = ledger.state().clone();
         self.find_changes(ledger, member, &state);
         let (mut entries, mut audit) = (Vec::new(), Vec::new());
@@ -67,13 +73,16 @@ impl Journals {
             }
             match source {
                 Source::Audit => audit.push(key.clone()),
-                _ => entries.extend(unread(ledger, &state, *source, key).unwrap_or_default()),
+                _ => entries.extend(
+                    unread(ledger, &state, *source, key, &mut what_ifs).unwrap_or_default(),
+                ),
             }
             false
         });
         entries.extend(changes(ledger, &state, &audit));
         entries.sort_by_key(|it| it.at_ms);
         entries.into_iter().for_each(|entry| ledger.add(entry));
+        what_ifs
     }
 
     fn find_changes(&mut self, ledger: &mut Ledger, member: &Member, state: &State) {
@@ -106,7 +115,13 @@ impl Journals {
 }
 
 /// The entries of a journal that were not copied yet.
-fn unread(ledger: &mut Ledger, state: &State, source: Source, key: &str) -> Option<Vec<Entry>> {
+fn unread(
+    ledger: &mut Ledger,
+    state: &State,
+    source: Source,
+    key: &str,
+    what_ifs: &mut Vec<JournalEvent<EventKind>>,
+) -> Option<Vec<Entry>> {
     let (space, prefix) = source.keys();
     let (record, name) = (state.get(space, key)?, &key[prefix.len()..]);
     let copied = ledger.copied(space, key, record.created);
@@ -118,6 +133,7 @@ fn unread(ledger: &mut Ledger, state: &State, source: Source, key: &str) -> Opti
         Source::Steering => {
             let events = read::<Journal<EventKind>>(key, &record.value)?.entries.into_iter();
             let each = events.filter(|it| is_new(it.number)).map(|it| {
+                what_ifs.extend((it.kind == EventKind::WhatIf).then(|| it.clone()));
                 let kind =
                     if it.kind == EventKind::Line { EntryKind::Line } else { EntryKind::Site };
                 (it.number, Entry::new(it.at_ms, (kind, it.kind), "", it.text))
@@ -228,8 +244,8 @@ fn of_site(ledger: &mut Ledger, journal: &str, event: JournalEvent<SiteEvent>) -
         incident =
             Some(ledger.open_incident(&Fault { trouble, detected_ms: event.at_ms, place, shard }));
     }
-    if let Some(number) = incident
-        .filter(|_| matches!(event.kind, SiteEvent::Failover | SiteEvent::Moved | SiteEvent::Hook))
+    if let Some(number) =
+        incident.filter(|_| !matches!(event.kind, SiteEvent::Health | SiteEvent::Order))
     {
         ledger.act(number, event.at_ms, StepKind::Action, text.clone());
     }

@@ -7,12 +7,12 @@ mod judge;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use portolan_consensus::Revision;
+use portolan_consensus::{JournalEvent, Revision};
 use portolan_dns::LineCode;
 use portolan_lines::{NodeRole, Owners, Service, Target};
-use portolan_steering::Steering;
+use portolan_steering::{EventKind, Steering};
 use portolan_steering_store::{SnapshotHealth, SteeringSnapshot};
-use portolan_timeline::{Condition, Ledger, Subject, SubjectKind};
+use portolan_timeline::{Condition, Ledger, StepKind, Subject, SubjectKind};
 use portolan_types::TroubleKind::{ResourceDown, ShardUnwritable, WrongAnswer};
 use portolan_types::{Message, Trouble, message};
 
@@ -61,6 +61,8 @@ pub(super) struct Services {
     pub(super) observed_resources: BTreeSet<String>,
     /// By incident: how many services are stranded, and how many are moving.
     counts: BTreeMap<u64, (usize, usize)>,
+    /// The last incident of each name in a watched zone.
+    watched_names: BTreeMap<String, u64>,
 }
 
 fn subject(name: &str) -> Subject {
@@ -176,7 +178,28 @@ impl Services {
         );
         self.answers.ask(steering);
         self.count(ledger);
+        self.note_watched(snapshot);
         self.record_lines(ledger, snapshot);
+    }
+
+    fn note_watched(&mut self, snapshot: &SteeringSnapshot) {
+        let exposed = self.exposures.iter().filter_map(|(name, exposure)| {
+            let service = &snapshot.services.get(name)?.document;
+            let incident =
+                exposure.cause.incident.filter(|_| snapshot.is_watched(&service.zone))?;
+            Some((service.domain().ok()?.to_string(), incident))
+        });
+        self.watched_names.extend(exposed);
+    }
+
+    /// Adds what Portolan would have done at a name to the name's incident, if that is still open.
+    pub(super) fn tell_what_if(&self, ledger: &mut Ledger, events: Vec<JournalEvent<EventKind>>) {
+        for JournalEvent { at_ms, text, .. } in events {
+            let name = text.datum("key").and_then(|key| key.split(' ').next());
+            if let Some(incident) = name.and_then(|name| self.watched_names.get(name)) {
+                ledger.act(*incident, at_ms, StepKind::Action, text);
+            }
+        }
     }
 
     /// The services that point to the master of a shard, or to a resource, share its fate.
