@@ -192,14 +192,16 @@ impl DesiredState {
         if expect.is_some_and(|it| it != plan.diff.fingerprint) {
             return Err(DesiredError::Outdated);
         }
+        let mut notes = Vec::new();
         if applies {
             let writer = self.context(who, reach, false)?;
             Box::pin(commit(&writer, &steps)).await?;
-            plan.diff.notes.append(&mut writer.notes.lock());
+            notes.append(&mut writer.notes.lock());
             let (changes, fingerprint) = (plan.diff.changes.len(), &plan.diff.fingerprint);
             tracing::info!(by = %who.name(), changes, %fingerprint, "desired state applied");
         }
         drop(steps);
+        plan.diff.notes.extend(notes);
         plan.diff.obstacles.truncate(MOST_PROBLEMS);
         Ok(plan.diff)
     }

@@ -174,7 +174,7 @@ pub(super) async fn change(
     match mode {
         Mode::Watch => {
             switch.await?;
-            store_settings.await
+            Ok(store_settings.await?)
         }
         Mode::Manage => {
             store_settings.await?;
