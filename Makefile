@@ -123,12 +123,13 @@ simulate:
 ## In `PART=clusters`, nodes of Kvrocks, Redis and Valkey die, return with less
 ## data or are cut off, while shards and replica sets fail over and slots move.
 ## `SECONDS=3600` goes on for an hour, `SEED=7` replays. In `PART=sites`, 200 seeds (`RUNS=N`) try to fool the forecast.
+## In `PART=twins`, as many seeds compare what clients get with Portolan and without it.
 ## `PART=soak`, only on request, checks that memory, descriptors and disk level off under mixed work.
 faults: export PORTOLAN_FAULTS_SECONDS := $(or $(SECONDS),600)
 faults: export PORTOLAN_FAULTS_SEED := $(SEED)
 faults: export PORTOLAN_FAULTS_RUNS := $(or $(RUNS),200)
 faults: daemon $(if $(filter group soak,$(PART)),,packages)
-	$(if $(filter-out group clusters sites soak,$(PART)),$(error PART is group, clusters, sites or soak))
+	$(if $(filter-out group clusters sites twins soak,$(PART)),$(error PART is group, clusters, sites, twins or soak))
 ifeq ($(or $(PART),group),group)
 	cargo test --workspace --test faults -- --nocapture whatever_happens
 endif
@@ -138,6 +139,10 @@ ifeq ($(or $(PART),clusters),clusters)
 endif
 ifeq ($(or $(PART),sites),sites)
 	cargo test --workspace --test blackbox -- --nocapture a_site_that_is_called_safe
+endif
+ifeq ($(or $(PART),twins),twins)
+	@tests/setup.sh all
+	cargo test --workspace --test twins -- --nocapture --test-threads 1
 endif
 ifeq ($(PART),soak)
 	cargo test --workspace --test blackbox -- --nocapture --ignored budgets::soak

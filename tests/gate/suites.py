@@ -16,7 +16,7 @@ WHEN_IDLE = "chrt --idle 0"
 OWN_NETWORK = """unshare --map-root-user --net sh -c 'ip link set lo up && exec "$@"' -"""
 CLIPPY = """--config 'build.rustc-workspace-wrapper=".cargo/clippy.sh"'"""
 # The test programs of the crate in `tests`.
-PROGRAMS = ("blackbox", "cluster_faults", "conformance", "consensus", "hostile")
+PROGRAMS = ("blackbox", "cluster_faults", "conformance", "consensus", "hostile", "twins")
 INSTALLERS = ("tests/npm.sh", "tests/python.sh")
 
 TARGETS = Stage("targets", "tests/setup.sh build", "install", files=("rust-toolchain.toml", "tests/setup.sh"))
@@ -176,6 +176,14 @@ OTHERS = [
         modules="site_resources",
         subject="""host/sites host/cli/commands/src/sites* plugins/patroni plugins/http wit/site-0.1.0
                    tests/hostile/guest-resource""",
+        needs=(PATRONI,),
+    ),
+    stories(
+        "twins",
+        minutes=2,
+        modules="",
+        subject="host/clusters host/dns/steering host/dns/health host/dns/lines tests/twins",
+        also="binary(=twins)",
         needs=(PATRONI,),
     ),
     stories(

@@ -183,6 +183,15 @@ impl Network {
         let rule = format!(
             "-A INPUT -i eth0 ! -s {caller} -m statistic --mode random --probability {share} -j DROP"
         );
+        self.filter(&rule);
+    }
+
+    /// Ends what [`Network::lose`] began.
+    pub fn lose_nothing(&self) {
+        self.filter("-F INPUT");
+    }
+
+    fn filter(&self, rule: &str) {
         for host in 0..self.hosts {
             let status = self.on(host, Command::new("iptables").args(rule.split(' '))).status();
             assert!(

@@ -44,29 +44,7 @@ impl TwoSites {
 
     /// The same with the release that the `requirements.txt` in a folder of `tests` names.
     pub async fn patroni_from(&self, folder: &'static str) -> Patroni {
-        let ports = [(); 4].map(|()| Port::reserve());
-        let witness = self.network.as_ref().map_or(Ipv4Addr::LOCALHOST, |it| it.address(WITNESS));
-        let mut patroni = Patroni {
-            members: [None, None, None],
-            store: None,
-            hosts: Site::ALL.map(|it| self.address(it)),
-            store_address: (witness, ports[2].number()).into(),
-            python: tokio::task::spawn_blocking(|| python(folder)).await.expect("install Patroni"),
-            ports,
-            home: TempDir::new().expect("create a temporary directory"),
-            network: self.network.clone(),
-        };
-        patroni.start_store().await;
-        patroni.start(Site::East);
-        let create = "CREATE TABLE writes (number bigint PRIMARY KEY)";
-        patroni.answers(Site::East, "/primary").await;
-        eventually("the primary takes writes", async || {
-            query(patroni.database(Site::East), create).await
-        })
-        .await;
-        patroni.start(Site::West);
-        patroni.is_at(Site::East).await;
-        patroni
+        Patroni::launch(self.network.clone(), Site::ALL.map(|it| self.address(it)), folder).await
     }
 
     /// Sets the resource `db` for them, and a service with a name such as `db.shop.test` that points to its primary.
@@ -101,6 +79,42 @@ fn programs() -> PathBuf {
 impl Patroni {
     /// That of the REST API.
     pub const PASSWORD: &str = "open-sesame-of-patroni";
+
+    /// Starts the servers without Portolan, on the hosts 0 to 2 of a network.
+    pub async fn on(network: &Arc<Network>) -> Self {
+        Self::launch(Some(Arc::clone(network)), [0, 1].map(|it| network.address(it)), "patroni")
+            .await
+    }
+
+    async fn launch(
+        network: Option<Arc<Network>>,
+        hosts: [Ipv4Addr; 2],
+        folder: &'static str,
+    ) -> Self {
+        let ports = [(); 4].map(|()| Port::reserve());
+        let witness = network.as_ref().map_or(Ipv4Addr::LOCALHOST, |it| it.address(WITNESS));
+        let mut patroni = Self {
+            members: [None, None, None],
+            store: None,
+            hosts,
+            store_address: (witness, ports[2].number()).into(),
+            python: tokio::task::spawn_blocking(|| python(folder)).await.expect("install Patroni"),
+            ports,
+            home: TempDir::new().expect("create a temporary directory"),
+            network,
+        };
+        patroni.start_store().await;
+        patroni.start(Site::East);
+        let create = "CREATE TABLE writes (number bigint PRIMARY KEY)";
+        patroni.answers(Site::East, "/primary").await;
+        eventually("the primary takes writes", async || {
+            query(patroni.database(Site::East), create).await
+        })
+        .await;
+        patroni.start(Site::West);
+        patroni.is_at(Site::East).await;
+        patroni
+    }
 
     /// The body of a site resource for them.
     pub fn resource(&self) -> Value {

@@ -1,0 +1,259 @@
+//! A master and its replica of Redis, Valkey or Kvrocks, set up by hand, alone or as the first shard of a cluster.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use portolan_tests::{
+    Flavour, Network, PATIENCE, RedisOptions, RedisSentinel, RedisServer, Resp, RespClient,
+    master_named_by, redis_cluster_by_hand,
+};
+use portolan_types::mode::Mode;
+use tokio::time::{sleep, timeout};
+
+use crate::clients::{Clients, IMPATIENT, PAUSE, Receipts};
+use crate::member::Member;
+use crate::schedule::{Action, Disturbance, Layout};
+use crate::world::{Servers, Settings};
+
+/// Keys with this prefix belong to the first of three shards.
+const TAG: &str = "{b}";
+const SENTINELS_DEFAULT: Duration = Duration::from_secs(30);
+/// The clients' `SETNX`, and the commands that read or replicate. Kvrocks does not count subcommands apart.
+const NO_CHANGES: &str = "setnx get keys scan select dbsize exists ping info role hello auth readonly psync replconf \
+    config|get client|setname client|setinfo acl|list acl|cat module|list function|list command|list command|count command|info \
+    cluster|info cluster|myid cluster|nodes cluster|slots pubsub|numsub \
+    config client cluster clusterx command pubsub pollupdates _db_name _fetch_meta _fetch_file";
+
+pub(crate) struct Database {
+    sentinels: Vec<RedisSentinel>,
+    /// Those on the hosts 0 and 1, and then the other shards.
+    nodes: Vec<RedisServer>,
+    stranger: Option<u8>,
+}
+
+impl Database {
+    pub(crate) async fn on(
+        network: &Arc<Network>,
+        flavour: Flavour,
+        layout: Layout,
+        is_twin: bool,
+    ) -> Self {
+        let options = RedisOptions {
+            cluster: layout == Layout::Sharded,
+            ..RedisOptions::new(flavour).with_config_file()
+        };
+        let gossips = options.cluster && flavour != Flavour::Kvrocks;
+        let mut nodes = vec![];
+        for host in if gossips { vec![0, 2, 2, 1, 2, 2] } else { vec![0, 1] } {
+            nodes.push(RedisServer::start(options.clone().on(network, host)).await);
+        }
+        if gossips {
+            redis_cluster_by_hand(&nodes, 1).await;
+            nodes.swap(1, 3);
+        } else if options.cluster {
+            form_kvrocks_cluster(&nodes).await;
+        } else {
+            nodes[1].replicate(&nodes[0]).await;
+            nodes[1].call(&["CONFIG", "REWRITE"]).await;
+        }
+        for node in &nodes {
+            node.call(&["CONFIG", "RESETSTAT"]).await;
+        }
+        let sentinels = match is_twin && layout == Layout::AgainstSentinel {
+            true => RedisSentinel::watching(&nodes, "c", 3, SENTINELS_DEFAULT).await,
+            false => vec![],
+        };
+        Self { sentinels, nodes, stranger: None }
+    }
+
+    fn node(&self, host: u8) -> &RedisServer {
+        &self.nodes[usize::from(host)]
+    }
+}
+
+/// One shard with all slots, of which the first node is the master.
+async fn form_kvrocks_cluster(nodes: &[RedisServer]) {
+    let id = |node: &RedisServer| format!("{:040}", node.port());
+    let roles = ["master - 0-16383".to_owned(), format!("slave {}", id(&nodes[0]))];
+    let lines = nodes
+        .iter()
+        .zip(roles)
+        .map(|(it, role)| format!("{} {} {} {role}", id(it), it.host(), it.port()));
+    let topology = Vec::from_iter(lines).join("\n");
+    for node in nodes {
+        assert_eq!(node.call(&["CLUSTERX", "SETNODEID", &id(node)]).await, Resp::ok());
+        assert_eq!(node.call(&["CLUSTERX", "SETNODES", &topology, "1"]).await, Resp::ok());
+    }
+}
+
+/// Writes at the master that a Sentinel names, or without an answer at each node in turn, until a write fails.
+async fn write(sentinels: Vec<String>, nodes: [String; 2], patience: Duration, receipts: Receipts) {
+    let mut at = 0;
+    for attempt in 0_usize.. {
+        sleep(PAUSE).await;
+        let asked =
+            async { master_named_by(sentinels.iter().cycle().nth(attempt)?, "c").await.ok() };
+        let named = timeout(IMPATIENT, asked).await.ok().flatten();
+        at = nodes.iter().position(|it| Some(it) == named.as_ref()).unwrap_or(1 - at);
+        let Ok(Ok(mut client)) = timeout(IMPATIENT, RespClient::connect(&nodes[at])).await else {
+            continue;
+        };
+        loop {
+            let key = format!("{TAG}{}", rand::random::<u64>());
+            match timeout(patience, client.try_call(&["SETNX", &key, "value"])).await {
+                Ok(Ok(Resp::Integer(1))) => receipts.add(key),
+                _ => break,
+            }
+            sleep(PAUSE).await;
+        }
+    }
+}
+
+#[async_trait(?Send)]
+impl Servers for Database {
+    async fn hand_to(&self, portolan: &Member, mode: Mode) {
+        portolan.run("namespace create ns").await;
+        portolan
+            .run(&format!("cluster import ns/c --nodes {} --mode {mode}", self.node(0).addr()))
+            .await;
+    }
+
+    async fn take_from(&self, portolan: &Member) -> String {
+        portolan.run("cluster delete ns/c").await
+    }
+
+    async fn follow_advice(&self, portolan: &Member, said: &str) {
+        for line in said.lines() {
+            let owner =
+                self.nodes.iter().find(|it| line.contains(&format!("give {} its own", it.addr())));
+            for (first, rest) in
+                line.split('`').skip(1).step_by(2).filter_map(|it| it.split_once(' '))
+            {
+                if first == "portolan" {
+                    portolan.run(rest).await;
+                } else if let Some(node) = owner {
+                    assert_eq!(node.call(&["CONFIG", "SET", first, rest]).await, Resp::ok());
+                }
+            }
+        }
+    }
+
+    fn clients(&self, portolan: Option<&Member>) -> Clients {
+        let port = portolan
+            .filter(|_| !self.node(0).options().cluster)
+            .map(|it| it.daemon.sentinel_address());
+        let sentinels = Vec::from_iter(self.sentinels.iter().map(RedisSentinel::addr).chain(port));
+        let (nodes, mut clients) = ([0, 1].map(|host| self.node(host).addr()), Clients::default());
+        for patience in [IMPATIENT, PATIENCE, PATIENCE] {
+            clients.start(|receipts| write(sentinels.clone(), nodes.clone(), patience, receipts));
+        }
+        clients
+    }
+
+    async fn primary(&self, portolan: Option<&Member>) -> Result<u8, String> {
+        if let Some(stranger) = self.stranger {
+            return Ok(1 - stranger);
+        }
+        if let Some(portolan) = portolan {
+            let status = portolan.get("status").await;
+            if ["node-down", "replica-behind", "needs-resync"].iter().any(|it| status.contains(it))
+            {
+                return Err(status);
+            }
+        }
+        for host in [0, 1] {
+            if self.node(1 - host).follows().await == Some(self.node(host).addr()) {
+                self.node(1 - host).caught_up_with(self.node(host)).await;
+                return Ok(host);
+            }
+        }
+        Err("neither node follows the other".into())
+    }
+
+    fn patience(&self, disturbance: Disturbance) -> Duration {
+        match disturbance {
+            Disturbance::Stall(..) => Duration::from_secs(10),
+            Disturbance::Silence(..) => Duration::from_secs(5),
+            Disturbance::Interruption(_, Action::Handover, _) => Duration::MAX,
+            _ => Duration::from_secs(1),
+        }
+    }
+
+    async fn lost(&self, primary: u8, receipts: &[String]) -> usize {
+        let keys = self.node(primary).keys().await;
+        receipts.iter().filter(|key| !keys.contains(*key)).count()
+    }
+
+    async fn reports_loss(&self, portolan: &Member) -> bool {
+        portolan.get("namespaces/ns/clusters/c/events").await.contains("writes-lost")
+    }
+
+    async fn settings(&self) -> Settings {
+        let mut settings = Settings::new();
+        for (place, node) in self.nodes.iter().enumerate() {
+            let Resp::Array(all) = node.call(&["CONFIG", "GET", "*"]).await else {
+                panic!("{} shows no settings", node.addr());
+            };
+            let pairs = all.chunks(2).map(|pair| (pair[0].text(), pair[1].text()));
+            let pairs = pairs.filter(|(name, _)| name != "slaveof" && name != "replicaof");
+            settings.extend(pairs.map(|(name, value)| (format!("{place} {name}"), value)));
+        }
+        if let Some(host) = self.stranger {
+            let (node, name) = (self.node(host), format!("{host} data"));
+            settings.insert(
+                name,
+                format!("{:?} with {} keys", node.info("role").await, node.keys().await.len()),
+            );
+        }
+        settings
+    }
+
+    async fn changes(&self) -> Vec<String> {
+        let mut changes = vec![];
+        for (place, node) in self.nodes.iter().enumerate() {
+            let statistics = node.call(&["INFO", "commandstats"]).await.text();
+            assert!(statistics.contains("cmdstat_"), "{statistics}");
+            let counts = statistics
+                .lines()
+                .filter_map(|it| it.strip_prefix("cmdstat_")?.split(',').next()?.split_once(':'));
+            let counts = counts.filter(|(name, _)| !NO_CHANGES.split(' ').any(|it| it == *name));
+            changes.extend(counts.map(|(name, calls)| format!("{place} {name} {calls}")));
+        }
+        changes.sort();
+        changes
+    }
+
+    fn set_paused(&self, host: u8, is_paused: bool) {
+        if is_paused { self.node(host).pause() } else { self.node(host).resume() }
+    }
+
+    fn kill(&mut self, host: u8) {
+        self.nodes[usize::from(host)].kill();
+    }
+
+    async fn start(&mut self, host: u8) {
+        self.nodes[usize::from(host)].restart().await;
+    }
+
+    async fn edit(&self) {
+        for node in &self.nodes {
+            assert_eq!(node.call(&["CONFIG", "SET", "slowlog-max-len", "77"]).await, Resp::ok());
+            assert_eq!(node.call(&["CONFIG", "REWRITE"]).await, Resp::ok());
+        }
+    }
+
+    async fn give_way_to_stranger(&mut self, host: u8) {
+        let mut options = self.node(host).options().clone();
+        options.cluster &= options.flavour == Flavour::Kvrocks;
+        let stranger = [RedisServer::start(options.clone()).await];
+        if options.cluster {
+            form_kvrocks_cluster(&stranger).await;
+        }
+        let [stranger] = stranger;
+        assert_eq!(stranger.call(&["SETNX", "theirs", "value"]).await, Resp::Integer(1));
+        self.nodes[usize::from(host)].give_way_to(stranger).await;
+        assert!(self.node(host).keys().await.contains("theirs"));
+        self.stranger = Some(host);
+    }
+}
