@@ -58,12 +58,27 @@ impl Failover<'_> {
             Ok::<_, ShardsError>((after, first.and(second)))
         };
         let switched = switched.await;
+        if switched.is_err() {
+            self.unmark_if_deleted().await;
+        }
         if is_paused && let Err(error) = door.resume(master).await {
             tracing::warn!(addr = %master.addr, %error, "could not resume writes; the pause ends by itself");
         }
         let (after, pushed) = switched?;
         let is_other = |node: &Node| node.id != master.id && node.id != replica.id;
         Ok(pushed.and(nodes.push_to(cluster_ref, &after, false, is_other).await))
+    }
+
+    /// A push of this request may have reached the master of a replica set after its deletion has released it.
+    async fn unmark_if_deleted(self) {
+        let (Self { cluster, master, .. }, nodes) = (self, &self.failovers.nodes);
+        if !cluster.mode.is_sharded()
+            && nodes.store.revision(self.cluster_ref).await == Ok(None)
+            && nodes.ask(cluster, self.replica).await.is_ok_and(|it| it.role == Role::Slave)
+            && let Err(error) = nodes.door(cluster).reset(master).await
+        {
+            tracing::warn!(addr = %master.addr, %error, "the master of a deleted cluster may keep its tag");
+        }
     }
 
     /// Whether the master of a replica set can be fenced. Its clients are not stopped for a replica without a link.
