@@ -176,3 +176,24 @@ async fn replicas_that_return_first_take_over_a_replica_set() {
 async fn replicas_that_return_first_take_over_a_shard() {
     replicas_that_return_first_take_over(RedisOptions::new(Flavour::Valkey9)).await;
 }
+
+#[tokio::test]
+async fn a_master_that_has_only_crashed_keeps_the_writes_that_came_before_its_fence() {
+    let mut scene = filled(&RedisOptions::standalone(Flavour::Redis7).with_config_file(), 2).await;
+    scene.set(json!({"failover_after": 100})).await;
+    scene.nodes[0].kill();
+    scene
+        .until("the replica is held", async || {
+            let password = scene.nodes[1].config("masterauth").await;
+            (!password.is_empty()).then_some(()).ok_or(password)
+        })
+        .await;
+    scene.daemon().pause();
+    scene.nodes[0].restart().await;
+    for key in ["new:1", "new:2"] {
+        scene.offer(0, key, "another").await.unwrap();
+    }
+    scene.daemon().resume();
+    scene.all_follow(0).await;
+    scene.has_lost_nothing().await;
+}

@@ -64,9 +64,12 @@ pub(super) fn restarted<'a>(
     let (master, seen) = shard.master()?;
     let mut moving = inputs.observation.moving.iter();
     let is_moving = moving.any(|job| job.concerns(inputs.cluster, shard.index));
+    let (known, crashed) =
+        (inputs.health.reading(&master.id), inputs.observation.holds.crashed.get(&master.id));
     Some(Restarted {
         now: seen.as_ref().ok()?.lineage.as_ref()?,
-        known: inputs.health.reading(&master.id),
+        known,
+        has_crashed: crashed.is_some() && crashed == known.and_then(|it| it.process.as_ref()),
         since_start: inputs.evidence(shard).since_start,
         has_migrated: is_moving || inputs.health.had_other_slots(&master.id, &shard.shard.slots),
     })

@@ -21,6 +21,8 @@ pub(crate) struct Restarted<'a> {
     pub(crate) since_start: Option<SinceStart>,
     /// Whether a migration may have taken keys from it since that reading.
     pub(crate) has_migrated: bool,
+    /// Whether only the process of that reading has ended, and not its machine. That takes nothing from a file.
+    pub(crate) has_crashed: bool,
 }
 
 impl Restarted<'_> {
@@ -69,6 +71,7 @@ impl Restarted<'_> {
             {
                 (has_all && !self.has_logged(known, replica)).then_some(IN_DOUBT)
             }
+            None if has_all && self.is_whole_after_crash(known, replica) => None,
             None if has_all => keys
                 .or(self.cut_off(was).map(|bytes| (bytes, "bytes")))
                 .or((!self.has_logged(known, replica)).then_some(IN_DOUBT)),
@@ -86,11 +89,25 @@ impl Restarted<'_> {
         self.since_start.map_or(0, |it| it.writes.saturating_mul(SHORTEST_WRITE))
     }
 
+    /// Whether a master that has taken writes since a crash has the replica's keys, and a new one for each write. Those writes
+    /// spoil the proof by size, but a failover would give them up for certain, and they are larger than what they could hide.
+    fn is_whole_after_crash(self, known: &DataReading, replica: &Probe) -> bool {
+        let writes = self.since_start.map_or(0, |it| it.writes);
+        let streamed = replica.written().saturating_sub(known.sequence);
+        self.has_crashed
+            && writes > 0
+            && self.grown(known).is_some_and(|grown| grown + PING_BYTES >= streamed + self.taken())
+            && replica.lineage.as_ref().is_some_and(|theirs| self.now.keys == theirs.keys + writes)
+    }
+
+    /// By how many bytes the master's append-only file has grown since the last reading.
+    fn grown(self, known: &DataReading) -> Option<u64> {
+        self.now.log_bytes?.checked_sub(known.lineage.as_ref()?.log_bytes?)
+    }
+
     /// Whether the master's append-only file has grown by all that a replica has got since the last reading.
     fn has_logged(self, known: &DataReading, replica: &Probe) -> bool {
-        let before = known.lineage.as_ref().and_then(|it| it.log_bytes);
-        let grown = before.and_then(|before| self.now.log_bytes?.checked_sub(before));
-        let (Some(grown), Some(since_start)) = (grown, self.since_start) else {
+        let (Some(grown), Some(since_start)) = (self.grown(known), self.since_start) else {
             return false;
         };
         let streamed = replica.written().saturating_sub(known.sequence);
