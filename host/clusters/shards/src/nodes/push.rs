@@ -1,18 +1,25 @@
 //! Pushes the stored topology to nodes. Every push goes through [`Nodes::push`].
 
+use std::time::Duration;
+
 use futures_util::future::join_all;
 use portolan_engine::{
-    ClusterState, EngineKind, NodeAddr, Pushed, Role, SHORTEST_WRITE, StrayWrites, Topology,
+    ClusterState, EngineKind, NodeAddr, NodeError, Pushed, Role, SHORTEST_WRITE, StrayWrites,
+    Topology,
 };
 use portolan_types::{Message, ToMessage as _, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
 
 use super::{DesiredTopology, Nodes};
 use crate::error::ShardsError;
 use crate::events::{EventKind, recounted_strays, writes_lost};
 use crate::model::{Cluster, Node, Shard};
 use crate::names::ClusterRef;
+
+/// How often, and for how long, a request tries a new replica that loads its data.
+const FIRST_COPY: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(3));
 
 /// The result of pushing a topology to nodes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -106,6 +113,29 @@ impl Nodes {
         push
     }
 
+    /// The leader may reach a new replica before the request that adds it. That replica then loads its first copy, which is no
+    /// failure.
+    async fn push_after_first_copy(
+        &self,
+        cluster_ref: &ClusterRef,
+        desired: &DesiredTopology,
+        node: &Node,
+        force: bool,
+    ) -> Result<Pushed, ShardsError> {
+        let is_new = node.role == Role::Slave && !node.has_synced && node.synced_at == 0;
+        let deadline = Instant::now() + FIRST_COPY.1;
+        loop {
+            match self.push(cluster_ref, desired, node, force).await {
+                Err(ShardsError::Node { error: NodeError::Loading, .. })
+                    if is_new && Instant::now() < deadline =>
+                {
+                    sleep(FIRST_COPY.0).await
+                }
+                pushed => return pushed,
+            }
+        }
+    }
+
     async fn push_each(
         &self,
         cluster_ref: &ClusterRef,
@@ -124,7 +154,7 @@ impl Nodes {
                     );
                     return Err(Unreached::new(node, ShardsError::Conflict(text)));
                 }
-                let pushed = self.push(cluster_ref, desired, node, force);
+                let pushed = self.push_after_first_copy(cluster_ref, desired, node, force);
                 match pushed.await {
                     Ok(_) => Ok(node.addr.clone()),
                     Err(error) => Err(Unreached::new(node, error)),
