@@ -70,15 +70,13 @@ mod tests {
 
     #[test]
     fn neither_an_old_backup_nor_a_change_of_this_group_shows_a_rival() {
-        let mut first = FirstVersions::default();
+        let (mut first, mut cluster) = (FirstVersions::default(), cluster(1, 1));
         for (stored, at_node, is_rival) in
             [(1, 5, false), (1, 5, false), (6, 6, false), (6, 7, true)]
         {
             let seen = [Ok(Probe::new(ClusterState::At(at_node), Role::Master, 0))];
-            assert_eq!(
-                first.show_rival(&Cluster { version: stored, ..cluster(1, 1) }, &seen),
-                is_rival
-            );
+            cluster.version = stored;
+            assert_eq!(first.show_rival(&cluster, &seen), is_rival);
         }
     }
 }
