@@ -182,7 +182,7 @@ OTHERS = [
         "twins",
         minutes=2,
         modules="",
-        subject="host/clusters host/dns/steering host/dns/health host/dns/lines tests/twins",
+        subject="host/clusters/shards/src/control/decide* tests/twins",
         also="binary(=twins)",
         needs=(PATRONI,),
     ),
