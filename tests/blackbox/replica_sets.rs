@@ -2,6 +2,7 @@
 
 mod admission;
 mod failures;
+mod first_copy;
 mod operations;
 mod originals;
 mod own_writes;

@@ -122,7 +122,7 @@ impl Nodes {
         node: &Node,
         force: bool,
     ) -> Result<Pushed, ShardsError> {
-        let is_new = node.role == Role::Slave && !node.has_synced && node.synced_at == 0;
+        let is_new = node.role == Role::Slave && node.synced_at == 0;
         let deadline = Instant::now() + FIRST_COPY.1;
         loop {
             match self.push(cluster_ref, desired, node, force).await {
