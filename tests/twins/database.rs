@@ -1,5 +1,6 @@
 //! A master and its replica of Redis, Valkey or Kvrocks, set up by hand, alone or as the first shard of a cluster.
 
+use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -250,9 +251,19 @@ impl Servers for Database {
         if options.cluster {
             form_kvrocks_cluster(&stranger).await;
         }
-        let [stranger] = stranger;
+        let [mut stranger] = stranger;
         assert_eq!(stranger.call(&["SETNX", "theirs", "value"]).await, Resp::Integer(1));
-        self.nodes[usize::from(host)].give_way_to(stranger).await;
+        let node = &mut self.nodes[usize::from(host)];
+        if options.cluster == node.options().cluster {
+            // As in containers, the stranger's data directory has the same path.
+            stranger.kill();
+            node.wipe();
+            fs::rename(stranger.data(), node.data()).unwrap();
+            fs::remove_file(node.data().with_file_name("server.conf")).unwrap();
+            node.restart().await;
+        } else {
+            node.give_way_to(stranger).await;
+        }
         assert!(self.node(host).keys().await.contains("theirs"));
         self.stranger = Some(host);
     }
