@@ -24,19 +24,27 @@ pub struct Network {
     hosts: u8,
 }
 
-/// How many networks this process has made.
-static MADE: AtomicU32 = AtomicU32::new(0);
+/// How many numbers this process has tried.
+static TRIED: AtomicU32 = AtomicU32::new(0);
 
-/// A number that no other network on this machine has.
-fn next_number() -> u32 {
-    let made = MADE.fetch_add(1, Ordering::Relaxed);
-    std::process::id().wrapping_mul(7).wrapping_add(made) % 40_000
+/// Creates a bridge, and returns its number. The kernel refuses a name that another process has taken.
+fn claim_bridge() -> u32 {
+    loop {
+        let tried = TRIED.fetch_add(1, Ordering::Relaxed);
+        let number = std::process::id().wrapping_mul(7).wrapping_add(tried) % 40_000;
+        let output = run(&["link", "add", &format!("pt{number}"), "type", "bridge"]);
+        if output.status.success() {
+            return number;
+        }
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(said.contains("File exists"), "cannot add a bridge: {said}; that needs root");
+    }
 }
 
 impl Network {
     /// Makes a network with so many hosts.
     pub fn new(hosts: u8) -> Self {
-        let number = next_number();
+        let number = claim_bridge();
         let octet = |value: u32| u8::try_from(value).expect("below 256");
         let subnet = [10, octet(64 + number / 256), octet(number % 256)];
         let network = Self::with(number, subnet, hosts);
@@ -48,12 +56,11 @@ impl Network {
     /// Makes a network with so many hosts at 10.0.0.1, 10.0.0.2 …, which the documentation names. The caller does
     /// not reach them, so several tests can have such a network; see [`Network::within`].
     pub fn documented(hosts: u8) -> Self {
-        Self::with(next_number(), [10, 0, 0], hosts)
+        Self::with(claim_bridge(), [10, 0, 0], hosts)
     }
 
     fn with(number: u32, subnet: [u8; 3], hosts: u8) -> Self {
         let network = Self { name: format!("pt{number}"), subnet, hosts };
-        ip(&["link", "add", &network.name, "type", "bridge"]);
         // A bridge without an address of its own takes that of a port, and changes it when ports come and go.
         ip(&["link", "set", &network.name, "address", "02:00:00:00:00:fe", "up"]);
         for host in 0..hosts {
@@ -243,9 +250,10 @@ impl Drop for Network {
     fn drop(&mut self) {
         // What is gone already needs no cleaning up.
         for host in 0..self.hosts {
-            let _ = run(&["netns", "del", &self.space(host)]);
             let _ = run(&["link", "del", &self.link(host)]);
+            let _ = run(&["netns", "del", &self.space(host)]);
         }
+        // The bridge goes last, because that frees the number.
         let _ = run(&["link", "del", &self.name]);
     }
 }
