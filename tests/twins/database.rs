@@ -20,8 +20,9 @@ use crate::world::{Servers, Settings};
 /// Keys with this prefix belong to the first of three shards.
 const TAG: &str = "{b}";
 const SENTINELS_DEFAULT: Duration = Duration::from_secs(30);
-/// The clients' `SETNX`, and the commands that read or replicate. Kvrocks does not count subcommands apart.
-const NO_CHANGES: &str = "setnx get keys scan select dbsize exists ping info role hello auth readonly psync replconf \
+/// The clients' writes, and the commands that read or replicate. Kvrocks does not count subcommands apart.
+const NO_CHANGES: &str = "setnx incr incrby rpush lpop type strlen getrange llen pttl \
+    get keys scan select dbsize exists ping info role hello auth readonly psync replconf \
     config|get client|setname client|setinfo acl|list acl|cat module|list function|list command|list command|count command|info \
     cluster|info cluster|myid cluster|nodes cluster|slots pubsub|numsub \
     config client cluster clusterx command pubsub pollupdates _db_name _fetch_meta _fetch_file";
@@ -105,6 +106,13 @@ async fn write(sentinels: Vec<String>, nodes: [String; 2], patience: Duration, r
             match timeout(patience, client.try_call(&["SETNX", &key, "value"])).await {
                 Ok(Ok(Resp::Integer(1))) => receipts.add(key),
                 _ => break,
+            }
+            // Applications also change and remove keys.
+            let (queue, count) = (format!("{TAG}queue"), format!("{TAG}count"));
+            let others: [&[&str]; 3] =
+                [&["INCR", &count], &["RPUSH", &queue, "job"], &["LPOP", &queue]];
+            if timeout(patience, client.try_call(others[rand::random_range(0..3)])).await.is_err() {
+                break;
             }
             sleep(PAUSE).await;
         }

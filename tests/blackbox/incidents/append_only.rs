@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use portolan_tests::{Flavour, RedisOptions, RedisServer, files, truncate};
+use portolan_tests::{Flavour, RedisOptions, RedisServer, Resp, files, truncate};
 use serde_json::json;
 
 use crate::scene::{Scene, as_sentinels, assert_counts, throughout};
@@ -196,4 +196,63 @@ async fn a_master_that_has_only_crashed_keeps_the_writes_that_came_before_its_fe
     scene.daemon().resume();
     scene.all_follow(0).await;
     scene.has_lost_nothing().await;
+}
+
+/// The leader sees neither the crash nor the first writes. Messages reach the replica and not the file.
+async fn a_whole_master_keeps_its_new_writes(options: RedisOptions) {
+    let mut scene = filled(&options, 2).await;
+    scene.daemon().pause();
+    put(&scene.nodes[0], "job", "value").await;
+    scene.nodes[0].call(&["PUBLISH", "news", &"x".repeat(2_000)]).await;
+    scene.is_copy(1, 0).await;
+    lose_tail(&mut scene.nodes[0], 0).await;
+    scene
+        .until("the master takes writes", async || {
+            let reply = scene.nodes[0].call(&["DEL", "job"]).await;
+            (reply == Resp::Integer(1)).then_some(()).ok_or(format!("{reply:?}"))
+        })
+        .await;
+    for key in ["key:1", "key:2"] {
+        scene.offer(0, key, "another").await.unwrap();
+    }
+    scene.daemon().resume();
+    scene
+        .until("the master is checked", async || {
+            let story = scene.story().await;
+            story.contains("was restarted and stays").then_some(()).ok_or(story)
+        })
+        .await;
+    scene.nodes[0].call(&["CONFIG", "SET", "repl-diskless-sync-delay", "0"]).await;
+    scene.all_follow(0).await;
+    scene.has_lost_nothing().await;
+}
+
+#[tokio::test]
+async fn a_whole_master_of_a_replica_set_keeps_its_overwrites_and_deletions() {
+    a_whole_master_keeps_its_new_writes(RedisOptions::standalone(Flavour::Redis7)).await;
+}
+
+#[tokio::test]
+async fn a_whole_master_of_a_shard_keeps_its_overwrites_and_deletions() {
+    a_whole_master_keeps_its_new_writes(RedisOptions::new(Flavour::Valkey9)).await;
+}
+
+#[tokio::test]
+async fn a_new_write_does_not_hide_many_lost_overwrites() {
+    let mut scene = filled(&RedisOptions::new(Flavour::Redis7), 2).await;
+    scene.daemon().pause();
+    for n in 0..20 {
+        scene.offer(0, &format!("key:{n}"), "another").await.unwrap();
+    }
+    scene.is_copy(1, 0).await;
+    lose_tail(&mut scene.nodes[0], 300).await;
+    scene
+        .until("the master takes writes", async || {
+            let reply = scene.nodes[0].call(&["SET", "new", "value"]).await;
+            (reply == Resp::ok()).then_some(()).ok_or(format!("{reply:?}"))
+        })
+        .await;
+    scene.daemon().resume();
+    scene.is_master(0, 1).await;
+    assert_eq!(scene.missing().await, 0, "{}", scene.story().await);
 }

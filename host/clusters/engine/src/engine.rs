@@ -1,6 +1,7 @@
 //! The part of the port that reads nodes.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use portolan_types::{Message, message};
@@ -133,6 +134,16 @@ pub trait Engine: Send + Sync {
     /// What a node whose probe has a lineage has done since its start.
     async fn since_start(&self, _: &NodeAccess) -> Result<SinceStart, NodeError> {
         Ok(SinceStart::default())
+    }
+
+    /// Looks for the keys of a replica at its master, for a limited time. Both probes have a lineage.
+    async fn compare_keys(
+        &self,
+        _master: &NodeAccess,
+        _replica: &NodeAccess,
+        _limit: Duration,
+    ) -> SampleMatch {
+        SampleMatch::default()
     }
 
     /// Checks on a new connection that a node takes all commands of a failover; [`NodeError::Unsupported`] says what

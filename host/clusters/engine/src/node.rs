@@ -161,6 +161,8 @@ pub struct Probe {
     pub write_refusal: Option<WriteRefusal>,
     /// Whether it answers clients with `CLUSTERDOWN` although it has a topology.
     pub is_cluster_down: bool,
+    /// Whether it gossips, and knows no other node.
+    pub is_alone: bool,
     /// Whether its operator has given it the priority 0, so that it is not chosen as a master.
     pub is_barred: bool,
     /// Whether it is a replica that is kept from its master: see [`hold`](crate::EngineCommands::hold).
@@ -197,6 +199,7 @@ impl Probe {
             lineage: None,
             write_refusal: None,
             is_cluster_down: false,
+            is_alone: false,
             is_barred: false,
             is_held: false,
             is_withholding: false,
@@ -231,6 +234,8 @@ impl Probe {
 pub struct SinceStart {
     /// How many commands that write it has carried out.
     pub writes: u64,
+    /// How many of those commands may have removed a key.
+    pub removals: u64,
     /// How many keys have expired or were evicted.
     pub dropped_keys: u64,
     /// Whether a replica has synchronised with it.

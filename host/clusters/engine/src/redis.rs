@@ -49,6 +49,7 @@ use crate::node::{
     Inspection, NodeAccess, NodeError, Peer, Probe, SinceStart, SlotStatistics, Statistics,
 };
 use crate::profile::{Asked, KnownCommands, Profile};
+use crate::sample::{self, SampleMatch};
 use crate::slots::{SLOTS, SlotRange, SlotSet};
 use crate::standing::{EarlyFence, StandingConnection};
 use crate::topology::{Pushed, Topology};
@@ -198,6 +199,17 @@ impl Engine for Redis {
 
     async fn dormant_restraints(&self, node: &NodeAccess) -> Result<(bool, bool), NodeError> {
         tokio::try_join!(self.is_held(node), self.is_withholding(node))
+    }
+
+    async fn compare_keys(
+        &self,
+        master: &NodeAccess,
+        replica: &NodeAccess,
+        limit: Duration,
+    ) -> SampleMatch {
+        // A replica that refuses this also refuses the reads, which ends the comparison.
+        let _ = tokio::time::timeout(limit, self.execute(replica, &["READONLY"])).await;
+        sample::compare_keys(&self.links, master, replica, limit).await
     }
 
     async fn since_start(&self, node: &NodeAccess) -> Result<SinceStart, NodeError> {

@@ -1,10 +1,12 @@
 //! Tells from a sample of keys whether one server has the data of another. It only reads, and never a whole value.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use redis::{Cmd, ToRedisArgs, Value};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use tokio::time::timeout;
 
 use crate::info::databases;
 use crate::link::{NodeConnections, command};
@@ -17,6 +19,12 @@ const DATABASES: usize = 16;
 const EQUAL_PERCENT: usize = 90;
 /// The index of the last byte of a string that is compared.
 const LAST_BYTE: &str = "255";
+
+/// A comparison with a master takes so many keys at a time, and so many in all.
+const PAGE: &str = "1000";
+const COMPARED: u64 = 50_000;
+/// A key with less time to live may have expired by the clock of another server.
+const CLOCK_SKEW_MS: i64 = 60_000;
 
 /// A sample that is stored has so many keys, whose names have so many bytes at most.
 const STORED: (usize, usize) = (16, 128);
@@ -95,6 +103,62 @@ pub(crate) async fn is_found_at(
             .count();
     }
     Ok((sampled > 0).then_some(equal * 100 >= sampled * EQUAL_PERCENT))
+}
+
+/// Looks for the keys of a replica at its master, until `limit` has passed or a server refuses. Every difference that it
+/// counts is real, but it may not find all.
+pub(crate) async fn compare_keys(
+    links: &NodeConnections,
+    master: &NodeAccess,
+    replica: &NodeAccess,
+    limit: Duration,
+) -> SampleMatch {
+    let mut found = SampleMatch::default();
+    let compared = timeout(limit, async {
+        for database in used_databases(links, replica).await? {
+            let mut cursor = Some("0".to_owned());
+            while let Some(from) = cursor
+                && found.equal + found.different + found.absent < COMPARED
+            {
+                let scan = command(&["SCAN", &from, "COUNT", PAGE]);
+                let ((next, keys),): ((String, Vec<Vec<u8>>),) =
+                    links.within(replica, database, [scan]).await?;
+                found.add_page(links, (master, replica), database, &keys).await?;
+                cursor = (next != "0").then_some(next);
+            }
+        }
+        Ok::<_, NodeError>(())
+    });
+    let _ = compared.await;
+    found
+}
+
+impl SampleMatch {
+    async fn add_page(
+        &mut self,
+        links: &NodeConnections,
+        (master, replica): (&NodeAccess, &NodeAccess),
+        database: u32,
+        keys: &[Vec<u8>],
+    ) -> Result<(), NodeError> {
+        let (ours, theirs) = tokio::try_join!(
+            outlines(links, master, database, keys),
+            outlines(links, replica, database, keys)
+        )?;
+        let mut absent = vec![];
+        for (key, outlines) in keys.iter().zip(ours.into_iter().zip(theirs)) {
+            match outlines {
+                (_, None) => {}
+                (None, _) => absent.push(about(key, "PTTL", &[])),
+                (ours, theirs) if ours == theirs => self.equal += 1,
+                _ => self.different += 1,
+            }
+        }
+        let lifetimes: Vec<i64> = links.within(replica, database, absent).await?;
+        self.absent +=
+            lifetimes.iter().filter(|&&ms| ms == -1 || ms > CLOCK_SKEW_MS).count() as u64;
+        Ok(())
+    }
 }
 
 async fn used_databases(links: &NodeConnections, node: &NodeAccess) -> Result<Vec<u32>, NodeError> {

@@ -10,6 +10,7 @@ mod probe;
 mod session;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use portolan_types::{Message, message};
@@ -230,6 +231,15 @@ impl Engine for Standalone {
 
     async fn dormant_restraints(&self, node: &NodeAccess) -> Result<(bool, bool), NodeError> {
         self.server().dormant_restraints(node).await
+    }
+
+    async fn compare_keys(
+        &self,
+        master: &NodeAccess,
+        replica: &NodeAccess,
+        limit: Duration,
+    ) -> SampleMatch {
+        sample::compare_keys(self.links(), master, replica, limit).await
     }
 
     async fn since_start(&self, node: &NodeAccess) -> Result<SinceStart, NodeError> {

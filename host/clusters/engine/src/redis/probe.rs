@@ -23,6 +23,7 @@ impl Redis {
         }
         let mut probe = info::probe(&info, &id, ClusterState::Gossip)?;
         probe.is_cluster_down = field(&cluster, "cluster_state") != Some("ok");
+        probe.is_alone = field(&cluster, "cluster_known_nodes") == Some("1");
         self.complete(node, probe, &info).await
     }
 

@@ -52,11 +52,20 @@ impl Redis {
             |names: [&str; 2]| names.iter().filter_map(|it| number::<u64>(&info, it)).sum::<u64>();
         Ok(SinceStart {
             writes: command_calls(&info, is_writing),
+            removals: command_calls(&info, |name| {
+                is_writing(name) && !NEVER_REMOVING.contains(&name)
+            }),
             dropped_keys: sum(["expired_keys", "evicted_keys"]),
             was_followed: sum(["sync_full", "sync_partial_ok"]) > 0,
         })
     }
 }
+
+/// The common writes that leave their key in place.
+const NEVER_REMOVING: [&str; 20] = [
+    "append", "decr", "decrby", "getset", "hincrby", "hmset", "hset", "hsetnx", "incr", "incrby",
+    "lpush", "mset", "psetex", "rpush", "sadd", "set", "setex", "setnx", "xadd", "zadd",
+];
 
 const NEVER_WRITING: [&str; 12] = [
     "acl", "auth", "client", "cluster", "config", "info", "multi", "ping", "psync", "pubsub",

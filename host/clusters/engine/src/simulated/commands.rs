@@ -65,6 +65,8 @@ pub(super) struct Session {
     is_logged_in: bool,
     /// Whether its last command was `ASKING`.
     is_asking: bool,
+    /// Whether it has sent `READONLY`. Guessed: a replica then answers for any slot.
+    reads_replica: bool,
     name: String,
     /// The commands since `MULTI`.
     queued: Option<Vec<Command>>,
@@ -146,6 +148,7 @@ impl Server {
             return Err("NOAUTH Authentication required.".into());
         }
         if self.setup.is_clustered
+            && (!session.reads_replica || self.is_master() || request.is_write())
             && let Some(key) = keys::key_of(request)
         {
             self.check_slot(key, name == "migrate", session.is_asking || name == "restore-asking")?;
@@ -215,6 +218,10 @@ impl State {
             "sentinel" if server.sentinel.is_some() => self.sentinel_command(at, request),
             _ if server.sentinel.is_some() => request.unknown(),
             "select" | "asking" => OK,
+            "readonly" => {
+                session.reads_replica = true;
+                OK
+            }
             "multi" | "discard" => {
                 session.queued = (request.name == "multi").then(Vec::new);
                 OK

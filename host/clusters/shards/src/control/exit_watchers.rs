@@ -23,7 +23,7 @@ use super::health::ProbeHistory;
 use super::holds::ReplicaHolds;
 use crate::model::{Cluster, Node, Shard};
 use crate::names::ClusterRef;
-use crate::nodes::{FenceOrder, Nodes, has_timed_out};
+use crate::nodes::{FenceOrder, Nodes};
 use crate::probed::ProbeResult;
 
 /// A connection is replaced after this long, before a firewall forgets it without telling either end.
@@ -191,11 +191,7 @@ impl Context {
             };
             cluster = stored.document;
             // A server also closes connections that are idle or too many, and all when its role changes.
-            let seen = self.nodes.probe(&cluster, &master).await;
-            if !seen.as_ref().is_ok_and(|now| now.process == process) {
-                // A machine that closes one connection and refuses the next is still running.
-                let has_crashed = seen.is_err() && !has_timed_out(&seen);
-                self.holder.note_crash(&master, process.as_deref().filter(|_| has_crashed));
+            if !self.nodes.probe(&cluster, &master).await.is_ok_and(|now| now.process == process) {
                 let mut reactions = self.reactions.lock();
                 while reactions.try_join_next().is_some() {}
                 let (nodes, holder, wake_up) =
@@ -286,7 +282,7 @@ async fn react_to_exit(
         join_all(replicas.into_iter().map(|node| holder.hold(&cluster, node))).await;
         wake_up.notify_one();
     };
-    // Without this fence, a master that has taken writes may be replaced, and they are counted.
+    // Without this fence, new writes may hide a loss, or be given up for it.
     let fenced = async {
         let mut checked_at = None;
         while let Err(NodeError::Unreachable(_) | NodeError::Loading) =
@@ -304,7 +300,5 @@ async fn react_to_exit(
             }
         }
     };
-    if tokio::join!(timeout(RETURN.1, fenced), held).0.is_err() {
-        holder.note_crash(&master, None);
-    }
+    let _ = tokio::join!(timeout(RETURN.1, fenced), held);
 }

@@ -23,8 +23,6 @@ pub(super) struct HoldState {
     pub(super) fenced: BTreeMap<NodeId, u64>,
     /// Masters that send no copy of their data, with their process.
     pub(super) withholding: BTreeMap<NodeId, Option<String>>,
-    /// Masters whose process was seen to end while their machine went on, with that process.
-    pub(super) crashed: BTreeMap<NodeId, String>,
 }
 
 /// Holds and releases replicas. Clones share what is known.
@@ -72,15 +70,6 @@ impl ReplicaHolds {
     pub(super) fn forget_all(&self) {
         *self.holds.lock() = HoldState::default();
         self.recalled.lock().clear();
-    }
-
-    /// Notes the process of a master that has crashed. None says that its machine may have failed.
-    pub(super) fn note_crash(&self, master: &Node, process: Option<&str>) {
-        let crashed = &mut self.holds.lock().crashed;
-        match process {
-            Some(process) => crashed.insert(master.id.clone(), process.to_owned()),
-            None => crashed.remove(&master.id),
-        };
     }
 
     /// A command whose answer is lost may have been carried out.

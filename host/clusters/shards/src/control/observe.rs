@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::{OptionFuture, join_all};
-use portolan_engine::{ClusterState, LogComparison, NodeId, Peer, Probe, Role, SinceStart};
+use portolan_engine::{
+    ClusterState, LogComparison, NodeId, Peer, Probe, Role, SampleMatch, SinceStart,
+};
 use portolan_types::Message;
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep, timeout};
@@ -26,6 +28,8 @@ use crate::options::ShardsOptions;
 use crate::patience::Patience;
 use crate::probed::{ProbeResult, ProbedShard};
 
+/// How long the keys of a restarted master are compared at most. Its clients may be waiting meanwhile.
+const KEY_COMPARISON: Duration = Duration::from_secs(2);
 /// How long a replica may take to report its sequence number just before it takes over.
 const LAST_LOOK: Duration = Duration::from_millis(200);
 /// How often, and how many times, replicas are looked at in the last second for which they vouch for their master.
@@ -76,6 +80,8 @@ pub(super) struct Evidence {
     pub(super) blockers: BTreeMap<NodeId, Message>,
     /// What a master that was restarted has done since.
     pub(super) since_start: Option<SinceStart>,
+    /// What became of each replica's keys at that master, if its new writes keep it from proving its data.
+    pub(super) compared_keys: BTreeMap<NodeId, SampleMatch>,
     /// The votes against a master that is down.
     pub(super) votes: Option<DownVotes>,
     /// What its nodes report about themselves and the others.
@@ -163,12 +169,8 @@ impl Observer<'_> {
             let unanswered = self.unanswered.get_or_init(asked).await;
             evidence.is_silent_for_peers = unanswered.contains(&master.id);
         }
-        if is_new
-            && restarted.is_some_and(|it| it.lineage.is_some())
-            && let Ok((_, access)) = self.nodes.reach(self.cluster, master)
-        {
-            evidence.since_start =
-                self.nodes.in_time(self.cluster, engine.since_start(&access)).await.ok();
+        if is_new {
+            Box::pin(self.examine_restart(shard, &mut evidence)).await;
         }
         if is_down || is_contested || refuses || restarted.is_some() {
             evidence.views = self.views(shard).await;
@@ -207,6 +209,30 @@ impl Observer<'_> {
         }
         evidence.resynced = self.resynced(shard).await;
         (evidence, latest)
+    }
+
+    /// Asks a restarted master of Redis or Valkey what it has done since, and compares its keys if nothing else can tell.
+    async fn examine_restart(self, shard: ProbedShard<'_>, evidence: &mut Evidence) -> Option<()> {
+        let (master, seen) = shard.master()?;
+        let now = seen.as_ref().ok()?.lineage.as_ref()?;
+        let (engine, access) = self.nodes.reach(self.cluster, master).ok()?;
+        let count = || self.nodes.in_time(self.cluster, engine.since_start(&access));
+        let since_start = *evidence.since_start.insert(count().await.ok()?);
+        let was = self.health.reading(&master.id)?.lineage.as_ref()?;
+        let is_kept = shard.shard.loss.as_ref().is_some_and(|it| it.kept_by.is_some());
+        if since_start.writes == 0 || !now.is_logged || now.log_bytes < was.log_bytes || is_kept {
+            return None;
+        }
+        let parted = shard.answering().filter(|(_, it)| !it.is_linked);
+        let compared = Vec::from_iter(parted.map(|(node, _)| async {
+            let (_, replica) = self.nodes.reach(self.cluster, node).ok()?;
+            Some((node.id.clone(), engine.compare_keys(&access, &replica, KEY_COMPARISON).await))
+        }));
+        let compared = join_all(compared).await;
+        // The writes during the comparison explain differences, too.
+        evidence.since_start = Some(count().await.ok()?);
+        evidence.compared_keys = compared.into_iter().flatten().collect();
+        Some(())
     }
 
     async fn awaits_new_owners(self, master: &Node) -> bool {

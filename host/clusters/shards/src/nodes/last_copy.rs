@@ -91,14 +91,9 @@ impl Copies<'_> {
             }
             Some((now, _)) => {
                 let since_start = nodes.in_time(cluster, engine.since_start(&access)).await.ok();
-                let restarted = Restarted {
-                    now,
-                    known: known.as_ref(),
-                    since_start,
-                    has_migrated: false,
-                    has_crashed: false,
-                };
-                Ok(restarted.lacks(replica).is_some())
+                let restarted =
+                    Restarted { now, known: known.as_ref(), since_start, has_migrated: false };
+                Ok(restarted.lacks(replica, None).is_some())
             }
             None if replica.sequence > now.sequence => Ok(true),
             None => {

@@ -109,12 +109,17 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
         Verdict::Whole => {
             restart.trust(plan);
             // Writes after the last probe cannot be counted, so every restart is reported.
-            let text = message!(
-                "cluster-master-shard-restarted",
-                "{addr}, the master of shard {index}, was restarted; it has all that was seen there",
-                addr = master.addr,
-                index = shard.index
-            );
+            let (addr, index) = (&master.addr, shard.index);
+            let text = match inputs.evidence(shard).compared_keys.is_empty() {
+                true => message!(
+                    "cluster-master-shard-restarted",
+                    "{addr}, the master of shard {index}, was restarted; it has all that was seen there"
+                ),
+                false => message!(
+                    "cluster-master-restarted-and-written",
+                    "{addr}, the master of shard {index}, was restarted and stays; its keys show no loss, but its new writes could hide one"
+                ),
+            };
             plan.events.extend(restart.known.map(|_| (EventKind::NodeUp, text)));
         }
     }

@@ -64,12 +64,9 @@ pub(super) fn restarted<'a>(
     let (master, seen) = shard.master()?;
     let mut moving = inputs.observation.moving.iter();
     let is_moving = moving.any(|job| job.concerns(inputs.cluster, shard.index));
-    let (known, crashed) =
-        (inputs.health.reading(&master.id), inputs.observation.holds.crashed.get(&master.id));
     Some(Restarted {
         now: seen.as_ref().ok()?.lineage.as_ref()?,
-        known,
-        has_crashed: crashed.is_some() && crashed == known.and_then(|it| it.process.as_ref()),
+        known: inputs.health.reading(&master.id),
         since_start: inputs.evidence(shard).since_start,
         has_migrated: is_moving || inputs.health.had_other_slots(&master.id, &shard.shard.slots),
     })
@@ -90,7 +87,8 @@ pub(super) fn replica_ahead<'a>(
             let missing = match is_same {
                 true => Some((probe.sequence.saturating_sub(master.sequence), "bytes"))
                     .filter(|it| it.0 > 0),
-                false => restarted.lacks(probe),
+                false => restarted
+                    .lacks(probe, inputs.evidence(shard).compared_keys.get(&node.id).copied()),
             };
             (missing.filter(|_| !probe.is_linked)?, 0)
         }

@@ -2,8 +2,11 @@
 //!
 //! A snapshot names the history that it is of, and how far it goes. An append-only file does not. But it gets the same
 //! writes as the replicas, so its size proves what it has, as long as the new process has added nothing.
+//!
+//! Until a master has taken a write, a failover costs nothing, so the master must prove its data. Afterwards a failover would give
+//! up those writes, so the replica must prove the loss.
 
-use portolan_engine::{Lineage, PING_BYTES, Probe, SHORTEST_WRITE, SinceStart};
+use portolan_engine::{Lineage, PING_BYTES, Probe, SHORTEST_WRITE, SampleMatch, SinceStart};
 
 use crate::control::health::DataReading;
 
@@ -21,8 +24,6 @@ pub(crate) struct Restarted<'a> {
     pub(crate) since_start: Option<SinceStart>,
     /// Whether a migration may have taken keys from it since that reading.
     pub(crate) has_migrated: bool,
-    /// Whether only the process of that reading has ended, and not its machine. That takes nothing from a file.
-    pub(crate) has_crashed: bool,
 }
 
 impl Restarted<'_> {
@@ -34,7 +35,12 @@ impl Restarted<'_> {
         let lost = match self.retained(&was.id) {
             // Keys expire and are deleted, and a log is rewritten. Both at once are a loss.
             None if self.cut_off(was).is_some() => (was.keys.saturating_sub(is.keys), "keys"),
-            None if keys.0 * 2 > was.keys && !self.has_migrated => keys,
+            None if keys.0 * 2 > was.keys
+                && keys.0 > self.activity().removals
+                && !self.has_migrated =>
+            {
+                keys
+            }
             None => return None,
             Some(retained) if retained > 0 && retained >= known.written => return None,
             // Pings move the offset, too. A snapshot that was saved on the way down has all writes.
@@ -49,7 +55,8 @@ impl Restarted<'_> {
     }
 
     /// How much a replica has that the master lacks, or cannot show that it has.
-    pub(crate) fn lacks(self, replica: &Probe) -> Option<Amount> {
+    /// `compared` says what became of the replica's keys at a master that has taken writes.
+    pub(crate) fn lacks(self, replica: &Probe, compared: Option<SampleMatch>) -> Option<Amount> {
         let (theirs, sequence) = (replica.lineage.as_ref()?, replica.sequence);
         let keys = Some((self.fewer_keys(theirs), "keys")).filter(|(more, _)| *more > 0);
         if theirs.id == self.now.id {
@@ -71,7 +78,9 @@ impl Restarted<'_> {
             {
                 (has_all && !self.has_logged(known, replica)).then_some(IN_DOUBT)
             }
-            None if has_all && self.is_whole_after_crash(known, replica) => None,
+            None if has_all && compared.is_some() && self.lost().is_none() => {
+                self.proven_loss(known, replica, compared?)
+            }
             None if has_all => keys
                 .or(self.cut_off(was).map(|bytes| (bytes, "bytes")))
                 .or((!self.has_logged(known, replica)).then_some(IN_DOUBT)),
@@ -86,18 +95,33 @@ impl Restarted<'_> {
 
     /// How many bytes of writes the master has taken since its start, at least.
     pub(super) fn taken(self) -> u64 {
-        self.since_start.map_or(0, |it| it.writes.saturating_mul(SHORTEST_WRITE))
+        self.activity().writes.saturating_mul(SHORTEST_WRITE)
     }
 
-    /// Whether a master that has taken writes since a crash has the replica's keys, and a new one for each write. Those writes
-    /// spoil the proof by size, but a failover would give them up for certain, and they are larger than what they could hide.
-    fn is_whole_after_crash(self, known: &DataReading, replica: &Probe) -> bool {
-        let writes = self.since_start.map_or(0, |it| it.writes);
+    fn activity(self) -> SinceStart {
+        self.since_start.unwrap_or_default()
+    }
+
+    /// The keys of a replica whose absence or difference the master's new writes do not explain.
+    fn proven_loss(
+        self,
+        known: &DataReading,
+        replica: &Probe,
+        compared: SampleMatch,
+    ) -> Option<Amount> {
+        let SinceStart { writes, removals, dropped_keys, .. } = self.activity();
+        let absent = compared
+            .absent
+            .max(replica.lineage.as_ref()?.lasting_keys().saturating_sub(self.now.keys));
+        let vanished = absent.saturating_sub(dropped_keys);
+        // The stream also has pings and messages, and a master may be ahead of its replica. So neither a short file nor other
+        // values are a proof alone.
         let streamed = replica.written().saturating_sub(known.sequence);
-        self.has_crashed
-            && writes > 0
-            && self.grown(known).is_some_and(|grown| grown + PING_BYTES >= streamed + self.taken())
-            && replica.lineage.as_ref().is_some_and(|theirs| self.now.keys == theirs.keys + writes)
+        let is_short = self.grown(known).is_none_or(|grown| grown < streamed);
+        let changed =
+            if is_short { (vanished + compared.different).saturating_sub(writes) } else { 0 };
+        let lost = if removals == 0 { changed.max(vanished) } else { changed };
+        (lost > 0).then_some((lost, "keys"))
     }
 
     /// By how many bytes the master's append-only file has grown since the last reading.
