@@ -69,6 +69,7 @@ apply-no-site-code-add-sites = 没有代码为 { $site } 的站点；请把它�
 apply-nothing-was-changed = { $message }；未做任何更改{ $others }
 apply-outdated = 控制集群或文件在那次比较之后发生了变化；未做任何更改：请查看新的比较结果
 apply-provider-not-asked-while-desired = 检查期望状态时不会询问服务商
+apply-signing-while-watched = 签名会改变仅观察的区域；请在设置 `mode: manage` 的同时添加 `dnssec`
 apply-too-many-seeds = 节点超过 { $most_seeds } 个；只需列出其中几个
 console-answer-cannot-read = 无法读取响应：{ $error }
 console-could-not-kept = 未能保留，请重新输入

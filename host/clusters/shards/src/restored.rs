@@ -1,9 +1,9 @@
 //! The clusters that come from a backup. The old group may still run, so the new one yields them to another controller.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use portolan_consensus::{Restoration, Space};
-use portolan_engine::{ClusterState, NodeId};
+use portolan_engine::{ClusterState, NodeId, Role};
 use portolan_types::mode::Mode;
 use portolan_types::{Message, message};
 
@@ -44,33 +44,57 @@ impl Cluster {
     }
 }
 
-/// The versions at which the nodes of a restored cluster were first seen. A later version than the store's may only mean that the
-/// backup is old. One that appears after the first probe shows a controller at work.
+/// How the nodes of a restored cluster were first seen. A difference from the store may only mean that the backup is old. One that
+/// appears after the first probe shows a controller at work.
 #[derive(Default)]
-pub(crate) struct FirstVersions(BTreeMap<NodeId, u64>);
+pub(crate) struct FirstSightings {
+    versions: BTreeMap<NodeId, u64>,
+    /// The processes that have taken part in the cluster's gossip.
+    gossiping: BTreeMap<NodeId, Option<String>>,
+}
 
-impl FirstVersions {
-    /// Takes in the probes of a round, and returns whether somebody else has given a node a new version.
+impl FirstSightings {
+    /// Takes in the probes of a round, and returns whether somebody else has given a node a new version, or has removed a replica.
     pub(crate) fn show_rival(&mut self, cluster: &Cluster, seen: &[ProbeResult]) -> bool {
+        // This group resets a replica, too, when it needs a full copy or is removed.
+        let settled = BTreeSet::from_iter(
+            cluster
+                .nodes()
+                .filter(|(_, it)| it.has_synced && !it.needs_resync)
+                .map(|(_, it)| &it.id),
+        );
+        self.gossiping.retain(|id, _| settled.contains(id));
         cluster.nodes().zip(seen).any(|((_, node), seen)| {
-            let Ok(ClusterState::At(version)) = seen.as_ref().map(|it| it.cluster_state) else {
-                return false;
-            };
-            version > cluster.version.max(*self.0.entry(node.id.clone()).or_insert(version))
+            seen.as_ref().is_ok_and(|probe| match probe.cluster_state {
+                ClusterState::At(version) => {
+                    version
+                        > cluster
+                            .version
+                            .max(*self.versions.entry(node.id.clone()).or_insert(version))
+                }
+                ClusterState::Gossip if probe.is_alone => {
+                    node.role == Role::Slave && self.gossiping.get(&node.id) == Some(&probe.process)
+                }
+                ClusterState::Gossip => {
+                    self.gossiping.insert(node.id.clone(), probe.process.clone());
+                    false
+                }
+                ClusterState::Outside => false,
+            })
         })
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use portolan_engine::{Probe, Role};
+    use portolan_engine::Probe;
 
     use super::*;
     use crate::model::samples::cluster;
 
     #[test]
     fn neither_an_old_backup_nor_a_change_of_this_group_shows_a_rival() {
-        let (mut first, mut cluster) = (FirstVersions::default(), cluster(1, 1));
+        let (mut first, mut cluster) = (FirstSightings::default(), cluster(1, 1));
         for (stored, at_node, is_rival) in
             [(1, 5, false), (1, 5, false), (6, 6, false), (6, 7, true)]
         {

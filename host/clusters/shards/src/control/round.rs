@@ -30,7 +30,7 @@ use crate::names::ClusterRef;
 use crate::nodes::Nodes;
 use crate::options::ShardsOptions;
 use crate::probed::ProbeResult;
-use crate::restored::{FirstVersions, yielded};
+use crate::restored::{FirstSightings, yielded};
 use crate::sightings::Lookout;
 use crate::store::ClusterStore;
 use crate::surveys::NodeAnswers;
@@ -56,7 +56,7 @@ pub(super) struct Rounds<'a> {
     exit_watchers: ExitWatchers,
     sentinels: SentinelWatch,
     what_if: WhatIf,
-    first_versions: FirstVersions,
+    first_sightings: FirstSightings,
     repairs: RepairTasks,
     /// Starts the next round at once.
     wake_up: Arc<Notify>,
@@ -99,7 +99,7 @@ impl<'a> Rounds<'a> {
             lookout: Lookout::default(),
             sentinels: SentinelWatch::default(),
             what_if: WhatIf::default(),
-            first_versions: FirstVersions::default(),
+            first_sightings: FirstSightings::default(),
             count: 0,
             was_watched: false,
             known: None,
@@ -220,7 +220,7 @@ impl<'a> Rounds<'a> {
         let differing = self.repairs.collect(stored.document.version, &mut self.health);
         if stored.document.is_restored
             && !stored.document.is_watched
-            && (self.first_versions.show_rival(&stored.document, &observation.seen)
+            && (self.first_sightings.show_rival(&stored.document, &observation.seen)
                 || !differing.is_empty())
         {
             let event = (EventKind::Authority, yielded(self.cluster_ref));

@@ -87,8 +87,11 @@ impl Nodes {
         if cluster.is_watched {
             return vec![];
         }
-        let desired = DesiredTopology::new(cluster.clone(), vec![]);
         let seen = self.probe_all(cluster).await;
+        if cluster.is_restored {
+            return self.left_to_old_group(cluster, &seen);
+        }
+        let desired = DesiredTopology::new(cluster.clone(), vec![]);
         let mut released = Vec::new();
         for shard in cluster.probed(&seen) {
             let copies = Copies { nodes: self, shard, readings };
@@ -106,6 +109,31 @@ impl Nodes {
                 "if a node has rewritten its configuration file, that has a line `user default`, which overrides \
                  `requirepass`; delete the line before you change the password there"
             ));
+        }
+        remains
+    }
+
+    /// How an operator releases the nodes of a restored cluster. Their settings may be those of a group that still runs.
+    fn left_to_old_group(&self, cluster: &Cluster, seen: &[ProbeResult]) -> Vec<Message> {
+        let mut remains = vec![];
+        for shard in cluster.probed(seen) {
+            for (node, seen) in shard.nodes() {
+                let (addr, command) = (&node.addr, release_command(shard, node));
+                let text = match seen
+                    .as_ref()
+                    .is_ok_and(|it| it.is_held || it.is_fenced || it.is_withholding)
+                {
+                    true => message!(
+                        "cluster-restored-restraint-stays",
+                        "{addr} stays held or fenced; if the group that made the backup is gone, check the shard's data and run `{command}`"
+                    ),
+                    false => message!(
+                        "cluster-restored-settings-stay",
+                        "{addr} keeps Portolan's settings; if the group that made the backup is gone, run `{command}`"
+                    ),
+                };
+                remains.extend(self.with_originals(node, text));
+            }
         }
         remains
     }

@@ -176,7 +176,12 @@ match slot_only { true => cluster.document.check_sharded()?, false => cluster.do
             let job = queue.get_mut(id).ok_or_else(|| {
                 ShardsError::NotFound(message!("cluster-migration", "migration {id}"))
             })?;
-            if job.state.is_under_way() && !cluster.document.engine.can_stop_migrations() {
+            // In a watched cluster, the job is one of the group that made the backup, and only its record ends.
+            let is_watched = cluster.document.is_watched;
+            if job.state.is_under_way()
+                && !is_watched
+                && !cluster.document.engine.can_stop_migrations()
+            {
                 return Err(ShardsError::Conflict(message!(
                     "cluster-migration-under-way-kvrocks-cannot",
                     "migration {id} is under way, and Kvrocks cannot stop one: it ends by itself"
@@ -187,6 +192,10 @@ match slot_only { true => cluster.document.check_sharded()?, false => cluster.do
                     JobState::Cancelled
                 }
                 (JobAction::Pause, JobState::Queued | JobState::Paused) => JobState::Paused,
+                (JobAction::Cancel, state) if state.is_under_way() && is_watched => {
+                    JobState::Cancelled
+                }
+                (JobAction::Pause, state) if state.is_under_way() && is_watched => JobState::Paused,
                 (JobAction::Cancel, state) if state.is_under_way() => JobState::Cancelling,
                 (JobAction::Pause, state) if state.is_under_way() => JobState::Pausing,
                 (JobAction::Resume, JobState::Paused | JobState::Failed | JobState::Queued) => {

@@ -65,19 +65,6 @@ impl Provisioner {
                 });
                 confirmed.await.map(|_| None)
             }
-            // The settings at the nodes may be those of a group that still runs.
-            Mode::Watch if stored.document.is_restored => {
-                let watched = self.store.update(&cluster_ref, |cluster| {
-                    *cluster = Cluster { is_restored: false, ..cluster.left_to_others() };
-                    Ok(vec![event(Mode::Watch)])
-                });
-                let warnings = vec![settings_stay()];
-                Ok(Some(PushReport {
-                    version: watched.await?.version,
-                    warnings,
-                    ..PushReport::default()
-                }))
-            }
             Mode::Manage => Box::pin(self.take_over(&cluster_ref, stored.document)).await.map(Some),
             Mode::Watch => Box::pin(self.step_back(&cluster_ref)).await.map(Some),
         }
@@ -191,14 +178,6 @@ fn event(mode: Mode) -> NewEvent {
     (EventKind::Authority, text)
 }
 
-fn settings_stay() -> Message {
-    message!(
-        "cluster-restored-settings-stay",
-        "the nodes keep Portolan's settings, because the group that made the backup may still manage them; to remove those, \
-         set `--mode manage` and then `--mode watch`"
-    )
-}
-
 fn still_changing() -> Message {
     message!(
         "cluster-mode-while-changing",
@@ -208,6 +187,10 @@ fn still_changing() -> Message {
 
 /// A cluster without the notes on what Portolan has set at its nodes, or was still going to do there.
 fn watched(managed: &Cluster) -> Cluster {
+    if managed.is_restored {
+        return Cluster { is_restored: false, ..managed.left_to_others() };
+    }
+
     let mut cluster =
         Cluster { is_watched: true, min_replicas: None, leaving: vec![], ..managed.clone() };
     for node in cluster.shards.iter_mut().flat_map(|shard| &mut shard.nodes) {
