@@ -21,7 +21,8 @@ impl Document for RestoredZone {}
 /// Gives the managed zones of a backup their mode in the new group.
 pub fn restore_zones(restoration: &mut Restoration, mode: Mode) {
     let names = |prefix| BTreeSet::from_iter(restoration.names(Space::Steering, prefix));
-    let managed = &names(keys::SERVES) - &names(keys::WATCHED);
+    let known = [keys::SERVES, keys::ZONES, keys::ZONE_SERVICES].into_iter().flat_map(names);
+    let managed = &BTreeSet::from_iter(known) - &names(keys::WATCHED);
     for zone in managed.iter().filter_map(|it| ZoneName::parse(it).ok()) {
         match mode {
             Mode::Watch => {

@@ -9,8 +9,8 @@ use portolan_dnssec::{DnssecError, SigningPhase};
 use portolan_nameserver::PLUGIN;
 use portolan_steering::{EditOptions, RecordSpec, SteeringError};
 use portolan_steering_store::{keys, zone_name};
-use portolan_types::Message;
 use portolan_types::mode::Mode;
+use portolan_types::{Message, message};
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -153,13 +153,23 @@ impl Section for Zones {
         Box::pin(async move {
             let (catalogue, signing) = (&context.state.steering.catalogue, &context.state.signing);
             let store = &context.state.steering.store;
-            if let Some(after) = &change.after {
-                store.set_mode(&zone_name(&change.name)?, mode_in(&after.fields)).await?;
+            let zone = zone_name(&change.name)?;
+            let had = change.before.as_ref().map_or(Mode::Manage, |it| mode_in(&it.fields));
+            let mode = change.after.as_ref().map_or(had, |it| mode_in(&it.fields));
+            if mode != had {
+                store.set_mode(&zone, mode).await?;
             }
             let [before, after] =
                 [&change.before, &change.after].map(|it| it.as_ref()?.fields.get("dnssec"));
             if before == after {
                 return Ok(());
+            }
+            if before.is_none() && mode == Mode::Watch {
+                let reason = message!(
+                    "apply-signing-while-watched",
+                    "signing would change a zone that is only watched; add `dnssec` together with `mode: manage`"
+                );
+                return Err(InvalidField::new("dnssec", reason).into());
             }
             let (zone, local) = catalogue.bindings.serving(&change.name, PLUGIN).await?;
             let wanted = change.after.as_ref().map(|it| parent_servers(&it.written));

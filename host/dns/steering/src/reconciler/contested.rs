@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use portolan_dns::{Action, RecordData, RecordKey};
+use portolan_dns::{Action, ActionKind, Plan, RecordData, RecordKey};
 use portolan_steering_store::Scope;
 use portolan_types::{Message, message};
 use tokio::time::Instant;
@@ -29,6 +29,8 @@ struct Repairs {
     quiet: Duration,
     /// What the last repair has written.
     ours: Option<RecordData>,
+    /// Whether one of the repairs has read back as written.
+    has_held: bool,
 }
 
 fn reason() -> Message {
@@ -42,21 +44,45 @@ fn reason() -> Message {
 impl ContestedSets {
     /// Counts a repair. `interval` is the time between two reads of the zone.
     pub(crate) fn record_repair(&mut self, action: &Action, interval: Duration, now: Instant) {
-        let before = self.0.get(&action.key).filter(|it| now < it.last + FORGOTTEN);
+        let before = self.recent(&action.key, now);
         let (count, gap) = before.map_or((1, Duration::ZERO), |it| (it.count + 1, now - it.last));
         let pause = count.checked_sub(REPAIRS).map_or(Duration::ZERO, |more| {
             interval.saturating_mul(4 << more.min(16)).min(LONGEST_PAUSE)
         });
+        let has_held = before.is_some_and(|it| it.has_held);
         let ours = action.after.as_ref().map(|it| it.data.clone());
         self.0.insert(
             action.key.clone(),
-            Repairs { count, last: now, pause, quiet: 2 * gap.max(pause), ours },
+            Repairs { count, last: now, pause, quiet: 2 * gap.max(pause), ours, has_held },
         );
     }
 
-    /// Whether a change is one repair too many to be an accident.
+    fn recent(&self, key: &RecordKey, now: Instant) -> Option<&Repairs> {
+        self.0.get(key).filter(|it| now < it.last + FORGOTTEN)
+    }
+
+    /// Notes the repairs that a plan does not repeat, because they have read back as written.
+    pub(crate) fn record_read(&mut self, plan: &Plan) {
+        for action in plan
+            .actions
+            .iter()
+            .filter(|it| it.kind == ActionKind::None && it.reason != Action::waiting())
+        {
+            if let Some(repairs) = self.0.get_mut(&action.key) {
+                repairs.has_held = true;
+            }
+        }
+    }
+
+    /// Whether a change is one repair too many to be an accident. A provider may keep a TTL or a text in another form, but it
+    /// does so at once, and it invents no server.
     pub(crate) fn proves_rival(&self, action: &Action, now: Instant) -> bool {
-        let repairs = self.0.get(&action.key).filter(|it| now < it.last + FORGOTTEN);
+        let sets = action.before.as_ref().zip(action.after.as_ref());
+        let leads_elsewhere = action.key.leads_to_servers()
+            && sets.is_some_and(|(theirs, ours)| {
+                !theirs.data.contents().is_subset(&ours.data.contents())
+            });
+        let repairs = self.recent(&action.key, now).filter(|it| it.has_held || leads_elsewhere);
         action.drift && repairs.is_some_and(|it| it.count + 1 >= REPAIRS)
     }
 

@@ -189,6 +189,9 @@ impl Services {
                 exposure.cause.incident.filter(|_| snapshot.is_watched(&service.zone))?;
             Some((service.domain().ok()?.to_string(), incident))
         });
+        if snapshot.watched.is_empty() {
+            self.watched_names.clear();
+        }
         self.watched_names.extend(exposed);
     }
 

@@ -110,6 +110,7 @@ impl Round<'_> {
             tracing::warn!(%zone, %binding, %key, reason = reason.as_str(), "record set refused");
         }
         let now = Instant::now();
+        memory.contested.record_read(&survey.plan);
         if survey.plan.changes().any(|action| memory.contested.proves_rival(action, now)) {
             self.reconciler.store.yield_if_restored(zone).await?;
         }
