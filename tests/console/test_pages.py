@@ -41,6 +41,7 @@ PAGES = [
     ("new-cluster", "/ui/clusters/new?namespace=shop", "From empty servers"),
     ("cluster", f"/ui/clusters/cluster?{CART_QUERY}", "33.3%"),
     ("cluster-settings", f"/ui/clusters/settings?{CART_QUERY}", "Home site"),
+    ("cluster-takeover", f"/ui/clusters/takeover?{CART_QUERY}", "replaced and fenced"),
     ("node", f"/ui/clusters/node?{CART_QUERY}&node=NODE", "Operations per second"),
     ("failover", f"/ui/clusters/failover?{CART_QUERY}&shard=0", "What would be lost"),
     ("plan", f"/ui/clusters/plan?{CART_QUERY}&id=0", "25.0%"),

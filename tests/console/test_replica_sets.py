@@ -141,3 +141,17 @@ def test_tls_is_set_replaced_and_switched_off_and_its_key_is_never_shown(daemon,
     page.get_by_label("Even if a node").last.check()
     confirm(page, "Switch TLS off")
     expect(card(page, "Certificates")).to_have_count(0)
+
+
+def test_a_watched_set_is_previewed_taken_over_and_given_back(daemon, visit, keep, tmp_path):
+    server = keep(Standalone(tmp_path))
+    daemon.call("POST", f"{CART}/import", {"nodes": [server.address], "mode": "watch"})
+    page = visit(daemon, CART_PAGE)
+    follow(page, "What managing changes")
+    expect(card(page, "Preview")).to_contain_text("proc-title-template")
+    confirm(page, "Start managing")
+    assert daemon.call("GET", f"{CART}/mode")["data"]["mode"] == "manage"
+    page = visit(daemon, CART_PAGE)
+    confirm(page, "Only watch")
+    expect(page.locator("main")).to_contain_text("user default")
+    assert daemon.call("GET", f"{CART}/mode")["data"]["mode"] == "watch"

@@ -4,6 +4,7 @@
 //!
 //! - `confirm`: a question that the visitor answers first. That page has the answer to each `source:NAME`, a path of
 //!   the API, in `details`, and says from them what the request would delete;
+//! - `warns`: the warnings of the answer get a page of their own, because no other page has them;
 //! - `preview`: a request that is sent in place of `request`, and whose answer the page shows;
 //! - `next`: the page after a success, where `{/a/b}` stands for a part of the API's answer;
 //! - `show`: `result` shows the answer on the page instead, and `exchange` also its head, whatever its status;
@@ -55,7 +56,13 @@ pub(crate) async fn submit(api: &Api, page: &Page, visitor: &Visitor, body: Body
         Ok(None) => {}
         Ok(Some(Answer { body, etag })) => {
             if !is_preview && form.get("show").is_none() && !is_partial(&body) {
-                return Redirect::to(&next(visitor, &form, &body)).into_response();
+                let next = next(visitor, &form, &body);
+                let warnings = &body["pushed"]["warnings"];
+                if form.get("warns").is_none() || warnings[0].is_null() {
+                    return Redirect::to(&next).into_response();
+                }
+                (context["warnings"], context["next"]) = (warnings.clone(), next.into());
+                return render(visitor, StatusCode::OK, "warnings.html", context).await;
             }
             draft.keeps_file = is_preview;
             context["is_preview"] = is_preview.into();

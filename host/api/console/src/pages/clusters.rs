@@ -41,6 +41,11 @@ pub(super) static PAGES: &[Page] = &[
         &[("settings", cluster!("/settings")), ("topology", cluster!(""))],
     ),
     page(
+        "/ui/clusters/takeover",
+        "clusters/takeover.html",
+        &[("takeover", cluster!("/mode")), ("topology", cluster!(""))],
+    ),
+    page(
         "/ui/clusters/node",
         "clusters/node.html",
         &[("found", cluster!("/nodes/{node}")), ("topology", cluster!(""))],
