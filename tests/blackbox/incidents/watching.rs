@@ -40,7 +40,7 @@ async fn watched(options: &RedisOptions, count: usize) -> Scene {
 
 /// Fails if a server has got, or refused, a command other than the story's `SET`, those of replication, and those that read.
 async fn has_only_been_read(node: &RedisServer) {
-    const HARMLESS: &str = "set get mget keys scan select dbsize \
+    const HARMLESS: &str = "set get mget type strlen getrange pttl keys scan select dbsize \
         ping info psync replconf hello auth config|resetstat config|get client|setname client|setinfo \
         acl|list acl|cat module|list function|list command|list command|count command|info \
         cluster|info cluster|myid cluster|nodes cluster|slots readonly";
@@ -317,4 +317,64 @@ async fn a_drained_node_is_resumed_while_its_cluster_is_watched() {
     portolan(&scene.group, "cluster set ns/c --mode watch").await;
     portolan(&scene.group, &format!("node resume ns/c {replica}")).await;
     scene.is_calm().await;
+}
+
+#[tokio::test]
+async fn a_staging_copy_does_not_bring_back_a_node_that_production_removes() {
+    let mut production = Scene::new(&RedisOptions::new(Flavour::Redis7), 1, 3).await;
+    production.write(20).await;
+    production.all_follow(0).await;
+    let staging = staging_copy(&production.group, brisk(), "manage").await;
+    portolan_says(&staging, "availability", "ns/c").await;
+    let id = production.nodes[2].call(&["CLUSTER", "MYID"]).await.text();
+    portolan(&production.group, &format!("node delete ns/c 0 {id}")).await;
+    portolan_says(&staging, "status --json", "(yielded)").await;
+    production.is_calm().await;
+    assert_eq!(production.nodes[2].info("role").await.as_deref(), Some("master"));
+}
+
+#[tokio::test]
+async fn a_staging_copy_that_lets_go_leaves_the_settings_of_production() {
+    let mut production = Scene::replica_set(&redis(), 2).await;
+    production.all_follow(0).await;
+    let one = staging_copy(&production.group, brisk(), "manage").await;
+    let other = staging_copy(&production.group, brisk(), "manage").await;
+    production.group.kill9_all();
+    for (staging, line) in [(one, "cluster set ns/c --mode watch"), (other, "cluster delete ns/c")]
+    {
+        let said = portolan(&staging, line).await;
+        assert!(said.contains("portolan node release"), "{said}");
+        assert!(settings(&production.nodes[1]).await[0].contains("portolan"), "{line}");
+    }
+}
+
+#[tokio::test]
+async fn a_user_who_can_change_nothing_watches_a_sharded_cluster() {
+    let mut owner = Scene::new(&RedisOptions::new(Flavour::Valkey9), 2, 2).await;
+    owner.is_calm().await;
+    owner.group.kill9_all();
+    let line = format!("ACL SETUSER reader {READER} +cluster|info +cluster|myid +cluster|nodes");
+    for node in &owner.nodes {
+        assert_eq!(node.call(&Vec::from_iter(line.split(' '))).await.text(), "OK");
+    }
+    let watcher = Scene::unmanaged(brisk(), vec![]).await;
+    let request = json!({"nodes": owner.seeds(), "username": "reader", "password": "secret", "mode": "watch"});
+    watcher.answers(201, "POST", "/import", request).await;
+    watcher.all_up().await;
+    watcher.is_calm().await;
+    owner.nodes[0].kill();
+    says_what_if(&watcher, "would have promoted").await;
+}
+
+#[tokio::test]
+async fn the_mode_of_the_group_reaches_its_clusters() {
+    let scene = watched(&redis(), 2).await;
+    let preview = portolan(&scene.group, "group preview").await;
+    assert!(preview.contains("ns/c") && preview.contains("proc-title-template"), "{preview}");
+    has_only_been_read(&scene.nodes[0]).await;
+    for mode in ["manage", "watch"] {
+        let said = portolan(&scene.group, &format!("group set --mode {mode}")).await;
+        assert_eq!(said.contains("user default"), mode == "watch", "{said}");
+        assert_eq!(settings(&scene.nodes[1]).await[0].contains("portolan"), mode == "manage");
+    }
 }

@@ -313,6 +313,7 @@ async fn a_watched_resource_gets_no_order_until_it_is_taken_over() {
     })
     .await;
     assert_eq!(*orders.lock(), []);
-    portolan(&sites, "site resource set app --mode manage").await.done();
+    assert!(portolan(&sites, "group preview").await.done().contains("resource app"));
+    portolan(&sites, "group set --mode manage").await.done();
     app.is_at(&sites, dns, West).await;
 }

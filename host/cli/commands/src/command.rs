@@ -63,7 +63,7 @@ pub enum ClientCommand {
     /// Manage DNS: names that fail over, services, providers, zones and records
     #[command(subcommand)]
     Dns(DnsCommand),
-    /// Allow private networks and schedule backups for the whole group
+    /// Allow private networks, schedule backups, and watch or manage everything
     #[command(subcommand)]
     Group(GroupCommand),
     /// Manage the members of the group: their roles, their addresses, and which one leads

@@ -13,7 +13,7 @@ mod import;
 mod lines;
 mod old;
 mod plan;
-mod plan_text;
+pub(crate) mod plan_text;
 pub(crate) mod provider_access;
 pub(crate) mod provider_changes;
 mod provider_test;

@@ -1,5 +1,7 @@
 //! `portolan group`.
 
+mod mode;
+
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -7,6 +9,7 @@ use clap::{Args, Subcommand};
 use ipnet::IpNet;
 use portolan_api_types::group::{self, BackupSchedule, GroupSettings};
 use portolan_backup::BackupOptions;
+use portolan_types::mode::Mode;
 use serde_json::json;
 
 use crate::dns::joined;
@@ -17,14 +20,19 @@ use crate::{ClientError, Run, Session, resource};
 pub enum GroupCommand {
     /// Show the private networks that are allowed, and the schedule of backups
     Show,
-    /// Allow private networks or schedule backups on all members, without a restart
+    /// Allow private networks or schedule backups on all members, or set the mode of everything
     Set(Changes),
+    /// Show what Portolan would change if it managed everything that it watches; changes nothing
+    Preview,
 }
 
 /// What is not given stays the same.
 #[derive(Debug, Args)]
 #[group(required = true, multiple = true)]
 pub struct Changes {
+    /// Only watch, or take over, all clusters, zones, resources and hooks that the group has now
+    #[arg(long, value_name = "watch|manage", conflicts_with_all = ["allow_network", "disallow_network", "backup_every", "backup_keep", "no_backup"])]
+    mode: Option<Mode>,
     /// Let health checks, webhooks and hooks reach this private network, such as 10.0.0.0/8
     #[arg(long, value_name = "CIDR", value_delimiter = ',', value_parser = network)]
     allow_network: Vec<IpNet>,
@@ -58,6 +66,11 @@ impl Run for GroupCommand {
             }
             reply => reply?,
         };
+        match self {
+            Self::Preview => return mode::preview(session).await,
+            Self::Set(Changes { mode: Some(mode), .. }) => return mode::set(session, mode).await,
+            Self::Show | Self::Set(_) => {}
+        }
         let Self::Set(changes) = self else {
             session.print(&present, |it| text(&it))?;
             present.read()?.warning().inspect(|it| session.note(it));

@@ -82,7 +82,8 @@ async fn a_file_has_its_zone_watched_before_its_records_count_and_keeps_a_mode_t
 async fn a_name_whose_trial_has_ended_outlasts_a_later_takeover() {
     let account = cloudflare(&[CloudflareRecord::new(WWW, "A", "192.0.2.1")]).await;
     account.run(&format!("dns failover {WWW} {SERVERS} --mode watch")).await.done();
-    account.run(&format!("dns service delete {WWW}")).await.done();
+    let said = account.run(&format!("dns service delete {WWW}")).await.done();
+    assert!(said.contains("stay at the provider"), "{said}");
     account.run(&format!("dns record set {ZONE} mail A 192.0.2.7")).await.done();
     account.tells("192.0.2.7").await;
     account.run(&format!("dns zone set {ZONE} --mode manage")).await.done();
@@ -151,4 +152,20 @@ async fn a_restored_group_yields_a_contested_zone_until_an_operator_decides() {
     account.group.kill9_all();
     portolan(&staging, &format!("dns zone set {ZONE} --mode manage")).await;
     account.has(&["192.0.2.1 false"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_mode_of_the_group_reaches_its_zones_and_a_takeover_deletes_nothing() {
+    let account = cloudflare(&[]).await;
+    account.run(&format!("dns record set {ZONE} mail A 192.0.2.2")).await.done();
+    account.has(&["192.0.2.2 false"]).await;
+    account.run("group set --mode watch").await.done();
+    account.run(&format!("dns record set {ZONE} www A 192.0.2.1")).await.done();
+    let preview = account.run("group preview").await.done();
+    assert!(preview.contains("192.0.2.1"), "{preview}");
+    assert_eq!(account.writes(), 1);
+    account.run(&format!("dns record delete {ZONE} mail A")).await.done();
+    account.run("group set --mode manage").await.done();
+    account.run("dns sync --wait").await.done();
+    account.has(&["192.0.2.1 false", "192.0.2.2 false"]).await;
 }

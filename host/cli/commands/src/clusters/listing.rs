@@ -98,6 +98,11 @@ impl ClusterFilter {
     }
 }
 
+/// All clusters that the caller may read, in order.
+pub(crate) async fn all_clusters(session: &Session) -> Result<Vec<ClusterRef>, CallError> {
+    ClusterFilter::ALL.clusters(session).await
+}
+
 /// All namespaces; for a role that may not list them, what its rules name.
 async fn all_places(session: &Session) -> Result<Vec<Place>, CallError> {
     match session.fetch(api::namespaces()).await {

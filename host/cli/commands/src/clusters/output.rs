@@ -67,7 +67,7 @@ fn for_programs(answer: &Value) -> Value {
 }
 
 /// A warning for each node that has not received the change, and for each setting that invites the loss of data.
-fn warnings(answer: &Value) -> Vec<String> {
+pub(crate) fn warnings(answer: &Value) -> Vec<String> {
     let pushed = PushReport::deserialize(&answer["pushed"]).unwrap_or_default();
     let failed = pushed.failed.into_iter().map(|node| {
         let (addr, reason) = (node.addr, node.reason);

@@ -36,7 +36,7 @@ pub(super) fn overview(name: &ClusterRef, cluster: &ClusterView, width: Option<u
     parts.join("\n\n")
 }
 
-pub(super) fn preview(name: &ClusterRef, preview: &TakeoverPreview) -> String {
+pub(crate) fn preview(name: &ClusterRef, preview: &TakeoverPreview) -> String {
     let mut lines =
         vec![format!("{name} has the mode {}. While Portolan manages it:", preview.mode)];
     lines.extend(preview.changes.iter().map(|it| format!("- {it}")));

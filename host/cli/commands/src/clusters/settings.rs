@@ -6,7 +6,7 @@ use clap::{ArgAction, Args};
 use portolan_api_types::Call;
 use portolan_api_types::clusters::{self as api, AnySettings, Envelope, SettingsByName};
 use portolan_engine::{InvalidSlots, SlotSet, parse_ranges};
-use portolan_shards::{ClusterRef, MaxLag};
+use portolan_shards::{ClusterRef, ClusterSettings, MaxLag};
 use portolan_types::mode::Mode;
 use serde::Serialize;
 use serde_json::Value;
@@ -159,6 +159,12 @@ pub(super) async fn change(
     let Some(mode) = changes.mode else {
         return print(session, api::put_settings(cluster, &desired)).await;
     };
+    // A bad value must not fail the command after the mode has changed.
+    if let Ok(given) =
+        serde_json::from_value::<ClusterSettings>(changes.applied_to(SettingsByName::new())?.into())
+    {
+        given.check().map_err(|(at, reason)| ClientError::Usage(format!("{at}: {reason}")))?;
+    }
     let store_settings = async {
         match desired == current.data.settings {
             true => Ok(()),
@@ -260,7 +266,7 @@ mod tests {
     #[test]
     fn every_setting_can_be_returned_to_its_default() {
         // These are left out unless they are set.
-        let known = json!(portolan_shards::ClusterSettings {
+        let known = json!(ClusterSettings {
             home_site: Some("a".into()),
             sentinel_name: Some("a".into()),
             min_replicas_to_write: Some(1),

@@ -8,7 +8,7 @@ use crate::table::count;
 use crate::terminal::Inert;
 
 /// All zones' plans, one below the other.
-pub(super) fn plans_text(plans: &[PlanView], colours: bool) -> Inert {
+pub(crate) fn plans_text(plans: &[PlanView], colours: bool) -> Inert {
     Inert::join(plans.iter().map(|plan| plan_text(plan, colours)), "\n\n")
 }
 

@@ -101,7 +101,8 @@ impl Run for ServiceCommand {
                 session.print(&reply, |released| released_text(&name, &released))
             }
             Self::Delete { name, keep_records } => {
-                let fate = match keep_records {
+                let fate = match keep_records || is_out_of_reach(session, &name).await == Some(true)
+                {
                     true => "stay at the provider, unmanaged",
                     false => "go with it, including those that it adopted",
                 };
@@ -114,6 +115,14 @@ impl Run for ServiceCommand {
             }
         }
     }
+}
+
+/// Whether the zone of a service is only watched, or has no provider. None if that cannot be read.
+async fn is_out_of_reach(session: &Session, name: &ServiceName) -> Option<bool> {
+    let service = session.api.call(ServiceResource::get(name.as_str())).await.ok()?;
+    let zones = session.fetch(dns::zones()).await.ok()?.zones;
+    let zone = zones.iter().find(|it| service.json()["zone"] == it.zone.as_str())?;
+    Some(zone.watched || zone.provider.is_none())
 }
 
 /// Fails at a server that would ignore `keep_records`, and delete them.
