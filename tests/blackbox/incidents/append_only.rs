@@ -256,3 +256,47 @@ async fn a_new_write_does_not_hide_many_lost_overwrites() {
     scene.is_master(0, 1).await;
     assert_eq!(scene.missing().await, 0, "{}", scene.story().await);
 }
+
+/// Restarts a whole master unseen, sends it a write, and returns the story once the leader has kept it.
+async fn stays_after(mut scene: Scene, write: &[&str]) -> String {
+    lose_tail(&mut scene.nodes[0], 0).await;
+    assert_eq!(scene.nodes[0].call(write).await, Resp::ok());
+    scene.daemon().resume();
+    scene
+        .until("the master is checked", async || {
+            let story = scene.story().await;
+            if story.contains("was restarted and stays") { Ok(story) } else { Err(story) }
+        })
+        .await
+}
+
+#[tokio::test]
+async fn a_deletion_that_has_reached_no_replica_is_no_loss() {
+    let scene = filled(&RedisOptions::standalone(Flavour::Redis7), 2).await;
+    scene.daemon().pause();
+    scene.nodes[0].call(&["DEL", "key:1"]).await;
+    scene.is_copy(1, 0).await;
+    scene.nodes[0].call(&["ACL", "SETUSER", "default", "-psync", "-sync"]).await;
+    scene.nodes[0].call(&["CLIENT", "KILL", "TYPE", "replica"]).await;
+    scene.nodes[0].call(&["DEL", "key:2", "key:3"]).await;
+    stays_after(scene, &["SET", "new", "value"]).await;
+}
+
+#[tokio::test]
+async fn messages_and_a_write_to_many_keys_are_no_loss() {
+    let scene = filled(&RedisOptions::standalone(Flavour::Valkey9), 2).await;
+    scene.daemon().pause();
+    scene.nodes[0].call(&["PUBLISH", "news", &"x".repeat(2_000)]).await;
+    put(&scene.nodes[0], "job", "value").await;
+    scene.is_copy(1, 0).await;
+    stays_after(scene, &["MSET", "key:1", "a", "key:2", "b", "key:3", "c"]).await;
+}
+
+#[tokio::test]
+async fn keys_that_cannot_be_read_are_not_called_equal() {
+    let scene = filled(&RedisOptions::standalone(Flavour::Redis7), 2).await;
+    scene.daemon().pause();
+    scene.nodes[1].call(&["ACL", "SETUSER", "default", "-pttl", "-getrange"]).await;
+    let story = stays_after(scene, &["SET", "new", "value"]).await;
+    assert!(story.contains("not all keys could be compared"), "{story}");
+}

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
+use crate::disk::DiskRoom;
 use crate::engine::Engine;
 use crate::failover::RoleSwitch;
 use crate::migration::{Migration, Started, Stopped, Transfer};
@@ -148,5 +149,10 @@ pub trait EngineCommands: Engine {
     /// Loads a library of functions, from the code that [`Engine::functions`] has returned.
     async fn load_functions(&self, _: &NodeAccess, _code: &str) -> Result<(), NodeError> {
         Ok(())
+    }
+
+    /// Finds out whether the disk of a replica has room. A small Redis or Valkey writes its next snapshot early for that.
+    async fn try_disk(&self, _: &NodeAccess) -> Result<DiskRoom, NodeError> {
+        Ok(DiskRoom::Unknown)
     }
 }

@@ -1,7 +1,6 @@
 //! The part of the port that reads nodes.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use async_trait::async_trait;
 use portolan_types::{Message, message};
@@ -14,7 +13,8 @@ use crate::migration::{Arrival, Transfer};
 use crate::names::{NodeAddr, NodeId};
 use crate::node::{Inspection, NodeAccess, NodeError, Peer, Probe, SinceStart, Statistics};
 use crate::profile::Profile;
-use crate::sample::{KeySample, SampleMatch};
+
+use crate::sample::{KeyComparison, KeySample, SampleMatch};
 use crate::slots::{SlotRange, SlotSet};
 use crate::topology::Topology;
 
@@ -141,9 +141,9 @@ pub trait Engine: Send + Sync {
         &self,
         _master: &NodeAccess,
         _replica: &NodeAccess,
-        _limit: Duration,
-    ) -> SampleMatch {
-        SampleMatch::default()
+        _deadline: tokio::time::Instant,
+    ) -> KeyComparison {
+        KeyComparison::default()
     }
 
     /// Checks on a new connection that a node takes all commands of a failover; [`NodeError::Unsupported`] says what

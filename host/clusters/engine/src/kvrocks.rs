@@ -20,6 +20,7 @@ use portolan_types::{Message, message};
 use self::text::{parse_nodes, parse_version};
 use crate::clusterx::Clusterx;
 use crate::commands::EngineCommands;
+use crate::disk::{self, DiskRoom};
 use crate::engine::Engine;
 use crate::figures::NodeFigures;
 use crate::forks::LogComparison;
@@ -228,6 +229,10 @@ impl Engine for Kvrocks {
 
 #[async_trait]
 impl EngineCommands for Kvrocks {
+    async fn try_disk(&self, node: &NodeAccess) -> Result<DiskRoom, NodeError> {
+        disk::try_out(&self.links, node).await
+    }
+
     async fn stand_by(&self, node: &NodeAccess) -> Result<Option<StandingConnection>, NodeError> {
         StandingConnection::open(node, EarlyFence::GiveUpSlots).await.map(Some)
     }

@@ -24,6 +24,7 @@
 mod abandoned;
 mod clusterx;
 mod commands;
+mod disk;
 mod engine;
 mod engines;
 mod failover;
@@ -64,6 +65,7 @@ pub mod twin;
 
 pub use self::abandoned::release_abandoned;
 pub use self::commands::EngineCommands;
+pub use self::disk::DiskRoom;
 pub use self::engine::Engine;
 pub use self::engines::Engines;
 pub use self::failover::{FailoverSettings, RoleSwitch};
@@ -83,7 +85,7 @@ pub use self::node::{
 pub use self::profile::{Difference, Profile, Severity};
 pub use self::redis::Redis;
 pub use self::release::Release;
-pub use self::sample::{KeySample, SampleMatch};
+pub use self::sample::{KeyComparison, KeySample, SampleMatch};
 pub use self::sentinel::{
     Hello, WatchedMaster, fail_over_by_sentinel, listen_to_sentinels, votes_needed,
     watched_by_sentinel,

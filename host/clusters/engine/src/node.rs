@@ -236,6 +236,10 @@ pub struct SinceStart {
     pub writes: u64,
     /// How many of those commands may have removed a key.
     pub removals: u64,
+    /// How many of those commands may have changed several keys.
+    pub wide_writes: u64,
+    /// How many messages it has published. They reach replicas, and no file.
+    pub messages: u64,
     /// How many keys have expired or were evicted.
     pub dropped_keys: u64,
     /// Whether a replica has synchronised with it.

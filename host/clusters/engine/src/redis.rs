@@ -35,6 +35,7 @@ use self::turns::Turns;
 use self::view::GossipView;
 use self::writes::LastWrites;
 use crate::commands::EngineCommands;
+use crate::disk::{self, DiskRoom};
 use crate::engine::Engine;
 use crate::failover::{FailoverSettings, RoleSwitch};
 use crate::figures::NodeFigures;
@@ -49,7 +50,7 @@ use crate::node::{
     Inspection, NodeAccess, NodeError, Peer, Probe, SinceStart, SlotStatistics, Statistics,
 };
 use crate::profile::{Asked, KnownCommands, Profile};
-use crate::sample::{self, SampleMatch};
+use crate::sample::{self, KeyComparison};
 use crate::slots::{SLOTS, SlotRange, SlotSet};
 use crate::standing::{EarlyFence, StandingConnection};
 use crate::topology::{Pushed, Topology};
@@ -205,11 +206,11 @@ impl Engine for Redis {
         &self,
         master: &NodeAccess,
         replica: &NodeAccess,
-        limit: Duration,
-    ) -> SampleMatch {
+        deadline: tokio::time::Instant,
+    ) -> KeyComparison {
         // A replica that refuses this also refuses the reads, which ends the comparison.
-        let _ = tokio::time::timeout(limit, self.execute(replica, &["READONLY"])).await;
-        sample::compare_keys(&self.links, master, replica, limit).await
+        let _ = tokio::time::timeout_at(deadline, self.execute(replica, &["READONLY"])).await;
+        sample::compare_keys(&self.links, master, replica, deadline).await
     }
 
     async fn since_start(&self, node: &NodeAccess) -> Result<SinceStart, NodeError> {
@@ -273,6 +274,10 @@ impl Engine for Redis {
 
 #[async_trait]
 impl EngineCommands for Redis {
+    async fn try_disk(&self, node: &NodeAccess) -> Result<DiskRoom, NodeError> {
+        disk::try_out(&self.links, node).await
+    }
+
     async fn switch_roles(&self, replica: &NodeAccess, master: &NodeAccess) -> RoleSwitch {
         let mut stall = None;
         let error = self.switch_in_turn(replica, master, None, &mut stall).await.err();

@@ -1,12 +1,11 @@
 //! Tells from a sample of keys whether one server has the data of another. It only reads, and never a whole value.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use redis::{Cmd, ToRedisArgs, Value};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout_at};
 
 use crate::info::databases;
 use crate::link::{NodeConnections, command};
@@ -21,7 +20,7 @@ const EQUAL_PERCENT: usize = 90;
 const LAST_BYTE: &str = "255";
 
 /// A comparison with a master takes so many keys at a time, and so many in all.
-const PAGE: &str = "1000";
+const PAGE: usize = 1_000;
 const COMPARED: u64 = 50_000;
 /// A key with less time to live may have expired by the clock of another server.
 const CLOCK_SKEW_MS: i64 = 60_000;
@@ -105,32 +104,38 @@ pub(crate) async fn is_found_at(
     Ok((sampled > 0).then_some(equal * 100 >= sampled * EQUAL_PERCENT))
 }
 
-/// Looks for the keys of a replica at its master, until `limit` has passed or a server refuses. Every difference that it
-/// counts is real, but it may not find all.
+/// What became of a replica's keys at its master. Every difference that is counted is real.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct KeyComparison {
+    pub found: SampleMatch,
+    /// Whether all keys were compared.
+    pub is_complete: bool,
+}
+
+/// Looks for the keys of a replica at its master, until `deadline` or until a server refuses.
 pub(crate) async fn compare_keys(
     links: &NodeConnections,
     master: &NodeAccess,
     replica: &NodeAccess,
-    limit: Duration,
-) -> SampleMatch {
+    deadline: Instant,
+) -> KeyComparison {
     let mut found = SampleMatch::default();
-    let compared = timeout(limit, async {
+    let compared = timeout_at(deadline, async {
         for database in used_databases(links, replica).await? {
             let mut cursor = Some("0".to_owned());
-            while let Some(from) = cursor
-                && found.equal + found.different + found.absent < COMPARED
-            {
-                let scan = command(&["SCAN", &from, "COUNT", PAGE]);
-                let ((next, keys),): ((String, Vec<Vec<u8>>),) =
-                    links.within(replica, database, [scan]).await?;
+            while let Some(from) = cursor {
+                if found.equal + found.different + found.absent >= COMPARED {
+                    return Ok(false);
+                }
+                let (next, keys) = scan(links, replica, database, &from, PAGE).await?;
                 found.add_page(links, (master, replica), database, &keys).await?;
                 cursor = (next != "0").then_some(next);
             }
         }
-        Ok::<_, NodeError>(())
+        Ok::<_, NodeError>(true)
     });
-    let _ = compared.await;
-    found
+    let is_complete = matches!(compared.await, Ok(Ok(true)));
+    KeyComparison { found, is_complete }
 }
 
 impl SampleMatch {
@@ -166,14 +171,25 @@ async fn used_databases(links: &NodeConnections, node: &NodeAccess) -> Result<Ve
     Ok(databases(&info).into_iter().take(DATABASES).collect())
 }
 
+/// The next cursor, and a page of keys.
+async fn scan(
+    links: &NodeConnections,
+    node: &NodeAccess,
+    database: u32,
+    cursor: &str,
+    count: usize,
+) -> Result<(String, Vec<Vec<u8>>), NodeError> {
+    let scan = command(&["SCAN", cursor, "COUNT", &count.to_string()]);
+    links.within(node, database, [scan]).await.map(|(page,)| page)
+}
+
 async fn first_keys(
     links: &NodeConnections,
     node: &NodeAccess,
     database: u32,
     count: usize,
 ) -> Result<Vec<Vec<u8>>, NodeError> {
-    let scan = command(&["SCAN", "0", "COUNT", &count.to_string()]);
-    let ((_, mut keys),): ((String, Vec<Vec<u8>>),) = links.within(node, database, [scan]).await?;
+    let (_, mut keys) = scan(links, node, database, "0", count).await?;
     keys.truncate(count);
     Ok(keys)
 }

@@ -10,7 +10,6 @@ mod probe;
 mod session;
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use async_trait::async_trait;
 use portolan_types::{Message, message};
@@ -21,6 +20,7 @@ pub(crate) use self::probe::FENCED;
 use self::session::Change;
 use crate::clusterx::{Applied, Clusterx, PushMode, id_at};
 use crate::commands::EngineCommands;
+use crate::disk::{self, DiskRoom};
 use crate::engine::Engine;
 use crate::failover::FailoverSettings;
 use crate::figures::NodeFigures;
@@ -34,7 +34,7 @@ use crate::names::NodeId;
 use crate::node::{ClusterState, Inspection, NodeAccess, NodeError, Probe, SinceStart, Statistics};
 use crate::profile::Profile;
 use crate::redis::Redis;
-use crate::sample::{KeySample, SampleMatch};
+use crate::sample::{KeyComparison, KeySample, SampleMatch};
 use crate::slots::{SlotRange, SlotSet};
 use crate::standing::{EarlyFence, StandingConnection};
 use crate::topology::{Pushed, Role, Topology};
@@ -237,9 +237,9 @@ impl Engine for Standalone {
         &self,
         master: &NodeAccess,
         replica: &NodeAccess,
-        limit: Duration,
-    ) -> SampleMatch {
-        sample::compare_keys(self.links(), master, replica, limit).await
+        deadline: tokio::time::Instant,
+    ) -> KeyComparison {
+        sample::compare_keys(self.links(), master, replica, deadline).await
     }
 
     async fn since_start(&self, node: &NodeAccess) -> Result<SinceStart, NodeError> {
@@ -295,6 +295,10 @@ impl Engine for Standalone {
 
 #[async_trait]
 impl EngineCommands for Standalone {
+    async fn try_disk(&self, node: &NodeAccess) -> Result<DiskRoom, NodeError> {
+        disk::try_out(self.links(), node).await
+    }
+
     async fn hold(&self, node: &NodeAccess) -> Result<(), NodeError> {
         if let Self::Redis(redis) = self {
             redis.hold(node).await?;

@@ -75,7 +75,7 @@ pub use patience::SiteHealth;
 pub use placement::Placement;
 pub use plans::{Explanation, Plan, PlanRequest, PlanState, PlanView, PlannedMove, RejectedMove};
 pub use policy::{NoPolicies, Policies, PolicyFailure};
-pub use portolan_engine::{Severity, TlsSettings};
+pub use portolan_engine::{DiskRoom, Severity, TlsSettings};
 pub use portolan_sandbox::migration::{Budget, Trigger};
 pub use restored::restore_clusters;
 pub use sealed::SEALED;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use portolan_types::{Message, message};
+use portolan_types::{Joined as _, Message, message};
 
 use super::Profile;
 use super::harmless::is_harmless;
@@ -10,7 +10,24 @@ use super::harmless::is_harmless;
 /// Data that fills more of the successor's limit leaves no room for the buffers of its clients and replicas.
 const FULL_PERCENT: u64 = 90;
 /// Settings whose values are words, and no secrets.
-const WORDS: [&str; 3] = ["maxmemory-policy", "appendfsync", "notify-keyspace-events"];
+const WORDS: [&str; 16] = [
+    "acl-pubsub-default",
+    "appendfsync",
+    "client-output-buffer-limit",
+    "cluster-announce-hostname",
+    "cluster-announce-ip",
+    "cluster-preferred-endpoint-type",
+    "enable-debug-command",
+    "enable-module-command",
+    "enable-protected-configs",
+    "locale-collate",
+    "maxmemory-policy",
+    "notify-keyspace-events",
+    "propagation-error-behavior",
+    "repl-diskless-load",
+    "replica-announce-ip",
+    "tls-auth-clients",
+];
 
 /// Something in which a replica is not its master's equal.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -71,7 +88,10 @@ impl Profile {
         let parts = [
             both(&self.settings, &master.settings, settings)
                 .unwrap_or_else(|| hidden("settings", "+config|get")),
-            both(&self.users, &master.users, users).unwrap_or_else(|| hidden("users", "+acl|list")),
+            both(&self.users, &master.users, |ours, theirs| {
+                users(ours, theirs, self.version.starts_with("kvrocks"))
+            })
+            .unwrap_or_else(|| hidden("users", "+acl|list")),
             both(&self.modules, &master.modules, modules)
                 .unwrap_or_else(|| hidden("modules", "+module|list")),
             // Another release has other commands anyway.
@@ -167,11 +187,13 @@ fn settings(ours: &Named, master: &Named) -> Vec<Difference> {
 
 /// Modules bring settings of their own, so any text may be a secret.
 fn can_be_shown(name: &str, value: &str) -> bool {
+    let name = name.strip_prefix("rocksdb.").unwrap_or(name);
     let is_secret =
         ["pass", "auth", "secret", "token", "seed", "."].iter().any(|it| name.contains(it));
     WORDS.contains(&name)
         || matches!(value, "yes" | "no")
-        || !is_secret && value.parse::<i64>().is_ok()
+        || !is_secret
+            && value.split_whitespace().all(|it| it.trim_end_matches('%').parse::<f64>().is_ok())
 }
 
 /// The names that the master has, and that the replica lacks or has otherwise.
@@ -184,14 +206,34 @@ fn listed<'a>(names: impl Iterator<Item = &'a str>) -> Option<Message> {
     Some(Message::verbatim(Vec::from_iter(names.take(10)).join(", "))).filter(|it| !it.is_empty())
 }
 
-fn users(ours: &Named, master: &Named) -> Vec<Difference> {
+/// As [`unlike`], with both values of each name. The digests of passwords are left out.
+fn unlike_with_values(ours: &Named, master: &Named) -> Option<Message> {
+    let shown = |value: &String| {
+        Vec::from_iter(value.split(' ').map(|it| if it.starts_with('#') { "#…" } else { it }))
+            .join(" ")
+    };
+    let unlike = master.iter().filter(|(name, it)| ours.get(*name) != Some(it));
+    let each = Vec::from_iter(unlike.map(|(name, theirs)| {
+        message!(
+            "node-both-values",
+            "{name} (`{value}`, at its master `{theirs}`)",
+            value = ours.get(name).map_or_else(|| "-".to_owned(), shown),
+            theirs = shown(theirs)
+        )
+    }));
+    (!each.is_empty()).then(|| each.first_few(10, ", "))
+}
+
+/// The users of Kvrocks are namespaces, whose values `are_tokens`.
+fn users(ours: &Named, master: &Named, are_tokens: bool) -> Vec<Difference> {
     let text = |names| {
         message!(
             "node-lacks-users-master-gives-other",
             "lacks users of its master, or gives them other passwords or rights: {names}"
         )
     };
-    Vec::from_iter(unlike(ours, master).map(|names| Difference::of("users", text(names))))
+    let names = if are_tokens { unlike(ours, master) } else { unlike_with_values(ours, master) };
+    Vec::from_iter(names.map(|names| Difference::of("users", text(names))))
 }
 
 fn modules(ours: &Named, master: &Named) -> Vec<Difference> {
@@ -201,7 +243,9 @@ fn modules(ours: &Named, master: &Named) -> Vec<Difference> {
             "lacks modules of its master, or has other versions: {names}"
         )
     };
-    Vec::from_iter(unlike(ours, master).map(|names| Difference::of("modules", text(names))))
+    Vec::from_iter(
+        unlike_with_values(ours, master).map(|names| Difference::of("modules", text(names))),
+    )
 }
 
 fn lacking(ours: &str, master: &str) -> Option<Message> {

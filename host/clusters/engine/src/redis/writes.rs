@@ -55,6 +55,10 @@ impl Redis {
             removals: command_calls(&info, |name| {
                 is_writing(name) && !NEVER_REMOVING.contains(&name)
             }),
+            wide_writes: command_calls(&info, |name| {
+                is_writing(name) && (name == "mset" || !NEVER_REMOVING.contains(&name))
+            }),
+            messages: command_calls(&info, |name| ["publish", "spublish"].contains(&name)),
             dropped_keys: sum(["expired_keys", "evicted_keys"]),
             was_followed: sum(["sync_full", "sync_partial_ok"]) > 0,
         })

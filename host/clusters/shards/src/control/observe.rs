@@ -5,17 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::{OptionFuture, join_all};
-use portolan_engine::{
-    ClusterState, LogComparison, NodeId, Peer, Probe, Role, SampleMatch, SinceStart,
-};
+use portolan_engine::{ClusterState, LogComparison, NodeId, Peer, Probe, Role, SinceStart};
 use portolan_types::Message;
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::confirmations::Confirmations;
-use super::decide::heard_for_s;
+use super::decide::{ComparedReplica, awaits_replica, heard_for_s};
 use super::health::ProbeHistory;
-use super::holds::HoldState;
+use super::holds::{HoldState, ReplicaHolds};
 use super::pings;
 use super::sentinel_watch::SentinelVerdict;
 use super::votes::VoteRequests;
@@ -81,7 +79,9 @@ pub(super) struct Evidence {
     /// What a master that was restarted has done since.
     pub(super) since_start: Option<SinceStart>,
     /// What became of each replica's keys at that master, if its new writes keep it from proving its data.
-    pub(super) compared_keys: BTreeMap<NodeId, SampleMatch>,
+    pub(super) compared_keys: BTreeMap<NodeId, ComparedReplica>,
+    /// Whether that comparison waits for a replica that is about to answer.
+    pub(super) is_comparison_due: bool,
     /// The votes against a master that is down.
     pub(super) votes: Option<DownVotes>,
     /// What its nodes report about themselves and the others.
@@ -105,6 +105,7 @@ pub(super) struct Observer<'a> {
     pub(super) cluster_ref: &'a ClusterRef,
     pub(super) cluster: &'a Cluster,
     pub(super) health: &'a ProbeHistory,
+    pub(super) holder: &'a ReplicaHolds,
     pub(super) options: &'a ShardsOptions,
     pub(super) vote_requests: &'a VoteRequests,
     pub(super) confirmations: &'a Confirmations,
@@ -214,7 +215,8 @@ impl Observer<'_> {
     /// Asks a restarted master of Redis or Valkey what it has done since, and compares its keys if nothing else can tell.
     async fn examine_restart(self, shard: ProbedShard<'_>, evidence: &mut Evidence) -> Option<()> {
         let (master, seen) = shard.master()?;
-        let now = seen.as_ref().ok()?.lineage.as_ref()?;
+        let probe = seen.as_ref().ok()?;
+        let now = probe.lineage.as_ref()?;
         let (engine, access) = self.nodes.reach(self.cluster, master).ok()?;
         let count = || self.nodes.in_time(self.cluster, engine.since_start(&access));
         let since_start = *evidence.since_start.insert(count().await.ok()?);
@@ -223,10 +225,23 @@ impl Observer<'_> {
         if since_start.writes == 0 || !now.is_logged || now.log_bytes < was.log_bytes || is_kept {
             return None;
         }
+        evidence.is_comparison_due = awaits_replica(self.health, shard, probe);
+        if evidence.is_comparison_due {
+            return None;
+        }
+        let deadline = Instant::now() + KEY_COMPARISON;
         let parted = shard.answering().filter(|(_, it)| !it.is_linked);
-        let compared = Vec::from_iter(parted.map(|(node, _)| async {
+        let compared = Vec::from_iter(parted.map(|(node, theirs)| async {
             let (_, replica) = self.nodes.reach(self.cluster, node).ok()?;
-            Some((node.id.clone(), engine.compare_keys(&access, &replica, KEY_COMPARISON).await))
+            // The replica could copy its master during the comparison.
+            if !theirs.is_held && theirs.role == Role::Slave && node.has_synced {
+                let _ = self.holder.hold(self.cluster, node).await;
+            }
+            let (keys, replayed) = tokio::join!(
+                engine.compare_keys(&access, &replica, deadline),
+                self.nodes.in_time(self.cluster, engine.since_start(&replica))
+            );
+            Some((node.id.clone(), ComparedReplica { keys, replayed: replayed.ok() }))
         }));
         let compared = join_all(compared).await;
         // The writes during the comparison explain differences, too.

@@ -369,6 +369,7 @@ impl<'a> Rounds<'a> {
         let up = seen.iter().filter(|seen| seen.is_ok()).count();
         self.store.metrics.probed(self.cluster_ref, up, down.count());
         let observer = Observer {
+            holder: &self.holder,
             cluster_ref: self.cluster_ref,
             nodes: self.nodes,
             cluster,

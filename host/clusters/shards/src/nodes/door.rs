@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use portolan_engine::{
-    ClusterMode, EngineCommands, EngineKind, Migration, NodeAccess, NodeError, Probe, Pushed, Role,
-    RoleSwitch, StandingConnection, Started, Stopped, Topology, Transfer,
+    ClusterMode, DiskRoom, EngineCommands, EngineKind, Migration, NodeAccess, NodeError, Probe,
+    Pushed, Role, RoleSwitch, StandingConnection, Started, Stopped, Topology, Transfer,
 };
 use portolan_types::{Message, message};
 
@@ -201,6 +201,10 @@ impl Door<'_> {
     /// Takes a removed node out of the cluster whose other nodes are `rest`.
     pub(crate) async fn detach(self, node: &Node, rest: &Topology) -> Result<(), NodeError> {
         self.commands()?.detach(&self.admit(node, Warrant::Ordered).await?, &node.id, rest).await
+    }
+
+    pub(crate) async fn try_disk(self, node: &Node) -> Result<DiskRoom, NodeError> {
+        self.commands()?.try_disk(&self.admit(node, Warrant::Ordered).await?).await
     }
 
     pub(crate) async fn reset(self, node: &Node) -> Result<(), NodeError> {

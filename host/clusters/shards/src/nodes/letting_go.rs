@@ -88,15 +88,17 @@ impl Nodes {
             return vec![];
         }
         let seen = self.probe_all(cluster).await;
-        if cluster.is_restored {
-            return self.left_to_old_group(cluster, &seen);
-        }
         let desired = DesiredTopology::new(cluster.clone(), vec![]);
-        let mut released = Vec::new();
+        let (desired, mut released) = (&desired, Vec::new());
         for shard in cluster.probed(&seen) {
             let copies = Copies { nodes: self, shard, readings };
             for (node, seen) in shard.nodes() {
-                released.push(self.release(&desired, copies, node, seen));
+                released.push(async move {
+                    match cluster.is_restored {
+                        true => self.left_to_old_group(shard, node, seen).await,
+                        false => self.release(desired, copies, node, seen).await,
+                    }
+                });
             }
         }
         let mut remains = join_all(released).await.concat();
@@ -113,27 +115,28 @@ impl Nodes {
         remains
     }
 
-    /// How an operator releases the nodes of a restored cluster. Their settings may be those of a group that still runs.
-    fn left_to_old_group(&self, cluster: &Cluster, seen: &[ProbeResult]) -> Vec<Message> {
-        let mut remains = vec![];
-        for shard in cluster.probed(seen) {
-            for (node, seen) in shard.nodes() {
-                let (addr, command) = (&node.addr, release_command(shard, node));
-                let text = match seen
-                    .as_ref()
-                    .is_ok_and(|it| it.is_held || it.is_fenced || it.is_withholding)
-                {
-                    true => message!(
-                        "cluster-restored-restraint-stays",
-                        "{addr} stays held or fenced; if the group that made the backup is gone, check the shard's data and run `{command}`"
-                    ),
-                    false => message!(
-                        "cluster-restored-settings-stay",
-                        "{addr} keeps Portolan's settings; if the group that made the backup is gone, run `{command}`"
-                    ),
-                };
-                remains.extend(self.with_originals(node, text));
-            }
+    /// How an operator releases a node of a restored cluster. Its settings may be those of a group that still runs.
+    async fn left_to_old_group(
+        &self,
+        shard: ProbedShard<'_>,
+        node: &Node,
+        seen: &ProbeResult,
+    ) -> Vec<Message> {
+        let (addr, command) = (&node.addr, release_command(shard, node));
+        let text = match seen {
+            Err(NodeError::Stranger(_)) => return vec![],
+            Ok(it) if !it.is_held && !it.is_fenced && !it.is_withholding => message!(
+                "cluster-restored-settings-stay",
+                "{addr} keeps Portolan's settings; if the group that made the backup is gone, run `{command}`"
+            ),
+            _ => message!(
+                "cluster-restored-restraint-stays",
+                "{addr} may stay held or fenced; if the group that made the backup is gone, check the shard's data and run `{command}`"
+            ),
+        };
+        let mut remains = self.with_originals(node, text);
+        if seen.is_ok() {
+            remains.extend(self.half_moved(shard.cluster, node).await);
         }
         remains
     }

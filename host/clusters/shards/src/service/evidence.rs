@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use portolan_engine::DiskRoom;
 use tokio::time::timeout;
 
 use super::Inventory;
-use crate::model::Cluster;
+use crate::model::{Cluster, Node};
 use crate::names::ClusterRef;
 use crate::nodes::Rehearsal;
 
@@ -15,6 +16,7 @@ use crate::nodes::Rehearsal;
 pub const NODES_AT_ONCE: usize = 64;
 /// A rehearsal that takes longer proves nothing.
 const PATIENCE: Duration = Duration::from_secs(6);
+const DISK_PATIENCE: Duration = Duration::from_secs(2);
 
 impl Inventory {
     /// A recent rehearsal of each cluster, if there is one or can be now. With `afresh`, those that have found something
@@ -48,6 +50,12 @@ impl Inventory {
             all[index] = rehearsal;
         }
         all
+    }
+
+    /// Whether the disk of a replica has room. The trial may write a snapshot, so it needs an operator's request.
+    pub async fn try_disk(&self, cluster: &Cluster, replica: &Node) -> DiskRoom {
+        let tried = timeout(DISK_PATIENCE, self.nodes.door(cluster).try_disk(replica)).await;
+        tried.ok().and_then(Result::ok).unwrap_or(DiskRoom::Unknown)
     }
 
     /// Whether this member, as the leader, would replace a master of a cluster by itself.

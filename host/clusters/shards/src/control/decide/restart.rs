@@ -17,10 +17,10 @@ use self::ahead::{
     ReplicaAhead, has_its_writes, lost_since, lost_since_takeover, replica_ahead, restarted,
 };
 use self::lineage::Amount;
-pub(crate) use self::lineage::Restarted;
+pub(crate) use self::lineage::{ComparedReplica, Restarted};
 pub(crate) use self::replace::taken_since_start;
 use super::{RoundInputs, RoundPlan, latecomer};
-use crate::control::health::DataReading;
+use crate::control::health::{DataReading, ProbeHistory};
 use crate::events::{EventKind, writes_lost};
 use crate::model::{Loss, Node};
 use crate::probed::ProbedShard;
@@ -110,10 +110,15 @@ pub(super) fn decide(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, plan: &mu
             restart.trust(plan);
             // Writes after the last probe cannot be counted, so every restart is reported.
             let (addr, index) = (&master.addr, shard.index);
-            let text = match inputs.evidence(shard).compared_keys.is_empty() {
+            let compared = &inputs.evidence(shard).compared_keys;
+            let text = match compared.is_empty() {
                 true => message!(
                     "cluster-master-shard-restarted",
                     "{addr}, the master of shard {index}, was restarted; it has all that was seen there"
+                ),
+                false if compared.values().any(|it| !it.keys.is_complete) => message!(
+                    "cluster-master-restarted-uncompared",
+                    "{addr}, the master of shard {index}, was restarted and stays, because it has new writes; not all keys could be compared, so it may have lost some"
                 ),
                 false => message!(
                     "cluster-master-restarted-and-written",
@@ -168,7 +173,9 @@ impl<'a> Restart<'a> {
         if shard.shard.loss.as_ref().is_some_and(Loss::is_keeper_given_up) {
             Verdict::Accepted
         } else if self.known.is_some()
-            && (inputs.is_holding(shard) || awaits_replica(inputs, shard, self.probe))
+            && (inputs.is_holding(shard)
+                || inputs.evidence(shard).is_comparison_due
+                || awaits_replica(inputs.health, shard, self.probe))
         {
             Verdict::Wait
         } else if !self.successors.is_empty() {
@@ -283,7 +290,11 @@ pub(super) fn record(inputs: &RoundInputs<'_>, index: usize, loss: Loss, plan: &
 }
 
 /// Whether a replica that may have the data is about to answer.
-fn awaits_replica(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, master: &Probe) -> bool {
+pub(in crate::control) fn awaits_replica(
+    health: &ProbeHistory,
+    shard: ProbedShard<'_>,
+    master: &Probe,
+) -> bool {
     let newest = shard.shard.forks.newest();
     let has_missed_failover =
         |it: &Probe| matches!(it.cluster_state, ClusterState::At(at) if at < newest);
@@ -297,10 +308,10 @@ fn awaits_replica(inputs: &RoundInputs<'_>, shard: ProbedShard<'_>, master: &Pro
         }
         _ if !node.has_synced => false,
         Err(NodeError::Loading) => true,
-        Err(error) => error.is_absence() && !inputs.health.is_down(&node.id),
+        Err(error) => error.is_absence() && !health.is_down(&node.id),
         // A node that has forgotten its role is held and made a replica first.
         Ok(probe) => {
-            !inputs.cluster.mode.is_sharded() && probe.cluster_state == ClusterState::Outside
+            !shard.cluster.mode.is_sharded() && probe.cluster_state == ClusterState::Outside
         }
     })
 }

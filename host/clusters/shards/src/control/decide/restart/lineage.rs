@@ -6,7 +6,7 @@
 //! Until a master has taken a write, a failover costs nothing, so the master must prove its data. Afterwards a failover would give
 //! up those writes, so the replica must prove the loss.
 
-use portolan_engine::{Lineage, PING_BYTES, Probe, SHORTEST_WRITE, SampleMatch, SinceStart};
+use portolan_engine::{KeyComparison, Lineage, PING_BYTES, Probe, SHORTEST_WRITE, SinceStart};
 
 use crate::control::health::DataReading;
 
@@ -14,6 +14,14 @@ use crate::control::health::DataReading;
 pub(super) type Amount = (u64, &'static str);
 
 const IN_DOUBT: Amount = (0, "writes");
+
+/// A replica whose keys were compared with those of its restarted master.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ComparedReplica {
+    pub(crate) keys: KeyComparison,
+    /// The commands that the replica has carried out, which show what the application does.
+    pub(crate) replayed: Option<SinceStart>,
+}
 
 /// A master that was restarted.
 #[derive(Clone, Copy)]
@@ -56,7 +64,11 @@ impl Restarted<'_> {
 
     /// How much a replica has that the master lacks, or cannot show that it has.
     /// `compared` says what became of the replica's keys at a master that has taken writes.
-    pub(crate) fn lacks(self, replica: &Probe, compared: Option<SampleMatch>) -> Option<Amount> {
+    pub(crate) fn lacks(
+        self,
+        replica: &Probe,
+        compared: Option<ComparedReplica>,
+    ) -> Option<Amount> {
         let (theirs, sequence) = (replica.lineage.as_ref()?, replica.sequence);
         let keys = Some((self.fewer_keys(theirs), "keys")).filter(|(more, _)| *more > 0);
         if theirs.id == self.now.id {
@@ -71,15 +83,15 @@ impl Restarted<'_> {
         };
         let has_all = sequence >= known.written && theirs.is_related_to(was);
         match self.retained(&theirs.id).max(self.retained(&was.id)) {
+            None if has_all && compared.is_some() && self.lost().is_none() => {
+                self.proven_loss(known, replica, compared?)
+            }
             // A source logs that it has deleted migrated keys before its replicas hear of it.
             None if self.has_migrated
                 && was.log_bytes.is_some()
                 && self.now.log_bytes > was.log_bytes =>
             {
                 (has_all && !self.has_logged(known, replica)).then_some(IN_DOUBT)
-            }
-            None if has_all && compared.is_some() && self.lost().is_none() => {
-                self.proven_loss(known, replica, compared?)
             }
             None if has_all => keys
                 .or(self.cut_off(was).map(|bytes| (bytes, "bytes")))
@@ -107,20 +119,25 @@ impl Restarted<'_> {
         self,
         known: &DataReading,
         replica: &Probe,
-        compared: SampleMatch,
+        compared: ComparedReplica,
     ) -> Option<Amount> {
-        let SinceStart { writes, removals, dropped_keys, .. } = self.activity();
-        let absent = compared
+        let SinceStart { writes, removals, wide_writes, dropped_keys, .. } = self.activity();
+        let found = compared.keys.found;
+        let absent = found
             .absent
             .max(replica.lineage.as_ref()?.lasting_keys().saturating_sub(self.now.keys));
         let vanished = absent.saturating_sub(dropped_keys);
-        // The stream also has pings and messages, and a master may be ahead of its replica. So neither a short file nor other
-        // values are a proof alone.
         let streamed = replica.written().saturating_sub(known.sequence);
         let is_short = self.grown(known).is_none_or(|grown| grown < streamed);
-        let changed =
-            if is_short { (vanished + compared.different).saturating_sub(writes) } else { 0 };
-        let lost = if removals == 0 { changed.max(vanished) } else { changed };
+        // Messages make a whole file look short, and a deletion that has reached no replica looks like a lost key.
+        let publishes = compared.replayed.is_none_or(|it| it.messages > 0);
+        let deletes = self.has_migrated || compared.replayed.is_none_or(|it| it.removals > 0);
+        let changed = match is_short && (!publishes || wide_writes == 0) {
+            true => (vanished + found.different).saturating_sub(writes),
+            false => 0,
+        };
+        let is_absence_a_loss = removals == 0 && (!deletes || is_short && !publishes);
+        let lost = if is_absence_a_loss { changed.max(vanished) } else { changed };
         (lost > 0).then_some((lost, "keys"))
     }
 

@@ -1,0 +1,69 @@
+//! Finds out whether the disk of a replica has room.
+//!
+//! Redis and Valkey do not report their disk, so only a snapshot can tell. The trial is `SAVE` and not `BGSAVE`, because a
+//! replica whose background snapshot has failed aborts at its master's next write.
+
+use crate::info::{field, number};
+use crate::link::{NodeConnections, command};
+use crate::node::{NodeAccess, NodeError};
+
+/// `SAVE` blocks the replica, so it is sent only up to this much memory.
+const SMALL_BYTES: u64 = 32 << 20;
+/// Kvrocks writes this much at once, by default.
+const MEMTABLE_BYTES: u64 = 64 << 20;
+
+/// Whether a node can store its data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DiskRoom {
+    Enough,
+    /// The disk is full, or cannot be written.
+    Lacking,
+    /// The node keeps its data only in memory.
+    Unneeded,
+    /// No harmless trial can tell.
+    Unknown,
+}
+
+pub(crate) async fn try_out(
+    links: &NodeConnections,
+    node: &NodeAccess,
+) -> Result<DiskRoom, NodeError> {
+    let info: String = links.ask(node, &command(&["INFO"])).await?;
+    let size = |name| number::<u64>(&info, name);
+    if field(&info, "kvrocks_version").is_some() {
+        return Ok(match size("disk_capacity").zip(size("used_disk_size")) {
+            Some((capacity, used)) if capacity.saturating_sub(used) < MEMTABLE_BYTES => {
+                DiskRoom::Lacking
+            }
+            Some(_) => DiskRoom::Enough,
+            None => DiskRoom::Unknown,
+        });
+    }
+    if ["rdb_last_bgsave_status", "aof_last_bgrewrite_status", "aof_last_write_status"]
+        .iter()
+        .any(|it| field(&info, it) == Some("err"))
+    {
+        return Ok(DiskRoom::Lacking);
+    }
+    let (_, schedule): (String, String) =
+        links.ask(node, &command(&["CONFIG", "GET", "save"])).await?;
+    if schedule.is_empty() {
+        return Ok(if size("aof_enabled") == Some(0) {
+            DiskRoom::Unneeded
+        } else {
+            DiskRoom::Unknown
+        });
+    }
+    // A replica without a link may have less data than its last snapshot.
+    if field(&info, "master_link_status") != Some("up")
+        || size("used_memory").is_none_or(|it| it > SMALL_BYTES)
+    {
+        return Ok(DiskRoom::Unknown);
+    }
+    match links.ask(node, &command(&["SAVE"])).await {
+        Ok(()) => Ok(DiskRoom::Enough),
+        // All other refusals give a reason.
+        Err(NodeError::Refused(reason)) if reason.trim_end() == "ERR" => Ok(DiskRoom::Lacking),
+        Err(error) => Err(error),
+    }
+}
