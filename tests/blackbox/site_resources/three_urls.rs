@@ -299,6 +299,9 @@ async fn a_watched_resource_gets_no_order_until_it_is_taken_over() {
     let app = Pair::start(&sites, "app", &orders).await;
     app.manage(&sites, dns, &app.resource(true, "automatic")).await;
     portolan(&sites, "site resource set app --mode watch").await.done();
+    portolan(&sites, "site resource set app --mode manage").await.done();
+    assert!(!portolan(&sites, "group preview").await.done().contains("resource app"));
+    portolan(&sites, "site resource set app --mode watch").await.done();
     sites.put("site-resources/app", &app.resource(true, "automatic")).await;
     for line in ["site resource move app --to west --force", "site check east"] {
         let ran = portolan(&sites, line).await;

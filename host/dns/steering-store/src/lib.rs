@@ -59,7 +59,7 @@ pub use self::served::{AttributesAt, ClientTtls};
 pub use self::snapshot::{SnapshotFeed, SnapshotHealth, SteeringSnapshot};
 pub use self::status::{ProviderStatus, RecordTrouble, RecordTroubleKind, ZoneState, ZoneStatus};
 pub use self::upgrade::split_old_documents;
-pub use self::watched::{WatchedZone, why_unchangeable};
+pub use self::watched::{WatchedZone, takes_place_of, why_unchangeable};
 pub use portolan_consensus::documents::revision_of;
 
 /// Steering's documents in the store of a member. Cheap to clone.

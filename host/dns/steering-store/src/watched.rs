@@ -1,13 +1,17 @@
 //! The zones that Portolan only watches.
 
-use portolan_consensus::documents::encode;
+use portolan_consensus::documents::{encode, until_settled};
 use portolan_consensus::{Consistency, Feature, Member, Space, Txn};
-use portolan_dns::ZoneName;
+use portolan_dns::{RecordKey, ZoneName, cannot_coexist};
+use portolan_lines::wildcard_cnames;
 use portolan_types::mode::{Mode, needs_upgrade};
 use portolan_types::{Document, Message, Revision, message, now_ms};
 use serde::{Deserialize, Serialize};
 
-use crate::{ApplyRequest, SteeringError, SteeringStore, keys};
+use crate::{
+    ApplyRequest, DesiredSets, NameWrite, OwnedSets, Scope, ServicesAt, SteeringError,
+    SteeringStore, ZoneCopy, keys, per_name,
+};
 
 /// Exists while no provider may get a change for a zone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,6 +27,13 @@ pub fn why_unchangeable(member: &Member, zone: &ZoneName) -> Option<Message> {
             "Portolan only watches the zone {zone}; take it over with `portolan dns zone set {zone} --mode manage`"
         )
     })
+}
+
+/// Whether clients get the set `new` where they got the set `old` of the same name.
+pub fn takes_place_of(new: &RecordKey, old: &RecordKey) -> bool {
+    new.rtype == old.rtype
+        || cannot_coexist(new, old)
+        || new.leads_to_servers() && old.leads_to_servers()
 }
 
 impl SteeringStore {
@@ -50,9 +61,47 @@ impl SteeringStore {
             }
             Mode::Watch => return Err(SteeringError::Conflict(needs_upgrade())),
         };
+        if mode == Mode::Manage && stored.is_some() {
+            until_settled(|| Box::pin(self.release_undeclared(zone))).await?;
+        }
         let txn = txn.delete(Space::Steering, keys::restored(zone));
         let round = ApplyRequest { at_ms: now_ms(), provider: None };
         self.commit(txn.put(Space::Steering, keys::apply(zone), encode(&round))).await?;
+        Ok(())
+    }
+
+    /// Gives up the owned record sets that nothing declares or replaces any more. A takeover would delete them otherwise.
+    async fn release_undeclared(&self, zone: &ZoneName) -> Result<(), SteeringError> {
+        let (scope, current) = (&Scope::Zone, Consistency::Linearizable);
+        let fixed = self.at_names::<DesiredSets>(zone, scope, current).await?;
+        let services = self.at_names::<ServicesAt>(zone, scope, current).await?;
+        let cnames = wildcard_cnames(
+            zone,
+            &fixed.iter().map(|it| it.0).collect(),
+            &services.iter().map(|it| it.0).collect(),
+        );
+        let is_declared = |key: &RecordKey| {
+            let mut beside = fixed.at(&key.name).into_iter().flat_map(|it| &it.records);
+            key.leads_to_servers() && services.at(&key.name).is_some()
+                || beside.any(|it| takes_place_of(&it.key, key))
+                || cnames.iter().any(|it| it.key.name == key.name)
+        };
+        for copy in ZoneCopy::all(zone) {
+            let all = self.at_names::<OwnedSets>(&copy, scope, current).await?;
+            let writes = Vec::from_iter(all.iter().filter_map(|(name, before)| {
+                let owned = before.clone().at(&before.origin);
+                let after =
+                    OwnedSets::new(&before.origin, owned.iter().filter(|it| is_declared(it.0)));
+                (after.as_ref() != Some(before)).then(|| NameWrite {
+                    name: name.clone(),
+                    read: all.revision(name),
+                    after,
+                })
+            }));
+            for (txn, _) in per_name::transactions(&copy, &writes, |txn, _| txn) {
+                self.commit(txn).await?;
+            }
+        }
         Ok(())
     }
 }

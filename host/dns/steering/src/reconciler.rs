@@ -21,12 +21,12 @@ use std::sync::Arc;
 
 use futures_util::StreamExt as _;
 use portolan_consensus::Consistency::{Linearizable, Stale};
-use portolan_consensus::documents::{encode, until_settled};
+use portolan_consensus::documents::encode;
 use portolan_consensus::{Feature, Space, Txn};
 use portolan_dns::{BindingName, ServiceName, ZoneName};
 use portolan_steering_store::{
     ActiveCopy, ApplyRequest, Scope, ServicesAt, SteeringError, SteeringOptions, SteeringStore,
-    ZoneCopy, keys, per_name, zone_name,
+    keys, zone_name,
 };
 pub use portolan_steering_store::{
     ProviderStatus, RecordTrouble, RecordTroubleKind, ZoneState, ZoneStatus,
@@ -41,7 +41,7 @@ pub(crate) use self::scheduler::Scheduler;
 pub(crate) use self::statuses::{ZoneStatuses, by_zone, zone_troubles};
 use crate::connections::Connections;
 use crate::meter::Meter;
-use crate::planner::{Planner, Survey};
+use crate::planner::Planner;
 use crate::verify::Inboxes;
 
 /// A summary of a zone.
@@ -136,38 +136,13 @@ impl Reconciler {
     pub async fn set_mode(&self, zone: &str, mode: Mode) -> Result<(), SteeringError> {
         let zone = zone_name(zone)?;
         // A mistyped name must not pass for a zone that is safe now.
-        if self.store.serving(&zone, Linearizable).await?.is_none() && !self.store.is_watched(&zone)
+        if self.store.serving(&zone, Linearizable).await?.is_none()
+            && !self.store.is_watched(&zone)
+            && self.planner.check_desired(&zone).await.is_err()
         {
             return Err(SteeringError::not_served(&zone));
         }
-        if mode == Mode::Manage
-            && self.store.is_watched(&zone)
-            && self.planner.check_desired(&zone).await.is_ok()
-        {
-            let copies = self.store.copies_of(&zone, Linearizable).await?;
-            let is_mirrored = copies.len() > 1;
-            for active in copies {
-                let released = until_settled(|| Box::pin(self.release_deleted(&active.copy))).await;
-                // A mirror that is down must not keep an operator from steering at the others.
-                if !is_mirrored {
-                    released?;
-                }
-            }
-        }
         self.store.set_mode(&zone, mode).await
-    }
-
-    /// Gives up the record sets that were deleted in a watched zone since its last round. A takeover would delete them.
-    async fn release_deleted(&self, copy: &ZoneCopy) -> Result<(), SteeringError> {
-        let Survey { mut index, plan, origin, .. } =
-            self.planner.survey(copy, Scope::Zone, Linearizable).await?;
-        index.owned.retain(|key, _| !plan.forgotten.contains(key));
-        let names = plan.forgotten.iter().map(|key| key.name.clone()).collect();
-        let writes = index.writes_at(&names, &origin);
-        for (txn, _) in per_name::transactions(copy, &writes, |txn, _| txn) {
-            self.store.commit(txn).await?;
-        }
-        Ok(())
     }
 
     /// Makes the leader apply the desired state of one zone or of all, at one provider or at all, now, even if it was

@@ -180,7 +180,11 @@ pub(super) async fn change(
     match mode {
         Mode::Watch => {
             switch.await?;
-            Ok(store_settings.await?)
+            store_settings.await.map_err(|error| {
+                ClientError::Failed(format!(
+                    "the cluster is watched now, but its settings have not changed: {error}"
+                ))
+            })
         }
         Mode::Manage => {
             store_settings.await?;

@@ -80,8 +80,7 @@ async fn subjects(session: &Session) -> Result<Vec<(Subject, Mode)>, ClientError
         let mode = session.fetch(api::preview(&cluster)).await?.data.mode;
         all.push((Subject::Cluster(cluster), mode));
     }
-    let zones =
-        session.fetch(dns::zones()).await?.zones.into_iter().filter(|it| it.provider.is_some());
+    let zones = session.fetch(dns::zones()).await?.zones.into_iter();
     all.extend(zones.map(|it| (Subject::Zone(it.zone), Mode::of(it.watched))));
     let resources =
         session.fetch(SiteResources::list()).await?.resources.into_iter().map(|it| it.resource);

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::{
     Action, ActionKind, Desired, DomainName, Ownership, Plan, RecordKey, ServiceName, at_name,
-    cannot_coexist,
 };
 use portolan_steering_store::{
     BindingIdentity, NameWrite, OwnedSets, Scope, SteeringError, SteeringStore, ZoneCopy,
+    takes_place_of,
 };
 use portolan_types::Revision;
 
@@ -62,11 +62,7 @@ impl OwnershipIndex {
         let staying = inherited.filter(|it| it.kind != ActionKind::Delete);
         let staying = BTreeMap::from_iter(staying.map(|it| (it.key.clone(), ())));
         let is_spared = |Action { kind, key, .. }: &mut Action| {
-            let replaces = |(other, ()): (&RecordKey, &())| {
-                other.rtype == key.rtype
-                    || cannot_coexist(key, other)
-                    || other.leads_to_servers() && key.leads_to_servers()
-            };
+            let replaces = |(other, ()): (&RecordKey, &())| takes_place_of(other, key);
             *kind == ActionKind::Delete
                 && self.inherited.contains(&key.name)
                 && !declared.contains(key)

@@ -63,12 +63,10 @@ impl ContestedSets {
 
     /// Notes the repairs that a plan does not repeat, because they have read back as written.
     pub(crate) fn record_read(&mut self, plan: &Plan) {
-        for action in plan
-            .actions
-            .iter()
-            .filter(|it| it.kind == ActionKind::None && it.reason != Action::waiting())
-        {
-            if let Some(repairs) = self.0.get_mut(&action.key) {
+        for action in plan.actions.iter().filter(|it| it.kind == ActionKind::None) {
+            if let Some(repairs) = self.0.get_mut(&action.key)
+                && action.reason != Action::waiting()
+            {
                 repairs.has_held = true;
             }
         }
