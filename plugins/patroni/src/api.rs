@@ -21,7 +21,7 @@ pub(crate) struct Node<'a> {
 pub(crate) struct Status {
     pub(crate) state: String,
     #[serde(default)]
-    role: String,
+    pub(crate) role: String,
     pub(crate) patroni: Identity,
     #[serde(default)]
     pub(crate) xlog: Xlog,
@@ -41,11 +41,17 @@ pub(crate) struct Status {
     #[serde(default)]
     pub(crate) quorum_standby: bool,
     pub(crate) database_system_identifier: Option<String>,
+    #[serde(default)]
+    pub(crate) watchdog_failed: bool,
+    pub(crate) timeline: Option<u64>,
     /// Seconds since 1970, by the member's clock.
     dcs_last_seen: Option<u64>,
     /// Seconds since midnight when it answered, by the same clock.
     #[serde(skip)]
     time_of_day: Option<u64>,
+    /// All else that it reports.
+    #[serde(flatten)]
+    pub(crate) rest: Map<String, Value>,
 }
 
 #[derive(Deserialize)]
@@ -53,13 +59,14 @@ pub(crate) struct Identity {
     /// Patroni reports it from 3.2 on. For older ones, it is taken from `/cluster`.
     #[serde(default)]
     pub(crate) name: String,
+    pub(crate) scope: Option<String>,
 }
 
 #[derive(Default, Deserialize)]
 pub(crate) struct Xlog {
     location: Option<u64>,
     received_location: Option<u64>,
-    replayed_location: Option<u64>,
+    pub(crate) replayed_location: Option<u64>,
     pub(crate) paused: Option<bool>,
 }
 
@@ -68,6 +75,7 @@ pub(crate) struct Xlog {
 pub(crate) struct Sender {
     pub(crate) application_name: String,
     pub(crate) state: Option<String>,
+    pub(crate) sync_state: Option<String>,
 }
 
 /// The answer to `GET /cluster`. It is stale, so only names and addresses are taken from it.
@@ -86,11 +94,11 @@ pub(crate) struct Member {
 
 /// The answer to `GET /config`.
 #[derive(Deserialize)]
-pub(crate) struct Config(Map<String, Value>);
+pub(crate) struct Config(pub(crate) Map<String, Value>);
 
 impl Config {
     /// Patroni takes numbers as texts, too.
-    pub(crate) fn seconds(&self, name: &str, default: u64) -> u64 {
+    pub(crate) fn number(&self, name: &str, default: u64) -> u64 {
         self.0.get(name).and_then(number).unwrap_or(default)
     }
 
@@ -99,8 +107,24 @@ impl Config {
     }
 }
 
+/// Patroni reads tags as Python's `bool` does, for which the text "false" is true.
+pub(crate) fn is_truthy(value: &Value) -> bool {
+    match value {
+        Value::Null => false,
+        Value::Bool(it) => *it,
+        Value::Number(it) => it.as_f64() != Some(0.0),
+        Value::String(it) => !it.is_empty(),
+        Value::Array(it) => !it.is_empty(),
+        Value::Object(it) => !it.is_empty(),
+    }
+}
+
+pub(crate) fn integer(value: &Value) -> Option<i64> {
+    value.as_i64().or_else(|| value.as_str()?.trim().parse().ok())
+}
+
 fn number(value: &Value) -> Option<u64> {
-    value.as_u64().or_else(|| value.as_str()?.trim().parse().ok())
+    integer(value)?.try_into().ok()
 }
 
 fn is_on(value: &Value) -> bool {
@@ -140,13 +164,28 @@ impl Status {
     }
 
     /// The tag that keeps Patroni from promoting it.
-    pub(crate) fn barring_tag(&self) -> Option<&'static str> {
-        let priority = self.tags.get("failover_priority");
-        let is_last = priority
-            .is_some_and(|it| number(it) == Some(0) || it.as_i64().is_some_and(|it| it < 0));
-        match self.tags.get("nofailover") {
-            Some(tag) => is_on(tag).then_some("nofailover"),
-            None => is_last.then_some("failover_priority: 0"),
+    pub(crate) fn barring_tag(&self) -> Option<String> {
+        self.refusal("nofailover", "failover_priority")
+    }
+
+    /// Whether Patroni could make it a synchronous standby.
+    pub(crate) fn may_be_synchronous(&self) -> bool {
+        self.is_replica()
+            && self.is_streaming()
+            && self.refusal("nosync", "sync_priority").is_none()
+    }
+
+    /// The one of a pair of tags that says no. The switch overrides the priority.
+    fn refusal(&self, switch: &str, priority: &str) -> Option<String> {
+        match self.tags.get(switch).filter(|it| !it.is_null()) {
+            Some(Value::Bool(true)) => Some(switch.to_owned()),
+            Some(value) => is_truthy(value).then(|| format!("{switch}: {value}")),
+            None => self
+                .tags
+                .get(priority)
+                .and_then(integer)
+                .filter(|it| *it <= 0)
+                .map(|it| format!("{priority}: {it}")),
         }
     }
 

@@ -6,17 +6,25 @@ use portolan_plugin::Host;
 use portolan_plugin::resource::{Failure, Finding, Proof, authority, silence};
 use serde_json::json;
 
-use crate::api::{Cluster, Config, Node, Status};
+use crate::api::{Cluster, Config, Node, Status, is_truthy};
 
 /// A replica is asked so often, with this pause, whether it has what its primary had.
 const CATCH_UP_TRIES: usize = 15;
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(100);
+/// The received log may end with the header of a page, which is never replayed.
+const PAGE_HEADER_BYTES: u64 = 40;
 
 /// Whether Patroni would promote a member, whatever its data.
 pub(crate) fn candidate(target: &Status) -> Result<String, String> {
     let name = &target.patroni.name;
     if !target.is_replica() {
         return Err(format!("{name} is no running replica: its state is {}", target.state));
+    }
+    if target.role == "standby_leader" {
+        return Err(in_standby_cluster(name));
+    }
+    if target.watchdog_failed {
+        return Err(format!("{name} cannot use its watchdog, so Patroni does not promote it"));
     }
     if let Some(tag) = target.barring_tag() {
         return Err(format!("{name} has the tag `{tag}`, so Patroni does not promote it"));
@@ -25,6 +33,72 @@ pub(crate) fn candidate(target: &Status) -> Result<String, String> {
         true => Err("Patroni is paused; run `patronictl resume`".to_owned()),
         false => Ok(format!("Patroni may promote {name}")),
     }
+}
+
+fn in_standby_cluster(name: &str) -> String {
+    format!("{name} belongs to a standby cluster, which Patroni never promotes")
+}
+
+/// The same as [`candidate`], also by the configuration and beside the primary.
+pub(crate) fn electable(
+    target: &Status,
+    primary: Option<&Status>,
+    config: &Config,
+) -> Result<String, String> {
+    let name = &target.patroni.name;
+    if config.0.get("standby_cluster").is_some_and(is_truthy)
+        || primary.is_some_and(|it| it.patroni.scope != target.patroni.scope)
+    {
+        return Err(in_standby_cluster(name));
+    }
+    let verdict = candidate(target)?;
+    if config.is_on("check_timeline") && primary.is_some_and(|it| target.timeline < it.timeline) {
+        return Err(format!(
+            "{name} is on an older timeline, and with `check_timeline` Patroni does not promote it"
+        ));
+    }
+    Ok(verdict)
+}
+
+/// A replica replays all that it has received before it takes writes, and Patroni judges its lag by that.
+pub(crate) fn replay(
+    host: &dyn Host,
+    url: &str,
+    replica: &Status,
+) -> Result<Option<Finding>, Failure> {
+    let backlog = |now: &Status| {
+        replica.position().unwrap_or(0).saturating_sub(now.xlog.replayed_location.unwrap_or(0))
+    };
+    let mut bytes = backlog(replica);
+    for _ in 0..CATCH_UP_TRIES {
+        if bytes <= PAGE_HEADER_BYTES {
+            return Ok(None);
+        }
+        host.sleep(CATCH_UP_PAUSE);
+        bytes = Node::ask(host, url)?.status.as_ref().map_or(bytes, backlog);
+    }
+    let reason = format!(
+        "{} has not replayed {bytes} bytes that it had 1.5 s ago, so its promotion may take long",
+        replica.patroni.name
+    );
+    Ok(Some(Finding::new("replay", Proof::Unproven, reason)))
+}
+
+/// With quorum commit, a standby needs the votes of so many others that one of them all must have each commit.
+pub(crate) fn votes(
+    primary: &Status,
+    others: &[&Status],
+    config: &Config,
+) -> Result<String, String> {
+    let voters =
+        primary.replication.iter().filter(|it| it.sync_state.as_deref() == Some("quorum")).count()
+            as u64;
+    let needed = voters.saturating_sub(config.number("synchronous_node_count", 1).max(1));
+    let left = others.iter().filter(|it| it.quorum_standby && candidate(it).is_ok()).count() as u64;
+    let text = format!(
+        "a successor needs the votes of {needed} other quorum standbys, and {left} would be left"
+    );
+    if left >= needed { Ok(text) } else { Err(text) }
 }
 
 /// Whether the replica gets the primary's writes. Patroni itself promotes one that does not.
@@ -105,39 +179,17 @@ pub(crate) fn refused(name: &str, status: u16, text: &str) -> String {
     )
 }
 
-/// Whether a majority of Patroni's store is left. Without one, no member stays or becomes the primary.
-pub(crate) fn store(sites: &[String], lost_site: &str) -> Finding {
-    let (all, left) =
-        (sites.len(), sites.iter().filter(|it| !it.eq_ignore_ascii_case(lost_site)).count());
-    let (state, reason) = match all {
-        0 => (
-            Proof::Unproven,
-            "it is not known whether Patroni's store keeps its quorum; name the site of each of its voters in the setting \
-             `store_sites`"
-                .to_owned(),
-        ),
-        _ if 2 * left > all => {
-            (Proof::Proven, format!("{left} of the {all} voters of Patroni's store are elsewhere, as `store_sites` says"))
-        }
-        _ => (
-            Proof::Failed,
-            format!("only {left} of the {all} voters of Patroni's store are left without {lost_site}, so there would be no primary"),
-        ),
-    };
-    Finding::new("store quorum", state, reason)
-}
-
 /// Whether a member reaches the store. It reads that once in each loop.
 pub(crate) fn store_link(target: &Status, config: &Config) -> Finding {
     let name = &target.patroni.name;
     let (state, reason) = match target.store_age() {
         None => (Proof::Unproven, format!("{name} does not say when it has read Patroni's store")),
-        Some(age) if age > 2 * config.seconds("loop_wait", 10) + 2 => {
+        Some(age) if age > 2 * config.number("loop_wait", 10) + 2 => {
             (Proof::Failed, format!("{name} has not reached Patroni's store for {age} s"))
         }
         Some(_) => (Proof::Proven, format!("{name} reaches Patroni's store")),
     };
-    Finding::new("store link", state, reason)
+    Finding::new("store link (read)", state, reason)
 }
 
 /// Patroni may promote a member that the settings do not name, which nobody would observe.
@@ -152,5 +204,5 @@ pub(crate) fn members(cluster: &Cluster, nodes: &[Node]) -> Option<Finding> {
         "Patroni may promote its member {}, which is not in the setting `nodes`",
         stranger.name
     );
-    Some(Finding::new("members", Proof::Unproven, reason))
+    Some(Finding::new("members (read)", Proof::Unproven, reason))
 }

@@ -4,7 +4,9 @@
 
 mod api;
 mod checks;
+mod harmless;
 mod old_releases;
+mod store;
 
 use portolan_plugin::Host;
 use portolan_plugin::http::SendError;
@@ -38,6 +40,10 @@ struct Patroni {
     user: String,
     #[serde(default)]
     store_sites: Vec<String>,
+    #[serde(default)]
+    store_health: Vec<String>,
+    #[serde(default)]
+    accepted: Vec<String>,
 }
 
 fn silence_key(url: &str) -> String {
@@ -203,27 +209,40 @@ impl SiteResource for Patroni {
         let is_synchronous = config.is_on("synchronous_mode");
         let (primaries, mut findings) =
             (primaries(&nodes), vec![checks::store_link(target, &config)]);
-        findings
-            .extend(scenario.lost_site.iter().map(|site| checks::store(&self.store_sites, site)));
-        if target.is_primary() {
-            let is_left = |it: &Node| {
-                !scenario.lost.iter().any(|lost| lost == it.name())
-                    && it.status.as_ref().is_ok_and(|it| it.is_replica() && it.is_streaming())
-            };
-            if is_loss
-                && is_synchronous
-                && config.is_on("synchronous_mode_strict")
-                && !nodes.iter().any(is_left)
-            {
-                let reason = "no standby would be left, and with `synchronous_mode_strict` the primary then takes no writes";
-                findings.push(Finding::new("synchronous mode", Proof::Failed, reason));
-            }
-        } else {
-            findings.push(Finding::of("candidate", checks::candidate(target)));
+        let others = nodes.iter().filter(|it| {
+            it.name() != node.name() && !scenario.lost.iter().any(|lost| lost == it.name())
+        });
+        let others = Vec::from_iter(others.filter_map(|it| it.status.as_ref().ok()));
+        if let Some(site) = &scenario.lost_site {
+            let reaches_all =
+                others.len() + 1 == nodes.len() && target.replication.len() <= others.len();
+            findings.push(match target.is_primary() && config.is_on("failsafe_mode") && reaches_all {
+true => Finding::new("store quorum (read)", Proof::Proven, "with `failsafe_mode`, the primary needs no store while all members are left"),
+false => store::quorum(host, &self.store_sites, &self.store_health, site)?,
+});
+        }
+        if is_loss
+            && is_synchronous
+            && config.is_on("synchronous_mode_strict")
+            && !others.iter().any(|it| it.may_be_synchronous())
+        {
+            let reason = "no standby would be left, and with `synchronous_mode_strict` the primary then takes no writes";
+            findings.push(Finding::new("strict mode (read)", Proof::Failed, reason));
+        }
+        if !target.is_primary() {
+            let primary = primaries.first().map(|it| it.1);
+            findings
+                .push(Finding::of("candidate (read)", checks::electable(target, primary, &config)));
+            findings.push(harmless::understood(target, &config, &self.accepted));
             findings.extend(
                 is_synchronous
-                    .then(|| Finding::of("synchronous mode", checks::synchronous(target))),
+                    .then(|| Finding::of("synchronous mode (read)", checks::synchronous(target))),
             );
+            let voted = primary.filter(|_| is_loss && target.quorum_standby);
+            findings.extend(
+                voted.map(|it| Finding::of("votes (read)", checks::votes(it, &others, &config))),
+            );
+            findings.extend(checks::replay(host, node.url, target)?);
             findings.push(match primaries[..] {
                 [(_, primary)] => Finding::of(
                     "replication",
@@ -249,7 +268,7 @@ impl SiteResource for Patroni {
             );
         }
         // The lease runs out, and the replicas notice that in their next loop.
-        let lease_ms = (config.seconds("ttl", 30).saturating_add(config.seconds("loop_wait", 10)))
+        let lease_ms = (config.number("ttl", 30).saturating_add(config.number("loop_wait", 10)))
             .saturating_mul(1_000);
         Ok(Assessment {
             findings,

@@ -1,6 +1,7 @@
 //! PostgreSQL under Patroni, Valkey and an application at two sites, under writers.
 
 mod elections;
+mod readiness;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

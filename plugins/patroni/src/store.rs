@@ -1,0 +1,45 @@
+//! Whether a majority of Patroni's store outlives a site. Without one, no member becomes the primary.
+
+use portolan_plugin::Host;
+use portolan_plugin::http::{Method, Request};
+use portolan_plugin::resource::{Failure, Finding, Proof, authority, silence};
+
+/// `sites` and `health_urls` are those of the voters, in one order. There may be no URLs.
+pub(crate) fn quorum(
+    host: &dyn Host,
+    sites: &[String],
+    health_urls: &[String],
+    lost_site: &str,
+) -> Result<Finding, Failure> {
+    const STATED: &str = "store quorum (stated)";
+    let all = sites.len();
+    if all == 0 || !health_urls.is_empty() && health_urls.len() != all {
+        let reason = "it is not known whether Patroni's store keeps its quorum; name the site of each of its voters in the setting \
+            `store_sites`, in the order of `store_health` if you have that";
+        return Ok(Finding::new(STATED, Proof::Unproven, reason));
+    }
+    let is_left = |site: &&String| !site.eq_ignore_ascii_case(lost_site);
+    let mut dead = Vec::new();
+    for (_, url) in sites.iter().zip(health_urls).filter(|it| is_left(&it.0)) {
+        let is_healthy = match Request::new(Method::Get, url).exchange(host) {
+            Ok(response) => response.is_success(),
+            Err(error) => silence(error).map(|_| false)?,
+        };
+        dead.extend((!is_healthy).then(|| format!("; {} is down already", authority(url))));
+    }
+    let (left, is_tried) =
+        (sites.iter().filter(is_left).count() - dead.len(), !health_urls.is_empty());
+    let checked = match 2 * left > all {
+        true if is_tried => {
+            Ok(format!("{left} of the {all} voters of Patroni's store are elsewhere, and healthy"))
+        }
+        true => Ok(format!(
+            "{left} of the {all} voters of Patroni's store are elsewhere, as `store_sites` says; set `store_health` to have them tried"
+        )),
+        false => Err(format!(
+            "only {left} of the {all} voters of Patroni's store are left without {lost_site}, so there would be no primary{}",
+            dead.concat()
+        )),
+    };
+    Ok(Finding::of(if is_tried { "store quorum" } else { STATED }, checked))
+}
