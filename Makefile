@@ -94,7 +94,7 @@ openapi:
 ## is kept in the corpus, target/fuzz, and fails every later run. Needs a C++ compiler.
 fuzz:
 	RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/fuzz/rustc.sh cargo build --workspace --bin fuzz --features portolan-fuzz/libfuzzer
-	@for target in $(or $(TARGETS),manifest component url dns dyndns json text zone import time state lines networks form search index proxy sentinel hello site); do echo "$$target"; \
+	@for target in $(or $(TARGETS),manifest component url dns dyndns page json text zone import time state lines networks form search index proxy sentinel hello site); do echo "$$target"; \
 	  target/debug/fuzz target/fuzz/$$target -artifact_prefix=target/fuzz/$$target/ -verbosity=0 -print_funcs=0 \
 	    -print_final_stats=1 -timeout=10 -max_total_time=$(or $(SECONDS),60) || exit; done
 ifeq ($(TARGETS),)

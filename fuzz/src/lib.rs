@@ -6,6 +6,7 @@ mod dyndns;
 mod files;
 mod forms;
 mod networks;
+mod pages;
 mod plugin_index;
 mod search;
 mod sentinel;
@@ -39,7 +40,7 @@ pub struct Target {
 }
 
 /// All of them.
-pub static TARGETS: [Target; 20] = [
+pub static TARGETS: [Target; 21] = [
     Target { name: "site", check: sites::body, seeds: || sites::BODIES.map(Into::into).into() },
     Target {
         name: "sentinel",
@@ -79,6 +80,7 @@ pub static TARGETS: [Target; 20] = [
     Target { name: "url", check: url, seeds: || URLS.map(Into::into).into() },
     Target { name: "dns", check: dns, seeds: || vec![QUERY.into()] },
     Target { name: "dyndns", check: dyndns::update, seeds: || vec![dyndns::QUERY.into()] },
+    Target { name: "page", check: pages::front_page, seeds: || vec![pages::PAGE.into()] },
     Target { name: "json", check: body, seeds: || BODIES.map(Into::into).into() },
     Target { name: "text", check: files::text, seeds: || files::TEXTS.map(Into::into).into() },
     Target { name: "zone", check: files::zone, seeds: || vec![files::ZONE.into()] },

@@ -12,7 +12,7 @@ use crate::access::{Ran, ran};
 use crate::sites::items;
 
 /// Runs a command at the last member, which stands at neither site.
-async fn portolan(sites: &TwoSites, line: &str) -> Ran {
+pub(crate) async fn portolan(sites: &TwoSites, line: &str) -> Ran {
     let server = format!("http://{}", sites.portolan.group.members.last().unwrap().address());
     ran(line, &[("PORTOLAN_SERVER", &server)]).await
 }

@@ -1,5 +1,6 @@
 //! Whole sites die, are evacuated and return, with real web servers and databases.
 
+mod clients_view;
 mod drill;
 mod evacuation;
 mod evidence;
@@ -9,6 +10,7 @@ mod forecast;
 mod incident;
 pub(crate) mod leader_kills;
 mod visitors;
+mod web;
 
 use std::net::SocketAddr;
 use std::time::Duration;

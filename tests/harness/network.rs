@@ -161,6 +161,11 @@ impl Network {
         self.ip_at(host, &Vec::from_iter(rule.split(' ')));
     }
 
+    /// Keeps a port of a host from answering anybody but that host itself.
+    pub fn firewall(&self, host: u8, port: u16) {
+        self.ip_at(host, &["rule", "add", "sport", &port.to_string(), "blackhole"]);
+    }
+
     fn change_neighbours(
         &self,
         host: u8,

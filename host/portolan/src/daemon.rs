@@ -275,7 +275,10 @@ async fn start(
         verifier: Verifier::on_network(member.clone(), own, config.verify, networks),
         providers: Arc::new(providers),
         clusters: Arc::new(ClusterNodes(Arc::clone(&shards), member.clone())),
-        prober: Box::new(Prober::new(config.checks)?),
+        prober: Box::new(portolan_sites::CredentialProber {
+            member: member.clone(),
+            prober: Prober::new(config.checks)?,
+        }),
         detector: Detector::new(config.addresses)?,
         data: own_data.clone(),
     };
@@ -290,7 +293,7 @@ async fn start(
         (&steering, &shards),
         (plugins.clone(), trust.adopter()),
         &config.notify,
-        &config.sentinel,
+        (&config.sentinel, nameserver.as_ref().map(|it| it.address())),
     )?;
     let sites = Sites::new(member.clone(), ports, &registry)?;
     let sender = Sender::new(config.notify)?.with_plugins(plugins.clone());

@@ -22,7 +22,7 @@ async fn safe_east(members: u64) -> (TwoSites, Database) {
 }
 
 /// Waits until the east has a dependency of this kind in this state, and returns it. `site check` must fail then.
-async fn has(sites: &TwoSites, kind: &str, state: &str) -> Value {
+pub(super) async fn has(sites: &TwoSites, kind: &str, state: &str) -> Value {
     let is_it = |it: &&Value| it["kind"] == kind && it["state"] == state;
     let forecast = sites
         .until(&format!("{kind} is {state}"), "sites/east/check", |it| {
@@ -44,11 +44,11 @@ async fn has(sites: &TwoSites, kind: &str, state: &str) -> Value {
 }
 
 #[track_caller]
-fn says(text: &Value, part: &str) {
+pub(super) fn says(text: &Value, part: &str) {
     assert!(text.to_string().contains(part), "{part}: {text}");
 }
 
-async fn is_refused(sites: &TwoSites, part: &str) {
+pub(super) async fn is_refused(sites: &TwoSites, part: &str) {
     let reply =
         sites.portolan.client().post("/api/v1/sites/east/evacuate", &json!({"apply": true})).await;
     assert!(reply.status == 409 && reply.body.contains(part), "{} {}", reply.status, reply.body);
@@ -73,19 +73,13 @@ async fn a_safe_site_names_each_dependency_with_the_survivors_that_have_proven_i
             .map(|it| it["checked_by"].clone())
             .unwrap_or_else(|| panic!("no {kind} in {forecast:#}"))
     };
+    for kind in ["name-servers", "discovery"] {
+        assert_eq!(checked_by(kind), json!([3]), "the {kind} of member 2");
+    }
     for kind in ["quorum", "spare", "commands"] {
         assert_eq!(checked_by(kind), json!([2, 3]), "{kind}");
     }
-    for kind in [
-        "detection",
-        "name-servers",
-        "records",
-        "quota",
-        "failover",
-        "replication",
-        "equality",
-        "discovery",
-    ] {
+    for kind in ["detection", "records", "quota", "failover", "replication", "equality"] {
         assert_eq!(checked_by(kind), json!([1]), "{kind}");
     }
     assert!(

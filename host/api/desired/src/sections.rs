@@ -34,17 +34,12 @@ pub(crate) const ZONES: &str = "zones";
 
 /// Each comes after those that it needs. Entries are written in this order, and deleted in the opposite one.
 pub(crate) static SECTIONS: LazyLock<Vec<&dyn Section>> = LazyLock::new(|| {
-    let first: &[&dyn Section] = &[
-        &plugins::Plugins,
-        &LineSourceResource,
-        &ProviderResource,
-        &SiteResource,
-        &ServiceResource,
-        &zones::Zones,
-        &WebhookResource,
-        &clusters::Clusters,
-    ];
-    [first, site_documents::SECTIONS, &[&SiteResources, &roles::Roles]].concat()
+    let first: &[&dyn Section] = &[&plugins::Plugins, &LineSourceResource, &ProviderResource];
+    let next: &[&dyn Section] =
+        &[&SiteResource, &ServiceResource, &zones::Zones, &WebhookResource, &clusters::Clusters];
+    // The checks of sites and services name credentials.
+    let (credentials, of_sites) = site_documents::SECTIONS.split_at(1);
+    [first, credentials, next, of_sites, &[&SiteResources, &roles::Roles]].concat()
 });
 
 /// The keys of all sections.

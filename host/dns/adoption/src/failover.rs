@@ -1,15 +1,17 @@
 //! Makes a name fail over between addresses: its zone, its sites, and a service with a check. All that can be refused is
 //! refused before anything is stored.
 
+mod default_check;
 mod spec;
 mod takeover;
 mod zone;
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{join_all, try_join_all};
 use portolan_consensus::documents::until_settled;
 use portolan_consensus::{Revision, Txn};
 use portolan_dns::{BindingName, Family, LineCode, ZoneName};
@@ -138,6 +140,9 @@ impl Adoption {
             ));
         }
         let Candidate { service, servers } = candidate;
+        if spec.check.is_none() {
+            notes.extend(service.check.as_ref().and_then(default_check::weakness));
+        }
         Ok(NameFailover {
             answers: self.answers(&service, watched).await?,
             watched,
@@ -192,7 +197,7 @@ impl Adoption {
         }
     }
 
-    /// Completes the `fields` of the service, and tries its check. A default check is the one that most servers pass.
+    /// Completes the `fields` of the service, and tries its check. A default check is the strongest that the first live server passes.
     async fn best_candidate(
         &self,
         spec: &NameFailoverSpec,
@@ -211,8 +216,7 @@ impl Adoption {
         for (name, value) in &spec.attributes.0 {
             fields["attributes"][name] = json!(value);
         }
-        let (kept, tcp) =
-            (fields["check"].take(), |port: u16| json!({"type": "tcp", "port": port}));
+        let kept = fields["check"].take();
         let with_check = |check: Value| {
             let mut fields = fields.clone();
             async move {
@@ -228,8 +232,23 @@ impl Adoption {
         } else if !kept.is_null() {
             return with_check(kept).await;
         }
-        let (https, http) = tokio::try_join!(with_check(tcp(443)), with_check(tcp(80)))?;
-        Ok(if http.healthy().count() > https.healthy().count() { http } else { https })
+        let dialled = sites.iter().flat_map(|site| {
+            let own = snapshot.site(site.code.as_str()).and_then(|it| it.check_address);
+            site.addresses.iter().map(move |it| own.unwrap_or(*it))
+        });
+        let (addresses, visitor) = (Vec::from_iter(dialled), self.steering.health.visitor());
+        let web = default_check::web_checks(visitor, &spec.name, &addresses).await;
+        let tcp = |port: u16| with_check(json!({"type": "tcp", "port": port}));
+        let (web, https, http) =
+            tokio::try_join!(try_join_all(web.into_iter().map(with_check)), tcp(443), tcp(80))?;
+        let first_up =
+            |it: &Candidate| it.servers.iter().take_while(|it| it.failure.is_some()).count();
+        let rank = |it: &Candidate| (first_up(it), Reverse(it.healthy().count()));
+        let port = if rank(&http) < rank(&https) { http } else { https };
+        Ok(web
+            .into_iter()
+            .find(|it| it.healthy().count() > 0 && first_up(it) <= first_up(&port))
+            .unwrap_or(port))
     }
 
     /// Runs the check of a service once at each address. It fails if this member may not.

@@ -1,6 +1,6 @@
 //! Health checks: their definition, the probes, and the verdict that follows from the results of all members.
 //!
-//! * `spec`, `wire`, `bounds`, `pace`, `status`: a check as an operator defines it, and whether it is valid.
+//! * `spec`, `wire`, `bounds`, `headers`, `pace`, `status`: a check as an operator defines it, and whether it is valid.
 //! * `prober`: runs one `probe` of one address. The only part that touches the network.
 //! * `tally`: turns one member's probe results for a target into its `state` there (pure). `silence`: how long
 //!   the target has not answered (pure).
@@ -9,6 +9,7 @@
 //! * `line_tally`, `line_verdict`: the same two steps for the observers of one line (pure).
 
 mod bounds;
+mod headers;
 mod line_tally;
 mod line_verdict;
 mod pace;
@@ -22,6 +23,7 @@ mod tally;
 mod verdict;
 mod wire;
 
+pub use headers::names_a_secret;
 pub use line_tally::{Elsewhere, LineTally, LineVote, latency_differs};
 pub use line_verdict::{LineBasis, LineVerdict, LineVotes, median_ms};
 pub use pace::Pace;

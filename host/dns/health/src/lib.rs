@@ -2,16 +2,19 @@
 //!
 //! * `check`: health checks, their probes, and the group's verdict on what its members find.
 //! * `detect`: which public addresses a site has, as detected by the member there.
+//! * `visit`: what a visitor gets from a web server, and how two servers differ in that.
 
 #![forbid(unsafe_code)]
 
 mod check;
 mod detect;
+mod visit;
 
 pub use check::{
     Check, CheckKind, Elsewhere, HttpCheck, LineBasis, LineTally, LineVerdict, LineVote, LineVotes,
     Method, Pace, ProbeFailure, ProbeOptions, ProbeOutcome, ProbeSetupError, Probed, Prober,
     Silence, StatusRange, Tally, TargetState, TlsCheck, Verdict, Votes, latency_differs, median_ms,
+    names_a_secret,
 };
 pub use detect::{
     AddressRecord, ByCommand, ByDns, ByInterface, ByPush, BySources, DetectError, DetectOptions,
@@ -19,3 +22,4 @@ pub use detect::{
     Reflector, SourceAnswer, UPLINK_UP_AFTER, Uplink, UplinkTally, Warning, settle,
     validate_methods,
 };
+pub use visit::{Certificate, Difference, Page, Scheme, Visit};

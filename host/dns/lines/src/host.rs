@@ -125,7 +125,8 @@ impl Service {
     }
 }
 
-fn host_for(name: &DomainName) -> String {
+/// The host that a client of a name asks for. A wildcard gets a label.
+pub fn host_for(name: &DomainName) -> String {
     name.as_str().replacen('*', ANY_LABEL, 1)
 }
 

@@ -56,7 +56,7 @@ pub use figures::{Amount, Figure, FigureReport, Figures};
 pub use fit::{ZoneContext, fit};
 pub use follow::{FollowedCluster, MasterSites, why_away};
 pub use health::{Health, HealthView};
-pub use host::{SiteHost, host_conflict, names_no_host};
+pub use host::{SiteHost, host_conflict, host_for, names_no_host};
 pub use line_history::{LineHistory, LineOutage, Reachability};
 pub use observed::{LineVerdicts, checks_at};
 pub use owners::{Move, Owner, Owners, line_news, moves};

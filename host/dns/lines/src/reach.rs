@@ -40,6 +40,16 @@ pub fn beyond_its_zone(service: &Service, around: &Surroundings<'_>) -> Option<I
         );
         return Some(InvalidField::new("follow", why));
     }
+    // A site that is added later would get the credentials, too.
+    if let Some(check) = &service.check
+        && !check.kind.credentials().is_empty()
+        && before.is_none_or(|it| it.check != service.check)
+    {
+        return Some(InvalidField::new(
+            "check.credentials",
+            message!("line-credentials-of-all-zones", "credentials belong to no zone"),
+        ));
+    }
     let mut sites = around.sites.iter();
     let why = sites.find_map(|site| new_probe(check_of(service, site)?, site, around))?;
     Some(InvalidField::new("check", why))
@@ -65,6 +75,12 @@ fn new_probe(kind: &CheckKind, site: &Site, around: &Surroundings<'_>) -> Option
             "members would run a command for the site {code}"
         ));
     }
+    if kind.has_headers() {
+        return Some(message!(
+            "line-check-sends-headers",
+            "members would send headers or credentials to the site {code}"
+        ));
+    }
     if site.check_address.is_some() {
         return Some(message!(
             "line-site-checked-address-not-records",
@@ -72,19 +88,11 @@ fn new_probe(kind: &CheckKind, site: &Site, around: &Surroundings<'_>) -> Option
         ));
     }
     let mut known = Family::ALL.into_iter().flat_map(|it| addresses(site, it, around.addresses));
-    let port = port_of(kind).filter(|_| known.any(|address| !is_global(*address)))?;
-    let is_in_use = WEB_PORTS.contains(&port) || running.iter().any(|it| port_of(it) == Some(port));
+    let port = kind.port().filter(|_| known.any(|address| !is_global(*address)))?;
+    let is_in_use = WEB_PORTS.contains(&port) || running.iter().any(|it| it.port() == Some(port));
     (!is_in_use).then(|| {
         message!("line-site-address-not-public-where", "the site {code} has an address that is not public, where nothing checks the port {port} yet")
     })
-}
-
-fn port_of(kind: &CheckKind) -> Option<u16> {
-    match kind {
-        CheckKind::Http(http) => Some(http.port),
-        CheckKind::Tcp { port } | CheckKind::Tls { port, .. } => Some(*port),
-        CheckKind::Icmp | CheckKind::Command { .. } => None,
-    }
 }
 
 #[cfg(test)]

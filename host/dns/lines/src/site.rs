@@ -22,6 +22,8 @@ const MAX_ADDRESSES: usize = 16;
 const MAX_OTHER_MEMBERS: usize = 64;
 /// A wildcard covers a whole subdomain, so few are needed.
 const MAX_OWN_NAMES: usize = 256;
+const MAX_ACCEPTED: usize = 256;
+const MAX_ID_BYTES: usize = 32;
 
 /// A site, as operators configure it and as it is stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -43,6 +45,9 @@ pub struct Site {
     /// other records that have its addresses.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub own_names: BTreeSet<DomainName>,
+    /// The differences between its web servers and those of other sites that do no harm, by the ids that forecasts show.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub accepted_differences: BTreeSet<String>,
     /// The lines that it serves.
     #[serde(default)]
     pub lines: Vec<SiteLine>,
@@ -291,6 +296,22 @@ impl Site {
                 "has {count} entries; the most is {MAX_OWN_NAMES}"
             );
             return Err(InvalidField::new("own_names", sentence));
+        }
+        let is_id = |it: &String| {
+            it.len() <= MAX_ID_BYTES
+                && it.contains('-')
+                && it.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'-')
+        };
+        if self.accepted_differences.len() > MAX_ACCEPTED
+            || !self.accepted_differences.iter().all(is_id)
+        {
+            return Err(InvalidField::new(
+                "accepted_differences",
+                message!(
+                    "line-bad-differences",
+                    "must be at most {MAX_ACCEPTED} ids such as `title-3fa9c1`, as `portolan site check` shows them"
+                ),
+            ));
         }
         if self.weight == Some(0) {
             let sentence = message!(

@@ -85,6 +85,7 @@ fn check_level(member: &Member, field: &str, is_set: bool) -> Result<(), Steerin
     let feature = match field {
         "own_names" | "max_recovery_ms" | "max_data_loss" => Feature::Evidence,
         "follow_resource" | "target.resource" => Feature::SiteResources,
+        "accepted_differences" | "check.headers" => Feature::Watching,
         "name" => Feature::ZoneContents,
         "attributes" => Feature::RecordAttributes,
         _ => Feature::AddressHealth,

@@ -43,7 +43,8 @@ pub struct ZoneVerifier {
     pub(crate) store: SteeringStore,
     pub(crate) connections: Arc<Connections>,
     pub(crate) planner: Arc<Planner>,
-    pub(crate) verifier: Verifier,
+    /// Asks name servers and resolvers.
+    pub verifier: Verifier,
     /// What rounds have read, while this member leads.
     pub(crate) inboxes: Arc<Inboxes>,
 }

@@ -42,7 +42,7 @@ pub use findings::{Finding, Findings};
 pub use host_answer::HostAnswer;
 pub use members::OwnServer;
 pub use options::VerifyOptions;
-pub use query::{AddressQuery, Reply};
+pub use query::{AddressQuery, Reply, ask};
 pub use report::{Answer, LineReport, NameReport, Verdict};
 pub use reserved::is_reserved;
 pub use schedule::{Batch, Schedule};

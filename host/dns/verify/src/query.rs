@@ -76,7 +76,7 @@ pub(crate) fn text(name: &Name) -> String {
 }
 
 /// Asks a server. The error says why it cannot be asked.
-pub(crate) async fn ask(server: SocketAddr, question: &AddressQuery) -> Result<Reply, Message> {
+pub async fn ask(server: SocketAddr, question: &AddressQuery) -> Result<Reply, Message> {
     let mut query = message(question.name.as_str(), record_type(question.family))?;
     if let (Some(edns), Some(subnet)) = (&mut query.edns, question.subnet) {
         let option = EdnsOption::Subnet(subnet.trunc().into());

@@ -1,5 +1,6 @@
 //! Joins DNS steering and the clusters, so that whole sites can move.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use portolan_alerts::SendOptions;
@@ -21,7 +22,7 @@ pub(super) fn ports(
     (steering, shards): (&Arc<Steering>, &Arc<Shards>),
     (plugins, adopter): (Plugins, Adopter),
     notify: &SendOptions,
-    sentinel: &SentinelOptions,
+    (sentinel, dns_port): (&SentinelOptions, Option<SocketAddr>),
 ) -> Result<Ports, DaemonError> {
     shards.use_site_health(Box::new(SiteVerdicts::new(steering)));
     Ok(Ports {
@@ -30,6 +31,7 @@ pub(super) fn ports(
         traffic: Arc::new(SiteTraffic::new(Arc::clone(steering))),
         data: Arc::new(SiteData::new(member.clone(), Arc::clone(shards))),
         caller: HookCaller::new(notify.extra_ca_file.as_deref(), notify.private_networks.clone())?,
+        dns_port,
         sentinel_port: sentinel.listen.map(|it| sentinel.advertised(it, member.advertise())),
     })
 }

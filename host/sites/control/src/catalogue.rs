@@ -1,5 +1,6 @@
 //! What operators define: hooks, their credentials, windows and resources.
 
+mod check_credentials;
 mod credentials;
 mod hooks;
 mod resources;
@@ -13,6 +14,7 @@ use portolan_site_model::{Hook, SitesError, check_name};
 use portolan_types::mode::Mode;
 use portolan_types::{Document, Message, ToMessage as _, message};
 
+pub use self::check_credentials::CredentialProber;
 pub use self::credentials::Credentials;
 use self::credentials::SealedCredential;
 pub use self::hooks::Hooks;

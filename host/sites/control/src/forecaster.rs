@@ -8,8 +8,8 @@ use portolan_consensus::Consistency::Stale;
 use portolan_consensus::{Feature, Member};
 use portolan_site_model::{
     AddressBook, Data, Dependency, DependencyKind, Effort, Evidence, Forecast, Hook, InstanceRole,
-    Plan, Proof, QuorumForecast, Risk, RiskKind, Scenario, SiteChange, SiteInstance, SiteView,
-    SitesError, Traffic, is_same_site,
+    Need, Plan, Proof, QuorumForecast, Risk, RiskKind, Scenario, SiteChange, SiteInstance,
+    SiteView, SitesError, Traffic, is_same_site,
 };
 use portolan_types::{MemberId, Message, ToMessage as _, message, now_ms};
 
@@ -17,8 +17,8 @@ use crate::catalogue::NamedDocument as _;
 use crate::progress::SitesState;
 use crate::resources::forecast::{self as resources, Assumed};
 use crate::resources::{Fleet, states};
-use crate::witness::Witness;
-use crate::{group_evidence, quorum};
+use crate::witness::{Hearing, Witness};
+use crate::{group_evidence, listeners, quorum};
 
 /// Only the leader knows the last probes, the providers' quotas and which members answer, so the others ask it.
 pub(crate) const TOPIC: &str = "sites.forecast";
@@ -224,6 +224,7 @@ impl Forecaster {
             resources,
             quorum: if scenario.change == SiteChange::Return { whole } else { rest },
             dependencies: Vec::new(),
+            last_evacuated_ms: None,
             unknowable: vec![message!(
                 "site-whether-other-sites-can-carry",
                 "whether the other sites can carry the load"
@@ -238,11 +239,14 @@ impl Forecaster {
         let mut survivors = forecast.quorum.left.clone();
         // A plan begins on this member.
         survivors.extend((scenario.change != SiteChange::Loss).then_some(self.member.id()));
-        let hearing = self.witness.hear(evidence.needs, &survivors, &answering, effort).await;
+        let mut hearing = self.witness.hear(evidence.needs, &survivors, &answering, effort).await;
         let lost = &forecast.quorum.lost;
-        match group_evidence::discovery(&hearing.sentinel_ports, lost, (&book, site)) {
+        let mut ports = self.name_servers(&mut evidence.decided, &hearing, lost);
+        match listeners::discovery(&hearing.listeners, lost, (&book, site)) {
+            Some(_) if data.replica_sets.is_empty() => {}
             Some(discovery) => {
-                evidence.decided.extend(data.replica_sets.first().map(|_| discovery))
+                evidence.decided.extend(discovery.decided);
+                ports.extend(discovery.needs);
             }
             None => {
                 let unnamed = data.replica_sets.iter().find(|it| !traffic.published.contains(*it));
@@ -251,8 +255,50 @@ impl Forecaster {
                 }));
             }
         }
+        if !ports.is_empty() {
+            // A lone survivor is tried by the members that would be lost.
+            let outside = if survivors.len() > 1 { &survivors } else { &answering };
+            let heard = Box::pin(self.witness.hear(ports, outside, outside, effort)).await;
+            hearing.dependencies.extend(heard.dependencies);
+            hearing.unknowable.extend(heard.unknowable);
+        }
+        listeners::allow_for_others(&mut hearing.dependencies);
+        forecast.unknowable.extend(hearing.unknowable);
+        if answering.len() == 1 {
+            forecast.unknowable.push(message!(
+                "site-lone-member",
+                "whether clients elsewhere reach what the only member reaches"
+            ));
+        }
+        let mut told = BTreeSet::new();
+        forecast.unknowable.retain(|it| told.insert(it.clone()));
+        if scenario.change == SiteChange::Loss && effort > Effort::Routine {
+            forecast.last_evacuated_ms = self.witness.store.last_evacuated_ms(site).await;
+        }
         conclude(&mut forecast, self.member.id(), evidence.decided, hearing.dependencies);
         Ok(forecast)
+    }
+
+    /// Replaces the word of the members that they answer for a zone by the trials of their servers.
+    fn name_servers(
+        &self,
+        decided: &mut Vec<Dependency>,
+        hearing: &Hearing,
+        lost: &BTreeSet<MemberId>,
+    ) -> Vec<Need> {
+        let Some(index) = decided
+            .iter()
+            .position(|it| it.kind == DependencyKind::NameServers && it.state == Proof::Proven)
+        else {
+            return Vec::new();
+        };
+        let mut left = self.member.addresses();
+        left.retain(|id, _| !lost.contains(id));
+        let needs = listeners::name_servers(&hearing.listeners, &left, &decided[index].subject);
+        if !needs.is_empty() {
+            decided.remove(index);
+        }
+        needs
     }
 
     async fn of_group(

@@ -1,13 +1,12 @@
-//! What a recovery needs of the members themselves: a quorum, a Sentinel port, and the calls of hooks.
+//! What a recovery needs of the members themselves: a quorum, and the calls of hooks.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use portolan_consensus::documents::Stored;
 use portolan_site_model::{
-    AddressBook, Dependency, DependencyKind, Hook, Need, Occasion, Phase, Proof, QuorumForecast,
-    Scenario, SiteChange, Trial,
+    DependencyKind, Hook, Need, Occasion, Phase, QuorumForecast, Scenario, SiteChange, Trial,
 };
-use portolan_types::{MemberId, Message, message};
+use portolan_types::{Message, message};
 
 /// The leader hears them all, which does not show that they hear one another.
 pub(crate) fn quorum(rest: &QuorumForecast) -> impl Iterator<Item = Need> {
@@ -58,36 +57,4 @@ pub(crate) fn hooks(
         },
     });
     needs.collect()
-}
-
-/// Whether clients of replica sets can still ask for their masters. None if no member has a Sentinel port. `ports` lacks
-/// the members that have not answered.
-pub(crate) fn discovery(
-    ports: &BTreeMap<MemberId, Option<String>>,
-    lost: &BTreeSet<MemberId>,
-    (book, site): (&AddressBook, &str),
-) -> Option<Dependency> {
-    let open = Vec::from_iter(ports.iter().filter_map(|(id, it)| Some((id, it.as_ref()?))));
-    let is_left = |id, address| {
-        !lost.contains(id) && book.contradiction(&Message::default(), address, site).is_none()
-    };
-    let (state, message) = match open.iter().find(|(id, address)| is_left(id, address)) {
-        Some((id, address)) => {
-            (Proof::Proven, message!("site-member-answers-at", "member {id} answers at {address}"))
-        }
-        None if open.is_empty() => return None,
-        None => (
-            Proof::Failed,
-            message!(
-                "site-only-members-clients-find-no",
-                "only members at {site} have it, so clients would find no master: set `sentinel.listen` on one elsewhere"
-            ),
-        ),
-    };
-    Some(Dependency::new(
-        DependencyKind::Discovery,
-        message!("site-sentinel-port", "Sentinel port"),
-        state,
-        message,
-    ))
 }

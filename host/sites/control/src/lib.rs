@@ -22,6 +22,7 @@ pub mod data;
 mod forecaster;
 mod group_evidence;
 mod leader;
+mod listeners;
 mod plans;
 mod progress;
 mod quorum;
@@ -35,7 +36,9 @@ pub mod traffic;
 mod witness;
 
 pub use caller::HookCaller;
-pub use catalogue::{Credentials, Hooks, Resources, SEALED, Windows, restore_resources_and_hooks};
+pub use catalogue::{
+    CredentialProber, Credentials, Hooks, Resources, SEALED, Windows, restore_resources_and_hooks,
+};
 pub use plans::Plans;
 pub use sites::{Ports, Sites};
 pub use store::{EVENTS as EVENTS_PREFIX, PLANS as PLANS_PREFIX};

@@ -18,6 +18,7 @@ use crate::caller::HookCaller;
 use crate::catalogue::{NamedDocument as _, ScheduledWindow};
 use crate::forecaster::{Forecaster, TOPIC, effort_of, find, loss_of};
 use crate::leader::{self, Gauges};
+use crate::listeners::Listeners;
 use crate::plans::Plans;
 use crate::quorum::members_at;
 use crate::resources::{Fleet, states};
@@ -38,6 +39,8 @@ pub struct Ports {
     pub caller: HookCaller,
     /// Where clients reach this member's Sentinel port, if it has one.
     pub sentinel_port: Option<String>,
+    /// Where its embedded DNS server listens, if it has one.
+    pub dns_port: Option<std::net::SocketAddr>,
     /// The plugins of site resources. Without them, there can be none.
     pub plugins: Option<Plugins>,
     /// Has the group trust such a plugin from its first use on.
@@ -72,7 +75,7 @@ impl Sites {
             traffic: Arc::clone(&ports.traffic),
             data: Arc::clone(&ports.data),
             caller: ports.caller,
-            sentinel_port: ports.sentinel_port,
+            listeners: Listeners { sentinel_port: ports.sentinel_port, dns_port: ports.dns_port },
             remembered: Memory::default(),
         };
         let forecaster = Forecaster {

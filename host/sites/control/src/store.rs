@@ -3,7 +3,9 @@
 use portolan_consensus::Consistency::{self, Linearizable};
 use portolan_consensus::documents::{Documents, Stored, encode, until_settled};
 use portolan_consensus::{Feature, Member, Revision, Space, Txn, Watch};
-use portolan_site_model::{Forecast, Plan, Readiness, SitesError};
+use portolan_site_model::{
+    Forecast, Plan, PlanState, Readiness, SiteChange, SitesError, is_same_site,
+};
 use portolan_types::mode::{Mode, needs_upgrade};
 use portolan_types::{Document, message};
 use serde::{Deserialize, Serialize};
@@ -102,10 +104,35 @@ impl SiteStore {
         self.member.has_feature(Feature::Evidence)
     }
 
+    /// Whether all members visit servers, try one another's ports, and send the credentials of checks. That came with level 4.
+    pub(crate) fn has_client_trials(&self) -> bool {
+        self.member.has_feature(Feature::Watching)
+    }
+
+    /// When the last evacuation of a site that has succeeded without force has ended.
+    pub(crate) async fn last_evacuated_ms(&self, site: &str) -> Option<u64> {
+        let plans = self
+            .list::<Plan>(PLANS, Consistency::Stale)
+            .await
+            .ok()?
+            .into_iter()
+            .map(|it| it.document);
+        let done = plans.filter(|it| {
+            it.state == PlanState::Done
+                && !it.force
+                && it.scenario.change == SiteChange::Evacuation
+                && is_same_site(&it.scenario.site, site)
+        });
+        done.filter_map(|it| Some(it.report.timeline.last()?.at_ms)).max()
+    }
+
     /// A transaction that stores a plan's forecast.
     pub(crate) fn put_forecast(&self, id: u64, mut forecast: Forecast) -> Txn {
         if !self.keeps_evidence() {
             (forecast.dependencies, forecast.unknowable) = Default::default();
+        }
+        if !self.has_client_trials() {
+            forecast.dependencies.iter_mut().for_each(|it| it.rests_on = None);
         }
         forecast.dependencies.truncate(MAX_LINES_OR_RISKS);
         forecast.risks.truncate(MAX_LINES_OR_RISKS);

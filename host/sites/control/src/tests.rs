@@ -56,6 +56,7 @@ impl Stage {
             data: twin.clone(),
             caller: HookCaller::new(None, Default::default()).unwrap(),
             sentinel_port: None,
+            dns_port: None,
             plugins: None,
             adopter: Default::default(),
         };

@@ -2,7 +2,7 @@
 //!
 //! * `sites`: the sites and their lines. `followers`: the services that follow clusters.
 //! * `forecast`: what would happen to the `lines`, to services that point to `nodes`, and at the providers.
-//! * `spares`, `provider_trial`: the evidence that other sites serve, and that records can be changed.
+//! * `spares`, `visits`, `provider_trial`: the evidence that other sites serve, and that records can be changed.
 //! * `evacuation`: takes a site out of service, and back. Steering's evaluator then moves the lines.
 //! * `verify`: waits until the name servers answer accordingly. `differences`: compares the result with the forecast.
 
@@ -19,6 +19,7 @@ mod spares;
 mod tests;
 mod verdicts;
 mod verify;
+mod visits;
 
 pub use site_traffic::SiteTraffic;
 pub use verdicts::SiteVerdicts;

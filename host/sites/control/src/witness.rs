@@ -16,6 +16,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::caller::{Attempt, HookCaller};
 use crate::catalogue::{Credentials, NamedDocument as _};
+use crate::listeners::{self, Listeners};
 use crate::progress::millis;
 use crate::resources::Fleet;
 use crate::store::SiteStore;
@@ -41,18 +42,26 @@ enum Batch {
     /// Those that bother a server of somebody else's.
     Foreign,
     Checks,
+    Visits,
     Nodes,
 }
 
 impl Batch {
-    const ALL: [Self; 4] = [Self::Members, Self::Foreign, Self::Checks, Self::Nodes];
+    const ALL: [Self; 5] = [Self::Members, Self::Foreign, Self::Checks, Self::Visits, Self::Nodes];
 
     fn of(trial: &Trial) -> Self {
         match trial {
             Trial::Member(_) => Self::Members,
-            Trial::Hook { .. } | Trial::Provider { .. } | Trial::Resource { .. } => Self::Foreign,
+            Trial::Hook { .. }
+            | Trial::Provider { .. }
+            | Trial::Resource { .. }
+            | Trial::Port { .. } => Self::Foreign,
             Trial::Check(_) | Trial::Unchecked { .. } => Self::Checks,
-            Trial::Commands { .. } | Trial::Link { .. } | Trial::Equality { .. } => Self::Nodes,
+            Trial::Visit(_) => Self::Visits,
+            Trial::Commands { .. }
+            | Trial::Link { .. }
+            | Trial::Disk { .. }
+            | Trial::Equality { .. } => Self::Nodes,
         }
     }
 }
@@ -68,14 +77,16 @@ struct Question {
 struct Testimony {
     /// In the order of the trials.
     findings: Vec<Finding>,
-    sentinel_port: Option<String>,
+    #[serde(flatten)]
+    listeners: Listeners,
 }
 
 /// What the members have said.
 pub(crate) struct Hearing {
     pub(crate) dependencies: Vec<Dependency>,
-    /// The address of each member's Sentinel port, if it has one. Those that have not answered are missing.
-    pub(crate) sentinel_ports: BTreeMap<MemberId, Option<String>>,
+    pub(crate) unknowable: Vec<Message>,
+    /// Members that have not answered are missing.
+    pub(crate) listeners: BTreeMap<MemberId, Listeners>,
 }
 
 /// A trial that has bothered a server of somebody else's.
@@ -92,7 +103,7 @@ pub(crate) struct Witness {
     pub(crate) data: Arc<dyn Data>,
     pub(crate) caller: HookCaller,
     pub(crate) fleet: Arc<Fleet>,
-    pub(crate) sentinel_port: Option<String>,
+    pub(crate) listeners: Listeners,
     pub(crate) remembered: Memory,
 }
 
@@ -102,7 +113,7 @@ pub(crate) struct Memory(Mutex<HashMap<Trial, Remembered>>);
 
 impl Witness {
     /// Has each of the `survivors` try all needs, but for those that this member's trial settles. The `others` only say
-    /// where their Sentinel port is.
+    /// where they listen.
     pub(crate) async fn hear(
         &self,
         needs: Vec<Need>,
@@ -110,9 +121,9 @@ impl Witness {
         others: &BTreeSet<MemberId>,
         effort: Effort,
     ) -> Hearing {
-        let own_id = self.store.member.id();
+        let (own_id, is_mixed) = (self.store.member.id(), !self.store.has_client_trials());
         let is_asked = |id: MemberId, trial: &Trial| match trial {
-            _ if trial.is_for_leader() => id == own_id,
+            _ if trial.is_for_leader() || is_mixed && trial.is_of_level_4() => id == own_id,
             _ => survivors.contains(&id),
         };
         let asked = BTreeSet::from_iter(survivors.union(others).copied().chain([own_id]));
@@ -132,16 +143,19 @@ impl Witness {
             heard.iter().map(|(id, it)| (*id, it.iter().flat_map(|it| &it.findings), silent(id))),
         );
         let (now_ms, mut dependencies) = (now_ms(), Vec::with_capacity(needs.len()));
+        let mut unknowable = Vec::new();
         for need in needs {
             let asked = each.iter_mut().filter(|it| is_asked(it.0, &need.trial));
             let findings = Vec::from_iter(
                 asked.map(|(id, all, silent)| (*id, all.next().unwrap_or(&*silent))),
             );
-            dependencies.push(need.judge(findings.into_iter(), now_ms));
+            match need.judge(findings.into_iter(), now_ms) {
+                Ok(dependency) => dependencies.push(dependency),
+                Err(what) => unknowable.push(what),
+            }
         }
-        let ports =
-            heard.iter().filter_map(|(id, it)| Some((*id, it.as_ref()?.sentinel_port.clone())));
-        Hearing { dependencies, sentinel_ports: ports.collect() }
+        let ports = heard.iter().filter_map(|(id, it)| Some((*id, it.as_ref()?.listeners.clone())));
+        Hearing { dependencies, unknowable, listeners: ports.collect() }
     }
 
     /// Whether a majority of the voters makes a trial now, and finds that it fails.
@@ -178,18 +192,19 @@ impl Witness {
     }
 
     async fn testify(&self, Question { trials, effort }: Question) -> Testimony {
-        let [members, foreign, checks, nodes] = Batch::ALL
+        let [members, foreign, checks, visits, nodes] = Batch::ALL
             .map(|batch| Vec::from_iter(trials.iter().filter(|it| Batch::of(it) == batch)));
         let parts = tokio::join!(
             join_all(Vec::from_iter(members.iter().map(|it| self.try_one(it, effort)))),
             self.try_sparingly(&foreign, effort),
             self.traffic.try_out(&checks, effort),
+            self.traffic.try_out(&visits, effort),
             self.data.try_out(&nodes, effort),
         );
-        let mut parts = <[Vec<Finding>; 4]>::from(parts).map(Vec::into_iter);
+        let mut parts = <[Vec<Finding>; 5]>::from(parts).map(Vec::into_iter);
         Testimony {
             findings: trials.iter().map_while(|it| parts[Batch::of(it) as usize].next()).collect(),
-            sentinel_port: self.sentinel_port.clone(),
+            listeners: self.listeners.clone(),
         }
     }
 
@@ -237,6 +252,15 @@ impl Witness {
                         ));
                     }
                 }
+            }
+            Trial::Port { owner: Some(owner), address, zone } => {
+                // The loopback of another machine cannot be tried.
+                let is_hidden =
+                    listeners::is_loopback(address) && !listeners::is_loopback(member.advertise());
+                return match *owner == member.id() || is_hidden {
+                    true => listeners::untriable(address),
+                    false => Box::pin(listeners::try_port(address, zone.as_deref())).await,
+                };
             }
             Trial::Resource { name, instance, .. } => {
                 return self.try_resource(name, instance).await;
@@ -319,8 +343,11 @@ fn effort_for(trial: &Trial, asked: Effort, last: Option<&Remembered>) -> Option
     };
     let (age, is_proven) = (last.at.elapsed(), last.finding.state == Proof::Proven);
     match (trial, asked) {
-        (Trial::Hook { .. } | Trial::Resource { .. }, Effort::Afresh | Effort::Full) => Some(asked),
-        (Trial::Hook { is_check: true, .. } | Trial::Resource { .. }, _) => {
+        (
+            Trial::Hook { .. } | Trial::Resource { .. } | Trial::Port { .. },
+            Effort::Afresh | Effort::Full,
+        ) => Some(asked),
+        (Trial::Hook { is_check: true, .. } | Trial::Resource { .. } | Trial::Port { .. }, _) => {
             (age >= REUSED_IF_FAILED).then_some(asked)
         }
         (_, Effort::Full) => {

@@ -1,4 +1,4 @@
-//! The secrets that hooks send.
+//! The secrets that hooks and health checks send.
 
 use http::{HeaderName, HeaderValue};
 use portolan_types::{Message, message};
@@ -23,9 +23,9 @@ const RESERVED_HEADERS: [&str; 6] =
 pub struct Credential {
     /// The name by which hooks refer to it.
     pub name: String,
-    /// The only server that gets it: `https://db.example.com:8008`.
+    /// The only server that gets it: `https://db.example.com:8008`. With `checks`, health checks may send it to any site instead.
     pub origin: String,
-    /// The name of the header. If left out, `Authorization`.
+    /// The name of the header. If left out, `Authorization`. For checks, `?token` names a query parameter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub header: Option<String>,
     /// The whole value of the header, such as `Bearer …`, in at most 8,192 bytes.
@@ -46,9 +46,41 @@ pub struct CredentialView {
 }
 
 impl Credential {
+    /// The origin of a credential for health checks. Those dial addresses that operators can change, so they get none of a hook's.
+    pub const CHECKS: &str = "checks";
+
+    /// The query parameter that carries the value, if no header does.
+    pub fn parameter(&self) -> Option<&str> {
+        self.header.as_deref().filter(|_| self.origin == Self::CHECKS)?.strip_prefix('?')
+    }
+
+    /// The checked name of what carries the value of a credential for checks.
+    fn carrier(&self) -> Result<String, SitesError> {
+        let Some(name) = self.parameter() else { return Ok(self.header()?.0.to_string()) };
+        for (at, text, most) in
+            [("header", name, MAX_HEADER_BYTES), ("value", self.value.as_str(), MAX_VALUE_BYTES)]
+        {
+            check_line(at, text, most)?;
+            if !text.bytes().all(|it| it.is_ascii_graphic() && !b"\"#&<>".contains(&it)) {
+                return Err(SitesError::invalid(
+                    at,
+                    message!("site-credential-not-encoded", "must be percent-encoded, as in a URL"),
+                ));
+            }
+        }
+        Ok(format!("?{name}"))
+    }
+
     /// Checks the values, and returns all but the secret in their usual spelling.
     pub fn check(&self) -> Result<CredentialView, SitesError> {
         check_name("name", &self.name)?;
+        if self.origin == Self::CHECKS {
+            return Ok(CredentialView {
+                name: self.name.clone(),
+                origin: self.origin.clone(),
+                header: self.carrier()?,
+            });
+        }
         let url = parse_url("origin", &self.origin)?;
         if url.path() != "/" || url.query().is_some() {
             return Err(SitesError::invalid(

@@ -4,14 +4,13 @@
 //! [`Finding`]s make a [`Dependency`] of each need. What nobody has tried is unproven.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
 use portolan_types::{MemberId, Message, message};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::forecast::{Risk, RiskKind};
-use crate::ports::ClusterName;
+use crate::trial::{Finding, Trial};
 
 /// Something that a recovery or a move depends on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -23,6 +22,9 @@ pub struct Dependency {
     pub subject: Message,
     /// Whether it holds.
     pub state: Proof,
+    /// What that state rests on. Left out if there is no evidence.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rests_on: Option<Grounds>,
     /// What was found, and what to do about it.
     pub message: Message,
     /// The members that have checked it.
@@ -45,6 +47,21 @@ pub enum Proof {
     Unproven,
     /// It was checked lately, and holds.
     Proven,
+}
+
+/// What the state of a dependency rests on, from weakest to strongest.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(rename = "SiteDependencyGrounds")]
+pub enum Grounds {
+    /// The operator has said so.
+    Stated,
+    /// It follows from a setting, or from what a server reports.
+    Read,
+    /// A member has tried it.
+    Tried,
 }
 
 /// The kind of a dependency.
@@ -103,9 +120,16 @@ impl Dependency {
             subject: subject.into(),
             state,
             message: message.into(),
+            rests_on: Some(Grounds::Read),
             checked_by: BTreeSet::new(),
             checked_ms: None,
         }
+    }
+
+    /// The same on other grounds.
+    #[must_use]
+    pub fn resting_on(self, grounds: Grounds) -> Self {
+        Self { rests_on: Some(grounds), ..self }
     }
 
     /// The same as a risk, unless it is proven. Risks have only the kinds that clients of 0.2.0 know.
@@ -166,163 +190,57 @@ pub struct Need {
     pub trial: Trial,
 }
 
-/// Something that a member tries.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Trial {
-    /// It asks another member.
-    Member(MemberId),
-    /// It connects to the server of a hook, and sends no request unless the hook is a check.
-    Hook {
-        /// The hook's name.
-        name: String,
-        revision: u64,
-        #[serde(default)]
-        is_check: bool,
-    },
-    /// It reads a name at a provider, and may write another.
-    Provider {
-        binding: String,
-        revision: u64,
-        /// One of its zones.
-        zone: String,
-        /// The name of a service there.
-        name: String,
-    },
-    /// It has the plugin of a site resource observe it, and looks whether an instance answers.
-    Resource {
-        /// The resource's name.
-        name: String,
-        revision: u64,
-        instance: String,
-    },
-    /// It runs the health check with this id.
-    Check(String),
-    /// It runs the check of one site at an address of another, which has none.
-    Unchecked {
-        /// The site without a check.
-        site: String,
-        address: IpAddr,
-        /// The site whose check is run, if one has a check that can be.
-        like: Option<String>,
-    },
-    /// It rehearses a failover.
-    Commands {
-        cluster: ClusterName,
-        /// The addresses of the nodes.
-        nodes: Vec<String>,
-        /// Whether it would have to begin that by itself.
-        is_automatic: bool,
-    },
-    /// It looks whether a replica gets its master's writes.
-    Link {
-        cluster: ClusterName,
-        /// The address of the replica.
-        node: String,
-    },
-    /// It compares a replica with its master.
-    Equality {
-        cluster: ClusterName,
-        /// The address of the replica.
-        node: String,
-        /// Whether that was the master before, so that only a lack of room speaks against it.
-        is_returning: bool,
-    },
-}
-
-impl Trial {
-    /// Whether its outcome is the same from any member, so that the leader's is enough.
-    pub fn is_for_leader(&self) -> bool {
-        matches!(self, Self::Link { .. } | Self::Equality { .. })
-    }
-
-    /// The cluster that it is about.
-    pub fn cluster(&self) -> Option<&str> {
-        match self {
-            Self::Commands { cluster, .. }
-            | Self::Link { cluster, .. }
-            | Self::Equality { cluster, .. } => Some(cluster),
-            _ => None,
-        }
-    }
-}
-
-/// How much is tried for a forecast.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Effort {
-    /// Only that for which there is no recent evidence.
-    Routine,
-    /// All but providers, as far as that is quick.
-    Afresh,
-    /// Providers, too, and with a write.
-    Full,
-}
-
-/// The outcome of a trial at one member.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Finding {
-    /// What it shows.
-    pub state: Proof,
-    /// Why it proves nothing, as a sentence.
-    #[serde(default, skip_serializing_if = "str::is_empty")]
-    pub reason: Message,
-    /// How long ago it was tried; none if it was not.
-    pub age_ms: Option<u64>,
-}
-
-impl Finding {
-    /// Of a trial that has just succeeded.
-    pub fn proven() -> Self {
-        Self::new(Proof::Proven, Message::default())
-    }
-
-    /// Of a trial that has just ended.
-    pub fn new(state: Proof, reason: Message) -> Self {
-        Self { state, reason, age_ms: Some(0) }
-    }
-
-    /// Of a trial that could not be made.
-    pub fn untried(reason: impl Into<Message>) -> Self {
-        Self { state: Proof::Unproven, reason: reason.into(), age_ms: None }
-    }
-
-    /// The same, found so long ago.
-    #[must_use]
-    pub fn aged(self, age_ms: u64) -> Self {
-        Self { age_ms: self.age_ms.map(|it| it + age_ms), ..self }
-    }
-}
-
 impl Need {
     /// What follows from the findings of all members that should have tried it. The worst of them counts.
+    /// If all have abstained, the error says what cannot be known.
     pub fn judge<'a>(
         self,
         findings: impl Iterator<Item = (MemberId, &'a Finding)> + Clone,
         now_ms: u64,
-    ) -> Dependency {
+    ) -> Result<Dependency, Message> {
+        if let Some((_, first)) =
+            findings.clone().next().filter(|_| findings.clone().all(|it| it.1.abstains))
+        {
+            return Err(first.reason.clone());
+        }
+        let findings = findings.filter(|it| !it.1.abstains);
         let worst = findings.clone().min_by_key(|(_, it)| it.state);
         let is_disputed =
             findings.clone().any(|(_, it)| Some(it.state) != worst.map(|it| it.1.state));
         // Clients may well reach a spare that one member does not.
-        let is_about_clients = matches!(self.trial, Trial::Check(_) | Trial::Unchecked { .. });
+        let is_about_clients = matches!(
+            self.trial,
+            Trial::Check(_) | Trial::Unchecked { .. } | Trial::Visit(_) | Trial::Port { .. }
+        );
         let (state, message) = match worst {
             None => (
                 Proof::Unproven,
                 message!("site-no-member-left-try", "no member is left to try it"),
             ),
-            Some((_, Finding { state: Proof::Proven, .. })) => (Proof::Proven, self.claim),
+            Some((_, Finding { state: Proof::Proven, reason, .. })) if reason.is_empty() => {
+                (Proof::Proven, self.claim)
+            }
             Some((id, Finding { state, reason, .. })) if is_disputed => (
                 if is_about_clients { Proof::Unproven } else { *state },
                 message!("site-tried-from-member", "{reason} (tried from member {id})"),
             ),
             Some((_, Finding { state, reason, .. })) => (*state, reason.clone()),
         };
+        let usual = if matches!(self.trial, Trial::Equality { .. }) {
+            Grounds::Read
+        } else {
+            Grounds::Tried
+        };
+        let rests_on = findings
+            .clone()
+            .filter_map(|(_, it)| it.age_ms.map(|_| it.rests_on.unwrap_or(usual)))
+            .min();
         let ages = findings.filter_map(|(id, it)| Some((id, it.age_ms?)));
-        Dependency {
+        Ok(Dependency {
+            rests_on,
             checked_by: ages.clone().map(|(id, _)| id).collect(),
             checked_ms: ages.map(|(_, age_ms)| now_ms.saturating_sub(age_ms)).min(),
             ..Dependency::new(self.kind, self.subject, state, message)
-        }
+        })
     }
 }

@@ -77,6 +77,9 @@ pub struct Forecast {
     /// What it also depends on, and Portolan cannot know.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unknowable: Vec<Message>,
+    /// For a loss: when the site was last evacuated without force, as far as the kept plans show. Milliseconds since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_evacuated_ms: Option<u64>,
 }
 
 impl Document for Forecast {}

@@ -1,7 +1,7 @@
 //! What is said and stored about whole sites. Nothing here does I/O.
 //!
 //! * `forecast`: what happens if a site dies, is evacuated, or returns.
-//! * `evidence`: what that depends on, and how it is proven. `addresses`: what stands at a site.
+//! * `evidence`, `trial`: what that depends on, and how it is proven. `addresses`: what stands at a site.
 //! * `plan`, `step`: an evacuation or a return, and how far it has come.
 //! * `hook`, `credential`, `window`: the operator's own steps, and schedules.
 //! * `resource`, `resource_state`: what a plugin moves with its site, and what is known of it.
@@ -23,6 +23,7 @@ mod ports;
 mod resource;
 mod resource_state;
 mod step;
+mod trial;
 mod view;
 mod window;
 mod words;
@@ -30,7 +31,7 @@ mod words;
 pub use addresses::{AddressBook, address_in};
 pub use credential::{Credential, CredentialView};
 pub use error::SitesError;
-pub use evidence::{Dependency, DependencyKind, Effort, Evidence, Finding, Need, Proof, Trial};
+pub use evidence::{Dependency, DependencyKind, Evidence, Grounds, Need, Proof};
 pub use forecast::{
     Forecast, LineMove, MasterMove, QuorumForecast, ResourceMove, Risk, RiskKind, Scenario,
     SiteChange,
@@ -52,6 +53,7 @@ pub use resource_state::{
     SiteInstance,
 };
 pub use step::{Phase, Step, StepKind, StepState, steps};
+pub use trial::{Effort, Finding, ServerPair, Trial};
 pub use view::{
     Evacuation, PlanView, Readiness, ServedLine, SiteNode, SiteView, SitesStatus, WindowView,
 };

@@ -16,9 +16,10 @@ use tokio_util::sync::CancellationToken;
 
 use crate::addresses::AddressBook;
 use crate::error::SitesError;
-use crate::evidence::{Effort, Evidence, Finding, Need, Trial};
+use crate::evidence::{Evidence, Need};
 use crate::forecast::{LineMove, MasterMove, QuorumForecast, Risk, Scenario};
 use crate::plan::Stall;
+use crate::trial::{Effort, Finding, Trial};
 use crate::view::{ServedLine, SiteNode};
 
 /// `namespace/name`. Where services follow a site resource, its name stands for a cluster with one shard.

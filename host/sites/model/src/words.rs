@@ -15,5 +15,5 @@ macro_rules! display_as_serialized {
 }
 
 display_as_serialized! {
-    DependencyKind Proof Direction InstanceRole LossRule Moment Occasion Order Phase PlanAction PlanState RiskKind SiteChange StepKind StepState WindowAction
+    DependencyKind Grounds Proof Direction InstanceRole LossRule Moment Occasion Order Phase PlanAction PlanState RiskKind SiteChange StepKind StepState WindowAction
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use portolan_tests::Site::West;
-use portolan_tests::{Client, ClusterClient, ClusterLoad, SqlWriter, query, resolve};
+use portolan_tests::{Client, ClusterClient, ClusterLoad, Flavour, SqlWriter, query, resolve};
 use tokio::time::{Instant, sleep};
 
 use super::super::{DB, WRITE_INTERVAL, WWW};
@@ -107,6 +107,7 @@ impl Clients {
         }
         self.write("third", self.patience).await?;
         self.read(self.patience).await?;
+        next_snapshot(world).await?;
         self.transact(world, if load.is_some() { Duration::ZERO } else { self.patience }).await?;
         if let Some(Load(load, sql)) = load {
             if let Some((writer, patroni)) = sql.zip(world.patroni.as_ref()) {
@@ -146,6 +147,22 @@ impl Clients {
     }
 }
 
+/// A master with snapshots refuses writes once one has failed.
+async fn next_snapshot(world: &World) -> Result<(), String> {
+    let node = &world.database.nodes[1];
+    if node.flavour() == Flavour::Kvrocks || node.config("save").await.is_empty() {
+        return Ok(());
+    }
+    node.try_call(&["BGSAVE"]).await?;
+    loop {
+        let info = node.try_call(&["INFO", "persistence"]).await?.text();
+        if info.contains("rdb_bgsave_in_progress:0") {
+            return info.contains("rdb_last_bgsave_status:ok").then_some(()).ok_or(info);
+        }
+        sleep(Duration::from_millis(100)).await;
+    }
+}
+
 fn value_of(key: &str) -> String {
     key.repeat(VALUE_BYTES / key.len())
 }
@@ -159,6 +176,7 @@ async fn visit(world: &World) -> Result<(), String> {
     if answers.is_empty() || answers.iter().any(|it| server.ip() != *it) {
         return Err(format!("the name servers answer {answers:?}"));
     }
+    world.web.serves(West).await?;
     let reply = Client::new(server.to_string()).send("GET", "/", &[], "").await?;
     (reply.body == West.code()).then_some(()).ok_or(reply.body)
 }

@@ -8,8 +8,9 @@ use portolan_tests::Site::{East, West};
 use portolan_tests::{Flavour, RedisServer, Resp, Rng};
 use tokio::time::timeout;
 
+use super::super::web::Setting;
 use super::pick;
-use super::world::{HOSTS, WITNESS, World};
+use super::world::{DNS_PORT, HOSTS, WITNESS, World};
 
 /// What a command is tried with. None of them is an address.
 const ARGUMENTS: [&[&str]; 8] = [
@@ -32,13 +33,20 @@ pub(super) async fn commit(world: &mut World, rng: &mut Rng) -> String {
         let nodes = &world.database.nodes;
         let index = if rng.below(3) > 0 { 1 } else { rng.below(nodes.len() as u64) as usize };
         let at = |act: String| format!("node {index}: {act}");
-        let act = match rng.below(12) {
+        let act = match rng.below(22) {
             0..5 => change_a_setting(&nodes[index], &world.network.address(HOSTS).to_string(), rng)
                 .await
                 .map(at),
             5 => deny_a_command(&nodes[index], rng).await.map(at),
             6 | 7 => run_a_command(&nodes[1], rng).await.map(|it| format!("node 1: {it}")),
             8..11 => Some(cut_a_link(world, rng)),
+            11..17 => {
+                let setting = *pick(rng, &Setting::ALL);
+                world.web.set(West, setting).await;
+                Some(format!("nginx in the west: {setting:?}"))
+            }
+            17..19 => Some(raise_a_firewall(world, rng)),
+            19..21 => fill_a_disk(world).await,
             _ => Some(stop_a_part(world, rng)),
         };
         if let Some(act) = act {
@@ -171,6 +179,31 @@ fn cut_a_link(world: &World, rng: &mut Rng) -> String {
             return format!("host {host} does not reach {name}");
         }
     }
+}
+
+/// Closes one kind of port in the west, and mostly at the witness too.
+fn raise_a_firewall(world: &World, rng: &mut Rng) -> String {
+    let (kind, hosts) = (rng.below(4) as usize, *pick(rng, &[&[1][..], &[1, 2], &[1, 2]]));
+    let closed = Vec::from_iter(hosts.iter().map(|&host: &u8| {
+        let sentinel: SocketAddr = world.sites.portolan.group.members[usize::from(host)]
+            .sentinel_address()
+            .to_string()
+            .parse()
+            .unwrap();
+        let port = [DNS_PORT, 443, sentinel.port(), world.database.nodes[1].port()][kind];
+        world.network.firewall(host, port);
+        (host, port)
+    }));
+    format!("firewalls close {closed:?}")
+}
+
+async fn fill_a_disk(world: &World) -> Option<String> {
+    for node in &world.database.nodes {
+        ask(node, &["CONFIG", "SET", "save", "3600 1"]).await?;
+    }
+    ask(&world.database.nodes[1], &["CONFIG", "SET", "dir", world.disk.as_ref()?.path().to_str()?])
+        .await?;
+    Some("node 1 has snapshots, and a full disk".to_owned())
 }
 
 fn stop_a_part(world: &mut World, rng: &mut Rng) -> String {

@@ -5,17 +5,18 @@ use std::sync::Arc;
 
 use portolan_tests::Site::{East, West};
 use portolan_tests::{
-    Database, Flavour, Network, Patroni, Port, PowerDns, PowerDnsOptions, RedisOptions, Rng, Setup,
-    TwoSites, eventually,
+    Database, Disk, Flavour, Network, Patroni, Port, PowerDns, PowerDnsOptions, RedisOptions, Rng,
+    Setup, TwoSites, eventually,
 };
 use serde_json::{Value, json};
 
+use super::super::web::WebServers;
 use super::super::{CONFIG, DB, WWW, ZONE, switch_off_the_east};
 use super::pick;
 
 pub(super) const HOSTS: u8 = 3;
 /// On all addresses of a member's own namespace.
-const DNS_PORT: u16 = 53;
+pub(super) const DNS_PORT: u16 = 53;
 pub(super) const WITNESS: usize = 2;
 
 #[derive(Debug, Clone, Copy)]
@@ -58,6 +59,9 @@ pub(super) struct World {
     pub(super) database: Database,
     pub(super) patroni: Option<Patroni>,
     pub(super) vendor: Option<PowerDns>,
+    pub(super) web: WebServers,
+    /// A full disk, to which the snapshots of a node can be sent.
+    pub(super) disk: Option<Disk>,
     pub(super) network: Arc<Network>,
     _ports: [Port; 2],
 }
@@ -66,6 +70,8 @@ impl World {
     /// Returns when the east is called safe.
     pub(super) async fn start(shape: Shape) -> Self {
         let (network, ports) = (Arc::new(Network::new(HOSTS)), [Port::reserve(), Port::reserve()]);
+        let (web, disk) =
+            (WebServers::start(&network).await, Disk::where_allowed(2 << 20).inspect(Disk::fill));
         let sites = TwoSites::start(Setup {
             config: format!("{CONFIG}\n[dns]\nlisten = \"0.0.0.0:{DNS_PORT}\""),
             network: Some(Arc::clone(&network)),
@@ -92,12 +98,16 @@ impl World {
             }
         };
         options.node_timeout_ms = 4_000;
+        if shape.flavour != Flavour::Kvrocks {
+            options = options.with("enable-protected-configs", "yes");
+        }
         let database = sites.database("db", &options.with_password("sesame"), shards).await;
         let mut patroni = None;
         if shape.has_postgres {
             sites.manage(patroni.insert(sites.patroni().await), DB).await;
         }
-        let world = Self { shape, sites, database, patroni, vendor, network, _ports: ports };
+        let world =
+            Self { shape, sites, database, patroni, web, disk, vendor, network, _ports: ports };
         world.sites.lead_from(if shape.is_led_from_the_east { East } else { West }).await;
         world.sites.resolves_to(world.name_servers()[0], WWW, East).await;
         world.sites.can_lose(East).await;

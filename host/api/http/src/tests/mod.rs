@@ -138,6 +138,7 @@ impl Daemon {
             data: Arc::new(SiteData::new(member.clone(), Arc::clone(&shards))),
             caller: HookCaller::new(None, Default::default()).unwrap(),
             sentinel_port: None,
+            dns_port: None,
             plugins: None,
             adopter: Default::default(),
         };

@@ -1,9 +1,15 @@
 //! Health checks, as flags.
 
+mod secrets;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use clap::Args;
+use percent_encoding::percent_decode_str;
 use reqwest::Url;
 use serde_json::{Map, Value, json};
 
+pub(super) use self::secrets::{seal_secrets, take_secrets};
 use crate::resource::Fields;
 
 /// The health check. It is replaced as a whole.
@@ -66,6 +72,11 @@ fn http(text: &str) -> Result<Value, String> {
     }
     if let Some(host) = url.host_str().filter(|_| !nameless) {
         check["host"] = host.into();
+    }
+    if !url.username().is_empty() || url.password().is_some() {
+        let login = format!("{}:{}", url.username(), url.password().unwrap_or_default());
+        let login = STANDARD.encode(Vec::from_iter(percent_decode_str(&login)));
+        check["headers"] = json!({"authorization": format!("Basic {login}")});
     }
     Ok(check)
 }

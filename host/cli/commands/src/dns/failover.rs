@@ -7,7 +7,7 @@ use portolan_types::mode::Mode;
 use serde_json::{Value, json};
 
 use super::attributes::AttributeFlags;
-use super::check::CheckFlags;
+use super::check::{CheckFlags, seal_secrets};
 use super::verify;
 use crate::table::labelled_table;
 use crate::{ClientError, Run, Session, resource};
@@ -15,7 +15,7 @@ use crate::{ClientError, Run, Session, resource};
 /// A name, and the servers that it shall point to.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "The check is a TCP connection to port 443, or to port 80 if more servers accept that, unless a flag \
+    after_help = "The check is the strongest of HTTPS, HTTP and TCP that the preferred server passes, unless a flag \
 names another. Run the command again to change the servers or the check."
 )]
 pub struct Failover {
@@ -69,6 +69,7 @@ impl Run for Failover {
             ("mode", self.mode.map(|it| json!(it))),
         ]);
         self.check.add_to(&mut spec);
+        seal_secrets(session, self.name.as_str(), &mut spec).await?;
         let is_unchecked = spec.get("check").is_some_and(Value::is_null);
         spec.insert("no_default_check".to_owned(), is_unchecked.into());
         session.query(adoption::fail_over(&spec), |it| text(&it, session.width())).await

@@ -12,7 +12,7 @@ use portolan_dns::{Family, LineCode, ServiceName};
 use portolan_lines::{NodeRole, Service, SiteChoice, Target};
 use serde_json::{Value, json};
 
-use super::check::CheckFlags;
+use super::check::{CheckFlags, seal_secrets};
 use super::joined;
 use super::service_changes::ServiceChanges;
 use super::service_policy::{PolicyFlags, Report, figures_table, status_text};
@@ -91,6 +91,7 @@ impl Run for ServiceCommand {
             Self::Set { name, changes, policy, check, file } => {
                 let mut changes = changes.fields(check);
                 changes.extend(policy.fields(session, &name).await?);
+                seal_secrets(session, name.as_str(), &mut changes).await?;
                 let given = SetArguments { file, changes, flags: "--zone, --record, --sites" };
                 resource::set::<ServiceResource>(session, name.as_str(), given, NoOptions {}).await
             }

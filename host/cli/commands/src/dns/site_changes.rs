@@ -27,6 +27,9 @@ pub struct SiteChanges {
     /// A name whose fixed records may go down with the site; the flags replace the whole list
     #[arg(long = "own-name", value_name = "NAME|none", value_delimiter = ',', value_parser = own_name)]
     own_names: Vec<Value>,
+    /// How its web servers may differ from those of other sites, by the ids that `portolan site check` shows; replaces the list
+    #[arg(long = "accept-differences", value_name = "ID,...|none", value_delimiter = ',')]
+    accepted_differences: Vec<String>,
     /// A line that it serves, with its priority (the lowest first); the flags replace the whole list, so give
     /// one for each line
     #[arg(long = "line", value_name = "LINE[:PRIORITY]|none", value_parser = line)]
@@ -82,6 +85,15 @@ impl SiteChanges {
             ("member", self.member),
             ("other_members", list(self.other_members)),
             ("own_names", list(self.own_names)),
+            (
+                "accepted_differences",
+                list(
+                    self.accepted_differences
+                        .into_iter()
+                        .map(|it| (it != "none").then_some(it).into())
+                        .collect(),
+                ),
+            ),
             ("lines", list(self.lines)),
             ("fallback", self.fallback),
             ("check_address", self.check_address),

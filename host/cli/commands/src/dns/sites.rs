@@ -9,7 +9,7 @@ use portolan_api_types::resource::{Force, NoOptions};
 use portolan_dns::SiteCode;
 use portolan_lines::{STANDARD_PRIORITY, SiteLine};
 
-use super::check::CheckFlags;
+use super::check::{CheckFlags, seal_secrets};
 use super::joined;
 use super::site_changes::SiteChanges;
 use crate::resource::{self, SetArguments};
@@ -104,8 +104,9 @@ impl Run for SiteChange {
     async fn run(self, session: &Session) -> Result<(), ClientError> {
         let (call, code, sentence) = match self {
             Self::Set { code, changes, check, file } => {
-                let given =
-                    SetArguments { file, changes: changes.fields(check), flags: "--line, --ipv4" };
+                let mut changes = changes.fields(check);
+                seal_secrets(session, code.as_str(), &mut changes).await?;
+                let given = SetArguments { file, changes, flags: "--line, --ipv4" };
                 let code = code.as_str();
                 return resource::set::<SiteResource>(session, code, given, NoOptions {}).await;
             }

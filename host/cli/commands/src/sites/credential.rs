@@ -42,10 +42,10 @@ pub enum CredentialCommand {
 /// The fields of a credential.
 #[derive(Debug, Args)]
 pub struct CredentialChanges {
-    /// The only server that gets it
-    #[arg(long, value_name = "https://HOST[:PORT]")]
+    /// The only server that gets it, or `checks` for a credential of health checks
+    #[arg(long, value_name = "https://HOST[:PORT]|checks")]
     origin: Option<String>,
-    /// The header that carries it [default: Authorization]
+    /// The header that carries it; for checks also a query parameter, as in ?token [default: Authorization]
     #[arg(long, value_name = "NAME")]
     header: Option<String>,
     /// The file with the whole value of the header, such as `Bearer TOKEN`; with -, stdin

@@ -7,7 +7,7 @@ use portolan_site_model::{
 };
 use portolan_types::{Joined as _, Message};
 
-use crate::session::table::{count, labelled_table, or_empty};
+use crate::session::table::{count, labelled_table, or_empty, time};
 use crate::sites::layout::{Layout, joined, paragraphs, span};
 
 /// How many dependencies are shown without `--all`.
@@ -20,8 +20,12 @@ pub(crate) fn loss(forecast: &Forecast, layout: Layout) -> String {
         risks if risks == forecast.unproven().count() => "its recovery is NOT PROVEN",
         _ => "NOT everything would recover",
     };
+    let evacuated = match forecast.last_evacuated_ms {
+        Some(at_ms) => format!("It was last evacuated at {}.", time(at_ms)),
+        None => "Only an evacuation proves everything, and none is on record.".to_owned(),
+    };
     paragraphs([
-        format!("If {} died now, {outcome}.", forecast.scenario.site),
+        format!("If {} died now, {outcome}.\n{evacuated}", forecast.scenario.site),
         effects(forecast, layout),
         unknowable(&forecast.unknowable),
     ])
@@ -121,6 +125,7 @@ fn dependencies<'a>(
             ("STATE", it.state.to_string()),
             ("DEPENDENCY", it.kind.to_string()),
             ("OF", it.subject.to_string()),
+            ("RESTS ON", or_empty(it.rests_on)),
             ("CHECKED BY", joined(it.checked_by.iter().map(|id| format!("#{id}")))),
             ("WHEN", or_empty(when)),
             ("FINDING", it.message.to_string()),
@@ -287,6 +292,7 @@ mod tests {
     fn a_loss_says_what_moves_how_long_it_takes_and_what_stays_down() {
         let expected = "\
 If sh died now, NOT everything would recover.
+Only an evacuation proves everything, and none is on record.
 
 Lines: clients keep the old answer for up to 66.2s
   ZONE    LINE  SERVICES              MOVES     DETECTION + PROVIDER + TTL
@@ -310,7 +316,7 @@ Would not recover:
         let mut forecast = forecast();
         let dependencies = json!([
             {"kind": "spare", "subject": "bj", "state": "unproven", "message": "nothing checks it", "checked_by": []},
-            {"kind": "commands", "subject": "shop/cache", "state": "proven", "message": "it obeys", "checked_by": [2, 3], "checked_ms": 1_000},
+            {"kind": "commands", "subject": "shop/cache", "state": "proven", "message": "it obeys", "rests_on": "tried", "checked_by": [2, 3], "checked_ms": 1_000},
         ]);
         forecast.dependencies = serde_json::from_value(dependencies).unwrap();
         forecast.risks = Vec::from_iter(forecast.dependencies[0].risk());
@@ -319,9 +325,9 @@ Would not recover:
         assert!(text.starts_with("If sh died now, its recovery is NOT PROVEN."), "{text}");
         let end = "\
 Depends on:
-  STATE     DEPENDENCY  OF          CHECKED BY  WHEN    FINDING
-  unproven  spare       bj                              nothing checks it
-  proven    commands    shop/cache  #2, #3      4s ago  it obeys
+  STATE     DEPENDENCY  OF          RESTS ON  CHECKED BY  WHEN    FINDING
+  unproven  spare       bj                                        nothing checks it
+  proven    commands    shop/cache  tried     #2, #3      4s ago  it obeys
 
 Portolan cannot know:
   the load";

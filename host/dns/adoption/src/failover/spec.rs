@@ -30,7 +30,7 @@ pub struct NameFailoverSpec {
     /// Attributes of its records at the provider, such as `proxied`. One that is left out stays as it is.
     #[serde(default, skip_serializing_if = "Attributes::is_empty")]
     pub attributes: Attributes,
-    /// The health check. Defaults to a TCP connection to port 443, or to port 80 if more servers accept that.
+    /// The health check. Defaults to the strongest of HTTPS, HTTP and TCP that the preferred server passes.
     #[serde(default)]
     pub check: Option<Check>,
     /// Whether there is no check if `check` is left out.

@@ -159,6 +159,7 @@ impl SitePool {
             member: None,
             other_members: Default::default(),
             own_names: Default::default(),
+            accepted_differences: Default::default(),
             lines: Vec::new(),
             fallback: None,
             addresses: BTreeMap::new(),

@@ -105,6 +105,7 @@ fn check_http(http: &HttpCheck) -> Result<(), InvalidField> {
     if let Some(text) = &http.body {
         check_body_text(text, http.method).map_err(|why| InvalidField::new("body", why))?;
     }
+    super::headers::validate(http)?;
     http.tls.as_ref().map_or(Ok(()), check_tls)
 }
 

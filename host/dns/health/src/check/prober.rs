@@ -22,6 +22,7 @@ mod dial;
 mod icmp;
 mod request;
 mod trust;
+mod visitor;
 
 /// What the operator of a member allows its probes, and how many may run at the same time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,6 +78,11 @@ impl Prober {
             reserved: options.probes_at_once / 2,
             private_networks: options.private_networks,
         })))
+    }
+
+    /// Whether this member's checks may reach an address.
+    pub fn may_reach(&self, address: IpAddr) -> bool {
+        self.0.private_networks.allows(address)
     }
 
     /// Why this member's configuration does not let it run a check.

@@ -1,5 +1,6 @@
 //! The definition of a health check: what is asked of a target, and how often.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use portolan_types::{Message, ToMessage, message};
@@ -65,6 +66,10 @@ pub struct HttpCheck {
     pub body: Option<String>,
     /// TLS, for https.
     pub tls: Option<TlsCheck>,
+    /// Further headers, which hold no secrets.
+    pub headers: BTreeMap<String, String>,
+    /// The names of the sealed credentials that are sent along.
+    pub credentials: Vec<String>,
 }
 
 /// The method of a request.
@@ -89,6 +94,30 @@ pub struct TlsCheck {
     /// second: only an operator decides that a late renewal takes a site down. Also applies with
     /// `danger_accept_any_certificate`.
     pub min_days: Option<u32>,
+}
+
+impl CheckKind {
+    /// The TCP port that it connects to.
+    pub fn port(&self) -> Option<u16> {
+        match self {
+            Self::Http(http) => Some(http.port),
+            Self::Tcp { port } | Self::Tls { port, .. } => Some(*port),
+            Self::Icmp | Self::Command { .. } => None,
+        }
+    }
+
+    /// The names of the credentials that it sends.
+    pub fn credentials(&self) -> &[String] {
+        match self {
+            Self::Http(http) => &http.credentials,
+            _ => &[],
+        }
+    }
+
+    /// Whether it sends headers or credentials of the operator's.
+    pub fn has_headers(&self) -> bool {
+        matches!(self, Self::Http(http) if !http.headers.is_empty() || !http.credentials.is_empty())
+    }
 }
 
 impl Check {
@@ -122,7 +151,10 @@ impl ToMessage for CheckKind {
         match self {
             Self::Http(http) => {
                 let scheme = if http.tls.is_some() { "https" } else { "http" };
-                Message::verbatim(format_args!("{scheme} :{} {}", http.port, http.path))
+                // A query may hold a token.
+                let (path, query) =
+                    http.path.split_once('?').map_or((http.path.as_str(), ""), |it| (it.0, "?…"));
+                Message::verbatim(format_args!("{scheme} :{} {path}{query}", http.port))
             }
             Self::Tcp { port } => Message::verbatim(format_args!("tcp :{port}")),
             Self::Tls { port, .. } => Message::verbatim(format_args!("tls :{port}")),

@@ -1,5 +1,6 @@
 //! The JSON of a check: one flat object, whose `type` decides which fields it may have.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use portolan_types::{Message, message};
@@ -31,6 +32,12 @@ pub(super) struct CheckSpec {
     status: Option<Vec<StatusRange>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     body: Option<String>,
+    /// Up to 16 further headers, without secrets.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    headers: Option<BTreeMap<String, String>>,
+    /// Up to 4 site credentials with the origin `checks`, which are sent along.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    credentials: Option<Vec<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     server_name: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -134,6 +141,8 @@ impl CheckSpec {
             method: self.method.take().unwrap_or(Method::Get),
             status: self.status.take().unwrap_or_else(|| vec![StatusRange::SUCCESS]),
             body: self.body.take(),
+            headers: self.headers.take().unwrap_or_default(),
+            credentials: self.credentials.take().unwrap_or_default(),
             tls,
         }
     }
@@ -158,6 +167,8 @@ impl CheckSpec {
             ("method", self.method.is_some()),
             ("status", self.status.is_some()),
             ("body", self.body.is_some()),
+            ("headers", self.headers.is_some()),
+            ("credentials", self.credentials.is_some()),
             ("server_name", self.server_name.is_some()),
             ("danger_accept_any_certificate", self.danger_accept_any_certificate.is_some()),
             ("min_days", self.min_days.is_some()),
@@ -197,6 +208,8 @@ impl CheckSpec {
         self.method = Some(http.method);
         self.status = Some(http.status);
         self.body = http.body;
+        self.headers = Some(http.headers).filter(|it| !it.is_empty());
+        self.credentials = Some(http.credentials).filter(|it| !it.is_empty());
         if let Some(tls) = http.tls {
             self.set_tls(tls);
         }

@@ -290,6 +290,11 @@ impl Services {
         self.check_sites(service, before).await?;
         check_hosts_of(&self.store, service).await?;
         check_level(&self.store.member, "update_only", service.update_only)?;
+        check_level(
+            &self.store.member,
+            "check.headers",
+            service.check.as_ref().is_some_and(|it| it.kind.has_headers()),
+        )?;
         check_level(&self.store.member, "attributes", !service.attributes.is_empty())?;
         if let Ok(name) = service.domain() {
             let key = RecordKey {

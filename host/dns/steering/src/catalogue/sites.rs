@@ -288,6 +288,16 @@ impl Sites {
         check_level(&self.store.member, "min_healthy", site.min_healthy.is_some())?;
         check_level(&self.store.member, "other_members", !site.other_members.is_empty())?;
         check_level(&self.store.member, "own_names", !site.own_names.is_empty())?;
+        check_level(
+            &self.store.member,
+            "accepted_differences",
+            !site.accepted_differences.is_empty(),
+        )?;
+        check_level(
+            &self.store.member,
+            "check.headers",
+            site.check.as_ref().is_some_and(|it| it.kind.has_headers()),
+        )?;
         let before = current.as_ref().map(|it| &it.document);
         let old_host = before.and_then(|it| it.host.as_ref());
         if site.host.is_some() && site.host.as_ref() != old_host {

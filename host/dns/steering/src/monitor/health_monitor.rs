@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use portolan_health::{Check, ProbeFailure, Probed, TargetState};
+use portolan_health::{Check, ProbeFailure, Probed, Prober, TargetState};
 use portolan_lines::targets::{Target, TargetId};
 use portolan_lines::{Service, Site, checks_at};
 use portolan_steering_store::{SteeringOptions, SteeringSnapshot, SteeringStore};
@@ -106,6 +106,11 @@ impl HealthMonitor {
         let mut members = MemberViews::default();
         members.poll(self).await;
         members.reports()
+    }
+
+    /// As [`Probes::visitor`].
+    pub fn visitor(&self) -> Option<&Prober> {
+        self.prober.visitor()
     }
 
     /// Probes a target once, beside its routine, and with all the time that its check allows.

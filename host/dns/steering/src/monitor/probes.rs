@@ -18,6 +18,11 @@ pub trait Probes: Send + Sync {
         timeout: Duration,
     ) -> Result<Probed, ProbeFailure>;
 
+    /// What visits real servers. A simulation has none.
+    fn visitor(&self) -> Option<&Prober> {
+        None
+    }
+
     /// As [`Prober::obstacle`].
     fn obstacle(&self, _address: IpAddr, _check: &Check) -> Option<Message> {
         None

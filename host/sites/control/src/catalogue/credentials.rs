@@ -1,4 +1,4 @@
-//! The secrets that hooks send, sealed with the cluster key.
+//! The secrets that hooks and health checks send, sealed with the cluster key.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -11,6 +11,7 @@ use portolan_types::{Document, message};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
+use super::check_credentials::check_unused;
 use super::{NamedDocument, all_hooks, delete, find, put, view};
 use crate::sites::Sites;
 use crate::store::{SPACE, SiteStore};
@@ -49,6 +50,11 @@ impl From<SealedCredential> for CredentialView {
 }
 
 impl SealedCredential {
+    pub(super) fn unsealed(self, key: &ClusterKey) -> Option<Credential> {
+        let (value, CredentialView { name, origin, header }) = (self.open(key)?, self.shown);
+        Some(Credential { name, origin, header: Some(header), value })
+    }
+
     fn open(&self, key: &ClusterKey) -> Option<Zeroizing<String>> {
         let sealed = STANDARD.decode(&self.sealed_value).ok()?;
         let plain = key.open(&Self::key(&self.shown.name), &sealed).ok()?;
@@ -81,14 +87,12 @@ impl Credentials<'_> {
     /// One credential with its value, which must reach no reply.
     pub async fn open(&self, name: &str) -> Result<Credential, SitesError> {
         let sealed = find::<SealedCredential>(self.0, name).await?.document;
-        let value = sealed.open(&self.key()?).ok_or_else(|| {
+        sealed.unsealed(&self.key()?).ok_or_else(|| {
             SitesError::Conflict(message!(
                 "site-credential-sealed-another-cluster-key",
                 "the credential {name} is sealed with another cluster key: set it again"
             ))
-        })?;
-        let CredentialView { name, origin, header } = sealed.shown;
-        Ok(Credential { name, origin, header: Some(header), value })
+        })
     }
 
     /// The credential that a call names. It is an error if that is for another server.
@@ -118,6 +122,15 @@ impl Credentials<'_> {
         if_match: Option<Revision>,
     ) -> Result<Stored<CredentialView>, SitesError> {
         let (shown, key) = (credential.check()?, self.key()?);
+        if shown.origin != Credential::CHECKS {
+            check_unused(&self.0.member, &shown.name).await?;
+        } else if !self.0.has_client_trials() {
+            return Err(SitesError::Conflict(message!(
+                "dns-needs-release-all-members",
+                "`{field}` needs this release on all members; finish the upgrade, and try again",
+                field = "origin: checks"
+            )));
+        }
         let stored = put(self.0, &shown.name, if_match, |before: Option<&SealedCredential>| {
             let sealed_value =
                 match before.filter(|it| it.open(&key).as_ref() == Some(&credential.value)) {
@@ -131,7 +144,7 @@ impl Credentials<'_> {
         stored.await.map(view)
     }
 
-    /// Deletes a credential that no hook names.
+    /// Deletes a credential that no hook and no check names.
     pub async fn delete(&self, name: &str, if_match: Option<Revision>) -> Result<(), SitesError> {
         for hook in all_hooks(self.0).await? {
             if hook.call.is_some_and(|it| it.credential.as_deref() == Some(name)) {
@@ -142,6 +155,7 @@ impl Credentials<'_> {
                 )));
             }
         }
+        check_unused(&self.0.member, name).await?;
         delete::<SealedCredential>(self.0, name, if_match).await
     }
 

@@ -3,13 +3,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use portolan_shards::{Cluster, ClusterRef, Link, Node, Rehearsal, Severity, ShardOutlook, Shards};
-use portolan_site_model::{
-    Dependency, DependencyKind, Effort, Evidence, Finding, Need, Proof, Scenario, SiteChange, Trial,
+use futures_util::future::join_all;
+use portolan_shards::{
+    Cluster, ClusterRef, DiskRoom, Link, Node, Rehearsal, Severity, ShardOutlook, Shards,
 };
-use portolan_types::{Message, message};
+use portolan_site_model::{
+    Dependency, DependencyKind, Effort, Evidence, Finding, Grounds, Need, Proof, Scenario,
+    SiteChange, Trial,
+};
+use portolan_types::{Joined as _, Message, message};
 
 use crate::data::clusters::{SitedClusters, shard_name};
+
+/// How many disks one question may have tried.
+const DISKS_AT_ONCE: usize = 64;
 
 /// Adds what the shards of a cluster depend on.
 pub(crate) fn add(
@@ -17,6 +24,7 @@ pub(crate) fn add(
     (cluster_ref, cluster): (&ClusterRef, &Cluster),
     scenario: &Scenario,
     outlooks: &[ShardOutlook],
+    effort: Effort,
 ) {
     let (name, change) = (cluster_ref.to_string(), scenario.change);
     let is_needed = |node: &&Node| {
@@ -82,6 +90,18 @@ pub(crate) fn add(
                 is_returning: change == SiteChange::Return,
             },
         }));
+        if effort > Effort::Routine {
+            evidence.needs.extend(nodes.iter().filter(could_succeed).map(|node| Need {
+                kind: DependencyKind::Failover,
+                subject: subject.clone(),
+                claim: message!(
+                    "site-disk-has-room",
+                    "the disk of {addr} has room",
+                    addr = node.addr
+                ),
+                trial: Trial::Disk { cluster: name.clone(), node: node.addr.to_string() },
+            }));
+        }
         evidence.needs.push(commands(subject, nodes));
     }
     // The other nodes of Kvrocks send clients to the old master until they are told of the new one.
@@ -127,7 +147,49 @@ pub(crate) async fn try_out(
             "its nodes have not answered a trial lately: ask again"
         ))
     };
-    trials.iter().map(|it| finding(it).unwrap_or_else(untried)).collect()
+    let mut findings = Vec::from_iter(trials.iter().map(|it| finding(it).unwrap_or_else(untried)));
+    let disks = trials.iter().zip(&mut findings).filter_map(|(trial, finding)| {
+        let Trial::Disk { cluster, node } = trial else { return None };
+        let cluster = asked[named.binary_search_by_key(&cluster.as_str(), |it| it.0).ok()?].1;
+        Some((trial.cluster()?, cluster, cluster.find_node(node).ok()?.1, finding))
+    });
+    let tried = Vec::from_iter(disks.enumerate().map(
+        |(index, (name, cluster, node, finding))| async move {
+            let room = if index < DISKS_AT_ONCE {
+                shards.inventory.try_disk(cluster, node).await
+            } else {
+                DiskRoom::Unknown
+            };
+            *finding = of_disk(name, node, room);
+        },
+    ));
+    join_all(tried).await;
+    findings
+}
+
+fn of_disk(cluster: &str, node: &Node, room: DiskRoom) -> Finding {
+    let addr = &node.addr;
+    match room {
+        DiskRoom::Enough => Finding::proven(),
+        DiskRoom::Unneeded => Finding {
+            rests_on: Some(Grounds::Read),
+            ..Finding::new(
+                Proof::Proven,
+                message!("site-disk-unneeded", "{addr} writes no data to its disk"),
+            )
+        },
+        DiskRoom::Lacking => Finding::new(
+            Proof::Failed,
+            message!(
+                "site-disk-full",
+                "the disk of {addr} is full or cannot be written, so as a master it could not store writes"
+            ),
+        ),
+        DiskRoom::Unknown => Finding::unknowable(message!(
+            "site-disk-unknown",
+            "how much room the disks of the replicas of {cluster} have left"
+        )),
+    }
 }
 
 /// None if the rehearsal does not tell.
@@ -165,9 +227,19 @@ fn judge(
             Link::Broken(text) => about(addr, Proof::Failed, text),
         },
         Trial::Equality { cluster: name, node: addr, is_returning } => {
-            let all = Vec::from_iter(rehearsal.comparison_of(&node(addr)?.id)?.unaccepted(cluster));
+            let comparison = rehearsal.comparison_of(&node(addr)?.id)?;
+            let all = Vec::from_iter(comparison.unaccepted(cluster));
             let Some(worst) = all.first() else {
-                return Some(Finding::proven());
+                let accepted =
+                    Vec::from_iter(comparison.differences.iter().map(|it| it.text.clone()));
+                return Some(match accepted.is_empty() {
+                    true => Finding::proven(),
+                    false => Finding::accepted(message!(
+                        "site-difference-accepted",
+                        "{addr} {differences}; you have accepted that",
+                        differences = accepted.joined("; ")
+                    )),
+                });
             };
             if worst.severity == Severity::NoRoom {
                 return Some(about(addr, Proof::Failed, &worst.text));
@@ -176,7 +248,10 @@ fn judge(
             let names =
                 Vec::from_iter(accepted.chain(all.iter().map(|it| &it.name)).map(String::as_str))
                     .join(",");
-            let (difference, differs) = (&worst.text, worst.severity == Severity::Differs);
+            let (difference, differs) = (
+                Vec::from_iter(all.iter().map(|it| it.text.clone())).joined("; "),
+                worst.severity == Severity::Differs,
+            );
             let reason = message!(
                 "site-if-no-harm-accept-portolan",
                 "{addr} {difference}; if that does no harm, accept it with `portolan cluster set {name} --accept-differences {names}`"

@@ -66,7 +66,7 @@ pub(crate) async fn forecast(
         }
         let outlooks = outlooks.unwrap_or_default();
         add(&mut forecast, cluster_ref, cluster, &outlooks);
-        evidence::add(&mut forecast.evidence, (cluster_ref, cluster), scenario, &outlooks);
+        evidence::add(&mut forecast.evidence, (cluster_ref, cluster), scenario, &outlooks, effort);
     }
     if matches!(scenario.change, SiteChange::Loss | SiteChange::Evacuation) {
         add_what_stays(&mut forecast, clusters, book, site);

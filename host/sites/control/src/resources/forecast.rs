@@ -5,9 +5,9 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, stream};
 use portolan_sandbox::resource::{self as wit, Assessment};
 use portolan_site_model::{
-    AddressBook, DataForecast, Dependency, DependencyKind, Effort, Evidence, Instance, LossRule,
-    MasterMove, Need, Proof, QuorumForecast, ResourceMove, ResourceState, ResourceView, Scenario,
-    SiteChange, SitesError, Trial, is_same_site,
+    AddressBook, DataForecast, Dependency, DependencyKind, Effort, Evidence, Grounds, Instance,
+    LossRule, MasterMove, Need, Proof, QuorumForecast, ResourceMove, ResourceState, ResourceView,
+    Scenario, SiteChange, SitesError, Trial, is_same_site,
 };
 use portolan_types::{Message, ToMessage as _, message};
 use tokio::time::{Instant, timeout_at};
@@ -73,6 +73,7 @@ pub(crate) async fn add(
     for (name, Outlook { evidence, moved, site }) in outlooks {
         data.evidence.decided.extend(evidence.decided);
         data.evidence.needs.extend(evidence.needs);
+        data.evidence.unknowable.extend(evidence.unknowable);
         data.sites.extend(site.map(|site| (name.clone(), [site].into())));
         data.masters.extend(moved.iter().map(|it| MasterMove {
             cluster: name.clone(),
@@ -153,6 +154,14 @@ pub(super) fn cannot_fence() -> Message {
     )
 }
 
+/// A plugin marks a finding that it has not tried by the end of its topic.
+fn grounds_of(topic: &str) -> (&str, Grounds) {
+    let mut marks = [(" (stated)", Grounds::Stated), (" (read)", Grounds::Read)].into_iter();
+    marks
+        .find_map(|(mark, grounds)| Some((topic.strip_suffix(mark)?, grounds)))
+        .unwrap_or((topic, Grounds::Tried))
+}
+
 impl Outlook {
     fn note(&mut self, subject: &str, state: Proof, message: Message) {
         self.evidence.decided.push(Dependency::new(
@@ -218,10 +227,14 @@ impl Outlook {
                 wit::Proof::Failed => Proof::Failed,
                 wit::Proof::Unproven => Proof::Unproven,
             };
-            self.note(
-                &format!("{name}: {}", finding.topic),
-                state,
+            let (topic, grounds) = grounds_of(&finding.topic);
+            let (subject, reason) = (
+                Message::verbatim(format_args!("{name}: {topic}")),
                 Message::verbatim(&finding.reason),
+            );
+            self.evidence.decided.push(
+                Dependency::new(DependencyKind::Resource, subject, state, reason)
+                    .resting_on(grounds),
             );
         }
         if stays {
@@ -231,6 +244,7 @@ impl Outlook {
             view.resource.check_managed()?;
         }
         self.check_place(name, target, (book, site), scenario.change != SiteChange::Return);
+        self.evidence.unknowable.push(message!("site-resource-login", "whether applications can reach {name} at {target} and log in there, and whether its disk has room", target = target.label()));
         self.evidence.needs.push(Need {
             kind: DependencyKind::Resource,
             subject: Message::verbatim(name),

@@ -1,6 +1,7 @@
 //! The forecast for DNS: which `lines` move, by the group or by `survivors`, and whether the `providers` would make
 //! the changes. `outcome` collects what is found. Fixed `records` stay, and services have `objectives`.
 
+mod aliases;
 pub(crate) mod lines;
 mod objectives;
 pub(crate) mod outcome;
@@ -11,6 +12,7 @@ mod survivors;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use portolan_dns::{Family, LineCode};
@@ -30,6 +32,8 @@ use crate::traffic::{nodes, spares};
 
 /// How long the moves of lines are used again while nothing but the time changes.
 const REUSED_MS: u64 = 60_000;
+/// How often, and how many times, a forecast looks for missing verdicts.
+const FIRST_VERDICTS: (Duration, u32) = (Duration::from_millis(250), 20);
 
 pub(crate) struct TrafficForecaster {
     steering: Arc<Steering>,
@@ -50,6 +54,9 @@ impl TrafficForecaster {
         effort: Effort,
     ) -> Result<TrafficForecast, SteeringError> {
         let steering = &*self.steering;
+        if effort > Effort::Routine {
+            await_first_verdicts(steering).await?;
+        }
         let snapshot = steering.store.current_snapshot().await?;
         if let Err(error) = snapshot.check_readable() {
             let risks = vec![Risk::new(
@@ -91,7 +98,7 @@ impl TrafficForecaster {
             .line_moves(&outcome, (change != SiteChange::Return).then_some(&values))
             .await?;
         let mut evidence =
-            Evidence { needs: spares::needs(&snapshot, &lines), ..Evidence::default() };
+            Evidence { needs: spares::needs(steering, &snapshot, &lines), ..Evidence::default() };
         let mut risks = providers.risks(&outcome, scenario, &mut evidence).await?;
         risks.append(&mut outcome.risks);
         if change == SiteChange::Loss {
@@ -118,7 +125,8 @@ impl TrafficForecaster {
             .site(site)
             .filter(|_| matches!(change, SiteChange::Loss | SiteChange::Evacuation))
         {
-            evidence.decided.extend(records::dependencies(steering, site, &values).await?);
+            Box::pin(records::add(steering, site, &values, effort, &mut evidence)).await?;
+            evidence.decided.extend(aliases::spares_at(&snapshot, site, &lines));
         }
         if !lines.is_empty() {
             evidence.unknowable.extend([
@@ -144,6 +152,22 @@ impl TrafficForecaster {
         self.last.lock().insert(site, (assumed, outcome.clone()));
         Ok(outcome)
     }
+}
+
+/// Waits some seconds for the verdicts on checks that were set a moment ago. Without them, a healthy spare would not count.
+async fn await_first_verdicts(steering: &Steering) -> Result<(), SteeringError> {
+    let (pause, looks) = FIRST_VERDICTS;
+    for _ in 0..looks {
+        let snapshot = steering.store.current_snapshot().await?;
+        let age = Duration::from_millis(now_ms().saturating_sub(snapshot.last_arrival_ms));
+        if age > pause * looks
+            || snapshot.purposes().keys().all(|it| snapshot.verdict(it).is_some())
+        {
+            break;
+        }
+        tokio::time::sleep(pause).await;
+    }
+    Ok(())
 }
 
 /// A service that points to nodes, with all nodes of its shards.

@@ -10,12 +10,15 @@ use portolan_consensus::documents::DocumentError;
 use portolan_site_model::{
     AddressBook, ClusterName, DataForecast, DataSites, Effort, Finding, Followers, LineMove, Need,
     QuorumForecast, Scenario, Services, SitesError, Traffic, TrafficForecast, TrafficSite, Trial,
+    address_in,
 };
 use portolan_steering::{Steering, SteeringError};
 use portolan_types::{ErrorKind, Message, ToMessage as _};
 
+use crate::listeners;
 use crate::traffic::followers::FollowerCache;
 use crate::traffic::forecast::TrafficForecaster;
+use crate::traffic::visits::Visits;
 use crate::traffic::{differences, evacuation, followers, provider_trial, sites, spares, verify};
 
 /// DNS steering, as evacuations and forecasts use it.
@@ -24,6 +27,7 @@ pub struct SiteTraffic {
     steering: Arc<Steering>,
     forecaster: Arc<TrafficForecaster>,
     followers: Arc<FollowerCache>,
+    visits: Arc<Visits>,
 }
 
 impl SiteTraffic {
@@ -32,6 +36,7 @@ impl SiteTraffic {
         Self {
             forecaster: Arc::new(TrafficForecaster::new(Arc::clone(&steering))),
             followers: Arc::default(),
+            visits: Arc::default(),
             steering,
         }
     }
@@ -66,6 +71,21 @@ impl Traffic for SiteTraffic {
                     .await,
                 ]
             }
+            [Trial::Port { address, zone, .. }] => {
+                let is_allowed = self
+                    .steering
+                    .health
+                    .visitor()
+                    .zip(address_in(address))
+                    .is_some_and(|(visitor, it)| visitor.may_reach(it));
+                let is_hidden = listeners::is_loopback(address)
+                    && !listeners::is_loopback(self.steering.member().advertise());
+                vec![match is_allowed && !is_hidden {
+                    true => listeners::try_port(address, zone.as_deref()).await,
+                    false => listeners::untriable(address),
+                }]
+            }
+            [Trial::Visit(_), ..] => self.visits.try_out(&self.steering, trials, effort).await,
             checks => {
                 let snapshot = self.steering.store.current_snapshot().await;
                 spares::try_out(&self.steering, &snapshot.unwrap_or_default(), checks, effort).await
@@ -75,7 +95,7 @@ impl Traffic for SiteTraffic {
 
     async fn spares(&self, moves: &[LineMove]) -> Result<Vec<Need>, SitesError> {
         let snapshot = self.steering.store.current_snapshot().await;
-        Ok(spares::needs(&snapshot.map_err(sites_error)?, moves))
+        Ok(spares::needs(&self.steering, &snapshot.map_err(sites_error)?, moves))
     }
 
     async fn lingering(&self, site: &str) -> Result<Duration, SitesError> {

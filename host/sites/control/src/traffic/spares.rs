@@ -16,8 +16,12 @@ use portolan_types::{Message, message, now_ms};
 /// How many checks one question may have this member run. For the others, their last results count.
 const CHECKS_AT_ONCE: usize = 64;
 
-/// One need for each check at each address that these moves lead clients to, and one for each such site without a check.
-pub(crate) fn needs(snapshot: &SteeringSnapshot, moves: &[LineMove]) -> Vec<Need> {
+/// One need for each check at each address that these moves lead clients to, one for each such site without a check, and the visits.
+pub(crate) fn needs(
+    steering: &Steering,
+    snapshot: &SteeringSnapshot,
+    moves: &[LineMove],
+) -> Vec<Need> {
     let addresses = snapshot.addresses();
     let health = SnapshotHealth::new(snapshot, &addresses, now_ms());
     let (mut needs, mut known) = (Vec::new(), BTreeSet::new());
@@ -55,11 +59,14 @@ pub(crate) fn needs(snapshot: &SteeringSnapshot, moves: &[LineMove]) -> Vec<Need
         claim: message!("site-check-passes", "the check {target} passes"),
         trial: Trial::Check(id.0),
     }));
+    if steering.health.visitor().is_some() {
+        needs.extend(super::visits::needs(&health, moves));
+    }
     needs
 }
 
 /// Records leave out the addresses that are down, unless all are.
-fn served(
+pub(super) fn served(
     health: &SnapshotHealth<'_>,
     service: &Service,
     site: &Site,

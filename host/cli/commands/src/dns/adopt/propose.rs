@@ -6,7 +6,7 @@ use portolan_dns::{ServiceName, SiteCode, ZoneName};
 use serde_json::{Value, json};
 
 use super::existing::PageFlags;
-use crate::dns::check::CheckFlags;
+use crate::dns::check::{CheckFlags, seal_secrets, take_secrets};
 use crate::dns::joined;
 use crate::resource::Fields;
 use crate::table::table;
@@ -55,6 +55,11 @@ impl Run for Propose {
         };
         let mut choices = Fields::new();
         self.check.add_to(&mut choices);
+        if self.accept {
+            seal_secrets(session, &format!("{name}.{}", self.zone), &mut choices).await?;
+        } else {
+            choices.get_mut("check").map(take_secrets);
+        }
         if choices.get("check").is_some_and(Value::is_null) {
             choices.insert("no_default_check".to_owned(), true.into());
         }

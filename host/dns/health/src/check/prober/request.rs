@@ -20,10 +20,10 @@ use crate::check::probe::ProbeFailure;
 use crate::check::spec::{HttpCheck, Method};
 
 /// How much of a body is read. Bytes.
-const MAX_BODY: usize = 64 * 1024;
+pub(super) const MAX_BODY: usize = 64 * 1024;
 /// How much of an answer's head is read. Bytes.
 const MAX_HEAD: usize = 64 * 1024;
-const AGENT: &str = concat!("portolan/", env!("CARGO_PKG_VERSION"));
+pub(super) const AGENT: &str = concat!("portolan/", env!("CARGO_PKG_VERSION"));
 
 pub(super) async fn ask(
     trust: &Trust,
@@ -33,12 +33,12 @@ pub(super) async fn ask(
     let request = request(address, check)?;
     let stream = connect(address, check.port).await?;
     match &check.tls {
-        None => exchange(stream, request, check).await,
+        None => exchange(stream, request, |it| judge(it, check)).await,
         Some(tls) => {
             let host = check.host.as_deref().and_then(bare_host);
             let stream =
                 trust.handshake(stream, address, tls, host.as_deref(), &[b"http/1.1"]).await?;
-            exchange(stream, request, check).await
+            exchange(stream, request, |it| judge(it, check)).await
         }
     }
 }
@@ -49,13 +49,19 @@ fn request(address: IpAddr, check: &HttpCheck) -> Result<Request<Empty<Bytes>>, 
         Method::Head => http::Method::HEAD,
     };
     let host = check.host.clone().unwrap_or_else(|| authority(address, check));
-    Request::builder()
-        .method(method)
-        .uri(&check.path)
-        .header(HOST, host)
-        .header(USER_AGENT, AGENT)
-        .header(ACCEPT, "*/*")
-        .header(CONNECTION, "close")
+    let is_free = |name: &http::HeaderName| {
+        !check.headers.keys().any(|it| it.eq_ignore_ascii_case(name.as_str()))
+    };
+    let mut builder = Request::builder().method(method).uri(&check.path).header(HOST, host);
+    for (name, value) in [(USER_AGENT, AGENT), (ACCEPT, "*/*"), (CONNECTION, "close")] {
+        if is_free(&name) {
+            builder = builder.header(name, value);
+        }
+    }
+    check
+        .headers
+        .iter()
+        .fold(builder, |builder, (name, value)| builder.header(name, value))
         .body(Empty::new())
         .map_err(|error| {
             ProbeFailure::Unable(message!("check-cannot-be", "the check cannot be asked: {error}"))
@@ -81,11 +87,11 @@ fn bare_host(host: &str) -> Option<String> {
     Some(bare.to_owned())
 }
 
-async fn exchange<S: AsyncRead + AsyncWrite + Unpin>(
-    stream: S,
+pub(super) async fn exchange<T, F: Future<Output = Result<T, ProbeFailure>>>(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
     request: Request<Empty<Bytes>>,
-    check: &HttpCheck,
-) -> Result<(), ProbeFailure> {
+    read: impl FnOnce(http::Response<Incoming>) -> F,
+) -> Result<T, ProbeFailure> {
     let (mut sender, connection) = http1::Builder::new()
         .max_buf_size(MAX_HEAD)
         .handshake(TokioIo::new(stream))
@@ -93,7 +99,7 @@ async fn exchange<S: AsyncRead + AsyncWrite + Unpin>(
         .map_err(|error| broken(&error))?;
     let answer = async {
         let response = sender.send_request(request).await.map_err(|error| broken(&error))?;
-        judge(response, check).await
+        read(response).await
     };
     tokio::pin!(answer);
     // The connection makes progress only while it is polled. It may end before its last bytes are checked.

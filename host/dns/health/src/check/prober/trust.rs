@@ -30,12 +30,16 @@ pub(super) struct Trust {
     verified: Result<ClientConfig, Message>,
     /// Accepts any certificate.
     anybody: ClientConfig,
+    /// The verifier of `verified`.
+    pub(super) verifier: Option<Arc<dyn ServerCertVerifier>>,
 }
 
 impl Trust {
     pub(super) fn new(extra_ca_file: Option<&Path>) -> Result<Self, ProbeSetupError> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let verified = match public_verifier(extra_ca_file) {
+        let found = public_verifier(extra_ca_file);
+        let verifier = found.as_ref().ok().cloned();
+        let verified = match found {
             Ok(verifier) => Ok(config(&provider, verifier)?),
             Err(RootsError::System(error)) => Err(Message::verbatim(error)),
             Err(error) => {
@@ -46,7 +50,7 @@ impl Trust {
             }
         };
         let anybody = config(&provider, Arc::new(AcceptAnyCertificate(provider.clone())))?;
-        Ok(Self { verified, anybody })
+        Ok(Self { verified, anybody, verifier })
     }
 
     /// Makes the handshake. `named` is the server's name if the check does not give one.

@@ -1,13 +1,14 @@
 //! Whether the providers would make the changes of a scenario, and how long clients keep the old answers.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use portolan_consensus::Consistency::Stale;
 use portolan_dns::{BindingName, Caps, DnsProvider as _, DomainName, ServiceName, ZoneName};
 use portolan_site_model::{
     Dependency, DependencyKind, Effort, Evidence, LineMove, Need, Proof, Risk, RiskKind, Scenario,
-    SiteChange, Trial,
+    SiteChange, Trial, address_in,
 };
 use portolan_steering::connections::ProviderCalls;
 use portolan_steering::{RecordTroubleKind, Steering, SteeringError, ZoneState, holds_addresses};
@@ -17,8 +18,10 @@ use portolan_steering_store::{
 use portolan_types::{MemberId, Message, ToMessage as _, message};
 
 use super::outcome::{MoveKind, Outcome};
+use crate::listeners;
 use crate::traffic::sites::{PlaceValues, address_book};
 
+const DNS_PORT: u16 = 53;
 /// A quota is too small if the last change has to wait longer for it.
 const LONGEST_WAIT: Duration = Duration::from_secs(30);
 /// A provider that takes more changes in a call sends them in one request. Others may need a request for each.
@@ -321,6 +324,15 @@ impl<'a> Providers<'a> {
                 Proof::Failed,
                 message,
             ));
+        }
+        if scenario.change == SiteChange::Loss {
+            let left = servers.iter().filter(|it| !is_lost(it));
+            let left = left.filter_map(|it| {
+                it.parse().ok().or(address_in(it).map(|it| SocketAddr::new(it, DNS_PORT)))
+            });
+            evidence.needs.extend(
+                left.map(|it| listeners::name_server(None, it.to_string(), copy.zone.as_str())),
+            );
         }
         let mut services = changes.moves.iter().flat_map(|it| it.1);
         evidence.needs.extend(services.find_map(|it| self.domain(it)).map(|domain| Need {

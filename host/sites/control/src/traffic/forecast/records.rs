@@ -7,20 +7,23 @@ use portolan_consensus::Space;
 use portolan_consensus::documents::decode;
 use portolan_dns::{Desired, DomainName, ZoneName};
 use portolan_lines::Site;
-use portolan_site_model::{Dependency, DependencyKind, Proof};
+use portolan_site_model::{Dependency, DependencyKind, Effort, Evidence, Grounds, Proof};
 use portolan_steering::{Steering, SteeringError, holds_addresses};
 use portolan_steering_store::{DesiredSets, NameDocument as _, Scope, keys};
 use portolan_types::{Message, message};
 
 use crate::traffic::sites::PlaceValues;
 
-/// One failed dependency for each such name, or a proven one if there is none.
-pub(super) async fn dependencies(
+/// Adds one failed dependency for each such name, or a proven one if there is none.
+pub(super) async fn add(
     steering: &Steering,
     site: &Site,
     values: &PlaceValues,
-) -> Result<Vec<Dependency>, SteeringError> {
-    let (found, code) = (leading_to(steering, values).await?, &site.code);
+    effort: Effort,
+    evidence: &mut Evidence,
+) -> Result<(), SteeringError> {
+    let (mut found, code) = (leading_to(steering, values).await?, &site.code);
+    evidence.unknowable.extend(super::aliases::follow(steering, values, &mut found, effort).await?);
     let mut all = Vec::new();
     for (zone, name) in &found {
         if !is_own(site, name) && !is_one_of_several_servers(steering, zone, name, &found).await? {
@@ -42,17 +45,25 @@ pub(super) async fn dependencies(
             "site-no-fixed-record-outlive-leads",
             "no fixed record that has to outlive it leads there"
         );
-        all.push(Dependency::new(
-            DependencyKind::Records,
-            Message::verbatim(code),
-            Proof::Proven,
-            message,
-        ));
+        all.push(
+            Dependency::new(
+                DependencyKind::Records,
+                Message::verbatim(code),
+                Proof::Proven,
+                message,
+            )
+            .resting_on(if found.iter().any(|it| is_own(site, &it.1)) {
+                Grounds::Stated
+            } else {
+                Grounds::Read
+            }),
+        );
     }
-    Ok(all)
+    evidence.decided.extend(all);
+    Ok(())
 }
 
-type Names = BTreeSet<(ZoneName, DomainName)>;
+pub(super) type Names = BTreeSet<(ZoneName, DomainName)>;
 
 /// It decodes only the documents whose text has one of the values.
 async fn leading_to(steering: &Steering, values: &PlaceValues) -> Result<Names, SteeringError> {

@@ -1,0 +1,82 @@
+//! Moves the secrets of a check into sealed credentials.
+
+use portolan_api_types::resource::{NoOptions, Resource as _};
+use portolan_api_types::sites::CredentialResource;
+use portolan_health::names_a_secret;
+use portolan_site_model::Credential;
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
+
+use crate::resource::Fields;
+use crate::{ClientError, Session};
+
+/// How many characters of the subject are in the name of a credential.
+const SUBJECT: usize = 40;
+
+/// Stores the secrets of the check among the `changes` of a site or a service, and has the check name them instead.
+pub(crate) async fn seal_secrets(
+    session: &Session,
+    subject: &str,
+    changes: &mut Fields,
+) -> Result<(), ClientError> {
+    let Some(given) = changes.get_mut("check") else { return Ok(()) };
+    let mut check = given.clone();
+    let secrets = take_secrets(&mut check);
+    // The same command finds its credentials again, and one with another check leaves the running check as it is.
+    let identity = Sha256::new_with_prefix(format!("{subject} {check}"));
+    let subject = String::from_iter(
+        subject.chars().filter(|it| it.is_ascii_alphanumeric() || "-.".contains(*it)).take(SUBJECT),
+    );
+    for (header, value) in &secrets {
+        let name = format!("{subject}-{:.8x}", identity.clone().chain_update(header).finalize());
+        let credential =
+            json!({"name": name, "origin": Credential::CHECKS, "header": header, "value": value});
+        match session.api.call(CredentialResource::put(&name, &credential, NoOptions {})).await {
+            Ok(_) => session.note(&format!("`{header}` is sealed as the site credential {name}")),
+            // Roles for one zone, and groups of an earlier release, can store a query but no credential.
+            Err(error) if secrets.iter().all(|it| it.0.starts_with('?')) => {
+                session.note(&format!(
+                    "warning: the query is stored in clear, because it cannot be sealed: {error}"
+                ));
+                return Ok(());
+            }
+            Err(error) => return Err(error.into()),
+        }
+        match &mut check["credentials"] {
+            Value::Array(names) => names.push(name.into()),
+            none => *none = json!([name]),
+        }
+    }
+    *given = check;
+    Ok(())
+}
+
+/// Takes the secret headers and query parameters out of a check. A parameter's name begins with `?`.
+pub(crate) fn take_secrets(check: &mut Value) -> Vec<(String, Value)> {
+    let mut secrets = Vec::new();
+    if let Some(Value::Object(headers)) = check.get_mut("headers") {
+        secrets.extend(
+            headers
+                .iter()
+                .filter(|it| names_a_secret(it.0))
+                .map(|(name, value)| (name.clone(), value.clone())),
+        );
+        headers.retain(|name, _| !names_a_secret(name));
+    }
+    if let Some((path, query)) = check["path"].as_str().and_then(|it| it.split_once('?')) {
+        let mut kept = Vec::new();
+        for pair in query.split('&') {
+            match pair
+                .split_once('=')
+                .filter(|(name, value)| names_a_secret(name) && !value.is_empty())
+            {
+                Some((name, value)) => secrets.push((format!("?{name}"), value.into())),
+                None => kept.push(pair),
+            }
+        }
+        check["path"] =
+            if kept.is_empty() { path.to_owned() } else { format!("{path}?{}", kept.join("&")) }
+                .into();
+    }
+    secrets
+}

@@ -1,0 +1,72 @@
+//! What decides whether a client accepts a server's certificate.
+
+use portolan_types::now_ms;
+use rustls::client::danger::ServerCertVerifier;
+use rustls::client::verify_server_name;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use sha2::{Digest as _, Sha256};
+use x509_parser::prelude::{FromDer as _, ParsedExtension, X509Certificate};
+
+use super::excerpt;
+
+/// A server's certificate, as a visitor of one name sees it.
+#[derive(Debug, Clone)]
+pub struct Certificate {
+    /// Whether this member accepts it.
+    pub is_trusted: bool,
+    /// Whether it is for the visited name.
+    pub has_name: bool,
+    /// Whether its stated purposes include that of a server.
+    pub(super) is_for_servers: bool,
+    pub(super) is_self_signed: bool,
+    /// The name of its issuer, with a digest of that issuer's key. Private authorities often have the same name.
+    pub(super) authority: String,
+    /// How many certificates of intermediate authorities came with it.
+    pub(super) intermediates: usize,
+    /// The seconds since its validity began, and until it ends.
+    pub(super) age_s: i64,
+    pub(super) left_s: i64,
+}
+
+impl Certificate {
+    pub(crate) fn read(
+        chain: &[CertificateDer<'_>],
+        host: &str,
+        verifier: Option<&dyn ServerCertVerifier>,
+    ) -> Option<Self> {
+        let ((own, above), name) = (chain.split_first()?, ServerName::try_from(host).ok()?);
+        let ((_, parsed), now_s) =
+            (X509Certificate::from_der(own).ok()?, i64::try_from(now_ms() / 1_000).ok()?);
+        let is_self_signed = parsed.issuer() == parsed.subject();
+        let key_id = parsed.extensions().iter().find_map(|it| match it.parsed_extension() {
+            ParsedExtension::AuthorityKeyIdentifier(it) => Some(it.key_identifier.as_ref()?.0),
+            _ => None,
+        });
+        let key = key_id.or(is_self_signed.then(|| parsed.public_key().raw));
+        let key = key.map(|it| format!(" #{:.8x}", Sha256::digest(it))).unwrap_or_default();
+        Some(Self {
+            is_trusted: verifier.is_some_and(|it| {
+                it.verify_server_cert(own, above, &name, &[], UnixTime::now()).is_ok()
+            }),
+            has_name: ParsedCertificate::try_from(own)
+                .is_ok_and(|it| verify_server_name(&it, &name).is_ok()),
+            is_for_servers: parsed
+                .extended_key_usage()
+                .ok()
+                .flatten()
+                .is_none_or(|it| it.value.server_auth || it.value.any),
+            is_self_signed,
+            authority: excerpt(&parsed.issuer().to_string()) + &key,
+            intermediates: above
+                .iter()
+                .flat_map(|it| X509Certificate::from_der(it))
+                .filter(|(_, it)| {
+                    it.issuer() != it.subject() && it.validity().not_after.timestamp() > now_s
+                })
+                .count(),
+            age_s: now_s - parsed.validity().not_before.timestamp(),
+            left_s: parsed.validity().not_after.timestamp() - now_s,
+        })
+    }
+}

@@ -1,0 +1,212 @@
+//! How a spare serves a visitor otherwise than the active server does. Pure.
+
+use std::collections::BTreeSet;
+
+use portolan_types::{Message, message};
+use sha2::{Digest as _, Sha256};
+
+use super::{Certificate, Page, Visit};
+
+const DAY_S: i64 = 86_400;
+/// How long before its expiry the certificate of a spare is reported.
+const NOTICE_S: i64 = 14 * DAY_S;
+/// Pages are of another kind if one is so many times as large, and larger by so many bytes.
+const OTHER_SIZE: (usize, usize) = (4, 256);
+
+/// One thing in which a spare is not the equal of the active server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Difference {
+    /// What an operator accepts it by, such as `title-3fa9c1`. Other values give another id.
+    pub id: String,
+    /// The end of a sentence about the spare, with both values.
+    pub text: Message,
+    /// Whether clients would fail at the spare. Such a difference cannot be accepted.
+    pub is_worse: bool,
+}
+
+impl Difference {
+    fn other(kind: &str, mut values: [&str; 2], text: Message) -> Self {
+        values.sort_unstable();
+        Self {
+            id: format!("{kind}-{:.6x}", Sha256::digest(values.join("\n"))),
+            text,
+            is_worse: false,
+        }
+    }
+
+    fn worse(kind: &str, host: &str, text: Message) -> Self {
+        Self { is_worse: true, ..Self::other(kind, [host, ""], text) }
+    }
+}
+
+impl Visit {
+    /// The differences of a spare for visitors of `host`. A title may name its server by a number, or by one of the `sites`.
+    pub fn differences_from(&self, active: &Self, host: &str, sites: &[String]) -> Vec<Difference> {
+        let certificates = self.certificate.as_ref().zip(active.certificate.as_ref());
+        let mut found = certificates
+            .map(|(ours, theirs)| of_certificates(ours, theirs, host))
+            .unwrap_or_default();
+        match (&self.page, &active.page) {
+            (Ok(ours), Ok(theirs)) if theirs.status < 500 => {
+                found.extend(of_pages(ours, theirs, host, sites))
+            }
+            (Err(reason), theirs) if theirs.is_ok() || certificates.is_none() => {
+                found.push(Difference::worse(
+                    "answer",
+                    host,
+                    message!(
+                        "visit-no-answer",
+                        "gives no answer ({reason}), and the active server does"
+                    ),
+                ));
+            }
+            _ => {}
+        }
+        found
+    }
+}
+
+fn of_certificates(ours: &Certificate, active: &Certificate, host: &str) -> Vec<Difference> {
+    let (authority, theirs) = (&ours.authority, &active.authority);
+    let (days, their_days) = (ours.left_s.abs() / DAY_S, active.left_s / DAY_S);
+    let other_authority = message!(
+        "visit-other-authority",
+        "has a certificate from `{authority}`, and the active server one from `{theirs}`"
+    );
+    let flaws = [
+        (
+            ours.left_s < 0 && active.left_s >= 0,
+            message!("visit-expired", "has a certificate that expired {days} days ago"),
+        ),
+        (
+            ours.age_s < 0 && active.age_s >= 0,
+            message!("visit-not-yet-valid", "has a certificate that is not valid yet"),
+        ),
+        (
+            !ours.has_name && active.has_name,
+            message!("visit-other-name", "has a certificate for another name"),
+        ),
+        (
+            !ours.is_for_servers && active.is_for_servers,
+            message!("visit-other-purpose", "has a certificate that is not for servers"),
+        ),
+        (
+            !ours.is_trusted && active.is_trusted,
+            message!(
+                "visit-untrusted",
+                "has a certificate from `{authority}` that is not trusted, or lacks a part of its chain"
+            ),
+        ),
+        (
+            !ours.is_trusted && ours.is_self_signed && !active.is_self_signed,
+            other_authority.clone(),
+        ),
+    ];
+    if let Some((_, text)) = flaws.into_iter().find(|it| it.0) {
+        return vec![Difference::worse("certificate", host, text)];
+    }
+    let mut found = Vec::new();
+    if !active.is_trusted && authority != theirs {
+        found.push(Difference::other("authority", [authority, theirs], other_authority));
+    } else if !ours.is_trusted && ours.intermediates < active.intermediates {
+        let (count, their_count) = (ours.intermediates, active.intermediates);
+        found.push(Difference::other(
+            "chain",
+            [authority, ""],
+            message!(
+                "visit-short-chain",
+                "sends {count} valid intermediate certificates, and the active server {their_count}"
+            ),
+        ));
+    }
+    // Where both have certificates for a few days only, the spare's is late once three quarters of its time have passed.
+    let is_late = active.age_s + active.left_s > 2 * NOTICE_S || ours.age_s > 3 * ours.left_s;
+    if (0..NOTICE_S).contains(&ours.left_s) && ours.left_s + DAY_S / 24 < active.left_s && is_late {
+        found.push(Difference::other("expiry", [host, ""], message!("visit-expires-soon", "has a certificate that expires in {days} days, and that of the active server in {their_days}")));
+    }
+    found
+}
+
+fn of_pages(ours: &Page, active: &Page, host: &str, sites: &[String]) -> Vec<Difference> {
+    let (status, theirs) = (ours.status, active.status);
+    if status != theirs {
+        let text = message!(
+            "visit-other-status",
+            "answers with the status {status}, and the active server with {theirs}"
+        );
+        let is_worse = status >= 500 || status >= 400 && theirs < 400;
+        let values = [ours, active].map(|it| format!("{} {}", it.status, it.location));
+        let mut found = vec![Difference {
+            is_worse,
+            ..Difference::other("status", [&values[0], &values[1]], text)
+        }];
+        found.extend(placeholder(ours, active, host));
+        return found;
+    }
+    if let Some(difference) = placeholder(ours, active, host) {
+        return vec![difference];
+    }
+    let mut found = Vec::new();
+    let (value, theirs) = (&ours.location, &active.location);
+    if value != theirs {
+        found.push(Difference::other(
+            "redirect",
+            [value, theirs],
+            message!(
+                "visit-other-redirect",
+                "redirects to `{value}`, and the active server to `{theirs}`"
+            ),
+        ));
+    }
+    // Nobody reads the body of a redirect.
+    if (300..400).contains(&status) {
+        return found;
+    }
+    let (value, theirs) = (&ours.media_type, &active.media_type);
+    if value != theirs {
+        found.push(Difference::other(
+            "type",
+            [value, theirs],
+            message!("visit-other-type", "sends `{value}`, and the active server `{theirs}`"),
+        ));
+    }
+    let (value, theirs) = (&ours.title, &active.title);
+    let own_words = words(&sites.join(" "));
+    if !(&words(value) ^ &words(theirs)).is_subset(&own_words) {
+        found.push(Difference::other(
+            "title",
+            [value, theirs],
+            message!(
+                "visit-other-title",
+                "has the title `{value}`, and the active server `{theirs}`"
+            ),
+        ));
+    }
+    let (value, theirs) = (ours.bytes, active.bytes);
+    let (small, large) = (value.min(theirs), value.max(theirs));
+    if large > small * OTHER_SIZE.0 && (small == 0 || large - small > OTHER_SIZE.1) {
+        found.push(Difference::other(
+            "size",
+            [host, ""],
+            message!("visit-other-size", "sends {value} bytes, and the active server {theirs}"),
+        ));
+    }
+    found
+}
+
+fn placeholder(ours: &Page, active: &Page, host: &str) -> Option<Difference> {
+    (ours.is_placeholder && !active.is_placeholder).then(|| {
+        Difference::worse(
+            "page",
+            host,
+            message!("visit-default-page", "shows the default page of its web server"),
+        )
+    })
+}
+
+fn words(text: &str) -> BTreeSet<String> {
+    text.split(|it: char| !it.is_alphabetic())
+        .filter(|it| !it.is_empty())
+        .map(str::to_lowercase)
+        .collect()
+}

@@ -1,0 +1,54 @@
+//! The kind of page that a server answers with.
+
+use super::excerpt;
+
+/// Words of the pages that web servers show until they are set up, in lower case.
+const PLACEHOLDERS: [&str; 14] = [
+    "welcome to nginx",
+    "welcome to openresty",
+    "welcome to tengine",
+    "default page: it works",
+    "<h1>it works!",
+    "http server test page",
+    "<title>test page for the",
+    "<title>iis windows",
+    "<title>caddy works",
+    "<title>apache tomcat",
+    "<title>index of /",
+    "<title>directory listing for /",
+    "恭喜，站点创建成功",
+    "没有找到站点",
+];
+
+/// An answer to `GET /`.
+#[derive(Debug, Clone)]
+pub struct Page {
+    pub status: u16,
+    /// One short line; empty if the page has none.
+    pub title: String,
+    pub(super) media_type: String,
+    /// Where it redirects to, without the parts that differ from one request to the next.
+    pub(super) location: String,
+    /// Whether it is the default page of a web server.
+    pub(super) is_placeholder: bool,
+    pub(super) bytes: usize,
+}
+
+impl Page {
+    /// Describes an answer by its status, two of its headers, and the start of its body.
+    pub fn read(status: u16, content_type: &str, location: &str, body: &[u8]) -> Self {
+        let text = String::from_utf8_lossy(body);
+        let lower = text.to_ascii_lowercase();
+        let title =
+            lower.find("<title").and_then(|at| text[at..].split_once('>')?.1.split('<').next());
+        let bare = |value: &str| excerpt(value.split([';', '?', '#']).next().unwrap_or_default());
+        Self {
+            status,
+            title: excerpt(title.unwrap_or_default()),
+            media_type: bare(content_type).to_ascii_lowercase(),
+            location: bare(location),
+            is_placeholder: PLACEHOLDERS.iter().any(|it| lower.contains(it)),
+            bytes: body.len(),
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! Follows CNAME and ALIAS records, and the host names of sites, to see whether they end at a site.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use portolan_consensus::Consistency::Stale;
+use portolan_consensus::Space;
+use portolan_consensus::documents::decode;
+use portolan_dns::{DomainName, Family, ZoneName};
+use portolan_lines::Site;
+use portolan_site_model::{Dependency, Effort, LineMove};
+use portolan_steering::{Steering, SteeringError};
+use portolan_steering_store::{DesiredSets, NameDocument as _, ServicesAt, SteeringSnapshot, keys};
+use portolan_types::{Joined as _, Message, message};
+use tokio::time::timeout;
+
+use super::records::Names;
+use crate::traffic::sites::{PlaceValues, address_book};
+
+const TYPES: [&str; 2] = ["CNAME", "ALIAS"];
+/// How many names outside of Portolan one forecast resolves, and how long it waits for them.
+const RESOLVED: (usize, Duration) = (64, Duration::from_secs(2));
+
+/// Adds the fixed aliases that end at one of the `found` names, or at one of the site's addresses. Returns what stays unknown.
+pub(super) async fn follow(
+    steering: &Steering,
+    values: &PlaceValues,
+    found: &mut Names,
+    effort: Effort,
+) -> Result<Option<Message>, SteeringError> {
+    if effort == Effort::Routine && found.is_empty() {
+        return Ok(None);
+    }
+    let StoredNames { all, mut aliases } = StoredNames::load(steering).await?;
+    let mut here = Vec::from_iter(found.iter().map(|it| it.1.to_string()));
+    let mut unknown = Vec::new();
+    if effort > Effort::Routine {
+        let outside = Vec::from_iter(aliases.keys().filter(|it| !all.contains(*it)));
+        let asked =
+            Vec::from_iter(outside.iter().take(RESOLVED.0).map(|it| resolve(steering, it, &all)));
+        let mut ends = join_all(asked).await.into_iter();
+        for name in Vec::from_iter(outside.into_iter().cloned()) {
+            match ends.next().flatten() {
+                Some(ends) if ends.iter().any(|it| values.is_here(it) || here.contains(it)) => {
+                    here.push(name)
+                }
+                Some(_) => {}
+                None => unknown.push(Message::verbatim(name)),
+            }
+        }
+    }
+    while let Some(target) = here.pop() {
+        for alias in aliases.remove(&target).unwrap_or_default() {
+            here.push(alias.1.to_string());
+            found.insert(alias);
+        }
+    }
+    Ok((!unknown.is_empty()).then(|| {
+        message!(
+            "site-aliases-unresolved",
+            "where the aliases of {names} lead",
+            names = unknown.first_few(3, ", ")
+        )
+    }))
+}
+
+/// The names that have fixed records or services.
+struct StoredNames {
+    all: BTreeSet<String>,
+    /// The fixed aliases, by the name that answers for their target.
+    aliases: BTreeMap<String, Vec<(ZoneName, DomainName)>>,
+}
+
+impl StoredNames {
+    async fn load(steering: &Steering) -> Result<Self, SteeringError> {
+        let (state, mut all, mut links) =
+            (steering.member().state(Stale).await?, BTreeSet::new(), Vec::new());
+        for prefix in [DesiredSets::PREFIX, ServicesAt::PREFIX] {
+            for (key, record) in state.range(Space::Steering, prefix, "") {
+                // Names such as `_dmarc` lead to no server.
+                let Some(own) = keys::parse_zone_and_name(prefix, &key)
+                    .filter(|it| !it.1.as_str().split('.').any(|it| it.starts_with('_')))
+                else {
+                    continue;
+                };
+                let has =
+                    |word: &str| str::from_utf8(&record.value).is_ok_and(|it| it.contains(word));
+                all.insert(own.1.to_string());
+                if prefix == DesiredSets::PREFIX && TYPES.into_iter().any(has) {
+                    let sets = decode::<DesiredSets>(&key, &record.value)?.records.into_iter();
+                    let values = sets
+                        .filter(|set| TYPES.iter().any(|it| set.key.rtype.is(it)))
+                        .flat_map(|it| it.values);
+                    links.extend(values.filter(|it| it.enabled).map(|it| {
+                        (it.content.trim_end_matches('.').to_ascii_lowercase(), own.clone())
+                    }));
+                }
+            }
+        }
+        let mut aliases = BTreeMap::<_, Vec<_>>::new();
+        for (target, own) in links {
+            aliases.entry(answering(&target, &all).unwrap_or(target)).or_default().push(own);
+        }
+        Ok(Self { all, aliases })
+    }
+}
+
+/// The stored name, or the nearest wildcard, that answers for a name.
+fn answering(name: &str, stored: &BTreeSet<String>) -> Option<String> {
+    let wildcards = name.match_indices('.').map(|(at, _)| format!("*{}", &name[at..]));
+    [name.to_owned()].into_iter().chain(wildcards).find(|it| stored.contains(it))
+}
+
+/// The first stored name on the way from an outside name, or else its addresses. A service moves, wherever it points now.
+async fn resolve(
+    steering: &Steering,
+    name: &str,
+    stored: &BTreeSet<String>,
+) -> Option<Vec<String>> {
+    let name = DomainName::parse(name).ok()?;
+    let asked = join_all(Family::ALL.map(|it| steering.verifier.verifier.resolve(&name, it, true)));
+    let mut ends = Vec::new();
+    for answer in timeout(RESOLVED.1, asked).await.ok()? {
+        let answer = answer.ok()?;
+        match answer.chain.iter().find_map(|it| answering(it, stored)) {
+            Some(name) => ends.push(name),
+            None => {
+                ends.extend(answer.addresses.iter().map(ToString::to_string).chain(answer.chain))
+            }
+        }
+    }
+    Some(ends)
+}
+
+/// The doubts about spares whose host name leads to the site that they should replace.
+pub(super) fn spares_at(
+    snapshot: &SteeringSnapshot,
+    site: &Site,
+    moves: &[LineMove],
+) -> Vec<Dependency> {
+    let spares = BTreeSet::from_iter(moves.iter().flat_map(|it| &it.to));
+    let named = snapshot.addresses_at(
+        spares.into_iter().filter_map(|it| snapshot.site(it)).filter(|it| it.host.is_some()),
+    );
+    let doubts = named.into_iter().filter_map(|((code, _), addresses)| {
+        let book = address_book(snapshot);
+        addresses.iter().find_map(|it| {
+            book.contradiction(&Message::verbatim(&code), &it.to_string(), site.code.as_str())
+        })
+    });
+    doubts.collect()
+}

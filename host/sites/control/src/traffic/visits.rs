@@ -1,0 +1,252 @@
+//! Compares each spare with the server whose place it would take, as a visitor of their names sees them.
+
+mod ports;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, stream};
+use parking_lot::Mutex;
+use portolan_dns::Family;
+use portolan_health::{CheckKind, Difference};
+use portolan_lines::{Service, Site, Target, host_for};
+use portolan_site_model::{
+    DependencyKind, Effort, Finding, LineMove, Need, Proof, ServerPair, Trial,
+};
+use portolan_steering::Steering;
+use portolan_steering_store::{SnapshotHealth, SteeringSnapshot};
+use portolan_types::{Joined as _, Message, message};
+use tokio::time::{Instant, timeout};
+
+use self::ports::Comparison;
+use super::spares::served;
+use crate::progress::millis;
+
+const AT_ONCE: usize = 32;
+/// A question starts comparisons for so long, the oldest first. For the other names, the last result counts.
+const STARTING: Duration = Duration::from_secs(1);
+/// How many names a routine question compares, and how long it waits for them. Slower results serve the next question.
+const ROUTINE: (usize, Duration) = (64, Duration::from_millis(250));
+const FORGOTTEN: Duration = Duration::from_secs(86_400);
+/// How many differences one finding shows.
+const SHOWN: usize = 8;
+
+/// One need for each spare's address that these moves lead clients to. Only addresses that a check dials are visited.
+pub(super) fn needs(health: &SnapshotHealth<'_>, moves: &[LineMove]) -> Vec<Need> {
+    let (snapshot, mut pairs) = (health.snapshot, BTreeMap::<ServerPair, BTreeSet<String>>::new());
+    for moved in moves {
+        let leaving = moved.from.iter().find(|it| !moved.to.contains(it)).or(moved.from.first());
+        let Some(active) = leaving.and_then(|it| snapshot.site(it)) else { continue };
+        let spares = Vec::from_iter(
+            moved.to.iter().filter_map(|it| snapshot.site(it)).filter(|it| it.code != active.code),
+        );
+        let families = Vec::from_iter(
+            Family::ALL
+                .into_iter()
+                .filter(|it| moved.types.iter().any(|rtype| rtype == it.record_type())),
+        );
+        for service in
+            moved.services.iter().filter_map(|it| Some(&snapshot.services.get(it)?.document))
+        {
+            let (Target::Sites(_), Ok(name)) = (&service.target, service.domain()) else {
+                continue;
+            };
+            for (spare, family) in
+                spares.iter().flat_map(|spare| families.iter().map(move |it| (spare, *it)))
+            {
+                for pair in pairs_of(health, service, [active, spare], family).unwrap_or_default() {
+                    pairs.entry(pair).or_default().insert(host_for(&name));
+                }
+            }
+        }
+    }
+    let needs = pairs.into_iter().map(|(pair, hosts)| Need {
+        kind: DependencyKind::Spare,
+        subject: Message::verbatim(&pair.sites[1]),
+        claim: Message::default(),
+        trial: Trial::Visit(ServerPair { hosts, ..pair }),
+    });
+    needs.collect()
+}
+
+fn pairs_of(
+    health: &SnapshotHealth<'_>,
+    service: &Service,
+    sites: [&Site; 2],
+    family: Family,
+) -> Option<Vec<ServerPair>> {
+    // The last resort serves something else on purpose.
+    let [theirs, ours] = sites.map(|site| {
+        let check = service.check.as_ref().or(site.check.as_ref()).map(|it| &it.kind);
+        check.filter(|it| {
+            !matches!(it, CheckKind::Command { .. })
+                && service.last_resort.as_ref() != Some(&site.code)
+        })
+    });
+    // Sites that are checked at different ports share only the usual ones.
+    let (check, port) = (theirs?, ours?.port());
+    let port = port.filter(|it| check.port() == Some(*it));
+    let is_secure = match check {
+        CheckKind::Http(http) => port.map(|_| http.tls.is_some()),
+        _ => None,
+    };
+    let [active, spares] = sites.map(|site| {
+        site.check_address.map_or_else(|| served(health, service, site, family), |it| vec![it])
+    });
+    let active = *active.first()?;
+    let pair = |spare| ServerPair {
+        sites: sites.map(|it| it.code.to_string()),
+        addresses: [active, spare],
+        port,
+        is_secure,
+        hosts: BTreeSet::new(),
+    };
+    Some(spares.into_iter().map(pair).collect())
+}
+
+type Key = ([IpAddr; 2], Option<u16>, String);
+
+fn key(pair: &ServerPair, host: &str) -> Key {
+    (pair.addresses, pair.port, host.to_owned())
+}
+
+/// This member's last comparison for each name at each pair of servers, with the time at which it began.
+#[derive(Default)]
+pub(super) struct Visits(Mutex<HashMap<Key, (Instant, Comparison)>>);
+
+impl Visits {
+    /// The findings of this member, in the order of the trials.
+    pub(super) async fn try_out(
+        self: &Arc<Self>,
+        steering: &Steering,
+        trials: &[&Trial],
+        effort: Effort,
+    ) -> Vec<Finding> {
+        let pairs = Vec::from_iter(trials.iter().filter_map(|it| match it {
+            Trial::Visit(pair) => Some(Arc::new(pair.clone())),
+            _ => None,
+        }));
+        if let Some(visitor) = steering.health.visitor().cloned() {
+            let (due, visits, began) = (self.due(&pairs, effort), Arc::clone(self), Instant::now());
+            let compared = tokio::spawn(stream::iter(due).for_each_concurrent(
+                AT_ONCE,
+                move |(pair, host)| {
+                    let (visitor, visits, now) =
+                        (visitor.clone(), Arc::clone(&visits), Instant::now());
+                    async move {
+                        if now < began + STARTING {
+                            let comparison = Box::pin(ports::compare(&visitor, &pair, &host)).await;
+                            let (mut last, key) = (visits.0.lock(), key(&pair, &host));
+                            if last.get(&key).is_none_or(|it| it.0 <= now) {
+                                last.insert(key, (now, comparison));
+                            }
+                        }
+                    }
+                },
+            ));
+            let _ = timeout(
+                if effort == Effort::Routine { ROUTINE.1 } else { Duration::MAX },
+                compared,
+            )
+            .await;
+        }
+        let snapshot = steering.store.current_snapshot().await.unwrap_or_default();
+        pairs.iter().map(|it| self.finding(&snapshot, it, effort)).collect()
+    }
+
+    fn due(&self, pairs: &[Arc<ServerPair>], effort: Effort) -> Vec<(Arc<ServerPair>, String)> {
+        let (mut last, mut due) = (self.0.lock(), Vec::new());
+        for (pair, host) in
+            pairs.iter().flat_map(|pair| pair.hosts.iter().map(move |it| (pair, it)))
+        {
+            let known = last.get(&key(pair, host));
+            if effort > Effort::Routine
+                || known.is_none_or(|(at, it)| at.elapsed() >= it.lifetime())
+            {
+                due.push((known.map(|it| it.0), pair, host));
+            }
+        }
+        if due.iter().any(|it| it.0.is_none()) {
+            last.retain(|_, it| it.0.elapsed() < FORGOTTEN);
+        }
+        due.sort_by_key(|it| it.0);
+        if effort == Effort::Routine {
+            due.truncate(ROUTINE.0);
+        }
+        due.into_iter().map(|(_, pair, host)| (Arc::clone(pair), host.clone())).collect()
+    }
+
+    fn finding(&self, snapshot: &SteeringSnapshot, pair: &ServerPair, effort: Effort) -> Finding {
+        let (last, [active, addr], site) = (self.0.lock(), pair.addresses, &pair.sites[1]);
+        let known = Vec::from_iter(pair.hosts.iter().filter_map(|it| last.get(&key(pair, it))));
+        let age_ms = known.iter().map(|it| millis(it.0.elapsed())).max().unwrap_or(0);
+        let sites = pair.sites.each_ref().map(|it| snapshot.site(it));
+        let is_accepted = |it: &&Difference| {
+            !it.is_worse
+                && sites.iter().flatten().any(|site| site.accepted_differences.contains(&it.id))
+        };
+        let (accepted, mut open): (Vec<_>, Vec<_>) =
+            known.iter().flat_map(|it| &it.1.differences).partition(is_accepted);
+        let listed = |all: &[&Difference]| {
+            Vec::from_iter(all.iter().map(|it| it.text.clone())).first_few(SHOWN, "; ")
+        };
+        let (missing, count) =
+            (pair.hosts.len() - known.len(), known.iter().filter(|it| it.1.has_reference).count());
+        let finding = if open.iter().any(|it| it.is_worse) {
+            open.retain(|it| it.is_worse);
+            Finding::new(
+                Proof::Failed,
+                message!("{addr} {differences}", differences = listed(&open)),
+            )
+        } else if !open.is_empty() {
+            let ids = sites[1]
+                .into_iter()
+                .flat_map(|it| &it.accepted_differences)
+                .chain(open.iter().take(SHOWN).map(|it| &it.id));
+            let ids = Vec::from_iter(BTreeSet::from_iter(ids.map(String::as_str))).join(",");
+            Finding::new(
+                Proof::Unproven,
+                message!(
+                    "site-spare-differs",
+                    "{addr} {differences}; if that does no harm, accept it with `portolan site set {site} --accept-differences {ids}`",
+                    differences = listed(&open)
+                ),
+            )
+        } else if missing > 0 {
+            // The routine comes to the other names by itself, so they raise no alert.
+            Finding {
+                abstains: effort == Effort::Routine,
+                ..Finding::untried(message!(
+                    "site-names-not-compared",
+                    "{missing} names have not been compared at {addr} yet: ask again"
+                ))
+            }
+        } else if !accepted.is_empty() {
+            Finding::accepted(message!(
+                "site-difference-accepted",
+                "{addr} {differences}; you have accepted that",
+                differences = listed(&accepted)
+            ))
+        } else if count == 0 {
+            Finding::new(
+                Proof::Proven,
+                message!(
+                    "site-only-port",
+                    "only an open port or its check speaks for {addr}, because {active} serves no HTTP page to compare it with"
+                ),
+            )
+        } else {
+            Finding::new(
+                Proof::Proven,
+                message!(
+                    "site-spare-equal",
+                    "{addr} serves visitors as {active} does ({count} of {all} names have a page to compare)",
+                    all = known.len()
+                ),
+            )
+        };
+        finding.aged(age_ms)
+    }
+}
