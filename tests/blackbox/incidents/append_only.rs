@@ -300,3 +300,29 @@ async fn keys_that_cannot_be_read_are_not_called_equal() {
     let story = stays_after(scene, &["SET", "new", "value"]).await;
     assert!(story.contains("not all keys could be compared"), "{story}");
 }
+
+/// A write during the rewrite of an empty file changes how the server counts that file.
+#[tokio::test]
+async fn a_replica_whose_file_was_rewritten_while_empty_takes_over_after_its_restart() {
+    let mut scene = Scene::replica_set(&RedisOptions::standalone(Flavour::Redis7), 2).await;
+    let is_rewritten = async || {
+        (scene.nodes[1].info("aof_rewrite_in_progress").await.as_deref() == Some("0"))
+            .then_some(())
+            .ok_or_else(String::new)
+    };
+    scene.until("the first rewrite ends", is_rewritten).await;
+    // The key makes the rewrite last, and leaves its snapshot small.
+    put(&scene.nodes[0], "a", "1").await;
+    scene.is_copy(1, 0).await;
+    scene.nodes[1].call(&["CONFIG", "SET", "rdb-key-save-delay", "900000"]).await;
+    scene.nodes[1].call(&["BGREWRITEAOF"]).await;
+    put(&scene.nodes[0], "b", &"x".repeat(200)).await;
+    scene.until("the rewrite ends", is_rewritten).await;
+    scene.all_follow(0).await;
+    for node in [1, 0] {
+        scene.nodes[node].kill();
+    }
+    scene.probed().await;
+    scene.nodes[1].restart().await;
+    assert_eq!(scene.successor_of(0).await, 1);
+}

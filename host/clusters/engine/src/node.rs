@@ -262,11 +262,28 @@ pub struct Lineage {
     pub is_logged: bool,
     /// The size of that file, unless it is about to be rewritten. It only grows otherwise.
     pub log_bytes: Option<u64>,
+    /// What the server calls the base of that file. It is stored from feature level 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub base_bytes: Option<u64>,
     /// How many writes its last snapshot lacks.
     pub unsaved: u64,
 }
 
 impl Lineage {
+    /// A base of at most this size is a snapshot without keys. A server may count that only after a restart, so `log_bytes` leaves it out.
+    pub(crate) const EMPTY_BASE_BYTES: u64 = 128;
+
+    /// By how many bytes the append-only file has grown since a reading of an earlier process.
+    pub fn log_growth(&self, earlier: &Self) -> Option<i64> {
+        // Until its restart, a server adds the writes during a rewrite to the base, so an empty one is not left out.
+        let was_counted = earlier.base_bytes > Some(Self::EMPTY_BASE_BYTES);
+        let left_out = self.base_bytes.filter(|it| was_counted && *it <= Self::EMPTY_BASE_BYTES);
+        (i128::from(self.log_bytes?) + i128::from(left_out.unwrap_or(0))
+            - i128::from(earlier.log_bytes?))
+        .try_into()
+        .ok()
+    }
+
     /// Whether the sequence numbers of both count the same history, at least up to a failover.
     pub fn is_related_to(&self, other: &Self) -> bool {
         self.ids().any(|ours| other.ids().any(|theirs| ours == theirs))

@@ -90,10 +90,8 @@ fn limit_error(info: &str) -> Option<WriteRefusal> {
 
 /// The size of the append-only file, as it would be after a restart.
 fn log_bytes(info: &str) -> Option<u64> {
-    /// A server counts the empty snapshot with which its first file begins only after a restart, so it never counts here.
-    const EMPTY_SNAPSHOT: u64 = 128;
     let bytes = |name| number::<u64>(info, name);
-    let empty = bytes("aof_base_size").filter(|it| *it <= EMPTY_SNAPSHOT);
+    let empty = bytes("aof_base_size").filter(|it| *it <= Lineage::EMPTY_BASE_BYTES);
     let size = bytes("aof_current_size")? + bytes("aof_buffer_length").unwrap_or(0);
     (field(info, "aof_rewrite_in_progress") == Some("0"))
         .then(|| size.saturating_sub(empty.unwrap_or(0)))
@@ -110,6 +108,7 @@ fn lineage(info: &str) -> Option<Lineage> {
         expiring: keyspace(info, ",expires="),
         is_logged: field(info, "aof_enabled") == Some("1"),
         log_bytes: log_bytes(info),
+        base_bytes: number(info, "aof_base_size"),
         unsaved: number(info, "rdb_changes_since_last_save").unwrap_or(0),
     })
 }
@@ -130,6 +129,17 @@ mod tests {
         assert_eq!(loaded.parent, Some(("old".into(), 100)));
         assert_eq!((loaded.keys, loaded.expiring), (7, 1));
         assert_eq!(lineage(&info(-1)).unwrap().parent, None);
+    }
+
+    /// The sizes are those of Redis 7.0.
+    #[test]
+    fn a_file_keeps_its_size_however_the_server_counts_an_empty_base() {
+        let with = |size: u64, base: u64| {
+            lineage(&format!("master_replid:a\naof_rewrite_in_progress:0\naof_current_size:{size}\naof_base_size:{base}\n")).unwrap()
+        };
+        for before in [with(113, 0), with(202, 89), with(202, 202)] {
+            assert_eq!([202, 197].map(|it| with(it, 89).log_growth(&before)), [Some(0), Some(-5)]);
+        }
     }
 
     #[test]

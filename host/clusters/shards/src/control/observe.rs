@@ -221,8 +221,9 @@ impl Observer<'_> {
         let count = || self.nodes.in_time(self.cluster, engine.since_start(&access));
         let since_start = *evidence.since_start.insert(count().await.ok()?);
         let was = self.health.reading(&master.id)?.lineage.as_ref()?;
+        let is_cut = now.log_growth(was).is_some_and(|it| it < 0);
         let is_kept = shard.shard.loss.as_ref().is_some_and(|it| it.kept_by.is_some());
-        if since_start.writes == 0 || !now.is_logged || now.log_bytes < was.log_bytes || is_kept {
+        if since_start.writes == 0 || !now.is_logged || is_cut || is_kept {
             return None;
         }
         evidence.is_comparison_due = awaits_replica(self.health, shard, probe);

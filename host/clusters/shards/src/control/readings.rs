@@ -245,7 +245,11 @@ impl StoredReadings {
             readings.masters.insert(id(), reading.sequence);
             if is_upgraded {
                 readings.processes.extend(reading.process.map(|it| (id(), it)));
-                readings.lineages.extend(reading.lineage.map(|it| (id(), it)));
+                let storable = |it: Lineage| Lineage {
+                    base_bytes: it.base_bytes.filter(|_| store.is_at_level_4()),
+                    ..it
+                };
+                readings.lineages.extend(reading.lineage.map(|it| (id(), storable(it))));
             }
         }
         let age = self.at.map_or(Duration::MAX, |at| at.elapsed());
@@ -276,6 +280,7 @@ mod tests {
             expiring: 0,
             is_logged: false,
             log_bytes: None,
+            base_bytes: None,
             unsaved,
         });
         Readings {

@@ -202,6 +202,7 @@ fn what_a_successor_has_got_before_it_took_over_is_no_loss_of_the_former_master(
             expiring: 0,
             is_logged: false,
             log_bytes: None,
+            base_bytes: None,
             unsaved: 0,
         };
         Ok(Probe {
@@ -239,6 +240,7 @@ fn what_a_linked_successor_lacks_is_counted_when_it_has_taken_over() {
             expiring: 0,
             is_logged: false,
             log_bytes: None,
+            base_bytes: None,
             unsaved: 0,
         };
         with(seen, |it| it.lineage = Some(lineage))
@@ -330,6 +332,7 @@ fn a_redis_master_is_judged_by_what_it_has_loaded() {
         expiring: 0,
         is_logged: log_bytes.is_some(),
         log_bytes,
+        base_bytes: None,
         unsaved: 0,
     };
     let says = |seen, lineage| {

@@ -44,7 +44,7 @@ impl DataReading {
     /// as long as it was. The server itself forgets the position. Returns none otherwise.
     pub(super) fn restore_position(&self, probe: &mut Probe) -> Option<()> {
         let (was, is) = (self.lineage.as_ref()?, probe.lineage.as_mut()?);
-        let grown = is.log_bytes?.checked_sub(was.log_bytes?)?;
+        let grown = u64::try_from(is.log_growth(was)?).ok()?;
         if grown == 0 && is.lasting_keys() < was.lasting_keys() {
             return None;
         }

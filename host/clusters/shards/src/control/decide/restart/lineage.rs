@@ -87,10 +87,7 @@ impl Restarted<'_> {
                 self.proven_loss(known, replica, compared?)
             }
             // A source logs that it has deleted migrated keys before its replicas hear of it.
-            None if self.has_migrated
-                && was.log_bytes.is_some()
-                && self.now.log_bytes > was.log_bytes =>
-            {
+            None if self.has_migrated && self.now.log_growth(was) > Some(0) => {
                 (has_all && !self.has_logged(known, replica)).then_some(IN_DOUBT)
             }
             None if has_all => keys
@@ -143,7 +140,7 @@ impl Restarted<'_> {
 
     /// By how many bytes the master's append-only file has grown since the last reading.
     fn grown(self, known: &DataReading) -> Option<u64> {
-        self.now.log_bytes?.checked_sub(known.lineage.as_ref()?.log_bytes?)
+        self.now.log_growth(known.lineage.as_ref()?)?.try_into().ok()
     }
 
     /// Whether the master's append-only file has grown by all that a replica has got since the last reading.
@@ -176,6 +173,6 @@ impl Restarted<'_> {
 
     /// By how many bytes the master's append-only file has become shorter.
     fn cut_off(self, was: &Lineage) -> Option<u64> {
-        was.log_bytes?.checked_sub(self.now.log_bytes?).filter(|bytes| *bytes > 0)
+        self.now.log_growth(was).filter(|it| *it < 0).map(i64::unsigned_abs)
     }
 }

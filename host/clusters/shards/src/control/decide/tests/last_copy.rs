@@ -11,6 +11,7 @@ fn redis(seen: ProbeResult, history: &str, keys: u64) -> ProbeResult {
         expiring: 0,
         is_logged: false,
         log_bytes: None,
+        base_bytes: None,
         unsaved: 0,
     };
     with(seen, |it| (it.cluster_state, it.lineage) = (ClusterState::Gossip, Some(lineage)))
