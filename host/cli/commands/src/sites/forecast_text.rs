@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use portolan_site_model::{
-    Dependency, Forecast, LineMove, MasterMove, QuorumForecast, Risk, SiteChange,
+    Dependency, Forecast, Grounds, LineMove, MasterMove, Proof, QuorumForecast, Risk, SiteChange,
 };
 use portolan_types::{Joined as _, Message};
 
@@ -49,13 +49,19 @@ pub(crate) fn losses(forecasts: &[Forecast], layout: Layout) -> String {
             ("OLD ANSWER", or_empty(old_answer_ms(it).map(span))),
             ("FAILOVERS", (it.masters.len() + it.resources.len()).to_string()),
             ("QUORUM", format!("{quorum}, {} of {voters}", left.len())),
+            ("LAST EVACUATED", or_empty(it.last_evacuated_ms.map(time))),
         ]
     });
     let at_risk = forecasts.iter().flat_map(|it| {
         let site = &it.scenario.site;
+        let stated = it
+            .dependencies
+            .iter()
+            .filter(|it| it.state == Proof::Proven && it.rests_on == Some(Grounds::Stated));
         [
             risks(&format!("Would not recover without {site}:"), failed(it), layout),
             dependencies(&format!("Not proven without {site}:"), it, it.unproven(), layout),
+            dependencies(&format!("Only stated for {site}:"), it, stated, layout),
         ]
     });
     let mut beyond = Vec::new();

@@ -50,6 +50,6 @@ fn check_for(scheme: Scheme, visit: &Visit) -> Option<Value> {
 /// What an operator should know about a check that was chosen for them.
 pub(super) fn weakness(check: &Check) -> Option<Message> {
     let CheckKind::Http(http) = &check.kind else { return None };
-    http.tls.as_ref()?.danger_accept_any_certificate.then(|| message!("adopt-private-certificate",
+    http.tls.as_ref().filter(|it| it.min_days == Some(0))?.danger_accept_any_certificate.then(|| message!("adopt-private-certificate",
         "the check takes any certificate that has not expired; to verify a private one, set `checks.extra_ca_file` and repeat this with `--check-http`"))
 }

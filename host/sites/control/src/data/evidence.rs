@@ -155,7 +155,8 @@ pub(crate) async fn try_out(
     });
     let tried = Vec::from_iter(disks.enumerate().map(
         |(index, (name, cluster, node, finding))| async move {
-            let room = if index < DISKS_AT_ONCE {
+            // A page of the console asks again and again, with less than the full effort.
+            let room = if index < DISKS_AT_ONCE && effort == Effort::Full {
                 shards.inventory.try_disk(cluster, node).await
             } else {
                 DiskRoom::Unknown

@@ -89,3 +89,13 @@ fn a_watched_hook_of_level_4_is_read_whole() {
     let read: portolan_site_model::Hook = serde_json::from_value(stored.clone()).unwrap();
     assert_eq!(json!(read), stored);
 }
+
+#[test]
+fn the_evidence_of_level_4_is_read_whole() {
+    let fixture: Value = serde_json::from_str(include_str!("../../tests/level-4.json")).unwrap();
+    let site: portolan_lines::Site = serde_json::from_value(fixture["site"].clone()).unwrap();
+    assert!(site.accepted_differences.contains("title-3fa9c1"));
+    let dependency: portolan_site_model::Dependency =
+        serde_json::from_value(fixture["dependency"].clone()).unwrap();
+    assert_eq!(json!(dependency), fixture["dependency"]);
+}

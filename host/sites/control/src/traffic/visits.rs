@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, stream};
 use parking_lot::Mutex;
 use portolan_dns::Family;
-use portolan_health::{CheckKind, Difference};
+use portolan_health::{CheckKind, Difference, Prober};
 use portolan_lines::{Service, Site, Target, host_for};
 use portolan_site_model::{
     DependencyKind, Effort, Finding, LineMove, Need, Proof, ServerPair, Trial,
@@ -137,11 +137,7 @@ impl Visits {
                         (visitor.clone(), Arc::clone(&visits), Instant::now());
                     async move {
                         if now < began + STARTING {
-                            let comparison = Box::pin(ports::compare(&visitor, &pair, &host)).await;
-                            let (mut last, key) = (visits.0.lock(), key(&pair, &host));
-                            if last.get(&key).is_none_or(|it| it.0 <= now) {
-                                last.insert(key, (now, comparison));
-                            }
+                            Box::pin(visits.renew(&visitor, &pair, &host, effort)).await;
                         }
                     }
                 },
@@ -156,15 +152,28 @@ impl Visits {
         pairs.iter().map(|it| self.finding(&snapshot, it, effort)).collect()
     }
 
+    async fn renew(&self, visitor: &Prober, pair: &ServerPair, host: &str, effort: Effort) {
+        let (key, began) = (key(pair, host), Instant::now());
+        let before = self.0.lock().get(&key).map(|it| it.1.clone()).unwrap_or_default();
+        let scheme = before.scheme.filter(|_| effort < Effort::Full);
+        let mut found = ports::compare(visitor, pair, host, scheme).await;
+        // A single bad answer must neither raise an alert nor end one.
+        if effort == Effort::Routine && found.differences.len() != before.differences.len() {
+            found = ports::compare(visitor, pair, host, scheme).await;
+        }
+        let mut last = self.0.lock();
+        if last.get(&key).is_none_or(|it| it.0 <= began) {
+            last.insert(key, (began, found));
+        }
+    }
+
     fn due(&self, pairs: &[Arc<ServerPair>], effort: Effort) -> Vec<(Arc<ServerPair>, String)> {
         let (mut last, mut due) = (self.0.lock(), Vec::new());
         for (pair, host) in
             pairs.iter().flat_map(|pair| pair.hosts.iter().map(move |it| (pair, it)))
         {
             let known = last.get(&key(pair, host));
-            if effort > Effort::Routine
-                || known.is_none_or(|(at, it)| at.elapsed() >= it.lifetime())
-            {
+            if known.is_none_or(|(at, it)| at.elapsed() >= it.lifetime(effort)) {
                 due.push((known.map(|it| it.0), pair, host));
             }
         }
@@ -172,7 +181,7 @@ impl Visits {
             last.retain(|_, it| it.0.elapsed() < FORGOTTEN);
         }
         due.sort_by_key(|it| it.0);
-        if effort == Effort::Routine {
+        if effort < Effort::Full {
             due.truncate(ROUTINE.0);
         }
         due.into_iter().map(|(_, pair, host)| (Arc::clone(pair), host.clone())).collect()

@@ -47,7 +47,9 @@ pub(crate) async fn seal_secrets(
             none => *none = json!([name]),
         }
     }
-    *given = check;
+    if !secrets.is_empty() {
+        *given = check;
+    }
     Ok(())
 }
 

@@ -37,8 +37,12 @@ pub(super) async fn follow(
     let mut unknown = Vec::new();
     if effort > Effort::Routine {
         let outside = Vec::from_iter(aliases.keys().filter(|it| !all.contains(*it)));
-        let asked =
-            Vec::from_iter(outside.iter().take(RESOLVED.0).map(|it| resolve(steering, it, &all)));
+        let asked = Vec::from_iter(
+            outside
+                .iter()
+                .take(if effort == Effort::Full { RESOLVED.0 } else { 0 })
+                .map(|it| resolve(steering, it, &all)),
+        );
         let mut ends = join_all(asked).await.into_iter();
         for name in Vec::from_iter(outside.into_iter().cloned()) {
             match ends.next().flatten() {

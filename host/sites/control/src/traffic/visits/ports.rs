@@ -6,55 +6,84 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use portolan_health::{Difference, Prober, Scheme};
-use portolan_site_model::ServerPair;
+use portolan_site_model::{Effort, ServerPair};
 use portolan_types::message;
 
 /// How a spare differs from the active server for one name.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Comparison {
     /// Whether the active server has a working page.
     pub(super) has_reference: bool,
+    /// How the active server speaks at the port of its check.
+    pub(super) scheme: Option<Scheme>,
+    /// Whether that port seems to have another protocol, whose server should seldom be bothered.
+    is_foreign: bool,
     pub(super) differences: Vec<Difference>,
 }
 
 impl Comparison {
-    /// How long the routine does not repeat it. A failure is repeated at once, so that a single one raises no alert.
-    pub(super) fn lifetime(&self) -> Duration {
-        Duration::from_secs(match self.has_reference {
-            _ if self.differences.iter().any(|it| it.is_worse) => 4,
-            true => 60,
-            false => 600,
+    /// How long it is not repeated.
+    pub(super) fn lifetime(&self, effort: Effort) -> Duration {
+        Duration::from_secs(match effort {
+            Effort::Full => 0,
+            _ if self.is_foreign => 600,
+            Effort::Afresh => 5,
+            Effort::Routine if self.differences.iter().any(|it| it.is_worse) => 15,
+            Effort::Routine => 60,
         })
     }
 }
 
-pub(super) async fn compare(visitor: &Prober, pair: &ServerPair, host: &str) -> Comparison {
+fn usual(port: u16) -> Option<Scheme> {
+    [Scheme::Http, Scheme::Https].into_iter().find(|it| it.port() == port)
+}
+
+/// `last` is the scheme that the last comparison has found.
+pub(super) async fn compare(
+    visitor: &Prober,
+    pair: &ServerPair,
+    host: &str,
+    last: Option<Scheme>,
+) -> Comparison {
+    let checked = pair
+        .is_secure
+        .map(|it| if it { Scheme::Https } else { Scheme::Http })
+        .or(pair.port.and_then(usual))
+        .or(last);
     let is_web = pair.is_secure.is_some() || pair.port.is_none_or(|it| it == Scheme::Https.port());
     let ports = [pair.port, Some(Scheme::Https.port()), is_web.then_some(Scheme::Http.port())];
-    let each = Vec::from_iter(
-        BTreeSet::from_iter(ports.into_iter().flatten())
-            .into_iter()
-            .map(|it| at_port(visitor, pair, host, it)),
-    );
+    let each =
+        Vec::from_iter(BTreeSet::from_iter(ports.into_iter().flatten()).into_iter().map(|it| {
+            at_port(
+                visitor,
+                pair,
+                host,
+                it,
+                if pair.port == Some(it) { checked } else { usual(it) },
+            )
+        }));
     let mut all = Comparison::default();
     for found in join_all(each).await.into_iter().flatten() {
         all.has_reference |= found.has_reference;
+        all.scheme = all.scheme.or(found.scheme);
         all.differences.extend(found.differences);
     }
+    all.is_foreign = pair.port.is_some() && checked.or(all.scheme).is_none();
     all
 }
 
 /// None if the active server does not serve the name at this port.
-async fn at_port(visitor: &Prober, pair: &ServerPair, host: &str, port: u16) -> Option<Comparison> {
+async fn at_port(
+    visitor: &Prober,
+    pair: &ServerPair,
+    host: &str,
+    port: u16,
+    scheme: Option<Scheme>,
+) -> Option<Comparison> {
     let ([active, spare], is_checked) =
         (pair.addresses.map(|it| SocketAddr::new(it, port)), pair.port == Some(port));
-    let usual = |port| [Scheme::Http, Scheme::Https].into_iter().find(|it| it.port() == port);
-    let checked = pair
-        .is_secure
-        .filter(|_| is_checked)
-        .map(|it| if it { Scheme::Https } else { Scheme::Http });
     visitor.may_reach(spare.ip()).then_some(())?;
-    let (scheme, theirs) = match checked.or(usual(port)) {
+    let (scheme, theirs) = match scheme {
         Some(scheme) => (scheme, visitor.visit(active, host, scheme).await),
         None => visitor.explore(active, host).await?,
     };
@@ -76,6 +105,8 @@ async fn at_port(visitor: &Prober, pair: &ServerPair, host: &str, port: u16) -> 
         text: message!("site-difference-for", "{text} (for {host}:{port})"),
     });
     Some(Comparison {
+        scheme: is_checked.then_some(scheme),
+        is_foreign: false,
         differences: differences.collect(),
         has_reference: theirs.page.is_ok_and(|it| it.status < 500),
     })
