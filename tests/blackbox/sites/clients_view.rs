@@ -61,6 +61,9 @@ async fn a_spare_with_an_open_port_is_not_safe_if_visitors_would_fail_there() {
         sites.until(words, "sites/east/check", |it| items(&it["dependencies"]).any(is_it)).await;
     }
     is_refused(&sites, "status 502").await;
+    web.set(East, Setting::Serves("rewrite ^/$ /login redirect; return 200;")).await;
+    web.set(West, Setting::Serves("rewrite ^/$ /login redirect; return 503;")).await;
+    is_refused(&sites, "status 503").await;
     // The comparison keeps no name at a dead server.
     network.firewall(East as u8, 443);
     sites.resolves_to((network.address(2), 53).into(), WWW, West).await;

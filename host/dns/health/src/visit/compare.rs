@@ -50,7 +50,9 @@ impl Visit {
             (Ok(ours), Ok(theirs)) if theirs.status < 500 => {
                 found.extend(of_pages(ours, theirs, host, sites))
             }
-            (Err(reason), theirs) if theirs.is_ok() || certificates.is_none() => {
+            (Err(reason), theirs)
+                if theirs.is_ok() || active.certificate.is_some() && certificates.is_none() =>
+            {
                 found.push(Difference::worse(
                     "answer",
                     host,
@@ -59,6 +61,11 @@ impl Visit {
                         "gives no answer ({reason}), and the active server does"
                     ),
                 ));
+            }
+            // The active server may only be slow.
+            (Ok(ours), Err(_)) if ours.status >= 500 || ours.is_placeholder => {
+                let (status, title) = (ours.status, &ours.title);
+                found.push(Difference::other("page", [host, title], message!("visit-without-reference", "answers with the status {status} and the title `{title}`, and the active server does not answer in time")));
             }
             _ => {}
         }

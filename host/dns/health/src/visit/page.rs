@@ -1,5 +1,7 @@
 //! The kind of page that a server answers with.
 
+use url::Url;
+
 use super::excerpt;
 
 /// Words of the pages that web servers show until they are set up, in lower case.
@@ -20,7 +22,7 @@ const PLACEHOLDERS: [&str; 14] = [
     "没有找到站点",
 ];
 
-/// An answer to `GET /`.
+/// An answer to a `GET`.
 #[derive(Debug, Clone)]
 pub struct Page {
     pub status: u16,
@@ -35,6 +37,14 @@ pub struct Page {
 }
 
 impl Page {
+    /// The path that it redirects to, if that is at the same server as `from`.
+    pub fn next_path(&self, from: &str) -> Option<String> {
+        let from = Url::parse(from).ok().filter(|_| (300..400).contains(&self.status))?;
+        let next = from.join(&self.location).ok()?;
+        (next.origin() == from.origin() && next.path() != from.path())
+            .then(|| next.path().to_owned())
+    }
+
     /// Describes an answer by its status, two of its headers, and the start of its body.
     pub fn read(status: u16, content_type: &str, location: &str, body: &[u8]) -> Self {
         let text = String::from_utf8_lossy(body);

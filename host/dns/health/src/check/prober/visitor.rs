@@ -30,6 +30,17 @@ const OTHER_PORTS: [u16; 24] = [
 impl Prober {
     /// What a visitor of `host` gets from a server, within three seconds.
     pub async fn visit(&self, server: SocketAddr, host: &str, scheme: Scheme) -> Visit {
+        self.visit_path(server, host, scheme, "/").await
+    }
+
+    /// The same for another page.
+    pub async fn visit_path(
+        &self,
+        server: SocketAddr,
+        host: &str,
+        scheme: Scheme,
+        path: &str,
+    ) -> Visit {
         let (mut certificate, deadline) = (None, Instant::now() + PATIENCE);
         let asked = async {
             if !self.may_reach(server.ip()) {
@@ -43,7 +54,7 @@ impl Prober {
             } else {
                 format!("{host}:{}", server.port())
             };
-            let request = Request::get("/")
+            let request = Request::get(path)
                 .header(HOST, authority)
                 .header(USER_AGENT, AGENT)
                 .header(ACCEPT, "*/*")
@@ -88,7 +99,7 @@ impl Prober {
         drop(stream);
         let (secure, plain) =
             (self.visit(server, host, Scheme::Https), self.visit(server, host, Scheme::Http));
-        // The plain request goes first: a server with one thread may wait for the rest of a handshake.
+
         let (plain, secure) = tokio::join!(plain, secure);
         match secure.certificate {
             Some(_) => Some((Scheme::Https, secure)),

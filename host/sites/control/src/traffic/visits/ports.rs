@@ -8,6 +8,10 @@ use futures_util::future::join_all;
 use portolan_health::{Difference, Prober, Scheme};
 use portolan_site_model::{Effort, ServerPair};
 use portolan_types::message;
+use tokio::time::Instant;
+
+/// How many redirects within a server are followed, and until when.
+const REDIRECTS: (usize, Duration) = (3, Duration::from_secs(4));
 
 /// How a spare differs from the active server for one name.
 #[derive(Clone, Default)]
@@ -83,7 +87,8 @@ async fn at_port(
     let ([active, spare], is_checked) =
         (pair.addresses.map(|it| SocketAddr::new(it, port)), pair.port == Some(port));
     visitor.may_reach(spare.ip()).then_some(())?;
-    let (scheme, theirs) = match scheme {
+    let began = Instant::now();
+    let (scheme, mut theirs) = match scheme {
         Some(scheme) => (scheme, visitor.visit(active, host, scheme).await),
         None => visitor.explore(active, host).await?,
     };
@@ -91,14 +96,34 @@ async fn at_port(
     let is_served = match &theirs.certificate {
         Some(certificate) => is_checked || certificate.has_name,
         None => {
-            theirs.page.as_ref().is_ok_and(|it| is_checked || it.status < 400 || it.status == 401)
+            is_checked || theirs.page.as_ref().is_ok_and(|it| it.status < 400 || it.status == 401)
         }
     };
     is_served.then_some(())?;
     let is_web = pair.is_secure.is_some() || pair.port.is_none_or(|it| usual(it).is_some());
     let is_needed = is_checked || scheme == Scheme::Https && is_web;
-    let found =
+    let mut found =
         visitor.visit(spare, host, scheme).await.differences_from(&theirs, host, &pair.sites);
+    let has_reference = theirs.page.as_ref().is_ok_and(|it| it.status < 500);
+    // A proxy redirects by itself, even if the application behind it is dead.
+    let (origin, mut path) = (
+        format!("{}://{host}:{port}", if scheme == Scheme::Https { "https" } else { "http" }),
+        "/".to_owned(),
+    );
+    for _ in 0..REDIRECTS.0 {
+        let next = theirs.page.ok().and_then(|it| it.next_path(&format!("{origin}{path}")));
+        let Some(next) = next.filter(|_| began.elapsed() < REDIRECTS.1) else { break };
+        let visits = tokio::join!(
+            visitor.visit_path(spare, host, scheme, &next),
+            visitor.visit_path(active, host, scheme, &next)
+        );
+        for difference in visits.0.differences_from(&visits.1, host, &pair.sites) {
+            if found.iter().all(|it| it.id != difference.id) {
+                found.push(difference);
+            }
+        }
+        (theirs, path) = (visits.1, next);
+    }
     let differences = found.into_iter().map(|Difference { id, text, is_worse }| Difference {
         id,
         is_worse: is_worse && is_needed,
@@ -108,6 +133,6 @@ async fn at_port(
         scheme: is_checked.then_some(scheme),
         is_foreign: false,
         differences: differences.collect(),
-        has_reference: theirs.page.is_ok_and(|it| it.status < 500),
+        has_reference,
     })
 }
