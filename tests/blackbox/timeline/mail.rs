@@ -109,3 +109,29 @@ async fn a_letter_goes_only_over_trusted_tls_and_speaks_the_language_of_its_webh
     }
     assert!(!member.log().contains(PASSWORD));
 }
+
+#[tokio::test]
+async fn a_refused_recipient_is_named_and_each_other_gets_one_letter() {
+    let (home, authority, closed) = (TempDir::new().unwrap(), Authority::new(), Port::reserve());
+    let ca = home.path().join("ca.pem");
+    authority.publish(&ca);
+    let mut member =
+        Daemon::new(home.path(), 1).config(&format!("[notify]\nextra_ca_file = {ca:?}\n"));
+    member.start_ready().await;
+    let server = MailServer::start(home.path(), "smtp", &authority).await;
+    let mail = json!({"from": "portolan@example.com", "to": ["gone@example.com", "busy@example.com", "ops@example.com"]});
+    let webhook = json!({"url": server.url, "format": "email", "mail": mail, "secret": PASSWORD, "allow_private": true});
+    put(&member.client(), "webhooks/mail", webhook).await;
+    let said = ask(&member, "webhook test mail").await.complaint();
+    assert!(said.contains("gone@example.com") && !said.contains("busy@"), "{said}");
+    let envelopes = Value::from_iter(server.letters().iter().map(|it| it["to"].clone()));
+    assert_eq!(envelopes, json!([["ops@example.com"], ["busy@example.com"]]));
+
+    add_site(&member.client(), "sh", closed.number()).await;
+    eventually("the status names the address", async || {
+        let status = ask(&member, "status --json").await.stdout;
+        status.contains("gone@example.com").then_some(()).ok_or(status)
+    })
+    .await;
+    assert_eq!(server.letters()[2]["to"], json!(["busy@example.com", "ops@example.com"]));
+}

@@ -12,6 +12,20 @@ from aiosmtpd.smtp import AuthResult
 
 
 class Printer:
+    def __init__(self):
+        self.has_deferred = False
+
+    async def handle_RCPT(self, _server, session, envelope, address, _options):
+        if session.host_name.startswith("[") or "." not in session.host_name:
+            return "550 greet with a host name"
+        if address.startswith("gone@"):
+            return "550 no such user"
+        if address.startswith("busy@") and not self.has_deferred:
+            self.has_deferred = True
+            return "451 try again"
+        envelope.rcpt_tos.append(address)
+        return "250 OK"
+
     async def handle_DATA(self, _server, _session, envelope):
         letter = email.message_from_bytes(envelope.content, policy=email.policy.default)
         parts = {"to": envelope.rcpt_tos, "subject": letter["subject"], "text": letter.get_content()}

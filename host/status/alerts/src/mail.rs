@@ -1,14 +1,17 @@
 //! Sends a message as e-mail, over SMTP with TLS.
 
+mod session;
+
 use std::net::IpAddr;
 use std::path::Path;
 use std::time::Duration;
 
+use lettre::Address;
 use lettre::message::Mailbox;
 use lettre::message::header::ContentType;
 use lettre::transport::smtp::authentication::Credentials;
-use lettre::transport::smtp::client::{Certificate, Tls, TlsParameters};
-use lettre::{AsyncSmtpTransport, AsyncTransport as _, Tokio1Executor};
+use lettre::transport::smtp::client::{Certificate, TlsParameters};
+
 use portolan_outbound::Reach;
 use portolan_types::text::Kind;
 use portolan_types::{Message, ToMessage as _, message, time_of_day};
@@ -18,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 use url::Url;
 
+use self::session::{Encryption, Session};
 use crate::answer::Rejection::{self, Permanent, Transient};
 use crate::error::WebhookError;
 use crate::message::Alert;
@@ -112,20 +116,30 @@ impl Server {
     }
 }
 
-/// One attempt. The flag of the error says whether the message may have arrived.
+/// One attempt for the recipients that are not `served` yet. The flag of the error says whether the message may have arrived.
 pub(crate) async fn send(
     (webhook, mail): (&Webhook, &Mail),
     alert: &Alert,
     (reach, extra_ca_file): (&Reach, Option<&Path>),
     patience: Duration,
+    served: &mut Vec<Address>,
 ) -> Result<(), (Rejection, bool)> {
     let never = |reason: Message| (Permanent(reason), false);
     let server = Server::parse(webhook.url().expose_secret()).map_err(never)?;
     let (from, to) = mail.mailboxes().map_err(|it| never(it.to_message()))?;
     let user = mail.user.clone().unwrap_or_else(|| from.email.to_string());
     let login = webhook.secret().map(|it| Credentials::new(user, it.expose_secret().to_owned()));
+    let sender = from.email.clone();
     let letter = letter(webhook, alert, from, to).map_err(|it| never(Message::verbatim(it)))?;
     let tls = tls(&server.host, extra_ca_file).map_err(never)?;
+
+    let encryption = match (server.is_wrapped, webhook.allow_private && login.is_none()) {
+        (true, _) => Encryption::AtOnce,
+        // A relay of one's own may have no TLS. A password never goes without.
+        (false, true) => Encryption::IfOffered,
+        (false, false) => Encryption::Required,
+    };
+    let session = Session { tls, encryption, login, sender, letter };
 
     let sending = async {
         let found = tokio::net::lookup_host((&*server.host, 0)).await;
@@ -133,26 +147,11 @@ pub(crate) async fn send(
         let admitted = reach.admit(&server.host, found.map(|it| it.ip()).collect());
         let mut failure = (Transient(message!("dns-no-answer", "no answer")), false);
         for address in admitted.map_err(|it| never(it.to_message()))? {
-            let tls = match (server.is_wrapped, webhook.allow_private && login.is_none()) {
-                (true, _) => Tls::Wrapper(tls.clone()),
-                // A relay of one's own may have no TLS. A password never goes without.
-                (false, true) => Tls::Opportunistic(tls.clone()),
-                (false, false) => Tls::Required(tls.clone()),
-            };
-            let mut transport =
-                AsyncSmtpTransport::<Tokio1Executor>::builder_dangerous(address.to_string());
-            transport = transport.port(server.port).tls(tls).timeout(Some(patience / 2));
-            if let Some(login) = &login {
-                transport = transport.credentials(login.clone());
+            match Box::pin(session.run((address, server.port).into(), patience / 2, served)).await {
+                Ok(()) => return Ok(()),
+                Err(rejection @ Permanent(_)) => return Err((rejection, false)),
+                Err(rejection) => failure = (rejection, false),
             }
-            let Err(error) = transport.build::<Tokio1Executor>().send(letter.clone()).await else {
-                return Ok(());
-            };
-            let reason = Message::verbatim(&error);
-            if error.is_permanent() || error.is_client() {
-                return Err(never(reason));
-            }
-            failure = (Transient(reason), false);
         }
         Err(failure)
     };

@@ -79,6 +79,14 @@ pub enum SendError {
         webhook: String,
         reason: String,
     },
+    /// Some recipients of an e-mail have got it, so it is not sent again.
+    #[error("the webhook {webhook} has not reached all its recipients: {reason}")]
+    #[message("webhook-partly-delivered")]
+    Partial {
+        /// The name of the webhook.
+        webhook: String,
+        reason: String,
+    },
     /// A temporary error: a later delivery may succeed.
     #[error("the webhook {webhook} did not take the message in {attempts} tries: {reason}")]
     #[message("webhook-failed")]
@@ -98,6 +106,7 @@ impl SendError {
     /// The result of the delivery, for [`Alarms::record`](crate::Alarms::record).
     pub fn delivery(&self) -> Delivery {
         match self {
+            Self::Partial { .. } => Delivery::Delivered,
             Self::Failed { may_have_arrived: true, .. } => Delivery::Unknown,
             Self::Failed { .. } | Self::Refused { .. } => Delivery::NotDelivered,
         }
@@ -237,13 +246,13 @@ impl Sender {
             reason: error.to_string(),
         })?;
         let pace = notifier.as_ref().map_or_else(|| Pace::of(webhook), |it| it.pace);
-        let mut may_have_arrived = false;
+        let (mut may_have_arrived, mut served) = (false, Vec::new());
         for attempt in 1.. {
             let tried = match &notifier {
                 Some(notifier) => inner.try_plugin(notifier, webhook, digest).await,
                 None => {
                     tokio::time::sleep(inner.pace.take(&pace, Instant::now())).await;
-                    inner.try_once(webhook, &digest.message).await
+                    inner.try_once(webhook, &digest.message, &mut served).await
                 }
             };
             let Err(miss) = tried else {
@@ -255,6 +264,9 @@ impl Sender {
                 Rejection::Transient(reason) => (masked(&reason, webhook), false),
             };
             let webhook = || webhook.name().to_owned();
+            if !served.is_empty() && (permanent || attempt >= inner.options.attempts) {
+                return Err(SendError::Partial { webhook: webhook(), reason });
+            }
             if permanent && !may_have_arrived {
                 return Err(SendError::Refused { webhook: webhook(), reason });
             }
@@ -311,12 +323,19 @@ impl Inner {
         tried
     }
 
-    async fn try_once(&self, webhook: &Webhook, message: &Alert) -> Result<(), AttemptError> {
+    /// `served` are the recipients of an e-mail that earlier attempts have reached.
+    async fn try_once(
+        &self,
+        webhook: &Webhook,
+        message: &Alert,
+        served: &mut Vec<lettre::Address>,
+    ) -> Result<(), AttemptError> {
         let (reach, client) = if webhook.allow_private { &self.private } else { &self.public };
         let timeout = Duration::from_millis(self.options.timeout_ms);
         if let Some(mail) = &webhook.mail {
             let trusted = self.options.extra_ca_file.as_deref();
-            let sent = mail::send((webhook, mail), message, (reach, trusted), timeout).await;
+            let sent =
+                mail::send((webhook, mail), message, (reach, trusted), timeout, served).await;
             return sent.map_err(|(rejection, may_have_arrived)| AttemptError {
                 rejection,
                 retry_after: None,
