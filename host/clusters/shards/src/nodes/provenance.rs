@@ -15,8 +15,11 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use portolan_consensus::Consistency;
-use portolan_engine::{ClusterState, KeySample, Lineage, NodeError, Probe, Role, SampleMatch};
+use portolan_engine::{
+    ClusterState, KeySample, Lineage, NodeAccess, NodeError, Probe, Role, SampleMatch,
+};
 use portolan_types::message;
+use tokio::time::Instant;
 
 use super::Nodes;
 use super::identity::{check_id, node_at};
@@ -311,8 +314,30 @@ impl<'a> Candidate<'a> {
                 (has_grown || !last.is_some_and(|it| was_far_behind(&theirs, it)))
                     .then_some(has_grown)
             }
+            Some(false) if self.shard.replaced.as_ref() == Some(&self.node.id) => {
+                Some(self.has_kept_its_keys(&witness, last).await == Some(true))
+            }
             verdict => verdict,
         }
+    }
+
+    /// A replaced master and its successor may both have got further keys. They still share those that the node last had.
+    async fn has_kept_its_keys(
+        self,
+        witness: &NodeAccess,
+        last: Option<&DataReading>,
+    ) -> Option<bool> {
+        let Self { nodes, cluster, .. } = self;
+        let had = last?.lineage.as_ref()?.lasting_keys();
+        let (engine, candidate) = nodes.reach(cluster, self.node).ok()?;
+        let deadline = Instant::now() + nodes.options.with(&cluster.settings).probe_timeout();
+        let SampleMatch { equal, different, absent } =
+            engine.compare_keys(witness, &candidate, deadline).await.found;
+        let writes = nodes.in_time(cluster, engine.since_start(&candidate)).await.ok()?.writes;
+        let (others, tolerated) = (different + absent, equal * TOLERANCE_PERCENT / 100);
+        // A reading from before the first write gives no number to expect.
+        let has_enough = if had > 0 { equal + tolerated >= had } else { equal > others };
+        Some(has_enough && others <= writes + tolerated && self.may_have_grown_from(equal))
     }
 }
 

@@ -255,6 +255,35 @@ fn what_a_linked_successor_lacks_is_counted_when_it_has_taken_over() {
 }
 
 #[test]
+fn a_successor_that_copies_its_restarted_master_just_before_its_takeover_is_reported() {
+    let on = |seen, id: &str, parent: Option<(&str, u64)>| {
+        let lineage = Lineage {
+            id: id.into(),
+            parent: parent.map(|(id, at)| (id.to_owned(), at)),
+            keys: 5,
+            expiring: 0,
+            is_logged: true,
+            log_bytes: None,
+            base_bytes: None,
+            unsaved: 0,
+        };
+        with(seen, |it| it.lineage = Some(lineage))
+    };
+    for (parent, is_reported) in
+        [(("old", 100), false), (("between", 150), false), (("restarted", 0), true)]
+    {
+        let mut leader = Leader::of(1);
+        leader.rounds(3, &[gone(), on(held(100), "old", None)]);
+        assert_eq!(leader.master(), 2);
+        let promoted = with(replica(false, 200), |it| it.role = Role::Master);
+        leader.rounds(2, &[gone(), on(promoted, "new", Some(parent))]);
+        let events = kinds(&leader.health.take_events());
+        let losses = events.iter().filter(|it| **it == EventKind::WritesLost).count();
+        assert_eq!(losses, usize::from(is_reported), "{parent:?}");
+    }
+}
+
+#[test]
 fn voters_that_reach_a_master_release_its_replicas_only_if_it_was_never_gone() {
     let mut leader = Leader::of(1);
     let silent = [gone(), held(100)];

@@ -8,7 +8,7 @@ use portolan_types::message;
 use tokio::time::Instant;
 
 use super::{DataReading, ProbeHistory, RECHECK, Streak, leads};
-use crate::events::EventKind;
+use crate::events::{EventKind, NewEvent, unknown_amount, writes_lost};
 use crate::model::{Cluster, Node};
 use crate::nodes::has_timed_out;
 use crate::options::ShardsOptions;
@@ -66,6 +66,7 @@ impl ProbeHistory {
             for (node, seen) in shard.nodes() {
                 if seen.is_ok() || !excused(&node.id) {
                     self.report_restart_of_deposed(shard, node, seen);
+                    self.events.extend(self.loss_by_late_copy(shard, node, seen));
                     self.record_presence(node, seen, options.failover_after, spacing);
                 }
                 if let Ok(probe) = seen {
@@ -163,6 +164,34 @@ impl ProbeHistory {
             self.events.push((EventKind::NodeUp, text));
         }
         health.has_only_ended = is_leading;
+    }
+
+    /// The event for a successor that has copied its restarted master between its last probe as a replica and its takeover.
+    fn loss_by_late_copy(
+        &self,
+        shard: ProbedShard<'_>,
+        node: &Node,
+        seen: &ProbeResult,
+    ) -> Option<NewEvent> {
+        let (probe, known) = (seen.as_ref().ok()?, self.reading(&node.id)?);
+        let (was, is) = (known.lineage.as_ref()?, probe.lineage.as_ref()?);
+        let (old, _) = shard.node(shard.shard.replaced.as_ref()?)?;
+        let is_successor = node.role == Role::Master
+            && self.was_replica(&node.id)
+            && self.is_trusted(&node.id, probe)
+            && !shard.shard.has_handed_over(old);
+        // Two failovers between two probes also leave no id in common, but they never go back.
+        let copied_up_to = is.parent.as_ref().map_or(probe.sequence, |(_, at)| *at);
+        (is_successor && was.keys > 0 && !was.is_related_to(is) && copied_up_to < known.written)
+            .then(|| {
+                let cause = message!(
+                    "cluster-successor-copied-restarted-master",
+                    "{addr} copied the restarted {old} just before it took over",
+                    addr = node.addr,
+                    old = old.addr
+                );
+                writes_lost(shard.index, &unknown_amount(), &cause)
+            })
     }
 
     fn record_data(&mut self, node: &Node, probe: &Probe, probed: ProbedShard<'_>) {

@@ -121,3 +121,53 @@ fn a_server_that_starts_empty_and_gets_a_write_is_the_former_master_only_just_af
         });
     }
 }
+
+#[test]
+fn a_replaced_master_that_gets_further_keys_is_told_from_a_stranger_that_has_some_of_its_keys() {
+    for is_ours in [true, false] {
+        simulate(async {
+            let setup = Setup {
+                persistence: Persistence::AppendOnly,
+                file: ConfigFile::Absent,
+                ..Setup::new(Release::Redis7)
+            };
+            let layout = Layout { shards: 1, per_shard: 2, is_named: false, most_lag_ms: 0, setup };
+            let (stage, random) = (RedisStage::new(0, layout, None), &mut StdRng::seed_from_u64(0));
+            stage.create(random).await;
+            let (world, master, successor) = (&stage.world, stage.servers()[0], stage.servers()[1]);
+            let write = async |server, prefix: &str, count: u32| {
+                for number in 0..count {
+                    while world.run(server, &["SET", &format!("{prefix}-{number}"), "1"])
+                        != Reply::Status("OK")
+                    {
+                        sleep(Duration::from_micros(100)).await;
+                    }
+                }
+            };
+            let stranger = Stranger::start(&stage, random);
+            write(master, "early", 40).await;
+            write(stranger.server, "early", 25).await;
+            sleep(WARM_UP).await;
+
+            world.kill(master);
+            sleep(Duration::from_secs(6)).await;
+            write(successor, "new", 20).await;
+            let returned = if is_ours {
+                world.restart(master);
+                master
+            } else {
+                let ip = world.addr(master).parse::<SocketAddr>().unwrap().ip();
+                world.move_to(master, None);
+                stranger.move_to(&stage, Some(ip));
+                stranger.server
+            };
+            write(returned, "late", 20).await;
+            let own = world.contents(returned);
+            sleep(Duration::from_secs(30)).await;
+            assert_eq!(
+                world.contents(returned),
+                if is_ours { world.contents(successor) } else { own }
+            );
+        });
+    }
+}
