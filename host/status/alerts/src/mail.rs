@@ -58,6 +58,13 @@ fn mailbox(field: &str, text: &str) -> Result<Mailbox, WebhookError> {
 }
 
 impl Mail {
+    /// The user at the mail server.
+    pub(crate) fn login(&self) -> String {
+        let sender =
+            || self.mailboxes().map(|(from, _)| from.email.to_string()).unwrap_or_default();
+        self.user.clone().unwrap_or_else(sender)
+    }
+
     fn mailboxes(&self) -> Result<(Mailbox, Vec<Mailbox>), WebhookError> {
         if !(1..=MAX_RECIPIENTS).contains(&self.to.len()) {
             let sentence =
@@ -127,8 +134,8 @@ pub(crate) async fn send(
     let never = |reason: Message| (Permanent(reason), false);
     let server = Server::parse(webhook.url().expose_secret()).map_err(never)?;
     let (from, to) = mail.mailboxes().map_err(|it| never(it.to_message()))?;
-    let user = mail.user.clone().unwrap_or_else(|| from.email.to_string());
-    let login = webhook.secret().map(|it| Credentials::new(user, it.expose_secret().to_owned()));
+    let login =
+        webhook.secret().map(|it| Credentials::new(mail.login(), it.expose_secret().to_owned()));
     let sender = from.email.clone();
     let letter = letter(webhook, alert, from, to).map_err(|it| never(Message::verbatim(it)))?;
     let tls = tls(&server.host, extra_ca_file).map_err(never)?;

@@ -1,18 +1,17 @@
 //! Removes a webhook's secrets from the answers of its service before anybody sees them.
 
+use portolan_credentials::Mask;
 use secrecy::ExposeSecret as _;
 use url::Url;
 
 use crate::webhook::Webhook;
 
-const MASK: &str = "[masked]";
 /// Shorter parts of a URL are ordinary words (`robot`, `send`, `v2`), not secrets.
 const SHORTEST: usize = 8;
 
-/// The text without the webhook's URL, the secret parts of that URL, and the signing secret.
+/// The text without the webhook's URL, the secret parts of that URL, and its secret, in any usual encoding.
 pub(crate) fn masked(text: &str, webhook: &Webhook) -> String {
     let mut secrets = vec![webhook.url().expose_secret().to_owned()];
-    secrets.extend(webhook.secret().map(|it| it.expose_secret().to_owned()));
     if let Ok(url) = Url::parse(webhook.url().expose_secret()) {
         secrets.push(url[url::Position::BeforePath..].to_owned());
         secrets.push(url.username().to_owned());
@@ -21,13 +20,12 @@ pub(crate) fn masked(text: &str, webhook: &Webhook) -> String {
         secrets.extend(url.query_pairs().map(|(_, value)| value.into_owned()));
     }
     secrets.retain(|secret| secret.len() >= SHORTEST);
-    // The longest secrets come first: if one contains another, nothing of it remains.
-    secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
-    let mut text = text.to_owned();
-    for secret in secrets {
-        text = text.replace(&secret, MASK);
+    if let Some(secret) = webhook.secret().map(|it| it.expose_secret()) {
+        secrets.push(secret.to_owned());
+        // `AUTH PLAIN` encodes the password together with the user, where a short one could not be found.
+        secrets.extend(webhook.mail.as_ref().map(|it| format!("\0{}\0{secret}", it.login())));
     }
-    text
+    Mask::new(secrets.iter().map(String::as_bytes)).text(text)
 }
 
 #[cfg(test)]
@@ -35,6 +33,20 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_login_that_a_mail_server_quotes_is_not_shown() {
+        use base64::prelude::{BASE64_STANDARD, Engine as _};
+        for password in ["hunter", "a long password of the mail server"] {
+            let mail = json!({"from": "Ops <a@example.com>", "to": ["b@example.com"]});
+            let webhook = json!({"url": "smtps://mail.example.com", "format": "email", "secret": password, "mail": mail});
+            let webhook = Webhook::parse("ops", webhook, None).unwrap();
+            for sent in [password.to_owned(), format!("\0a@example.com\0{password}")] {
+                let shown = masked(&format!("535 bad {}", BASE64_STANDARD.encode(sent)), &webhook);
+                assert_eq!(shown.trim_end_matches('='), "535 bad [masked]");
+            }
+        }
+    }
 
     #[test]
     fn an_echoed_secret_is_not_shown() {
